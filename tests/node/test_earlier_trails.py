@@ -135,7 +135,7 @@ async def test_a_node_without_the_trail_of_the_previous_page_says_so(tmp_path, r
 
 async def test_a_restore_takes_over_only_this_clusters_trail(tmp_path, reader, state):
     write(tmp_path / "node.before-3", 1, [5], cluster="ff" * 16)
-    assert "No earlier audit trail" in carry_over(tmp_path / "node", None, state)[0]
+    assert "Audit trail: none was found" in carry_over(tmp_path / "node", None, state)[0]
     write(tmp_path / "node.before-2", 1, [7])
     (tmp_path / "node.before-2/events/events-00000002.jsonl").symlink_to(__file__)
     write(tmp_path / "node.before-1", 1, [10, 20])

@@ -1,6 +1,7 @@
 """The run book on a packaged machine, with a real node: the dry run, its own key, interruptions and lost kits."""
 
 import json
+import re
 import shutil
 
 import pytest
@@ -39,7 +40,7 @@ def test_a_machine_is_restored_with_its_own_key_and_only_the_same_restore_contin
     host.write_agent_options()
 
     host.failing.add(NODE)
-    (point,) = (each for each in host.run(*own).stdout.splitlines() if each.startswith("Recovery point"))
+    point = re.search(r"with the data of (\S+)\.", host.run(*own).stderr)[1]
     host.failing.clear()
     for other in ((*own, "--index", index), ("restore", "--own-key", next(share.glob("*.backup")))):
         assert error_of(host.run(*other, "--json")) == "OTHER_RESTORE"
@@ -47,6 +48,7 @@ def test_a_machine_is_restored_with_its_own_key_and_only_the_same_restore_contin
     continued = host.run(*own)
 
     assert (continued.code, point in continued.stdout, host.unfinished_details.exists()) == (0, True, False)
+    assert (host.node / "restore-report.txt").stat().st_mode & 0o777 == 0o600
     assert "anna" in host.run("user", "list").stdout
     assert "has not finished" not in host.run("status").stderr
 

@@ -78,6 +78,6 @@ def test_a_fenced_node_does_not_stop_it_and_silence_is_called_silence(new_host, 
 
     assert done.code == 0, done.stderr
     for each in (f"127.0.0.1:{first.port}", f"127.0.0.1:{second.port}", f"no file to {share}", "does not prove"):
-        assert each in done.stdout
+        assert each in done.stderr
     assert "notes.backup.locked" in done.stdout
-    assert "The source has no later data" not in done.stdout
+    assert "which has no later data" not in done.stdout

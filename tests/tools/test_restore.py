@@ -106,8 +106,9 @@ def test_the_report_as_text(
     write_copy(tmp_path / "b", node.identity, state)
     assert run(["restore", str(tmp_path / "b"), "--dir", str(bare), "--kek", str(kek)]) == 0
     out = capsys.readouterr().out
-    for words in ("Z, 90 s before now", "a single backup does not show how many", "skip 20 codes", "user-5\t"):
+    for words in ("Z (90 s ago)", "Not recovered: any later changes", "Counter-based tokens (1) skip 20 codes"):
         assert words in out
+    assert "- user-5: " in (bare / "restore-report.txt").read_text()
 
 
 @pytest.mark.parametrize("source", ["journal", "folder", "file"])
@@ -153,7 +154,7 @@ def test_further_names_are_in_the_certificate(
     found = hosts_of(load_configuration(bare / "watchword.toml").certificate_file.read_bytes())
     assert set(found) == {"127.0.0.1", "vpn.example", "192.0.2.9"}
     assert run(["restore", *map(str, arguments[:1]), "--dir", str(bare.with_name("node-2")), "--kek", str(kek)]) == 0
-    assert "If clients use a load balancer, they refuse this node" in capsys.readouterr().out
+    assert "If clients use a load balancer, add its name" in capsys.readouterr().out
 
 
 def test_a_restore_to_a_moment(node: Stopped, kek: Path, bare: Path, watchword: Run) -> None:

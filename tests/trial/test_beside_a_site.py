@@ -202,7 +202,7 @@ def test_an_interrupted_trial_starts_over_and_a_failed_check_is_recorded(live, n
 
     done = live.rehearse(spare)
 
-    assert (done.code, done.stdout.splitlines()[0]) == (1, "Record of a rehearsal: FAILED"), done.stderr
+    assert (done.code, done.stdout.partition(":")[0]) == (1, "Rehearsal FAILED"), done.stderr
     assert f"Failed:\n  directory {live.directory.url}: " in done.stdout
     assert spare.run("leave", "--yes").code == 0
     assert [each.read_text() for each in spare.etc.iterdir()] == ["of a cluster that this machine has left"]

@@ -29,9 +29,11 @@ from tools.failover.folder_side import describe_later_data
 from tools.failover.place import Place
 from tools.output import ExitCode, Output, command_line
 from tools.prompt import confirmed, is_interactive
+from tools.restore import statements
 from tools.restore.keys import Keys
 from tools.restore.preparation import Prepared, prepare_failover
-from tools.restore.report import closed_lines, document_of
+from tools.restore.report import document_of
+from tools.restore.report_form import Task, print_result, print_tasks
 from tools.restore.request import Request
 from tools.restore.restore_run import seen_by_clients
 from tools.restore.steps import check_result
@@ -39,7 +41,6 @@ from tools.session import Session
 from tools.times import duration, moment
 from watchword.client import Client
 from watchword.errors import FailedPrecondition, WatchwordError
-from watchword.plurals import counted
 from watchword.v1.cluster_pb2 import GetStatusResponse
 
 ASK_S: Final = 3.0
@@ -77,11 +78,12 @@ async def fail_over(place: Place, session: Session, *, counter_jump: int, yes: b
         kept = place.replace_files()
     await place.start()
     document |= {"kept": str(kept), "config": str(place.node.path)}
-    if not output.as_json:
-        output.answer({}, *_next_steps(place, document))
+    print_result(_describe_result(place, document), [*_list_facts(document)], output)
     own = None if prepared is None else prepared.recovered
     offered, lines = await _offer_revocations(place, session, own, kept, repeat=yes)
-    output.answer(document | offered, *lines)
+    output.answer(document | offered, *lines, *([""] if lines else []))
+    tasks = _list_tasks(place, document, has_other_history=_has_other_history(place, own, kept))
+    print_tasks(document.get("warnings", ()), [*tasks], output)
     return ExitCode.OK
 
 
@@ -97,18 +99,22 @@ async def _offer_revocations(
     place: Place, session: Session, own: Recovered | None, kept: Path, *, repeat: bool
 ) -> tuple[dict[str, Any], list[str]]:
     """Offer those of the backup folder's history, if it has another one. The failover stands even if this fails."""
-    again = "watchword rejoin --compare" + (f" --dir {place.node.directory}" if place.host is None else "")
     try:
-        if foreign_entry((own := own or place.read(kept)).state) is None:
+        if place.host is None or not _has_other_history(place, own, kept):
             return {}, []
-        if place.host is None:
-            return {}, ["When this node runs, repeat the revocations that only the backup folder has:", f"    {again}"]
-        return await rejoining.offer_revocations(place, session, own, kept, repeat=repeat)
+        return await rejoining.offer_revocations(place, session, own or place.read(kept), kept, repeat=repeat)
     except (NodeError, DatastoreError, WatchwordError) as error:
-        session.output.note(
-            f"warning: the old side's revocations can't be listed ({error}). To try again, run: {again}"
-        )
+        again = "To try again, run: watchword rejoin --compare"
+        session.output.note(f"warning: the old side's revocations can't be listed ({error}). {again}")
         return {}, []
+
+
+def _has_other_history(place: Place, own: Recovered | None, kept: Path) -> bool:
+    """Whether the backup folder has another history. If the old files can't be read, comparing will say so."""
+    try:
+        return foreign_entry((own or place.read(kept)).state) is not None
+    except (NodeError, DatastoreError):
+        return True
 
 
 def _resume(place: Place) -> None:
@@ -190,38 +196,51 @@ def _write_new_files(
     shutil.rmtree(place.new_files, ignore_errors=True)
     made = restore(RealFiles(), recovered, plan, os.urandom, now_ms)
     place.mark_complete(recovered.identity)
-    new_warnings = [*check_result(prepared, plan, made)]
-    for warning in new_warnings:  # the others were shown before the question
-        session.output.note(f"warning: {warning}")
     document = document_of(recovered, plan, made, now_ms, prepared.later.ends)
-    return document | {"warnings": [*prepared.warnings, *new_warnings]}
+    return document | {"warnings": [*prepared.warnings, *check_result(prepared, plan, made)]}
 
 
-def _next_steps(place: Place, document: dict[str, Any]) -> Iterator[str]:
-    name = place.node.options.name
+def _describe_result(place: Place, document: dict[str, Any]) -> str:
+    """The document of a continued failover has only the paths."""
+    cluster = f"incarnation {document['incarnation']}" if "incarnation" in document else "a new cluster"
+    state = "is not running yet" if place.host is None else "runs with this machine's services"
+    return f"Failed over: {place.node.options.name} is the first node of {cluster}, and {state}."
+
+
+def _list_facts(document: dict[str, Any]) -> Iterator[str]:
     if "incarnation" in document:
-        yield (
-            f"{name} is the first node of incarnation {document['incarnation']}, with"
-            f" {counted(document['users'], 'user')}."
-        )
-        yield from closed_lines(document)
-    yield f"The old files are kept in {document['kept']}."
-    yield "Keep its folder `events`: searches read the earlier audit trail there."
+        yield from statements.describe_data(document)
+    yield f"The old files are kept in {document['kept']}. Searches read the earlier audit trail there."
+
+
+def _list_tasks(place: Place, document: dict[str, Any], *, has_other_history: bool) -> Iterator[Task]:
     if place.host is None:
-        yield "Start the node:"
-        yield f"    {start_command(place.node.kek) or command_line('serve', '--config', str(place.node.path))}"
-    else:
-        yield "It is running, and so are this machine's services."
-    if place.host is not None and place.host.container:
-        yield "Empty containers join by themselves. In one that returns with its old data, run:"
-        yield "    watchword rejoin HOST CODE"
-        yield "`watchword machine code` prints HOST and CODE here."
+        start = start_command(place.node.kek) or command_line("serve", "--config", str(place.node.path))
+        yield Task("Start the node:", commands=[start])
+    if place.host is None and has_other_history:
+        yield Task(
+            "Repeat the revocations that only the backup folder has:",
+            commands=[f"watchword rejoin --compare --dir {place.node.directory}"],
+        )
+    if document.get("undone") and not has_other_history:  # those of another history were offered
+        yield from statements.list_change_tasks(document)
+    yield from _list_joining_tasks(place)
+    if "incarnation" in document:
+        yield from statements.list_code_tasks(document)
+
+
+def _list_joining_tasks(place: Place) -> Iterator[Task]:
+    no_tolerance = "The cluster tolerates no failure yet. On each other machine, when it can reach this one:"
+    if place.host is None:
+        yield Task(no_tolerance, commands=["watchword rejoin --dir NODE_DIR"])
         return
-    yield "The cluster tolerates no failure yet. On each of the other machines, when it can reach this one:"
-    yield f"    {'watchword rejoin HOST CODE' if place.host else 'watchword rejoin --dir NODE_DIR'}"
-    if place.host is not None:
-        yield "`watchword machine code` prints HOST and CODE here."
-        yield "Remove machines that are gone with `watchword machine remove NAME`. New ones use `watchword join`."
+    yield Task("Print a HOST and a CODE here:", commands=["watchword machine code"])
+    if place.host.container:
+        in_container = "Empty containers join by themselves. In one that returns with its old data, run:"
+        yield Task(in_container, commands=["watchword rejoin HOST CODE"])
+        return
+    yield Task(no_tolerance, commands=["watchword rejoin HOST CODE"])
+    yield Task("Remove machines that are gone with `watchword machine remove NAME`. New ones use `watchword join`.")
 
 
 def lift(place: Place, session: Session, *, yes: bool) -> ExitCode:

@@ -16,7 +16,6 @@ from cluster.state.site import revisions
 from cluster.state.site.writing import present_file
 from watchword.errors import one_line
 
-HEADING: Final = "If the machines have other names or IP addresses than before:"
 NAMES_SHOWN_MAX: Final = 10
 _ALLOW: Final = (
     "Allow the new addresses wherever the old ones are listed: in firewalls and monitoring, and at the backup share,"
@@ -79,7 +78,3 @@ def _is_usable(address: str, is_in_subnet: Callable[[IPv4Address], bool]) -> boo
 def _some(names: Sequence[str]) -> str:
     more = len(names) - NAMES_SHOWN_MAX
     return one_line(", ".join(names[:NAMES_SHOWN_MAX])) + (f" and {more:,} more" if more > 0 else "")
-
-
-def lines_of(changes: Sequence[str]) -> list[str]:
-    return [HEADING, *(f"- {each}" for each in changes)]

@@ -32,7 +32,7 @@ from watchword.client import Client
 from watchword.errors import FailedPrecondition, InvalidArgument
 
 # Its events name users by pseudonyms under the former keys, and the intruder could rewrite them.
-NO_TRAIL: Final = "The earlier audit trail is not taken over, so searches begin at this restore."
+NO_TRAIL: Final = "Audit trail: the earlier one is not kept, so searches begin at this restore."
 
 
 def new_keys(cluster_id: str, now_ms: int, random: Callable[[int], bytes] = os.urandom) -> NewKeys:
@@ -80,7 +80,7 @@ async def renew_kit(host: Host, client: Client) -> tuple[dict[str, Any], list[st
     )
     document = {"break_in": msgspec.to_builtins(report), "kit": str(kit.file), "passphrase": kit.passphrase}
     old = "Keep the former kit only for the earlier backups." + (f" It is now {former}." if former else "")
-    return document, [*break_in_report.lines_of(report), "", *kit.lines(), old, ""]
+    return document, ["", *break_in_report.lines_of(report), "", *kit.lines(), old]
 
 
 def forget(host: Host) -> None:

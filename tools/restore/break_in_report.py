@@ -22,13 +22,13 @@ from cluster.state.site.records import GENERATED, MACHINES, SECRETS, saml_key_of
 from cluster.state.staff.records import STAFF
 from tools.install.kits import CLIENT_PREFIX
 from tools.restore.addresses import site_file_of
+from tools.restore.report_form import Task
 from watchword.errors import one_line
 
-LAST_LINES: Final = (
-    "",
-    "THE INTRUDER CAN SIGN IN AS ANY USER until you have replaced the signing keys and the token secrets.",
-    "To see what is left to do, run:",
-    "  watchword break-in status",
+LAST_TASK: Final = Task(
+    "THE INTRUDER CAN SIGN IN AS ANY USER until you have replaced the signing keys and the token secrets. To see what"
+    " is left to do, run:",
+    commands=["watchword break-in status"],
 )
 _REPLACED: Final = (
     "The key-encryption key, the certificate authority and Watchword's internal keys are new. No former key opens a new"

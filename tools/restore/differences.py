@@ -103,6 +103,14 @@ _EXPLAINED: Final[Mapping[str, str]] = {
     "secret_changed": "site_secrets.parts",
     "rules_changed": "rule_lists. rule_lists.file rule_lists.rules",
 }
+# The kinds of revocations whose subject is a user, and a token.
+_KINDS_OF_USERS: Final = frozenset(
+    {
+        *("user_deleted", "user_disabled", "user_blocked", "group_joined", "group_left"),
+        *("phone_lost", "phone_changed", "role_removed", "scope_limited"),
+    }
+)
+_KINDS_OF_TOKENS: Final = frozenset({"token_deleted", "token_disabled", "token_unassigned"})
 _LABELS: Final = {
     "api_keys": "API key",
     "blocks": "block of",
@@ -146,7 +154,7 @@ def differences(old: State, new: State, now_ms: int, parted: int | None = None) 
     old, renamed = aligned(old, new, parted)
     found = revocations(old, new, now_ms, parted)
     found += (
-        Revocation("record_differs", name, f"user {name}: named {former} on the old side")
+        Revocation("record_differs", name, f"user {name}: named {former} on the old side", user=name)
         for name, former in renamed.items()
     )
     explained = {(each.subject, place) for each in found for place in _EXPLAINED.get(each.kind, "").split()}
@@ -160,21 +168,28 @@ def differences(old: State, new: State, now_ms: int, parted: int | None = None) 
         if pair.table is SETTINGS:
             found += (_setting(pair, each) for each in fields)
         elif fields:
-            found.append(Revocation("record_differs", subject or name, _text(pair, subject, fields)))
+            found.append(_describe_record(pair, subject, fields))
     return found
 
 
 class Change(NamedTuple):
+    """A change that a restore undoes. `user` is empty unless it concerns one user.
+
+    Undoing an addition takes only a new user or device away. Undoing any other change may give access back.
+    """
+
     kind: str
     subject: str
     text: str
+    user: str = ""
+    is_addition: bool = False
 
 
 def list_undone(end: State, restored: State, began: State | None, now_ms: int, parted: int) -> list[Change]:
     """What a restore undoes of a later history. If that `began` in another state, only what has changed since."""
 
     def compare(old: State, new: State, parted: int) -> list[Change]:
-        return [Change(each.kind, each.subject, each.text) for each in differences(old, new, now_ms, parted)]
+        return [_describe_change(difference, new) for difference in differences(old, new, now_ms, parted)]
 
     found = compare(end, restored, parted)
     if began is None or not found:
@@ -182,6 +197,25 @@ def list_undone(end: State, restored: State, began: State | None, now_ms: int, p
     inherited = {*compare(began, restored, parted)}
     changed = {each[:2] for each in compare(end, began, began.position.stamp_ms)}
     return [each for each in found if each not in inherited or each[:2] in changed]
+
+
+def _describe_change(difference: Revocation, new: State) -> Change:
+    key = difference.subject.encode(errors="surrogateescape")
+    user = difference.user
+    if difference.kind in _KINDS_OF_USERS:
+        user = difference.subject
+    elif difference.kind in _KINDS_OF_TOKENS and (token := new.read(TOKENS, key)):
+        user = token.user_id
+    return Change(difference.kind, difference.subject, difference.text, user, difference.is_addition)
+
+
+def _describe_record(pair: _Pair, subject: str, fields: list[str]) -> Revocation:
+    user = subject if pair.table.of_user or pair.table is USERS else ""
+    if pair.table is TOKENS:
+        user = pair.either.user_id
+    is_addition = pair.table in (USERS, TOKENS) and pair.new is None
+    text = _text(pair, subject, fields)
+    return Revocation("record_differs", subject or pair.table.name, text, user=user, is_addition=is_addition)
 
 
 def _unequal(old: State, new: State) -> Iterator[_Pair]:

@@ -79,6 +79,7 @@ class LaterFindings:
     ends: list[HistoryEnd] = field(default_factory=list)
     keys: SiteKeys = field(default_factory=SiteKeys)
     warnings: list[str] = field(default_factory=list)
+    better_sources: list[str] = field(default_factory=list)  # they are among the warnings too
 
 
 class _OtherIncarnation(NamedTuple):
@@ -141,7 +142,8 @@ class _LaterHistoryScan:
         use = self._count_jumps(highest)
         passed_over = self._assign_problems()
         self._note_keys()
-        warnings = [*self._finder.list_warnings(), *self._suggest_better_sources()]
+        self._findings.better_sources += dict.fromkeys(self._suggest_better_sources())
+        warnings = [*self._finder.list_warnings(), *self._findings.better_sources]
         self._findings.warnings += dict.fromkeys(warnings)
         recovered = replace(self._recovered, highest_incarnation=highest, later=use, passed_over=passed_over)
         return recovered, self._findings

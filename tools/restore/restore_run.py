@@ -31,7 +31,8 @@ from tools.nodes.joining import check_kek_place, checked_hosts, checked_location
 from tools.restore import addresses, in_container, steps
 from tools.restore.arguments import RestoreArguments, RestoreExit
 from tools.restore.keys import Keys
-from tools.restore.report import lines_of, print_warnings
+from tools.restore.report_form import print_report
+from tools.restore.restore_report import report_node, write_details
 from tools.restore.trails import carry_over
 from tools.session import Session
 from watchword.errors import InvalidArgument, ProfileError
@@ -166,20 +167,16 @@ def _restore(session: Session, asked: RestoreArguments) -> int:
     )
     made, document = steps.build_incarnation(prepared, plan, session.output, now_ms)
     if asked.dry_run:
-        return steps.end_dry_run(prepared, document, session.output)
+        return steps.end_dry_run(document, session.output)
     with _written(kek, asked.write_kek):
         steps.write_node(plan, made, session.output, now_ms)
     trails = carry_over(directory, asked.source, made.state)
+    document["address_changes"] = addresses.changes_for(addresses.site_file_of(made.state), str(node.client))
+    file = write_details(directory, document, document["address_changes"], session.output)
     hand_over(directory, directory.parent)
-    lines = lines_of(document, recovered, plan, with_recovery_key=asked.recovery_key is not None)
-    moved = addresses.changes_for(addresses.site_file_of(made.state), str(node.client))
-    session.output.answer(document | {"address_changes": moved}, *lines, *trails, "", *addresses.lines_of(moved))
-    if plan.writes_kek:
-        session.output.note(
-            f"{document['kek']} is a new key-encryption key. It decrypts all data, and is on the same disk: move it to"
-            " another one, and change kek in watchword.toml"
-        )
-    print_warnings(document, session.output)
+    session.output.answer(document)
+    report = report_node(document, recovered, plan, trails, file, with_recovery_key=asked.recovery_key is not None)
+    print_report(report, session.output)
     return RestoreExit.OK
 
 

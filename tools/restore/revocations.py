@@ -50,6 +50,9 @@ class Revocation:
     repeat: Repeat | access.Repetition | None = None
     file: tuple[str, bytes] | None = None
     gains: bool = False
+    # Only for the other differences: whom one concerns, and whether it is a user or a device that was added.
+    user: str = ""
+    is_addition: bool = False
 
 
 @dataclass(frozen=True, slots=True)

@@ -20,7 +20,9 @@ from tools.restore.arguments import RestoreArguments, RestoreExit
 from tools.restore.fetching import Wanted
 from tools.restore.keys import Keys
 from tools.restore.preparation import Prepared, Purpose, prepare
+from tools.restore.report_form import print_report
 from tools.restore.request import Request
+from tools.restore.restore_report import report_dry_run
 from tools.restore.site_folder import folder_of
 
 
@@ -31,7 +33,11 @@ def read_source(
     wanted = Wanted(until, asked.stored_before_ms, choice, asked.recovery_key_files)
     purpose = Purpose.DRY_RUN if asked.dry_run else Purpose.REHEARSAL if asked.trial else Purpose.RESTORE
     request = Request(asked.source, keys, wanted, asked.after_break_in, node_directory, asked.keep_one_time_codes)
-    return prepare(request, purpose, output, now_ms)
+    prepared = prepare(request, purpose, output, now_ms)
+    if purpose is not Purpose.DRY_RUN:
+        for suggestion in prepared.later.better_sources:
+            output.note(f"Nothing is written yet, and {suggestion}.")
+    return prepared
 
 
 def options_in(asked: RestoreArguments) -> Options:
@@ -85,8 +91,8 @@ def write_node(plan: Plan, made: Restoration, output: Output, now_ms: int) -> No
         write_restored(RealFiles(), plan, made, os.urandom, now_ms, progress.part)
 
 
-def end_dry_run(prepared: Prepared, document: dict[str, Any], output: Output) -> int:
+def end_dry_run(document: dict[str, Any], output: Output) -> int:
     of_node = dict.fromkeys(("incarnation_id", "member_id", "config", "profile", "kek"))
-    output.answer(document | of_node | {"dry_run": True}, *report.dry_run_lines(document, prepared.recovered))
-    report.print_warnings(document, output)
+    output.answer(document | of_node | {"dry_run": True})
+    print_report(report_dry_run(document), output)
     return RestoreExit.OK

@@ -35,10 +35,10 @@ def carry_over(directory: Path, source: Path | None, restored: State) -> list[st
             for name, files in _trails(former, restored):
                 if not _has_trail(directory, name):
                     _copy(files, directory / name)
-                    lines.append(f"The earlier audit trail was copied from {files[0].parent}.")
+                    lines.append(f"Audit trail: copied from {former}.")
         except OSError as error:
             lines.append(f"warning: the audit trail in {former} was not copied: {error.strerror}")
-    return lines or ["No earlier audit trail was found here, so searches begin at this restore."]
+    return [*dict.fromkeys(lines)] or ["Audit trail: none was found here, so searches begin at this restore."]
 
 
 def _has_trail(directory: Path, name: str) -> bool:

@@ -32,7 +32,8 @@ from tools.output import Output
 from tools.restore import in_container, steps, trial_record
 from tools.restore.arguments import RestoreArguments, RestoreExit
 from tools.restore.keys import of_restore
-from tools.restore.report import print_warnings
+from tools.restore.report_form import Report, print_report
+from tools.restore.statements import describe_loss
 from tools.session import Session
 from tools.site.check import checked
 from watchword.errors import InvalidArgument
@@ -71,12 +72,11 @@ def rehearse(session: Session, asked: RestoreArguments) -> int:
         observed = asyncio.run(_start(host, node.name, began_s, output))
         host.finish()
     record = trial_record.record_of(trial, document, made.state, observed, prepared.failures)
-    to_do = trial_record.next_steps(
-        observed, document, _address_towards(networks[0]) if networks else None, in_container=bool(host.container)
-    )
-    lines = (*trial_record.lines_of(record), "", *to_do)
-    output.answer(document | {"services": observed.running, "join": None, "trial": record}, *lines)
-    print_warnings(document, output)
+    address = _address_towards(networks[0]) if networks else None
+    tasks = trial_record.list_tasks(observed, document, address, in_container=bool(host.container))
+    facts = [*trial_record.lines_of(record, describe_loss(document))]
+    output.answer(document | {"services": observed.running, "join": None, "trial": record})
+    print_report(Report(trial_record.describe_result(record), facts, document["warnings"], [*tasks]), output)
     return RestoreExit.OK if record["ok"] else RestoreExit.NOT_GOOD
 
 

@@ -11,6 +11,7 @@ from cluster.state.site.records import NEEDS
 from frontends.site.running import services_of
 from tools.output import indented
 from tools.restore.report import LISTED_MAX, counted
+from tools.restore.report_form import Task
 from tools.times import duration, moment
 from watchword.machines import web_certificates
 from watchword.v1.site_pb2 import ListMachinesResponse
@@ -82,9 +83,16 @@ def _checks(
     yield "user sign-in", NOT_CHECKED, "this needs a user's password and code"
 
 
-def lines_of(record: dict[str, Any]) -> Iterator[str]:
+def describe_result(record: dict[str, Any]) -> str:
+    if record["ok"]:
+        return f"Rehearsal passed: a copy of the site is running on {record['machine']}."
+    return f"Rehearsal FAILED: a copy of the site is running on {record['machine']}, but a check has failed."
+
+
+def lines_of(record: dict[str, Any], loss: str) -> Iterator[str]:
+    """`loss` says what was not recovered."""
     counts, age = record["counts"], duration(1000 * record["recovery_point_seconds"])
-    yield f"Record of a rehearsal: {'passed' if record['ok'] else 'FAILED'}"
+    yield "Record of the rehearsal:"
     for name, value in (
         ("Date", moment(record["began"])),
         ("Machine", f"{record['machine']}, with Watchword {record['release']}"),
@@ -96,31 +104,37 @@ def lines_of(record: dict[str, Any]) -> Iterator[str]:
         ("Answers only", ", ".join(("loopback", *record["networks"]))),
     ):
         yield f"  {name + ':':<16}{value}"
+    yield f"Not recovered: {loss}"
     for state, heading in zip(_STATES, ("Checked:", "Failed:", "Not checked:"), strict=True):
         if rows := [f"{each['name']}: {each['detail']}" for each in record["checks"] if each["state"] == state]:
             yield heading
             yield from (line for each in rows for line in indented(each))
 
 
-def next_steps(
+def list_tasks(
     observed: Observed, document: dict[str, Any], address: str | None, *, in_container: bool = False
-) -> Iterator[str]:
+) -> Iterator[Task]:
     """`address` is how the permitted computers reach this machine; None if there are none."""
-    yield "The rehearsal is running. Wrong passwords count in the real directory."
+    signing_in = ["Sign in as a real user. Wrong passwords count in the real directory."]
     if document["totp_from"]:
-        yield f"Time-based tokens work at the rehearsal from {moment(document['totp_from'])} on."
+        signing_in.append(f"Time-based tokens work at the rehearsal from {moment(document['totp_from'])} on.")
     if document["hotp_tokens"]:
-        yield f"Counter-based tokens have skipped {document['counter_jump']} codes at the rehearsal."
+        signing_in.append(f"Counter-based tokens have skipped {document['counter_jump']} codes at the rehearsal.")
     if in_container:
-        yield "It answers only inside this container. Reach it with `kubectl port-forward`."
-        yield "Test a program with a throwaway copy of its profile, because that copy will refuse the live site."
+        signing_in.append("It answers only inside this container. Reach it with `kubectl port-forward`.")
     elif address is None:
-        yield "It answers only on this machine. To test from another computer, end it and repeat with --allow."
-    if names := sorted({each.host for each in web_certificates(observed.machines)}):
-        yield "To test in a browser, add this line to the hosts file of the test computer, and remove it afterward:"
-        yield f"  {address or '127.0.0.1'} {' '.join(names)}"
+        signing_in.append("It answers only on this machine. For another computer, end it and repeat with --allow.")
+    yield Task(" ".join(signing_in))
+    if in_container:
+        yield Task("Test a program with a throwaway copy of its profile, because that copy will refuse the live site.")
+    if names := sorted({certificate.host for certificate in web_certificates(observed.machines)}):
+        yield Task(
+            "To test in a browser, add this line to the hosts file of the test computer, and remove it afterward:",
+            commands=[f"{address or '127.0.0.1'} {' '.join(names)}"],
+        )
     if "radius" in observed.running and not in_container:
-        yield "To test RADIUS from a computer that is not a gateway, add it to the rehearsal, which prints its secret:"
-        yield f"  watchword application add trial-test --radius {'ADDRESS' if address else '127.0.0.1'}"
-    yield "To end the rehearsal and erase its keys:"
-    yield "  watchword leave"
+        yield Task(
+            "To test RADIUS from a computer that is not a gateway, add it to the rehearsal, which prints its secret:",
+            commands=[f"watchword application add trial-test --radius {'ADDRESS' if address else '127.0.0.1'}"],
+        )
+    yield Task("End the rehearsal, which erases its keys:", commands=["watchword leave"])

@@ -23,10 +23,19 @@ from tools.nodes.joining import options_of
 from tools.output import Output
 from tools.restore import addresses, break_in, in_container, old_site, steps
 from tools.restore.arguments import RestoreArguments, RestoreExit
-from tools.restore.break_in_report import LAST_LINES
+from tools.restore.break_in_report import LAST_TASK
 from tools.restore.keys import Keys, of_restore
 from tools.restore.preparation import Prepared
-from tools.restore.report import NOT_FENCED, print_warnings, summary_of
+from tools.restore.report_form import Report, Task, print_report
+from tools.restore.restore_report import (
+    DETAILS_FILE,
+    KEEP_FORMER_NODES_OFF,
+    check_authenticity,
+    has_moved,
+    list_later_tasks,
+    write_details,
+)
+from tools.restore.statements import describe_backups, describe_data
 from tools.restore.trails import carry_over
 from tools.session import Session
 from tools.times import moment
@@ -44,11 +53,24 @@ MAY_BE_STOLEN: Final = (
 
 @dataclass(slots=True)
 class _Begun:
-    """What a restore was asked for and has reported. It is stored before the node, for the next run to continue."""
+    """What a restore was asked for and has found. It is stored before the node, for the next run to continue.
+
+    `lines` are the facts of the report that the document lacks.
+    """
 
     arguments: dict[str, str]
     document: dict[str, Any]
     lines: list[str]
+    is_moved: bool = True
+
+
+@dataclass(frozen=True, slots=True)
+class _Started:
+    """What is known once the services run: the rest of the JSON document, further facts, and how machines join."""
+
+    document: dict[str, Any]
+    facts: list[str]
+    joining: Task
 
 
 def restore_machine(session: Session, asked: RestoreArguments) -> int:
@@ -56,21 +78,38 @@ def restore_machine(session: Session, asked: RestoreArguments) -> int:
     host, output = hosts.this_host(), session.output
     if asked.dry_run:
         _, prepared, plan = _plan_restore(host, asked, session)
-        return steps.end_dry_run(prepared, steps.build_incarnation(prepared, plan, output, system_wall_ms())[1], output)
+        _, document = steps.build_incarnation(prepared, plan, output, system_wall_ms())
+        return steps.end_dry_run(document, output)
     with host.changing():
         host.check_free_for(_command(asked))
         begun = _continued(host, asked, output) if host.is_member else _restore(host, asked, session)
-        if not output.as_json:
-            output.answer({}, *begun.lines, "")
-        output.note("Starting the node and the services.")
-        started, lines = asyncio.run(_start(host, asked, output))
-        output.answer(begun.document | started, *lines)  # it may have the only copy of a new passphrase
+        point = moment(begun.document["recovery_point"])
+        output.note(f"Starting the node and the services, with the data of {point}.")
+        started = asyncio.run(_start(host, asked, output))
+        document = begun.document | started.document
+        # Both may have the only copy of a new passphrase.
+        output.answer(document)
+        print_report(_build_report(host, asked, begun, started), output)
         host.finish()
         break_in.forget(host)
-    print_warnings(begun.document, output)
-    if asked.after_break_in and not output.as_json:
-        output.answer({}, *LAST_LINES)
     return RestoreExit.OK
+
+
+def _build_report(host: Host, asked: RestoreArguments, begun: _Begun, started: _Started) -> Report:
+    document = begun.document
+    details = host.node / DETAILS_FILE
+    file = str(details) if details.exists() else None
+    tasks = [KEEP_FORMER_NODES_OFF]
+    if asked.recovery_key:
+        tasks.append(check_authenticity(document))
+    tasks.append(started.joining)
+    tasks += list_later_tasks(document, file, started.document["address_changes"], is_moved=begun.is_moved)
+    if asked.after_break_in:
+        tasks.append(LAST_TASK)
+    services = ", ".join(started.document["services"])
+    result = f"Restored: {document['name']} is running as the first node" + (f", with {services}." if services else ".")
+    facts = [*describe_data(document), describe_backups(document), *begun.lines, *started.facts]
+    return Report(result, facts, document["warnings"], tasks)
 
 
 def _command(asked: RestoreArguments) -> str:
@@ -136,26 +175,26 @@ def _restore(host: Host, asked: RestoreArguments, session: Session) -> _Begun:
     if not asked.although_running:
         output.note("Checking that the old site has stopped.")
         checked = old_site.check_stopped(keys, prepared, asked.source, host)
+        output.note(checked.line())
     now_ms = system_wall_ms()
     made, document = steps.build_incarnation(prepared, plan, output, now_ms)
-    lines = [
-        *summary_of(document, recovered, with_recovery_key=bool(asked.recovery_key)),
-        *([checked.line()] if checked else []),
-        NOT_FENCED,
-    ]
-    begun = _Begun(_arguments(asked), document | {"old_site": checked and checked.document()}, lines)
+    document["old_site"] = checked and checked.document()
+    begun = _Begun(_arguments(asked), document, [], has_moved(plan, recovered))
     host.begin(_command(asked))
     replace_file(host.unfinished_details, json.dumps(asdict(begun)).encode())
     if asked.after_break_in:
         break_in.keep_report(host, recovered.state, now_ms)
     sealing.store(host, key_text(plan.kek).encode())
     steps.write_node(plan, made, output, now_ms)
+    site_file = addresses.site_file_of(made.state)
+    write_details(
+        host.node, document, addresses.changes_for(site_file, str(plan.node.client), host.is_in_subnet), output
+    )
     begun.lines += [break_in.NO_TRAIL] if asked.after_break_in else carry_over(host.node, asked.source, made.state)
     return begun
 
 
-async def _start(host: Host, asked: RestoreArguments, output: Output) -> tuple[dict[str, Any], list[str]]:
-    """Returns the rest of the result, for --json and as lines."""
+async def _start(host: Host, asked: RestoreArguments, output: Output) -> _Started:
     hand_over(host.node, host.node.parent)
     node = load_configuration(host.config)
     await starting.start_node(host, node.options.name)
@@ -164,13 +203,10 @@ async def _start(host: Host, asked: RestoreArguments, output: Output) -> tuple[d
         running = await starting.start_services(host, node.options.name, node.client.host, output)
         moved = addresses.changes_for((await client.get_site()).file, str(node.client), host.is_in_subnet)
         join = None if host.container else await starting.join_command(host, client)
-    runs = f"This machine runs a node{''.join(f', {each}' for each in running)}."
     document |= {"address_changes": moved, "services": running, "join": join}
-    return document, [
-        runs,
-        "",
-        *addresses.lines_of(moved),
-        "",
-        *lines,
-        *(starting.join_lines(join) if join else [in_container.JOINING]),
-    ]
+    if join is None:
+        joining = Task(in_container.JOINING)
+    else:
+        text, *commands = starting.join_lines(join)
+        joining = Task(text, commands=[command.removeprefix("  ") for command in commands])
+    return _Started(document, lines, joining)

@@ -78,7 +78,7 @@ def test_a_rehearsal_on_renamed_files_fails(company: Company, export: Path) -> N
 
     done = spare.attempt(f"watchword restore --kit /share/{KIT} /share/copy --trial", site.passphrase)
 
-    assert (done.returncode, "rehearsal: FAILED" in done.stdout, "were renamed" in done.stdout) == (1, True, True), done
+    assert (done.returncode, "Rehearsal FAILED" in done.stdout, "were renamed" in done.stdout) == (1, True, True), done
     spare.remove()
 
 
@@ -90,7 +90,7 @@ def test_the_site_is_restored_by_the_run_book(company: Company) -> None:
 
     screen = typed(first, f"stty columns 80; {command}", {"": site.passphrase})
     (site.lab.folder / "dry-run.screen").write_text(screen)
-    assert ("anna" in screen.partition("are undone")[2], "warning" in screen) == (True, False), screen
+    assert ("anna" in screen.partition("Repeat these changes")[2], "warning" in screen) == (True, False), screen
     first.run("watchword status --check")
     for each in reversed(site.machines):
         each.run(f"{from_manual('restore.md', 'leave')} --yes")
@@ -124,7 +124,7 @@ def test_an_untouched_program_signs_in_after_each_of_two_restores_from_a_snapsho
             each.run(f"{from_manual('restore.md', 'leave')} --yes")
         command = f"watchword restore --kit /share/{KIT} /share/snapshot --at {at}"
         (site.lab.folder / "restore.screen").write_text(screen := typed(first, command, {"": site.passphrase}))
-        assert (f"bob@{DOMAIN} was disabled" in screen, "backups to /mnt/backups" in screen) == (True, True), screen
+        assert (f"bob@{DOMAIN} was disabled" in screen, "names /mnt/backups" in screen) == (True, True), screen
         site.join(screen)
         site.settle(3)
         assert not any(map(is_accepted, used))

@@ -109,9 +109,9 @@ def start(company: Company, trial: Trial) -> None:
     command = f"stty columns 80; {of_manual('trial')} --allow {GATEWAY}"
     screen = typed(trial.machine, command, {"": company.site.passphrase})
     (company.site.lab.folder / "trial.screen").write_text(screen)
-    assert "Record of a rehearsal: passed" in screen
+    assert "Rehearsal passed:" in screen
     assert f"directory ldap://dc1.{DOMAIN}" in screen.partition("Not checked:")[0]
-    trial.hosts_line = re.search(rf"^  ({trial.machine.address} {domain.WEB_NAME})$", screen, re.MULTILINE)[1]
+    trial.hosts_line = re.search(rf"^   ({trial.machine.address} {domain.WEB_NAME})$", screen, re.MULTILINE)[1]
     trial.secret = json.loads(trial.machine.run(f"{of_manual('gateway')} --json"))["secret"]
     for _ in range(SKIPPED_CODES):
         trial.carol.code()

@@ -111,10 +111,14 @@ class FolderHost(Host):
     def _environment(self):
         return {"CREDENTIALS_DIRECTORY": str(self.root / "credentials"), "WATCHWORD_PROFILE": str(self.profile)}
 
-    def run(self, *words, stdin="", typed=None):
-        """Run a command as root would here. `typed`: the lines that are entered at a terminal."""
+    def run(self, *words, stdin="", typed=None, on_screen=False):
+        """Run a command as root would here. `typed`: the lines that are entered at a terminal.
+
+        With `on_screen`, both streams go to one terminal of 80 columns.
+        """
         source = io.StringIO(stdin) if typed is None else Terminal("".join(f"{line}\n" for line in typed))
-        stdout, stderr = io.StringIO(), io.StringIO()
+        stdout = Terminal() if on_screen else io.StringIO()
+        stderr = stdout if on_screen else io.StringIO()
         with (
             mock.patch.object(hosts, "this_host", return_value=self),
             mock.patch.dict(os.environ, self._environment()),

@@ -1,0 +1,143 @@
+"""The report of a restore for people: its form, its changes to repeat, and its file."""
+
+import re
+
+import pytest
+
+from cluster.state.clients.commands import RevokeClient
+from cluster.state.core.codec import pack, pack_group
+from cluster.state.tokens.commands import AddToken
+from cluster.state.tokens.records import TokenType
+from cluster.state.users.commands import AddUser, DeleteUser
+from datastore.files import RealFiles
+from datastore.keys import key_text, write_kek_file
+from tests.support.node.stopped import KEK, NOW, SECOND, stopped_node, write_copy
+from tools.main import run
+from tools.restore import restore_report, restore_run, statements
+from tools.restore.differences import Change
+
+AT = "2026-09-21T14:13:29Z"
+NEW_USERS = [f"new-{number:02}" for number in range(30)]
+
+
+class Share:
+    """A backup folder with the backup of entry 9, and optionally a later one."""
+
+    def __init__(self, tmp_path, capsys):
+        (tmp_path / "old").mkdir()
+        (tmp_path / "new").mkdir(mode=0o700)
+        self.node = stopped_node(tmp_path / "old")
+        self.node.append(9)
+        self.folder = tmp_path / "share"
+        self.folder.mkdir()
+        self.node.backup(self.folder / "earlier.backup", 9)
+        self.kek = tmp_path / "kek"
+        write_kek_file(RealFiles(), str(self.kek), key_text(KEK))
+        self.directory = tmp_path / "new" / "node-1"
+        self.details = self.directory / "restore-report.txt"
+        self.capsys = capsys
+
+    def change_later(self, *commands):
+        later = self.node.state_at(9)
+        packed = [
+            pack(command, request_id=f"later-{number}", client=self.node.operator, generated=bytes([number]) * 30)
+            if isinstance(command, AddToken)
+            else pack(command, request_id=f"later-{number}", client=self.node.operator)
+            for number, command in enumerate(commands)
+        ]
+        later.apply(10, 1, NOW + 10 * SECOND, [pack_group(packed)])
+        write_copy(self.folder / "later.backup", self.node.identity, later)
+
+    def restore(self, *options):
+        words = [self.folder, "--dir", self.directory, "--kek", self.kek, "--at", AT, *options]
+        assert run(["restore", *map(str, words)]) == 0
+        return self.capsys.readouterr().out
+
+
+@pytest.fixture
+def share(tmp_path, capsys, monkeypatch):
+    monkeypatch.setenv("WATCHWORD_PROFILE", str(tmp_path / "no-profile"))
+    monkeypatch.setattr(restore_run, "system_wall_ms", lambda: NOW + 100 * SECOND)
+    return Share(tmp_path, capsys)
+
+
+def test_the_result_is_first_and_the_numbered_tasks_are_last(share):
+    share.change_later(RevokeClient("vpn"))
+
+    facts, tasks = share.restore().split("What to do:\n")
+
+    assert facts.startswith("Restored: node-1 is the first node")
+    assert "Not recovered: 1 change and the sign-ins up to 2026-09-21 14:13:30Z" in facts
+    numbers = [line.partition(".")[0] for line in tasks.splitlines() if not line.startswith("   ")]
+    assert numbers == [str(number) for number in range(1, len(numbers) + 1)]
+    assert re.search(r"Start the node:\n   \S", tasks)
+
+
+def test_only_additions_are_summarized_and_the_private_file_has_them_all(share):
+    deleted = [f"user-{number}" for number in range(4, 10)]
+    share.change_later(*map(AddUser, NEW_USERS), *map(DeleteUser, deleted), RevokeClient("vpn"))
+
+    printed = share.restore()
+
+    assert [user for user in deleted if f"- {user}: " not in printed] == []
+    assert "the certificate vpn was revoked" in printed
+    assert [user for user in NEW_USERS if user in printed] == []
+    assert f"Add the 30 later users and devices again that {share.details} lists" in printed
+    assert [user for user in (*NEW_USERS, *deleted) if f"- {user}: " not in share.details.read_text()] == []
+    assert share.details.stat().st_mode & 0o777 == 0o600
+
+
+def test_a_dry_run_prints_everything_and_writes_nothing(share):
+    share.change_later(*map(AddUser, NEW_USERS))
+
+    printed = share.restore("--dry-run")
+
+    assert printed.startswith("Dry run: nothing was changed.")
+    assert [user for user in NEW_USERS if f"- {user}: " not in printed] == []
+    assert list(share.directory.parent.iterdir()) == []
+
+
+def test_without_the_file_nothing_is_summarized(share, monkeypatch):
+    def fail(*_):
+        raise OSError(28, "No space left on device")
+
+    monkeypatch.setattr(restore_report, "replace_file", fail)
+    share.change_later(*map(AddUser, NEW_USERS))
+
+    printed = share.restore()
+
+    assert [user for user in NEW_USERS if f"- {user}: " not in printed] == []
+
+
+def test_changes_are_grouped_by_user(share):
+    tokens = [AddToken("user-5", TokenType.HOTP, period_s=0, secret=bytes([number]) * 20) for number in (1, 2)]
+    share.change_later(tokens[0], AddUser("bob"), tokens[1])
+
+    items = re.findall(r"(?m)^   - ([\w-]+): (.*)", share.restore())
+
+    assert [(user, changes.count("; ") + 1) for user, changes in items] == [("bob", 1), ("user-5", 2)], items
+
+
+def row_of(change):
+    return change._asdict() | {"incarnation": 2, "may_be_forged": False}
+
+
+def test_machines_that_left_are_no_changes_to_repeat_but_the_others_are_named():
+    changes = [Change("machine_removed", name, f"the machine {name} was removed") for name in ("vpn-1", "vpn-2")]
+    document = {"name": "vpn-1", "undone": [row_of(change) for change in changes]}
+
+    (task,) = statements.list_change_tasks(document)
+
+    assert "are valid again: vpn-2." in task.text
+
+
+@pytest.mark.parametrize("entries_lost", [None, 0, 7])
+def test_later_data_from_another_place_is_never_denied(entries_lost):
+    document = {
+        "name": "vpn-1",
+        "undone": [row_of(Change("user_disabled", "bob", "disabled", "bob"))],
+        "compared_until": NOW,
+        "entries_lost": entries_lost,
+    }
+
+    assert statements.describe_loss(document).startswith("1 change and the sign-ins up to")

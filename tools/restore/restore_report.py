@@ -1,0 +1,121 @@
+"""The reports of `watchword restore` and of its dry run, and the file with their details."""
+
+from collections.abc import Iterator, Sequence
+from pathlib import Path
+from typing import Final
+
+from agent.machine.service import join_line, start_command
+from cluster.node.restore.plan import Plan
+from cluster.node.restore.state_copy import Recovered
+from cluster.services.site.node_names import file_with_names, site_names_in
+from cluster.state.members import reads as member_reads
+from datastore.private_files import replace_file
+from tools.output import Output, command_line, program
+from tools.restore import statements
+from tools.restore.report_form import Report, Task
+from tools.restore.statements import MANUAL, Document
+
+DETAILS_FILE: Final = "restore-report.txt"
+KEEP_FORMER_NODES_OFF: Final = Task("Make sure that the former nodes are off, since a restore doesn't stop them.")
+SEE_MANUAL: Final = Task(f"Check the site as {MANUAL} describes.")
+
+
+def write_details(directory: Path, document: Document, address_changes: Sequence[str], output: Output) -> str | None:
+    """Write the details into the new node's directory, and return the file's path. None if that has failed."""
+    path = directory / DETAILS_FILE
+    text = "\n".join(statements.list_details(document, address_changes))
+    try:
+        replace_file(path, f"{text}\n".encode(errors="replace"))
+    except OSError as error:
+        output.note(f"warning: {path} can't be written ({error.strerror}), so the report has all changes")
+        return None
+    return str(path)
+
+
+def has_moved(plan: Plan, recovered: Recovered) -> bool:
+    """Whether no former node had the new node's address."""
+    former_addresses = {member.client_address for member in member_reads.members(recovered.state).values()}
+    return str(plan.node.client) not in former_addresses
+
+
+def list_later_tasks(
+    document: Document, file: str | None, address_changes: Sequence[str], *, is_moved: bool
+) -> Iterator[Task]:
+    """What follows once the nodes run. `file` has the details."""
+    yield from statements.list_change_tasks(document, file)
+    if is_moved and file is not None:
+        yield Task(f"This node has a new address. Enter it in the places that {file} lists.")
+    elif is_moved:
+        yield Task("This node has a new address:", items=address_changes)
+    yield from statements.list_code_tasks(document)
+    yield SEE_MANUAL
+
+
+def check_authenticity(document: Document) -> Task:
+    """The public recovery key is enough to forge a backup."""
+    return Task(
+        "A recovery key does not prove who made the backup. Before users sign in, check that the operators are yours"
+        f" ({', '.join(document['operators']) or 'none'}), and that a client's ca.pem has the SHA-256"
+        f" {document['root_sha256']}:",
+        commands=["openssl x509 -in ca.pem -noout -fingerprint -sha256"],
+    )
+
+
+def report_dry_run(document: Document) -> Report:
+    """It lists every change, since it writes no file."""
+    tasks = [
+        Task("If this is the data that you want, stop the old nodes, and repeat the command without --dry-run."),
+        *statements.list_change_tasks(document),
+        *statements.list_code_tasks(document),
+    ]
+    facts = [*statements.describe_data(document), statements.describe_backups(document)]
+    result = "Dry run: nothing was changed. A restore would have this result."
+    return Report(result, facts, document["warnings"], tasks)
+
+
+def report_node(
+    document: Document,
+    recovered: Recovered,
+    plan: Plan,
+    further_facts: Sequence[str],
+    file: str | None,
+    *,
+    with_recovery_key: bool,
+) -> Report:
+    """The report of a restore with --dir, which starts nothing."""
+    facts = [*statements.describe_data(document), statements.describe_backups(document), *further_facts]
+    if document["profile"]:
+        facts.append(f"A new profile is {document['profile']}.")
+    tasks = [KEEP_FORMER_NODES_OFF]
+    if with_recovery_key:
+        tasks.append(check_authenticity(document))
+    if plan.writes_kek:
+        tasks.append(
+            Task(
+                f"{document['kek']} is a new key-encryption key, which decrypts all data. Move it to another disk, and"
+                " change kek in watchword.toml."
+            )
+        )
+    tasks.append(Task("Start the node:", commands=[_start_command(plan, document["config"])]))
+    tasks.append(
+        Task(
+            "Add each other node with a token from here, and an empty directory there:",
+            commands=[f"{program()} node invite", join_line()],
+        )
+    )
+    if not plan.tables and not document["backup_folder"]:
+        tasks.append(Task("Nothing is backed up until you add the table [backups] to the node's configuration."))
+    elif not plan.tables:
+        tasks.append(Task("Nothing is backed up until you start this machine's agent."))
+    # A backup lacks the names that were given with --host.
+    if not plan.node.further_hosts and not site_names_in(file_with_names(recovered.state)):
+        tasks.append(Task("If clients use a load balancer, add its name to nodes.certificate_names."))
+    tasks += list_later_tasks(document, file, document["address_changes"], is_moved=has_moved(plan, recovered))
+    result = f"Restored: {document['name']} is the first node of the cluster, and is not running yet."
+    return Report(result, facts, document["warnings"], tasks)
+
+
+def _start_command(plan: Plan, config: str) -> str:
+    if plan.tables:  # only a development cluster has any
+        return command_line("up", "--dir", str(plan.directory.parent))
+    return start_command(plan.kek_spec) or command_line("serve", "--config", config)
