@@ -13,7 +13,7 @@ from connectors.errors import DirectoryRefused
 from connectors.ldap_entries import LdapEntry
 
 MAPPING = AttributeOptions(user_name=("userPrincipalName", "sAMAccountName"))
-ASKED = (*active_directory.ATTRIBUTES, *MAPPING.user_name, *MAPPING.phones, *MAPPING.mail, *MAPPING.language)
+ASKED = (*active_directory.ATTRIBUTES, *MAPPING.user_name, *MAPPING.phone_attributes, *MAPPING.mail, *MAPPING.language)
 ITEM = ItemOptions("staff", country="DE", mail=True)
 NOW_S = 1_700_000_000.0
 
