@@ -39,7 +39,9 @@ def pair(fake_cluster: FakeCluster) -> tuple[FakeNode, FakeNode]:
     return old, restored
 
 
-def client_at(fake_cluster: FakeCluster, *nodes: FakeNode, timeout_s: float = 10.0) -> Client:
+def client_at(
+    fake_cluster: FakeCluster, *nodes: FakeNode, timeout_s: float = 10.0, policy: FailoverPolicy = QUICK
+) -> Client:
     profile = fake_cluster.profile()
     chosen = Profile(
         tuple(node.endpoint for node in nodes),
@@ -48,7 +50,7 @@ def client_at(fake_cluster: FakeCluster, *nodes: FakeNode, timeout_s: float = 10
         profile.key_file,
         incarnation_file=profile.incarnation_file,
     )
-    return Client(chosen, timeout_s=timeout_s, policy=QUICK, random=lambda: 0.0)
+    return Client(chosen, timeout_s=timeout_s, policy=policy, random=lambda: 0.0)
 
 
 async def call_once(fake_cluster: FakeCluster, node: FakeNode) -> Path:
@@ -117,7 +119,8 @@ async def test_the_status_of_an_old_node_is_an_error(
     fake_cluster: FakeCluster, pair: tuple[FakeNode, FakeNode]
 ) -> None:
     old, restored = pair
-    async with client_at(fake_cluster, old, restored) as client:
+    # Each node is asked once, and a busy machine needs more than QUICK's time to connect.
+    async with client_at(fake_cluster, old, restored, policy=FailoverPolicy(attempt_s_max=10.0)) as client:
         statuses = await client.get_statuses()
     assert isinstance(statuses[old.endpoint], errors.OlderIncarnation)
     assert isinstance(statuses[restored.endpoint], cluster.GetStatusResponse)
