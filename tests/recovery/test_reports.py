@@ -55,12 +55,14 @@ def test_a_plain_restore_fits_on_a_screen_and_a_second_one_lists_only_what_peopl
 
     changes = [line for line in report.splitlines() if line.startswith("   - ")]
     assert changes == ["   - ben: the user ben was disabled"], report
+    assert "\n   watchword user disable USER\n" in report
 
     before_writing, report = restore("single", single)
 
     assert "to keep it, restore from that folder" in " ".join(before_writing.split())
     assert "the user ben was disabled" in report
     assert "no later" not in report
+    assert "If you want the data that the warning names" in report
 
     single.write_bytes(single.read_bytes()[:-100])
     drill = first.run("drill", "--kit", kit, "--from", single, stdin=made["passphrase"], on_screen=True)

@@ -118,6 +118,14 @@ def test_changes_are_grouped_by_user(share):
     assert [(user, changes.count("; ") + 1) for user, changes in items] == [("bob", 1), ("user-5", 2)], items
 
 
+@pytest.mark.parametrize("command", statements.COMMANDS_BY_KIND.values())
+def test_the_commands_that_repeat_changes_exist(command, capsys):
+    _, group, verb, *_, placeholder = command.split()
+
+    assert run([group, verb, "--help"]) == 0
+    assert placeholder in capsys.readouterr().out.splitlines()[0]
+
+
 def row_of(change):
     return change._asdict() | {"incarnation": 2, "may_be_forged": False}
 

@@ -17,7 +17,7 @@ from tools.restore.statements import MANUAL, Document
 
 DETAILS_FILE: Final = "restore-report.txt"
 KEEP_FORMER_NODES_OFF: Final = Task("Make sure that the former nodes are off, since a restore doesn't stop them.")
-SEE_MANUAL: Final = Task(f"Check the site as {MANUAL} describes.")
+SEE_MANUAL: Final = Task(f"Run `watchword status`, and see {MANUAL}.")
 
 
 def write_details(directory: Path, document: Document, address_changes: Sequence[str], output: Output) -> str | None:

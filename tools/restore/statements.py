@@ -18,6 +18,18 @@ ChangeRow: TypeAlias = dict[str, Any]
 
 MANUAL: Final = "docs/restore.md#after-the-restore"
 ADDITIONS_SHOWN_MAX: Final = 3
+# The kinds of changes that one command repeats. Names stay placeholders, since later data may be forged.
+COMMANDS_BY_KIND: Final = {
+    "user_disabled": "watchword user disable USER",
+    "user_deleted": "watchword user delete USER",
+    "user_blocked": "watchword user block USER",
+    "phone_lost": "watchword user lost USER",
+    "token_deleted": "watchword token delete --final TOKEN_ID",
+    "token_disabled": "watchword token disable TOKEN_ID",
+    "token_unassigned": "watchword token unassign SERIAL",
+    "client_revoked": "watchword client revoke NAME",
+    "api_key_revoked": "watchword api-key revoke NAME",
+}
 
 
 # Facts
@@ -97,21 +109,27 @@ def _describe_change(row: ChangeRow) -> str:
 def list_change_tasks(document: Document, file: str | None = None) -> Iterator[Task]:
     """Ask for the undone changes. With a `file` that lists them all, many additions are only counted."""
     if document["undone"] is None:
-        yield Task("Repeat all changes since the recovery point, above all where access was disabled or revoked.")
+        yield Task("Repeat any later changes that your own records show, above all where access was ended.")
         return
     rows = list_changes(document)
     additions = [row for row in rows if row.get("is_addition")]
     others = [row for row in rows if not row.get("is_addition")]
     if others:
-        yield Task("Repeat these changes. Until then, access that they ended works again:", items=group_by_user(others))
+        kinds = {row["kind"] for row in others}
+        yield Task(
+            "Repeat these changes. Until then, access that they ended works again:",
+            items=group_by_user(others),
+            commands=[command for kind, command in COMMANDS_BY_KIND.items() if kind in kinds],
+        )
     if file is not None and len(additions) > ADDITIONS_SHOWN_MAX:
         yield Task(f"Add the {len(additions):,} later users and devices again that {file} lists.")
     elif additions:
         yield Task("Add these users and devices again:", items=group_by_user(additions))
     if machines := list_former_machines(document):
         yield Task(
-            f"The former certificates of these machines are valid again: {', '.join(machines)}. Let each one join, or"
-            " run `watchword machine remove NAME`."
+            f"These machines had left or were removed, and their certificates are valid again: {', '.join(machines)}."
+            " Remove each one that won't join:",
+            commands=["watchword machine remove NAME"],
         )
 
 

@@ -36,7 +36,7 @@ def read_source(
     prepared = prepare(request, purpose, output, now_ms)
     if purpose is not Purpose.DRY_RUN:
         for suggestion in prepared.later.better_sources:
-            output.note(f"Nothing is written yet, and {suggestion}.")
+            output.note(f"Nothing is written yet, and Ctrl-C stops this: {suggestion}.")
     return prepared
 
 

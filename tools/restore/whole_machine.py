@@ -49,6 +49,11 @@ MAY_BE_STOLEN: Final = (
     "if the given key was replaced because of a break-in or a theft, this restore brings back the stolen certificates"
     " and secrets; in that case, restore again, and add --after-break-in"
 )
+RESTORE_AGAIN: Final = Task(
+    "If you want the data that the warning names, skip the other steps. Run this, and then restore from that place:",
+    commands=["watchword leave --force"],
+)
+STOP_FORMER_NODES: Final = Task("Run `watchword leave --force` on each other machine that still has its node.")
 
 
 @dataclass(slots=True)
@@ -62,6 +67,7 @@ class _Begun:
     document: dict[str, Any]
     lines: list[str]
     is_moved: bool = True
+    has_better_source: bool = False
 
 
 @dataclass(frozen=True, slots=True)
@@ -99,7 +105,8 @@ def _build_report(host: Host, asked: RestoreArguments, begun: _Begun, started: _
     document = begun.document
     details = host.node / DETAILS_FILE
     file = str(details) if details.exists() else None
-    tasks = [KEEP_FORMER_NODES_OFF]
+    tasks = [RESTORE_AGAIN] if begun.has_better_source else []
+    tasks.append(KEEP_FORMER_NODES_OFF if host.container else STOP_FORMER_NODES)
     if asked.recovery_key:
         tasks.append(check_authenticity(document))
     tasks.append(started.joining)
@@ -179,7 +186,7 @@ def _restore(host: Host, asked: RestoreArguments, session: Session) -> _Begun:
     now_ms = system_wall_ms()
     made, document = steps.build_incarnation(prepared, plan, output, now_ms)
     document["old_site"] = checked and checked.document()
-    begun = _Begun(_arguments(asked), document, [], has_moved(plan, recovered))
+    begun = _Begun(_arguments(asked), document, [], has_moved(plan, recovered), bool(prepared.later.better_sources))
     host.begin(_command(asked))
     replace_file(host.unfinished_details, json.dumps(asdict(begun)).encode())
     if asked.after_break_in:
