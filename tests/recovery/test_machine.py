@@ -40,7 +40,7 @@ def test_a_machine_is_restored_with_its_own_key_and_only_the_same_restore_contin
     host.write_agent_options()
 
     host.failing.add(NODE)
-    point = re.search(r"with the data of (\S+)\.", host.run(*own).stderr)[1]
+    point = re.search(r"with the data of (.+Z)", host.run(*own).stderr)[1]
     host.failing.clear()
     for other in ((*own, "--index", index), ("restore", "--own-key", next(share.glob("*.backup")))):
         assert error_of(host.run(*other, "--json")) == "OTHER_RESTORE"
