@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-import socket
 import sys
 from asyncio.subprocess import DEVNULL, PIPE, Process
 from collections.abc import AsyncIterator
@@ -13,6 +12,7 @@ from pathlib import Path
 from typing import Final
 
 from tests.support.debian_packages import packages, program
+from tests.support.end_to_end.running import free_ports
 from tests.support.services.certificates import Authority
 
 HOST: Final = "127.0.0.1"
@@ -46,20 +46,13 @@ class SipServer:
         return f"{HOST}:{self.tls_port if transport == 'tls' else self.port}"
 
 
-def _free_ports(number: int) -> list[int]:
-    sockets = [socket.create_server((HOST, 0)) for _ in range(number)]
-    ports = [each.getsockname()[1] for each in sockets]
-    for each in sockets:
-        each.close()
-    return ports
-
-
 @asynccontextmanager
 async def sip_server(directory: Path, authority: Authority, telephone: int) -> AsyncIterator[SipServer]:
     """`telephone`: the UDP port for calls. Those with encrypted sound go to a telephone that takes no others."""
     kamailio = program("kamailio", "kamailio")
     packages("kamailio-tls-modules")
-    port, tls_port, encrypted = _free_ports(3)
+    port = free_ports()  # the kernel could give one of its own choice to a client before Kamailio listens
+    tls_port, encrypted = port + 1, port + 2
     leaf = authority.leaf()
     (directory / "key.pem").write_bytes(leaf.key_pem)
     (directory / "certificate.pem").write_bytes(leaf.certificate_pem)
