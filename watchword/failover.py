@@ -136,8 +136,10 @@ class Failover:
         return Attempt(endpoint, delay_s, min(left_s, self._policy.attempt_s_max))
 
     def failed(self, *, overloaded: bool = False, retry_after_s: float = 0.0) -> None:
-        """Note that the last attempt got no decision. `overloaded` says that the node's queue was full."""
-        assert self._attempts, "an attempt must precede its failure"
+        """Note that an attempt got no decision. `overloaded` says that the node's queue was full.
+
+        The attempt may be older than this object: a call gets a new one when a name's addresses become known.
+        """
         self._overloads += overloaded
         self._retry_after_s = max(retry_after_s, 0.0)
         if not overloaded and self._attempts < self._endpoints:

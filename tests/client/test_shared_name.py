@@ -2,6 +2,7 @@
 
 import socket
 from contextlib import nullcontext
+from itertools import chain, repeat
 from unittest.mock import Mock
 
 import pytest
@@ -11,7 +12,7 @@ from tests.support.client.fake_cluster import HANG, FakeNode
 from tests.support.client.streaming import decided, each, failing
 from watchword import errors, shared_name
 from watchword.client import Client
-from watchword.failover import FailoverPolicy
+from watchword.failover import FailoverPolicy, RetryBudget
 from watchword.lookups import lookups
 from watchword.v1.authentication_pb2 import DECISION_ACCEPT, VerifyResponse
 from watchword.v1.cluster_pb2 import GetStatusResponse
@@ -46,6 +47,16 @@ async def test_a_call_leaves_a_node_that_keeps_its_connection(fake_cluster, monk
         assert (await client.verify("alice", "123456")).accepted
         assert first.asked("Verify")[0] == second.asked("Verify")[0]
         assert [*await client.get_statuses()] == [*profile.endpoints]
+
+
+async def test_two_attempts_fail_while_the_addresses_become_known(fake_cluster, monkeypatch):
+    first, _, profile = two_nodes(fake_cluster)
+    first.answers["Verify"] = [HANG]
+    record(monkeypatch, "127.0.0.1", "127.0.0.2")
+    # One hedge only, so that no new attempt begins between the two failures.
+    monkeypatch.setattr(RetryBudget, "hedge", Mock(side_effect=chain([True], repeat(False))))
+    async with Client(profile, timeout_s=30, policy=FailoverPolicy(attempt_s_max=1.0, hedge_s=0.2)) as client:
+        assert (await client.verify("alice", "123456")).accepted
 
 
 @pytest.mark.parametrize("is_stream", [False, True])
