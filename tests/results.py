@@ -213,4 +213,4 @@ if __name__ == "__main__":
     recorded = read_results(Path(sys.argv[1]))
     if not recorded:
         sys.exit(f"{sys.argv[1]} has no results: run that suite first")
-    print("\n".join(describe_durations(recorded)))  # noqa: T201
+    print("\n".join(describe_durations(recorded)))  # noqa: T201 - the command's output

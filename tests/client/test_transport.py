@@ -167,7 +167,7 @@ async def test_streams_survive_a_blocked_event_loop_at_an_impatient_node(fake_cl
         waiting = asyncio.ensure_future(anext(backup))
         await asyncio.sleep(0)
         may_continue.set()
-        time.sleep(3)  # noqa: ASYNC251
+        time.sleep(3)  # noqa: ASYNC251 - the test blocks the loop on purpose
         await waiting
         assert len([part async for part in backup]) == 4
 

@@ -40,7 +40,7 @@ async def test_a_backup_and_a_stream_of_events_survive(start, transport):
             waiting = asyncio.ensure_future(anext(backup))
             await asyncio.sleep(0)
 
-            time.sleep(BLOCKED_S)  # noqa: ASYNC251
+            time.sleep(BLOCKED_S)  # noqa: ASYNC251 - the test blocks the loop on purpose
 
             rest = [await waiting, *[response async for response in backup]]
             assert rest[-1].HasField("end")

@@ -141,10 +141,10 @@ async def release(session: Session, user: UsersArgument) -> ExitCode:
             session.output.note(line)  # a former number gets codes again
         return {"user_id": name, "barred_phones": []}
 
-    def line_of(document: dict[str, Any]) -> str:
+    def describe_release(document: dict[str, Any]) -> str:
         return f"no phone number of {document['user_id']} is barred"
 
-    return await change_users(session, user, release_one, line_of)
+    return await change_users(session, user, release_one, describe_release)
 
 
 @command(users, "confirm-phones")

@@ -91,7 +91,7 @@ class Connection(asyncio.Protocol):
             self.close()  # `asyncio.run` cancels this task at its end, if the program has not closed its client
 
     async def _hears_from_node(self) -> bool:
-        """Wait until a ping would be due, and return whether the node has sent anything, if need be after a ping."""
+        """Wait until a ping is due, send one if the node was silent, and return whether it has sent anything."""
         heard_at = self._heard_at
         await asyncio.sleep(heard_at + PING_AFTER_MS / 1000 - self._loop.time())
         if self._heard_at == heard_at:

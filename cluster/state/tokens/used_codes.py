@@ -130,7 +130,7 @@ def progress_of(token: Token, record: UsedCodes) -> Progress:
     claimed = closed - max(token.closed, 0)
     accepted = claimed - max(token.claimed, 0)
     if not token.last_used_ms or accepted == record.imported:
-        # It has got there by an import or a resynchronization, and only the record tells which.
+        # An import or a resynchronization has set this position. Only the record shows which codes were accepted.
         accepted = min(accepted, max(record.positions, default=STEP_NONE))
     return Progress(accepted, claimed, closed)
 

@@ -20,7 +20,7 @@ ip link set lo up
 
 
 def answer(code, output):
-    print(f"\n{ANSWER}{json.dumps([code, output])}", flush=True)  # noqa: T201
+    print(f"\n{ANSWER}{json.dumps([code, output])}", flush=True)  # noqa: T201 - the host reads it
 
 
 def main():
