@@ -333,7 +333,7 @@ class Agent:
             problem=self._problem,
         )
         for name, each in sorted(self._running.items()):
-            addresses = [self._reached_at(address) for address in each.plan.listen]
+            addresses = list(dict.fromkeys(map(self._reached_at, each.plan.listen)))
             report.programs.add(name=name, services=each.plan.services, addresses=addresses, problem=each.problem)
             if name == offsite.SERVICE:
                 self._offsite.add_to(report.programs[-1])

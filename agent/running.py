@@ -14,6 +14,7 @@ from agent.agent import Agent
 from agent.certificates import enroll_by_node
 from agent.children import Children
 from agent.directory import load_options, make_runtime, profile_path
+from agent.machine.host import this_host
 from agent.machine.own_profiles import renew_if_expired
 from agent.node_units import refuse_copy
 from agent.processes import Launcher
@@ -46,6 +47,8 @@ def serve(directory: Path, node: Path | None, child_module: str, *, systemd: boo
         options = msgspec.structs.replace(options, node=str(node.absolute() if node else directory / options.node))
     if options.haproxy is None:
         options = msgspec.structs.replace(options, haproxy=systemd and Path(HAPROXY_PATH).exists())
+    if (container := this_host().container) and container.ipv6:
+        options = msgspec.structs.replace(options, ipv6=True)
     log = make_logger(sys.stderr, options.log_level)
     take_standard_logs(log)
     lookups.load(directory)

@@ -20,6 +20,7 @@ CONTAINER_RUNTIME: Final = Path("/dev/shm/watchword")  # noqa: S108 - a containe
 CLIENT_PORT: Final = 7400
 PEERS_PORT_OFFSET: Final = 4  # containers ask each other at the port for clients plus this
 POLL_S: Final = 0.2
+_TRUE: Final = frozenset({"1", "true", "t", "yes", "y", "on"})  # as the command line reads a variable
 
 
 def name_of(peer: Address) -> str:
@@ -63,7 +64,10 @@ def own_peer(peers: tuple[Address, ...], host: str) -> Address:
 
 @dataclass(frozen=True, slots=True)
 class Layout:
-    """`peers` are the nodes' addresses for clients, and `own` is one of them. `names` go into certificates."""
+    """`peers` are the nodes' addresses for clients, and `own` is one of them. `names` go into certificates.
+
+    `web_tls` is the folder with the certificate for browsers. With `ipv6`, the services listen on IPv6 too.
+    """
 
     peers: tuple[Address, ...]
     own: Address
@@ -71,6 +75,8 @@ class Layout:
     runtime: Path
     backups: Path | None
     names: tuple[str, ...] = ()
+    web_tls: Path | None = None
+    ipv6: bool = False
 
     @property
     def home(self) -> Path:
@@ -124,7 +130,9 @@ class Layout:
 
 def layout_in(environment: Mapping[str, str]) -> Layout:
     """Raises InvalidArgument."""
-    peers, backups = peers_in(environment["WATCHWORD_PEERS"]), environment.get("WATCHWORD_BACKUPS")
+    peers = peers_in(environment["WATCHWORD_PEERS"])
+    backups = environment.get("WATCHWORD_BACKUPS")
+    web_tls = environment.get("WATCHWORD_WEB_TLS_DIR")
     return Layout(
         peers,
         own_peer(peers, environment.get("WATCHWORD_HOST", "")),
@@ -132,4 +140,6 @@ def layout_in(environment: Mapping[str, str]) -> Layout:
         Path(environment.get("WATCHWORD_RUNTIME") or CONTAINER_RUNTIME).absolute(),
         Path(backups).absolute() if backups else None,
         tuple(environment.get("WATCHWORD_CERTIFICATE_NAMES", "").replace(",", " ").split()),
+        web_tls=Path(web_tls).absolute() if web_tls else None,
+        ipv6=environment.get("WATCHWORD_IPV6", "").strip().lower() in _TRUE,
     )

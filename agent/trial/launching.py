@@ -82,7 +82,9 @@ def _on_loopback(options: Tables) -> Tables:
 
 
 def _loopback(listen: str) -> str:
-    return listen.replace("0.0.0.0:", "127.0.0.1:") if listen.startswith("0.0.0.0:") else listen
+    host, _, port = listen.rpartition(":")
+    loopback = {"0.0.0.0": "127.0.0.1", "[::]": "[::1]"}.get(host)  # noqa: S104 - it is replaced
+    return f"{loopback}:{port}" if loopback else listen
 
 
 def _directory_servers(directories: Sequence[Tables]) -> Iterator[Server]:

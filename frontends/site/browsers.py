@@ -103,7 +103,7 @@ def entrances_of(tables: Tables, services: Collection[str], machine: MachineOpti
         found.append(app)
     if apart:
         found.append(_console_entrance(tables, machine, found))
-    return found
+    return [replace(entrance, listen=machine.with_ipv6(entrance.listen)) for entrance in found]
 
 
 def _console_entrance(tables: Tables, machine: MachineOptions, others: Collection[Entrance]) -> Entrance:
@@ -142,7 +142,7 @@ def _entrance(tables: Tables, name: str, services: tuple[str, ...], listen: tupl
 
 
 def haproxy_options(entrances: Collection[Entrance], machine: MachineOptions) -> Tables:
-    http_listen = machine.http_listen if any(each.source == "acme" for each in entrances) else ()
+    http_listen = machine.with_ipv6(machine.http_listen) if any(each.source == "acme" for each in entrances) else ()
     listen = dict.fromkeys((*(address for each in entrances for address in each.listen), *http_listen))
     return {"hosts": [*_hosts(entrances)], "listen": [*listen], "http_listen": [*http_listen]}
 

@@ -26,9 +26,18 @@ class MachineOptions(Struct, frozen=True, forbid_unknown_fields=True):
     app_listen: Listen = ()
     console_listen: Listen = ()
     http_listen: Listen = ("0.0.0.0:80",)
+    ipv6: bool = False
     haproxy: bool | None = None
     calls_address: str = ""
     backup_folders: tuple[Annotated[str, Meta(pattern=r"^/[^\x00]*\Z")], ...] = ("/mnt", "/srv", "/var/backups")
     runtime_directory: str = ""
     log_level: Literal["debug", "info", "warning", "error"] = "info"
     mailbox: MailboxOptions | None = None
+
+    def with_ipv6(self, listen: Listen) -> Listen:
+        """Return these addresses. With `ipv6`, add `[::]` at each port that has `0.0.0.0` and no IPv6 address."""
+        if not self.ipv6:
+            return listen
+        ipv4_ports = [address.rpartition(":")[2] for address in listen if address.startswith("0.0.0.0:")]
+        ipv6_ports = {address.rpartition(":")[2] for address in listen if address.startswith("[")}
+        return (*listen, *(f"[::]:{port}" for port in ipv4_ports if port not in ipv6_ports))

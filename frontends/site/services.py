@@ -319,7 +319,7 @@ def _radius(tables: Tables, machine: MachineOptions) -> Tables:
     return {
         **own,
         **({"bind_names": sorted(filter(None, bind_names))} if passes_on else {}),
-        "listen": list(machine.radius_listen),
+        "listen": list(machine.with_ipv6(machine.radius_listen)),
         "state_key": Reference(RADIUS_STATE, "secret", (RADIUS_STATE,)),
         "clients": clients,
         **({"ldap": _password_checks(tables)} if any(each.get("password") == "ldap" for each in clients) else {}),
@@ -333,7 +333,7 @@ def _ldap(tables: Tables, machine: MachineOptions) -> Tables:
     return {
         **own,
         **(entrances_of(tables, ["portal"], MachineOptions())[0].tls_options() if borrows else {}),
-        "listen": list(machine.ldap_listen),
+        "listen": list(machine.with_ipv6(machine.ldap_listen)),
         "state_key": Reference(LDAP_STATE, "secret", (LDAP_STATE,)),
         "clients": [{"name": name, **each} for name, each in _applications(tables, "ldap")],
         "ldap": _password_checks(tables),

@@ -52,6 +52,17 @@ def container(
     create_cluster: Annotated[
         bool, _option("WATCHWORD_CREATE_CLUSTER", "", "If false, empty containers only join, or wait for a restore.")
     ] = True,
+    web_tls_dir: Annotated[
+        Path | None,
+        _option(
+            "WATCHWORD_WEB_TLS_DIR",
+            "DIR",
+            "A folder with tls.crt and tls.key. The first peer keeps them in the secrets web-certificate and web-key.",
+        ),
+    ] = None,
+    ipv6: Annotated[
+        bool, _option("WATCHWORD_IPV6", "", "If true, RADIUS, the LDAP proxy and the web pages listen on IPv6 too.")
+    ] = False,
 ) -> int:
     """Run a node and its agent in a container, until SIGTERM.
 
@@ -70,6 +81,8 @@ def container(
 
     given = {"PEERS": peers, "HOST": host, "DATA": data, "RUNTIME": runtime, "BACKUPS": backups or ""}
     given["CERTIFICATE_NAMES"] = certificate_names
+    given["WEB_TLS_DIR"] = web_tls_dir or ""
+    given["IPV6"] = "true" if ipv6 else "false"
     variables = {f"WATCHWORD_{name}": str(value) for name, value in given.items()}
     layout = layout_in(variables)
     os.environ.update(variables)  # its children must know their container too

@@ -1,4 +1,4 @@
-"""What a container does beside its running node: the agent, the operator's profile, and the nightly drill."""
+"""What a container does beside its running node: the agent, the operator's profile, and the first peer's jobs."""
 
 import asyncio
 import contextlib
@@ -19,6 +19,7 @@ from agent.machine.own_profiles import node_client
 from cluster.node.configuration.options import load_configuration
 from cluster.node.errors import NodeError
 from datastore.errors import DatastoreError
+from tools.container.web_certificate import WebCertificate
 from tools.nodes.node_operator import write_operator_profile
 from tools.output import reason_of
 from watchword.client import Client
@@ -54,6 +55,8 @@ class Duties:
                 group.create_task(_repeat(self._check_members))
                 if self._layout.own == self._layout.peers[0]:
                     group.create_task(_repeat(self._drill_if_due))
+                    if self._layout.web_tls is not None:
+                        group.create_task(WebCertificate(self._host, self._layout.web_tls, self._log).run())
 
     async def _keep_agent(self) -> None:
         layout = self._layout

@@ -129,6 +129,8 @@ OF_CONNECTORS: Final = {
     "peer_admitted": "This container has added another one's node to the cluster.",
     "members_not_listed": "The cluster has members that this container's WATCHWORD_PEERS lacks.",
     "drill_ended": "A container's nightly drill has ended. Its report is in the lines before this one.",
+    "web_certificate_stored": "The first container has stored the mounted certificate or key as the site's secrets.",
+    "web_certificate_not_stored": "The mounted certificate is missing, unusable or can't be stored; `reason` says why.",
     "root_key_on_volume": "The root CA's key is still on a container's volume: create and verify a recovery kit.",
     "floating_priority": "Agent: this machine's claim to the floating address has changed; `handicap` says why.",
     "connections_not_delayed": "Agent: nftables has failed, so a page may fail while the floating address moves.",
