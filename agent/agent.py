@@ -36,6 +36,7 @@ from agent.plans import Plan, fallback, plans_of
 from agent.processes import Launcher, Supervised, short
 from agent.renewal import Renewal
 from agent.trial.launching import Guarded
+from cluster.node.container import note_services_started
 from cluster.node.errors import NodeError
 from cluster.node.known_addresses import keep_addresses
 from cluster.state.site.records import TURN
@@ -108,6 +109,8 @@ class Agent:
             with suppress(SiteError):  # such as an option that this release doesn't have; the cluster's file decides
                 await self._switch(await self._plans(self._good, None))
             on_started()
+            if self._running:
+                note_services_started()
             while True:
                 if time.monotonic() > self._due_s or self._backups.has_recovered() or self._offsite.needs_new_plan():
                     self._dealt_with = None
@@ -200,6 +203,7 @@ class Agent:
                 await self._renewal.take(self._good, 0)
                 self._dealt_with = progress
             self._plan_next_attempt(is_repeated=is_repeated)
+            note_services_started()  # on a new volume, there was no last good revision
         await self._offsite.review(self._client)
         await self._report()
         await self._authority.report(self._client, [each.plan for each in self._running.values()])

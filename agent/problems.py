@@ -3,11 +3,12 @@
 import asyncio
 import os
 from collections.abc import Iterable, Iterator
+from contextlib import suppress
 from pathlib import Path
 from typing import Final
 
 from agent.machine import sealing
-from agent.machine.host import Host
+from agent.machine.host import Host, this_host
 from cluster.node.directory import FENCED
 from cluster.state.site.records import PROBLEM_BYTES_MAX
 from watchword.client import Client
@@ -31,7 +32,10 @@ class ProblemReports:
 
 
 def of_machine(directory: Path) -> Iterator[SiteProblem]:
-    """The problems of the installation to which an agent's directory belongs. Blocks on the disk."""
+    """The problems of the installation or the container to which an agent's directory belongs. Blocks on the disk."""
+    if (container := this_host().container) and container.agent == directory:
+        with suppress(OSError):  # the file exists only while there is a problem
+            yield warning("mounted_secret_wrong", container.secret_problem.read_text())
     for host in (each for each in map(Host, directory.parents) if each.agent == directory):
         if os.path.exists(host.etc / sealing.PLAIN):
             yield notice("key_not_sealed", sealing.NO_TPM)

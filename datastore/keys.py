@@ -24,6 +24,7 @@ __all__ = [
     "KeyEncryptionKey",
     "KeyRing",
     "Random",
+    "find_passphrase",
     "key_text",
     "load_kek",
     "load_kek_file",
@@ -96,7 +97,7 @@ def load_kek(
     WATCHWORD_PASSPHRASE or the credential watchword.passphrase. Raises UnusableKey, NotFound or InsecurePermissions.
     """
     environment = os.environ if environment is None else environment
-    passphrase = passphrase or (lambda: _find_passphrase(environment))
+    passphrase = passphrase or (lambda: find_passphrase(environment))
     kind, _, name = spec.partition(":")
     if kind == "file" and name:
         return load_kek_file(files or RealFiles(), name, passphrase)
@@ -162,7 +163,8 @@ def _costs(source: str, words: list[str]) -> list[int]:
     return costs
 
 
-def _find_passphrase(environment: Mapping[str, str]) -> str:
+def find_passphrase(environment: Mapping[str, str]) -> str:
+    """Return the passphrase in the variable or the credential. Raises UnusableKey."""
     if PASSPHRASE_VARIABLE in environment:
         return environment[PASSPHRASE_VARIABLE]
     try:

@@ -2,6 +2,7 @@
 
 DATA/watchword/node, agent, tmp              on the volume, which may have any mode and a lost+found
 RUNTIME/kek.key, RUNTIME/next-kek.key        private copies of the platform's secrets, which others may read
+RUNTIME/former-ID.key                        a key that the platform's secret no longer has
 RUNTIME/operator/client.toml                 the profile of root@NAME, made anew at each start
 RUNTIME/control                              the marks through which commands direct `watchword container`
 """
@@ -99,6 +100,9 @@ class Layout:
     def next_kek(self) -> Path:
         return self.runtime / "next-kek.key"
 
+    def former_kek(self, kek_id: str) -> Path:
+        return self.runtime / f"former-{kek_id}.key"
+
     @property
     def operator(self) -> Path:
         return self.runtime / "operator"
@@ -120,6 +124,16 @@ class Layout:
     def removed(self) -> Path:
         """It exists from the end of a node that `watchword leave` has removed until a command starts another one."""
         return self.control / "removed"
+
+    @property
+    def refused(self) -> Path:
+        """It says why the node has refused its files, until the secret changes or a command starts the node."""
+        return self.control / "refused"
+
+    @property
+    def secret_problem(self) -> Path:
+        """While the node runs, it says why the mounted secret would not start the next container."""
+        return self.control / "secret-problem"
 
     def stopped(self, unit: str) -> Path:
         return self.control / f"{unit}.stopped"

@@ -17,6 +17,7 @@ from typing import ClassVar, Final
 from agent.machine.container import CONTAINER_RUNTIME, POLL_S, Layout, layout_in, name_of
 from agent.machine.interrupts import interruptible
 from agent.machine.volumes import is_new_volume
+from cluster.node.container import how_to_end_rehearsal
 from cluster.node.directory import FENCED
 from cluster.node.progress import read_progress
 from datastore.private_files import replace_file
@@ -28,6 +29,7 @@ WEB_PROXY: Final = "watchword-haproxy.service"
 DRILL: Final = "watchword-drill.service"
 DRILL_TIMER: Final = "watchword-drill.timer"
 USER: Final = "watchword"
+REHEARSING: Final = "restore --trial"  # the command, as `Host.begin` notes it
 START_S: Final = 60.0  # for a container to act on a mark
 SYSTEMCTL_S: Final = 420.0  # a node may take 90 s to stop, and minutes to start
 
@@ -97,7 +99,7 @@ class Host:
     def check_not_trial(self) -> None:
         """Raises FailedPrecondition."""
         if self.is_trial:
-            advice = "do this at the live site, or first end the rehearsal with `watchword leave`"
+            advice = f"do this at the live site, or first {how_to_end_rehearsal()}"
             raise FailedPrecondition("this machine runs a rehearsal", reason="TRIAL", advice=advice)
 
     @property
@@ -177,7 +179,9 @@ class Host:
             self.check_not_trial()
         if self.is_member and self.unfinished != command:
             advice = "`watchword status` shows it, and `watchword leave` takes the machine out of it"
-            if self.unfinished:
+            if self.container and command == REHEARSING:
+                advice = "rehearse in a separate container with an empty volume, as docs/kubernetes.md describes"
+            elif self.unfinished:
                 advice = f"`watchword {self.unfinished}` was interrupted: run it again, or run `watchword leave`"
             elif command == "join" and (self.node / FENCED).exists():
                 advice = "a failover has replaced that cluster; run `watchword rejoin` with the same host and code"
@@ -350,7 +354,7 @@ class ContainerHost(Host):
             _wait(lambda: not self.layout.running(unit).exists(), SYSTEMCTL_S, "the container has not stopped its node")
 
     def start(self, unit: str) -> None:
-        for mark in (self.layout.removed, self.layout.stopped(unit)):
+        for mark in (self.layout.removed, self.layout.refused, self.layout.stopped(unit)):
             mark.unlink(missing_ok=True)
         _wait(self.layout.running(unit).exists, START_S, "the container has not started its node and services")
 

@@ -36,6 +36,7 @@ from cluster.node.consensus.consensus import Consensus
 from cluster.node.consensus.local_state import LocalReplicatedState
 from cluster.node.consensus.observation import Observation, event_writer, trail_limits
 from cluster.node.consensus.refused_frames import look_for_refusals
+from cluster.node.container import SERVICES_STARTING, control_file
 from cluster.node.errors import EXIT_STOPPED, AddressError, errno_of, exit_code_of_failure
 from cluster.node.events.reader import TrailReader
 from cluster.node.events.trail import DIRECTORY
@@ -53,6 +54,7 @@ from cluster.node.recovery_advice import changed_address
 from cluster.node.reload import FileReloader
 from cluster.node.scrub.scrub import Scrub
 from cluster.node.service_manager import ServiceManager
+from cluster.node.services_wait import ServicesWait
 from cluster.node.signals import handling_signals
 from cluster.node.site_names import follow_site_names
 from cluster.node.startup import Prepared
@@ -495,8 +497,12 @@ class Node:
     # While it runs
 
     async def _watch_health(self) -> None:
+        services = ServicesWait(None if self._is_temporary else control_file(SERVICES_STARTING), self._options.name)
         while True:
             self._set_serving(serving=self._views.is_ready())
+            if self._views.serving:
+                services.update(self._consensus.state, self._clock.monotonic())
+            self._views.awaits_services = not services.is_over
             takes_calls = self._views.serving or (self._views.takes_calls and self._views.awaits_election())
             if takes_calls != self._views.takes_calls:
                 self._views.takes_calls = takes_calls

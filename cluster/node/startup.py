@@ -13,6 +13,7 @@ from cluster.node.certificates.tls_files import TlsFiles, check_tls_files, load_
 from cluster.node.certificates.x509 import validity
 from cluster.node.clock import AHEAD_MAX_MS, NodeClock, check_lone_start
 from cluster.node.configuration.options import LoadedConfiguration
+from cluster.node.container import how_to_end_rehearsal
 from cluster.node.directory import EVENTS, DirectoryLock, check_writable
 from cluster.node.errors import CertificateError, ConfigurationError, DataRefusedError, NewerDataError
 from cluster.node.events.trail import remove_beyond_limit
@@ -121,5 +122,5 @@ def check_trial(state: State, configuration: LoadedConfiguration) -> None:
     if not all(is_loopback(each.host) for each in configuration.ports.values()):
         raise ConfigurationError(
             f"{configuration.path}: a rehearsal's node listens only on loopback; correct its addresses and `listen`, or"
-            " end the rehearsal with `watchword leave`"
+            f" {how_to_end_rehearsal()}"
         )

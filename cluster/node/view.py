@@ -62,6 +62,7 @@ class ClusterViews:
         )
         self.serving = False
         self.takes_calls = False  # what the health checks answer: it serves, or did so until an election began
+        self.awaits_services = False  # only /readyz follows this; see `services_wait`
 
     def is_ready(self) -> bool:
         """Whether this node may serve: there is a quorum, its state has caught up, and nothing forbids it."""

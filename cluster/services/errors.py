@@ -339,7 +339,7 @@ class ErrorKind(Enum):
     )
     TRIAL = _precondition(
         "this cluster is a rehearsal, which takes no other machines and makes no backups or kits",
-        "do this at the live site; `watchword leave` ends the rehearsal",
+        "do this at the live site",
         "cluster",
     )
     USER_STATE = _precondition("the user is disabled", "enable the user first", "user_id", "USER_DISABLED")

@@ -227,7 +227,7 @@ PROBLEMS: Final[Mapping[str, Plain]] = {
         said("The disk of %(subject)s is full."), said("Free up space there. The node then starts by itself.")
     ),
     **dict.fromkeys(
-        ("change_failed", "configuration_refused", "key_refused"),
+        ("change_failed", "configuration_refused", "key_refused", "mounted_secret_wrong"),
         Plain(said("%(subject)s can’t use its new configuration.")),
     ),
     "configuration_needs_restart": Plain(said("%(subject)s must be restarted to use its new configuration.")),

@@ -17,10 +17,12 @@ import pytest
 
 from agent.machine.container import layout_in
 from agent.machine.host import ContainerHost
+from cluster.node.directory import DirectoryLock
 from datastore.keys import key_text, new_kek
 from tests.support.end_to_end.running import COMMAND, SECRET, Process, code, free_ports, wait_for
 
 pytestmark = pytest.mark.timeout(1200)
+WAITING = {"WATCHWORD_WAIT_FOR_REPAIR": "true"}
 
 
 class Containers:
@@ -105,14 +107,46 @@ class Containers:
         shutil.rmtree(self.directory / f"volume-{number}")
 
     def probe(self, number: int, path: str) -> int:
+        return self.fetch(number, path)[0]
+
+    def fetch(self, number: int, path: str) -> tuple[int, str]:
+        """Return a probe's status and body, or 0 if nothing answers."""
         connection = HTTPConnection(f"127.0.0.{number}", self.port + 2, timeout=5)
         try:
             connection.request("GET", path)
-            return connection.getresponse().status
+            response = connection.getresponse()
+            return response.status, response.read().decode()
         except OSError:
-            return 0
+            return 0, ""
         finally:
             connection.close()
+
+    def until_waiting(self, number: int, reason: str) -> None:
+        """Wait until the container is alive, and gives this reason for not being ready."""
+
+        def gives_reason() -> bool:
+            assert self.processes[number].process.poll() is None, "the container has ended"
+            return reason in self.fetch(number, "/readyz")[1]
+
+        wait_for(gives_reason, f"container {number} to say {reason!r}")
+        assert (self.probe(number, "/healthz"), self.probe(number, "/readyz")) == (200, 503)
+
+    def until_ready(self, number: int) -> None:
+        wait_for(lambda: self.probe(number, "/readyz") == 200, f"container {number} to be ready")
+
+    def until_secret_warning(self, words: str) -> None:
+        """Wait for a warning about the mounted secret with these words, or for none if they are empty."""
+
+        def is_shown() -> bool:
+            problems = self.run(1, "status", "--check")["problems"]
+            texts = [problem["text"] for problem in problems if problem["name"] == "mounted_secret_wrong"]
+            return any(words in text for text in texts) if words else not texts
+
+        wait_for(is_shown, f"the warning {words!r}")
+
+    def node_files(self, number: int) -> dict[Path, bytes]:
+        node = self.directory / f"volume-{number}/watchword/node"
+        return {file: file.read_bytes() for file in node.rglob("*") if file.is_file() and file.name != "pid"}
 
     def run(self, number: int, *arguments: str) -> dict[str, Any]:
         profile = self.memory / f"{number}/operator/client.toml"
@@ -293,7 +327,9 @@ def test_the_kit_reads_and_the_containers_key_seals(containers: Containers, tmp_
     def files() -> dict[Path, int]:
         return {each: each.stat().st_ctime_ns for each in folder.parent.rglob("*")}
 
-    assert [restore(each)["error"] for each in ("--trial", "--after-break-in")] == ["KEY_NOT_NEW"] * 2
+    refusals = [restore(option) for option in ("--trial", "--after-break-in")]
+    assert [refusal["error"] for refusal in refusals] == ["KEY_NOT_NEW"] * 2
+    assert ["leave" in refusal["advice"] for refusal in refusals] == [False, True]
     containers.new_key()
     containers.restart(1)
     before = files()
@@ -317,3 +353,194 @@ def test_the_kit_reads_and_the_containers_key_seals(containers: Containers, tmp_
     for number in (3, 4):
         assert restore("--after-break-in")["incarnation"] == number
         containers.leave()
+
+
+def test_a_container_waits_for_its_former_key_and_changes_no_data(containers: Containers, tmp_path: Path) -> None:
+    containers.count = 1
+    containers.variables = WAITING
+    containers.start(1)
+    containers.run(1, "user", "add", "alice")
+    former_key = (tmp_path / "kek").read_text()
+    containers.new_key()
+    containers.stop(1)
+    before = containers.node_files(1)
+    shutil.rmtree(containers.memory / "1")
+
+    process = containers.start(1)
+
+    containers.until_waiting(1, "put the former key back")
+    assert containers.node_files(1) == before
+    containers.store("kek", former_key)
+    assert "alice" in str(containers.run(1, "user", "list"))
+    assert process.output.count("the node refuses its key") == 1
+
+
+@pytest.mark.long
+def test_without_the_variable_a_refused_key_ends_the_container(containers: Containers) -> None:
+    containers.start_with_backups(1)
+    containers.new_key()
+    assert containers.restart(1).wait() == 5
+    containers.processes[1].close()
+    containers.store("kek", "x" * 64)
+    assert containers.start(1).wait() == 2
+
+
+@pytest.mark.long
+def test_three_containers_recover_from_a_break_in_in_the_wrong_order(containers: Containers, tmp_path: Path) -> None:
+    containers.variables = WAITING
+    containers.start_with_backups(3)
+    containers.inside(1, "token", "add", "alice", "--type", "hotp", "--secret", SECRET)
+    made = containers.inside(1, "kit", "create")
+    kit = shutil.copy(made["file"], tmp_path / "kit")
+    former = {name: (tmp_path / name).read_text() for name in ("kek", "secret")}
+
+    def decide(counter: int, client: str) -> str:
+        if not (tmp_path / client).exists():
+            containers.inside(1, "client", "add", client, "--role", "frontend", "--out", tmp_path / client)
+        profile = tmp_path / client / "client.toml"
+        return containers.inside(1, "verify", "alice", code(counter), "--profile", profile)["decision"]
+
+    def restart_with_new_secret() -> None:
+        containers.new_key()
+        containers.store("secret", os.urandom(32).hex())
+        for number in (1, 2, 3):
+            containers.restart(number)
+        for number in (1, 2, 3):
+            containers.until_waiting(number, "the node refuses its key")
+
+    assert decide(0, "vpn") == "ACCEPT"
+    members = containers.until_whole()
+    restart_with_new_secret()
+    for name, text in former.items():
+        containers.store(name, text)
+    assert containers.until_whole() == members
+    assert [decide(0, "vpn"), decide(1, "vpn")] == ["REJECT", "ACCEPT"]
+    containers.inside(1, "backup", "create", containers.folder)
+
+    restart_with_new_secret()
+    for number in (3, 2, 1):
+        containers.leave(number)
+    report = containers.inside(
+        1, "restore", containers.folder, "--kit", kit, "--after-break-in", stdin=made["passphrase"]
+    )
+    assert report["users"] == 1
+    for number in (2, 3):
+        containers.restart(number)
+    containers.until_whole()
+    assert [decide(1, "new-vpn"), decide(report["counter_jump"] + 2, "new-vpn")] == ["REJECT", "ACCEPT"]
+
+    containers.restart(1)  # its memory had the new kit
+    containers.until_whole()
+    assert "make another one: watchword kit create" in str(containers.run(1, "status", "--check")["problems"])
+    made = containers.inside(1, "kit", "create")
+    containers.inside(1, "kit", "verify", shutil.copy(made["file"], tmp_path / "new-kit"), stdin=made["passphrase"])
+    assert not [name for name in containers.problems() if name.startswith("kit_")]
+
+
+@pytest.mark.long
+def test_a_container_waits_with_an_unusable_secret_or_damaged_data(containers: Containers, tmp_path: Path) -> None:
+    containers.variables = WAITING
+    containers.start_with_backups(1)
+    containers.inside(1, "backup", "create", containers.folder)
+    key = (tmp_path / "kek").read_text()
+    containers.store("next-kek", "")
+    containers.variables = WAITING | {"WATCHWORD_NEXT_KEK_FILE": str(tmp_path / "next-kek")}
+    containers.restart(1)
+    containers.until_waiting(1, "next-kek must have")
+    containers.store("next-kek", key)
+    containers.until_ready(1)
+
+    containers.stop(1)
+    shutil.rmtree(tmp_path / "volume-1/watchword/node/journal")
+    containers.start(1)
+    containers.until_waiting(1, "the node refuses its data")
+    containers.store("kek", "x" * 64)
+    containers.until_waiting(1, "holds no key")
+    containers.leave()
+    assert containers.inside(1, "restore", containers.folder)["error"] == "SECRET_UNUSABLE"
+    containers.store("kek", key)
+    containers.until_waiting(1, "has left its cluster")
+    assert containers.inside(1, "restore", containers.folder)["users"] == 1
+
+
+@pytest.mark.long
+def test_empty_containers_follow_the_secret_unless_a_command_runs(containers: Containers, tmp_path: Path) -> None:
+    containers.count = 2
+    containers.variables = WAITING
+    first = containers.start(1)
+    first.says("does not answer")
+    host = ContainerHost.of(layout_in(containers.environment(1)))
+    with host.changing():
+        before = host.layout.kek.read_text()
+        containers.new_key()
+        containers.store("secret", os.urandom(32).hex())
+        containers.until_waiting(1, "a command is changing")
+        containers.start(2).says("has another secret")
+        assert host.layout.kek.read_text() == before
+    containers.until_whole()
+    assert host.layout.kek.read_text() == (tmp_path / "kek").read_text()
+
+    containers.store("secret", os.urandom(32).hex())
+    containers.until_secret_warning("another join secret")
+    containers.inside(1, "machine", "remove", "127.0.0.2", "--with-node", "--yes")
+    containers.until_waiting(2, "was removed from its cluster")
+
+
+def test_status_warns_while_the_secret_has_another_key(containers: Containers, tmp_path: Path) -> None:
+    containers.count = 1
+    containers.start(1)
+    containers.until_ready(1)
+    containers.new_key()
+    containers.until_secret_warning(f"save the key in use from {containers.memory}/1/kek.key")
+
+
+@pytest.mark.long
+def test_a_rotation_causes_no_warning_and_the_warning_ends(containers: Containers, tmp_path: Path) -> None:
+    new_key = key_text(new_kek(os.urandom))
+    containers.store("next-kek", new_key)
+    containers.variables = {"WATCHWORD_NEXT_KEK_FILE": str(tmp_path / "next-kek")}
+    containers.start_with_backups(1)
+    copy = containers.memory / "1/next-kek.key"
+    assert containers.inside(1, "key", "rotate", "--kek", copy)["done"]
+    containers.store("next-kek", key_text(new_kek(os.urandom)))
+    containers.until_secret_warning(f"save the key in use from {copy}")
+    assert containers.processes[1].output.count('"mounted_secret_wrong"') == 1
+
+    containers.store("next-kek", copy.read_text())
+    containers.store("kek", new_key)  # the rotation's next step
+    containers.until_secret_warning("")
+    (tmp_path / "next-kek").unlink()
+    containers.until_secret_warning("next-kek can't be read")
+
+
+@pytest.mark.long
+def test_a_container_waits_briefly_for_its_services_before_it_is_ready(containers: Containers, tmp_path: Path) -> None:
+    agent = tmp_path / "volume-1/watchword/agent"
+    radius = ("127.0.0.1", containers.port + 10)
+    agent.mkdir(parents=True)
+    (agent / "agent.toml").write_text(f'radius_listen = ["127.0.0.1:{radius[1]}"]\n')
+    containers.start_with_backups(1)
+    containers.inside(1, "application", "add", "vpn", "--radius", "127.0.0.1")
+
+    def is_listening() -> bool:
+        return any(connection.laddr == radius for connection in psutil.net_connections("udp4"))
+
+    def restart_without_agent() -> DirectoryLock:
+        containers.stop(1)
+        lock = DirectoryLock.take(agent)
+        containers.start(1)
+        containers.until_waiting(1, "the services are starting")
+        return lock
+
+    wait_for(is_listening, "RADIUS")
+    lock = restart_without_agent()
+    assert "alice" in str(containers.run(1, "user", "list")), "gRPC waits too"
+    lock.release()
+    wait_for(lambda: not (containers.memory / "1/control/services.starting").exists(), "the agent")
+    assert is_listening()
+    containers.until_ready(1)
+
+    lock = restart_without_agent()
+    containers.until_ready(1)
+    assert not is_listening()
+    lock.release()

@@ -73,6 +73,13 @@ def test_status_says_when_the_kit_needs_attention(changes, words):
     assert [words in line for line in lines] == [True] * bool(words)
 
 
+def test_in_a_container_status_says_what_to_do_if_the_new_kit_is_gone():
+    machines = ListMachinesResponse(kit=RecoveryKit(kek_id="now", until_ms=10**12))
+    for in_container in (False, True):
+        (problem,) = of_kit(machines, "now", 0, in_container=in_container)
+        assert problem.text.endswith("make another one: watchword kit create") == in_container
+
+
 def test_a_sealed_key_opens_only_with_its_tpm(new_host, tmp_path, monkeypatch):
     packages("systemd", "libtss2-tcti-swtpm0", "libtss2-esys-3.0.2-0", "libtss2-rc0", "libtss2-mu0")
     host, tpms = new_host(), []

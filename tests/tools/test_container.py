@@ -123,7 +123,7 @@ async def test_peers_answer_only_with_the_same_secret_and_key() -> None:
 
 def test_a_key_is_not_copied_to_a_disk_and_a_short_secret_is_refused(tmp_path: Path) -> None:
     with pytest.raises(InvalidArgument, match="not in memory"):
-        files.prepare(replace(LAYOUT, data=tmp_path, runtime=Path("/proc/watchword")), b"key", None)
+        files.prepare(replace(LAYOUT, data=tmp_path, runtime=Path("/proc/watchword")), pytest.fail)
     (tmp_path / "secret").write_text("short" + " " * 40)
     with pytest.raises(InvalidArgument, match="must have 32 to"):
         files.read_secret(tmp_path / "secret", "VARIABLE")

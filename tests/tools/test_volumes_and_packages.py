@@ -28,7 +28,7 @@ def test_backups_work_after_kubernetes_has_applied_fsgroup(tmp_path, monkeypatch
         each.mkdir()
         each.chmod(0o2770)
     (volume / "link").symlink_to(outside)
-    layout.prepare(replace(LAYOUT, data=tmp_path, runtime=tmp_path / "runtime", backups=volume), b"key", None)
+    layout.prepare(replace(LAYOUT, data=tmp_path, runtime=tmp_path / "runtime", backups=volume), lambda: None)
     for each in folders:
         BackupFiles().check_directory(str(each))
     assert {each.stat().st_mode & 0o777 for each in (volume, outside)} == {0o770}

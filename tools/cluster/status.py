@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Annotated, Any
 
 import typer
 
+from cluster.node.container import how_to_end_rehearsal, is_in_container
 from tools.cluster.problems import document_of
 from tools.output import ExitCode, is_terminal
 from tools.session import Session, command
@@ -133,9 +134,10 @@ def note_unfinished(session: Session) -> None:
 def trial_lines(view: "ClusterView") -> Iterator[str]:
     if view.trial is not None:
         answered = ", ".join(("loopback", *view.trial["networks"]))
+        ending = how_to_end_rehearsal() if is_in_container() else "`watchword leave` ends it"
         yield (
             f"REHEARSAL since {moment(view.trial['began'])}: this is not the live site, and it answers only {answered};"
-            " `watchword leave` ends it"
+            f" {ending}"
         )
 
 

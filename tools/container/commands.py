@@ -2,12 +2,19 @@
 
 import os
 from pathlib import Path
-from typing import Annotated
+from typing import Annotated, Final
 
 import typer
 
 from agent.machine.container import CONTAINER_DATA, CONTAINER_RUNTIME, layout_in
 from tools.session import Session, command
+
+_WEB_TLS_HELP: Final = (
+    "A folder with tls.crt and tls.key. The first peer keeps them in the secrets web-certificate and web-key."
+)
+_WAIT_HELP: Final = (
+    "If true, stay up and not ready when the secret is unusable, or the node refuses its files or was removed."
+)
 
 
 def register(app: typer.Typer) -> None:
@@ -52,17 +59,11 @@ def container(
     create_cluster: Annotated[
         bool, _option("WATCHWORD_CREATE_CLUSTER", "", "If false, empty containers only join, or wait for a restore.")
     ] = True,
-    web_tls_dir: Annotated[
-        Path | None,
-        _option(
-            "WATCHWORD_WEB_TLS_DIR",
-            "DIR",
-            "A folder with tls.crt and tls.key. The first peer keeps them in the secrets web-certificate and web-key.",
-        ),
-    ] = None,
+    web_tls_dir: Annotated[Path | None, _option("WATCHWORD_WEB_TLS_DIR", "DIR", _WEB_TLS_HELP)] = None,
     ipv6: Annotated[
         bool, _option("WATCHWORD_IPV6", "", "If true, RADIUS, the LDAP proxy and the web pages listen on IPv6 too.")
     ] = False,
+    wait_for_repair: Annotated[bool, _option("WATCHWORD_WAIT_FOR_REPAIR", "", _WAIT_HELP)] = False,
 ) -> int:
     """Run a node and its agent in a container, until SIGTERM.
 
@@ -70,12 +71,16 @@ def container(
     offline. The first peer creates a cluster only if all peers answer that they are empty, and there are no backups.
     It also runs the nightly drill. docs/containers.md has more.
 
-    Exit codes: those of `watchword serve`.
+    With --wait-for-repair, `watchword leave` and `watchword restore` can run in a container whose node can't start. It
+    reads its secret again while it waits, so a corrected key needs no restart.
+
+    Exit codes: those of `watchword serve`; with --wait-for-repair, never 5 or 7.
     """
     import asyncio
 
     from cluster.node.errors import NodeError
     from datastore.errors import DatastoreError
+    from tools.container.mounted_secret import SecretFiles
     from tools.container.running import run
     from tools.nodes.errors import print_node_error
 
@@ -86,7 +91,8 @@ def container(
     variables = {f"WATCHWORD_{name}": str(value) for name, value in given.items()}
     layout = layout_in(variables)
     os.environ.update(variables)  # its children must know their container too
+    secret_files = SecretFiles(secret_file, kek_file, next_kek_file)
     try:
-        return asyncio.run(run(layout, secret_file, kek_file, next_kek_file, may_found=create_cluster))
+        return asyncio.run(run(layout, secret_files, may_found=create_cluster, waits_for_repair=wait_for_repair))
     except (NodeError, DatastoreError) as error:
         return print_node_error(error, session.output)

@@ -5,7 +5,7 @@ import os
 import shutil
 import stat
 import tomllib
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from pathlib import Path
 from typing import Final
 
@@ -16,7 +16,6 @@ from agent.machine.container import Layout, name_of
 from agent.machine.host import ContainerHost
 from agent.program_files import HAPROXY_PATH
 from cluster.state.core.names import Address
-from datastore.files import RealFiles, write_file
 from datastore.private_files import replace_file
 from tools.nodes.joining import Options, options_of
 from watchword.errors import InvalidArgument
@@ -43,8 +42,8 @@ def read_secret(file: Path, variable: str) -> bytes:
     return contents
 
 
-def prepare(layout: Layout, kek: bytes, next_kek: bytes | None) -> None:
-    """Make the directories private, and put the keys into memory. Raises InvalidArgument."""
+def prepare(layout: Layout, copy_keys: Callable[[], None]) -> None:
+    """Make the directories private, and call `copy_keys` before any command can run. Raises InvalidArgument."""
     if file_system_of(layout.runtime.parent) not in IN_MEMORY:
         what = f"{layout.runtime} is not in memory, and the key must not reach a disk"
         raise InvalidArgument(what, advice="name a directory below a tmpfs in WATCHWORD_RUNTIME")
@@ -54,10 +53,7 @@ def prepare(layout: Layout, kek: bytes, next_kek: bytes | None) -> None:
             _make_private(directory)
         for directory in (layout.control, layout.operator, layout.scratch):
             shutil.rmtree(directory, ignore_errors=True)
-        for file, contents in ((layout.kek, kek), (layout.next_kek, next_kek)):
-            file.unlink(missing_ok=True)
-            if contents is not None:
-                write_file(RealFiles(), file, contents)
+        copy_keys()
         for directory in (layout.agent, layout.scratch, layout.control):  # commands wait for the last one
             directory.mkdir(mode=0o700, exist_ok=True)
     except OSError as error:

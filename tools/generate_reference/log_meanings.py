@@ -126,6 +126,8 @@ OF_CONNECTORS: Final = {
     "last_good_unreadable": "Agent: the saved revision cannot be read, so services start when the cluster responds.",
     "no_operator_profile": "A container has no operator's profile yet; it tries again until the cluster serves.",
     "offsite_failed": "Backups could not be copied off site. `detail` has rclone's message. It is tried again.",
+    "secret_changed": "A waiting container has read its changed secret, and now has the key with this ID.",
+    "mounted_secret_wrong": "The secret that is mounted in a running container would not start the next one.",
     "peer_admitted": "This container has added another one's node to the cluster.",
     "members_not_listed": "The cluster has members that this container's WATCHWORD_PEERS lacks.",
     "drill_ended": "A container's nightly drill has ended. Its report is in the lines before this one.",
@@ -183,6 +185,7 @@ OF_CONNECTORS: Final = {
     "synchronised": "A synchronization is complete.",
     "template_doubtful": "A custom email template is unused, lacks its link, or has an invalid placeholder.",
     "unavailable": "The cluster, or the connector's server, does not answer; the connector tries again.",
+    "waiting_for_repair": "A container's secret is unusable, or its node refuses its key or its data; see `reason`.",
     "waiting_for_cluster": "A container with an empty volume can neither join nor create a cluster yet.",
     "waits_for_approval": "The synchronization would disable or remove many users; see `watchword directory status`.",
 }

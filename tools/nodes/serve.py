@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import json
 import os
 import sys
 from dataclasses import replace
@@ -14,6 +15,7 @@ from agent.machine.ownership import handing_over
 from agent.machine.service import check_key_source
 from cluster.node.clock_wait import wait_for_clock
 from cluster.node.configuration.options import LoadedConfiguration, load_configuration
+from cluster.node.container import LAST_ERROR, control_file
 from cluster.node.errors import (
     EXIT_CONFIGURATION,
     EXIT_DATA_REFUSED,
@@ -34,7 +36,7 @@ from datastore.errors import DatastoreError
 from datastore.files import RealFiles
 from tools.long_work import exiting_if_stalled, note_progress, showing_node_progress
 from tools.nodes.errors import print_node_error
-from tools.output import Output, shown_path
+from tools.output import Output, reason_of, shown_path
 from watchword.errors import one_line
 
 REASONS = {
@@ -77,6 +79,8 @@ def serve_command(
                 mark_older_copy(RealFiles(), configuration.directory)
     except (NodeError, DatastoreError) as error:
         _tell_systemd(str(error), errno_of(error))
+        if not is_temporary:
+            _tell_container(error)
         return print_node_error(error, output)
     if code == EXIT_STOPPED:
         return code
@@ -88,6 +92,7 @@ def serve_command(
     if code == EXIT_DATA_REFUSED:
         refusal = older_copy_error(configuration.path.absolute().parent)
         text, message, where = f"the node stopped: {refusal}", refusal.problem, refusal.advice
+        _tell_container(refusal)
     _tell_systemd(text.removeprefix("the node stopped: "), number)
     output.write_error({"error": "STOPPED", "message": message, "advice": where, "exit_code": code}, text)
     return _exit_at_once(code)
@@ -96,6 +101,13 @@ def serve_command(
 def _tell_systemd(why: str, number: int) -> None:
     """systemd keeps the cause after the process has ended, and the agent reports it."""
     ServiceManager.of(os.environ, os.getpid()).tell(f"STATUS={one_line(why)}", f"ERRNO={number}")
+
+
+def _tell_container(error: NodeError | DatastoreError) -> None:
+    """Leave the cause for `watchword container`, which gives it at /readyz while it waits for a repair."""
+    if (file := control_file(LAST_ERROR)) is not None:
+        with contextlib.suppress(OSError):
+            file.write_text(json.dumps({"error": reason_of(error), "message": error.problem}))
 
 
 def _say(why: str) -> None:

@@ -9,6 +9,7 @@ from pathlib import Path
 from typing import Final
 
 from agent.machine.container import Layout
+from agent.machine.host import ContainerHost
 from datastore.keys import KeyEncryptionKey, load_kek
 from tools.container.layout import node_options
 from tools.kek_source import KEK_VARIABLE
@@ -18,8 +19,13 @@ from tools.restore.preparation import Prepared
 from watchword.errors import FailedPrecondition, InvalidArgument
 
 NEW_KEY_STEPS: Final = (
-    "create a key with `watchword key new`, store it as kek in the secret of all containers, restart them, and restore"
-    " with --kit or --kek FORMER_KEY; docs/kubernetes.md has the commands"
+    "run `watchword leave --force` in all containers, create a key with `watchword key new`, store it as kek in their"
+    " secret, restart them, and restore with --kit or --kek FORMER_KEY; docs/kubernetes.md has the commands"
+)
+# These never name `leave`, which someone might then run at the live site.
+REHEARSAL_KEY_STEPS: Final = (
+    "create a key with `watchword key new`, store it as kek in a secret that only the rehearsal uses, and restart the"
+    " rehearsal's container with that secret; don't change the live site's secret"
 )
 JOINING: Final = "Empty containers now join by themselves. Restart those in which you have run `watchword leave`."
 
@@ -57,16 +63,18 @@ def complete_arguments(layout: Layout, asked: RestoreArguments) -> RestoreArgume
 
 def sealing_key(layout: Layout, asked: RestoreArguments, keys: Keys, prepared: Prepared) -> KeyEncryptionKey:
     """The container's key. Raises FailedPrecondition if it must not seal the restored site."""
-    kek, later = load_kek(f"file:{layout.kek}"), prepared.later
+    kek = load_kek(f"file:{layout.kek}")
+    later = prepared.later
+    is_rehearsal = asked.trial or ContainerHost.of(layout).is_trial
     if kek.id in later.keys.retired:
         problem = f"this container's key-encryption key {kek.id} was retired"
-        raise FailedPrecondition(
-            problem, reason="KEY_RETIRED", advice=f"use the site's present key, or {NEW_KEY_STEPS}"
-        )
+        advice = REHEARSAL_KEY_STEPS if is_rehearsal else f"put the site's present key back, or {NEW_KEY_STEPS}"
+        raise FailedPrecondition(problem, reason="KEY_RETIRED", advice=advice)
     if asked.trial or asked.after_break_in:
         attempts = {each.incarnation for each in later.ends if each.is_rekeyed and asked.after_break_in}
         if kek.id == keys.opening.keks[0].id or later.keys.find_holders(kek.id) - attempts:
             what = "a rehearsal" if asked.trial else "the recovery from a break-in"
             problem = f"{what} needs a key that the old site has never had, but it knew this container's key {kek.id}"
-            raise FailedPrecondition(problem, reason="KEY_NOT_NEW", advice=NEW_KEY_STEPS)
+            advice = REHEARSAL_KEY_STEPS if is_rehearsal else NEW_KEY_STEPS
+            raise FailedPrecondition(problem, reason="KEY_NOT_NEW", advice=advice)
     return kek

@@ -48,6 +48,10 @@ def of_restore(host: Host, asked: RestoreArguments, session: Session) -> Keys:
     if not host.container:
         return keys or of_machine(host)
     host.check_installed()
+    if not host.container.kek.exists():
+        problem = "this container has no key, because its secret can't be used"
+        advice = "correct the secret as the container's log says, and repeat the command"
+        raise FailedPrecondition(problem, reason="SECRET_UNUSABLE", advice=advice)
     own = required_keys(session, [*asked.keks, *filter(None, [asked.recovery_key]), *container_keys()])
     return replace(keys, opening=OpeningKeys((*keys.opening.keys, *own.keys))) if keys else Keys(own)
 

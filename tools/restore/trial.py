@@ -38,7 +38,6 @@ from tools.session import Session
 from tools.site.check import checked
 from watchword.errors import InvalidArgument
 
-COMMAND: Final = "restore --trial"
 LOOPBACK: Final = "127.0.0.1"
 NETWORKS_MAX: Final = 16  # they become one line of HAProxy's configuration
 
@@ -47,7 +46,7 @@ def rehearse(session: Session, asked: RestoreArguments) -> int:
     """Raises NodeError and DatastoreError as `restore` does."""
     host, output, networks = hosts.this_host(), session.output, networks_in(asked.allowed)
     with host.changing():
-        host.check_free_for(COMMAND)
+        host.check_free_for(hosts.REHEARSING)
         keys = of_restore(host, asked, session)
         if host.is_trial:  # an interrupted trial starts over, so that its record is complete
             machine.erase(host)
@@ -60,7 +59,7 @@ def rehearse(session: Session, asked: RestoreArguments) -> int:
         plan = Plan(host.node, node, kek, sealing.source_of(host), incarnation=asked.incarnation, options=options)
         now_ms = system_wall_ms()
         made, document = steps.build_incarnation(prepared, plan, output, now_ms)
-        host.begin(COMMAND)
+        host.begin(hosts.REHEARSING)
         sealing.store(host, key_text(plan.kek).encode())
         machine.mark(host)
         try:

@@ -137,4 +137,7 @@ def list_tasks(
             "To test RADIUS from a computer that is not a gateway, add it to the rehearsal, which prints its secret:",
             commands=[f"watchword application add trial-test --radius {'ADDRESS' if address else '127.0.0.1'}"],
         )
-    yield Task("End the rehearsal, which erases its keys:", commands=["watchword leave"])
+    if in_container:  # a command could reach the live site's container by mistake
+        yield Task("End the rehearsal by deleting its container, its volume and the secret with its key.")
+    else:
+        yield Task("End the rehearsal, which erases its keys:", commands=["watchword leave"])

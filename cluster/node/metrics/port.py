@@ -59,8 +59,10 @@ def healthz(sources: Sources) -> Page:
 
 
 def readyz(sources: Sources) -> Page:
-    """Whether the node serves, as its gRPC health service says."""
+    """Whether the node serves, as its gRPC health service says. A container first waits briefly for its services."""
     serving = sources.views.takes_calls
+    if serving and sources.views.awaits_services:
+        return _page({"status": "not serving", "reason": "the services are starting"}, ok=False)
     document = {"status": "serving" if serving else "not serving", "reason": "" if serving else reason(sources)}
     return _page(document, ok=serving)
 

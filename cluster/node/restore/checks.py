@@ -9,6 +9,7 @@ from __future__ import annotations
 from pathlib import Path
 
 from cluster.node.certificates.checks import check_authority, check_issuer_is_valid
+from cluster.node.container import how_to_end_rehearsal
 from cluster.node.errors import ConfigurationError, DataRefusedError, DirectoryError
 from cluster.node.restore.plan import Plan
 from cluster.node.restore.state_copy import Recovered
@@ -47,7 +48,7 @@ def check_not_trial(state: State) -> None:
     """Raises DataRefusedError. A rehearsal lacks the live site's later changes, and has some that were only tests."""
     if trial_of(state) is not None:
         raise DataRefusedError(
-            "this is the data of a rehearsal, which can't become the live site; end it with `watchword leave`, and"
+            f"this is the data of a rehearsal, which can't become the live site; {how_to_end_rehearsal()}, and"
             " restore from the live site's backups"
         )
 

@@ -38,7 +38,7 @@ def all_problems(
         *backups.find_folder_problems(state),
         *site.of_site(machines),
         *of_file,
-        *site.of_kit(machines, status.keys.kek_id, now_ms),
+        *site.of_kit(machines, status.keys.kek_id, now_ms, in_container=status.node.in_container),
         *site.of_schedule(machines, has_archive=status.node.HasField("archive"), in_container=status.node.in_container),
         *site.of_drill(machines, created_ms, now_ms, in_container=status.node.in_container),
         *site.of_offsite_drill(machines, {each.archive.folder for each in (status.node, *status.peers)}, now_ms),

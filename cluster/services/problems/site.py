@@ -93,7 +93,9 @@ def _of_certificates(found: ListMachinesResponse) -> Iterator[SiteProblem]:
             yield notice("web_certificate_temporary", text, subject=each.host)
 
 
-def of_kit(found: ListMachinesResponse, kek_id: str, now_ms: int) -> Iterator[SiteProblem]:
+def of_kit(
+    found: ListMachinesResponse, kek_id: str, now_ms: int, *, in_container: bool = False
+) -> Iterator[SiteProblem]:
     """`kek_id` is the cluster's present key-encryption key."""
     if not found.HasField("kit"):
         return
@@ -104,6 +106,8 @@ def of_kit(found: ListMachinesResponse, kek_id: str, now_ms: int) -> Iterator[Si
         yield warning("kit_expiring", f"the certificate in the recovery kit expires soon or has expired; {renew}")
     elif not found.kit.verified:
         text = "the recovery kit is not verified; store it away from the machines, run: watchword kit verify COPY"
+        if in_container:  # it keeps a new kit only in memory
+            text += "; if it was lost in a restart before you fetched it, make another one: watchword kit create"
         yield warning("kit_unverified", text)
 
 
