@@ -1,9 +1,7 @@
 """Measures a cluster, prints the figures and writes them as JSON.
 
     python -m bench                            all parts: about half an hour
-    python -m bench --only calls --rounds 1    one part
-    python -m bench --quick                    ratios alone, a JSON object each, in a few minutes
-    python -m bench --quick --only front-ends  some of them: pin, calls, front-ends, sign-ins or data-files
+    python -m bench --only pin --rounds 1      one part
     python -m bench --targets                  storms, the last release and etcd, and then a table of the targets
     python -m bench --targets --hour           the same with the endurance run
     python -m bench --targets --only flood     some of them: flood, slow-directory, last-release, log-entries,
@@ -12,8 +10,6 @@
     python -m bench.recovery --help            backups, new nodes, drills and restores of a large site
 
 headline         a busy minute behind HAProxy, with data files written and the leader killed
-calls            fdatasync, an empty gRPC call, sign-ins
-streams          sign-ins on streams
 pin              sign-ins with PIN and code, compared with the PIN's hash alone
 rules            the nodes' processor time for a sign-in with 200 access rules, compared with none
 follower-killed  the delay of calls
@@ -25,7 +21,6 @@ peers            privacyIDEA beside our sign-ins by RADIUS and /validate/check
 pages            portal, console and Entra pages with 100,000 people, and sign-ins by code meanwhile
 ldap             a search through the LDAP proxy, and directly
 overload         twice the rate that the cluster can take
-slow-disk        half that rate, with slower syncs
 endurance        an hour at half the capacity, with backups, scrubs and synchronization; runs only if it is named
 """
 
@@ -45,23 +40,21 @@ from typing import Any
 import grpc
 
 from bench import (
-    disk,
-    empty_call,
+    commands,
     endurance,
     follower_killed,
     headline,
     ldap_proxy,
+    lost_leader,
     overload,
     pages,
     peers,
     phones,
     pin,
-    quick,
     report,
     rules,
     sign_ins,
-    slow_disk,
-    stream,
+    storm,
     targets,
     user_changes,
 )
@@ -72,8 +65,6 @@ from bench.rounds import Figure
 
 PARTS = (
     "headline",
-    "calls",
-    "streams",
     "pin",
     "rules",
     "follower-killed",
@@ -85,13 +76,22 @@ PARTS = (
     "ldap",
     "peers",
     "overload",
-    "slow-disk",
 )
 ONLY_IF_NAMED = ("endurance",)
+TARGET_PARTS = {
+    "flood": storm.flood,
+    "slow-directory": storm.slow_directory,
+    "last-release": targets.last_release,
+    "log-entries": targets.log_entries,
+    "status": commands.status,
+    "cost": targets.cost,
+    "library": targets.client_library,
+    "single-calls": targets.single_calls,
+    "lost-leader": lost_leader.measure,
+}
 ROUNDS = 3
+TARGET_ROUNDS = 9
 RESULTS = Path(__file__).resolve().parent / "results"
-
-Rounds = list[dict[str, dict[str, float]]]
 
 
 def machine() -> dict[str, Any]:
@@ -110,40 +110,6 @@ def processor() -> str:
         if line.startswith("model name"):
             return line.partition(":")[2].strip()
     return platform.machine()
-
-
-def by_level(rounds: Rounds) -> dict[str, dict[str, float]]:
-    return {level: medians([each[level] for each in rounds]) for level in rounds[0]}
-
-
-async def measure_calls(directory: Path, rounds: int) -> dict[str, Any]:
-    """The medians of some rounds. Each round measures everything, so that the figures can be compared."""
-    syncs, one, three, sign_in = [], [], [], []
-    for number in range(rounds):
-        print(f"  calls, round {number + 1} of {rounds}", flush=True)
-        cluster = await asyncio.to_thread(ClusterUnderTest.make, directory / f"calls-{number}", sign_ins.USERS)
-        syncs.append(disk.measure(cluster.directory))
-        one.append(await empty_call.measure(cluster, 1))
-        three.append(await empty_call.measure(cluster, 3))
-        async with running(cluster):
-            sign_in.append(await sign_ins.measure(cluster))
-    spreads = [{"p50_ms": each.p50_ms, "p99_ms": each.p99_ms} for each in syncs]
-    return {
-        "disk": medians(spreads),
-        "empty_call": {"one_server": by_level(one), "three_servers": by_level(three)},
-        "sign_in": by_level(sign_in),
-        "rounds": {"disk": spreads, "one_server": one, "three_servers": three, "sign_in": sign_in},
-    }
-
-
-async def measure_streams(directory: Path, rounds: int) -> dict[str, Any]:
-    found = []
-    for number in range(rounds):
-        print(f"  streams, round {number + 1} of {rounds}", flush=True)
-        cluster = await asyncio.to_thread(ClusterUnderTest.make, directory / f"streams-{number}", stream.people())
-        async with running(cluster):
-            found.append(await stream.measure(cluster))
-    return {"stream": by_level(found)}
 
 
 async def measure_headline(directory: Path, seconds: float) -> dict[str, Any]:
@@ -207,11 +173,6 @@ async def measure_overload(directory: Path, seconds: float) -> dict[str, Any]:
     return {"overload": await overload.measure_new(directory / "overload", seconds)}
 
 
-async def measure_slow_disk(directory: Path) -> dict[str, Any]:
-    print("  half the rate, with slower syncs", flush=True)
-    return {"slow_disk": await slow_disk.measure_new(directory / "slow-disk")}
-
-
 async def measure_endurance(
     directory: Path, seconds: float, a_second: float | None, plain_ldap: bool
 ) -> dict[str, Any]:
@@ -223,10 +184,6 @@ async def measure(options: argparse.Namespace, directory: Path) -> dict[str, Any
     parts, stolen = options.only or PARTS, StolenTime()
     if "headline" in parts:
         results |= await measure_headline(directory, options.seconds)
-    if "calls" in parts:
-        results |= await measure_calls(directory, options.rounds)
-    if "streams" in parts:
-        results |= await measure_streams(directory, options.rounds)
     if "pin" in parts:
         results |= await measure_pin(directory, options.rounds)
     if "rules" in parts:
@@ -241,8 +198,6 @@ async def measure(options: argparse.Namespace, directory: Path) -> dict[str, Any
         results |= await others[part](directory)
     if "overload" in parts:
         results |= await measure_overload(directory, options.overload_seconds)
-    if "slow-disk" in parts:
-        results |= await measure_slow_disk(directory)
     if "endurance" in parts:
         results |= await measure_endurance(
             directory, options.endurance_seconds, options.endurance_rate, options.plain_ldap
@@ -257,9 +212,11 @@ async def print_ratios(directory: Path, rounds: int, parts: Sequence[str], figur
     errors = []
     for part in parts:
         try:
-            async for figure in quick.measure(directory, rounds, part):
-                print(json.dumps(figure), flush=True)
-                figures.append(figure)
+            measure_part = TARGET_PARTS.get(part, targets.hour)
+            async for measured in measure_part(directory / part, rounds):
+                for figure in map(targets.add_target, measured):
+                    print(json.dumps(figure), flush=True)
+                    figures.append(figure)
         except Exception as error:  # noqa: BLE001 - it is raised at the end
             errors.append(error)
     if errors:
@@ -272,8 +229,7 @@ def measure_ratios(directory: Path, options: argparse.Namespace, parts: Sequence
     try:
         asyncio.run(print_ratios(directory, options.rounds, parts, figures))
     finally:
-        if options.targets:
-            print("", *targets.table(figures), sep="\n")
+        print("", *targets.table(figures), sep="\n")
     if targets.misses_required(figures):
         raise SystemExit(1)
 
@@ -283,11 +239,10 @@ def main() -> None:
         prog="python -m bench", description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter
     )
     parser.add_argument("--only", action="append", metavar="PART", help="run this part; may be repeated")
-    parser.add_argument("--quick", action="store_true", help="print a few ratios only, as JSON lines")
-    parser.add_argument("--targets", action="store_true", help="like --quick, for the figures that have targets")
+    parser.add_argument("--targets", action="store_true", help="print the ratios that have targets, as JSON lines")
     parser.add_argument("--hour", action="store_true", help="add the endurance run to --targets")
     parser.add_argument(
-        "--rounds", type=int, help=f"rounds of calls, streams and pin (default {ROUNDS}; {quick.ROUNDS} with --quick)"
+        "--rounds", type=int, help=f"the number of rounds (default {ROUNDS}; {TARGET_ROUNDS} with --targets)"
     )
     parser.add_argument(
         "--seconds",
@@ -316,11 +271,11 @@ def main() -> None:
     parser.add_argument("--dir", type=Path, help="directory for the clusters' files (default: the temporary directory)")
     parser.add_argument("--json", type=Path, help="file for the figures (default: bench/results/TIME.json)")
     options = parser.parse_args()
-    ratios = (quick.PARTS if options.quick else ()) + (quick.TARGET_PARTS if options.targets else ())
+    ratios = tuple(TARGET_PARTS) if options.targets else ()
     known = ratios or PARTS + ONLY_IF_NAMED
     if unknown := [part for part in options.only or () if part not in known]:
         parser.error(f"there is no part {unknown[0]}; choose from {', '.join(known)}")
-    options.rounds = options.rounds or (quick.ROUNDS if ratios else ROUNDS)
+    options.rounds = options.rounds or (TARGET_ROUNDS if ratios else ROUNDS)
     with tempfile.TemporaryDirectory(prefix="watchword-bench-", dir=options.dir) as directory:
         if ratios:
             measure_ratios(

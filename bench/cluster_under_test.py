@@ -65,7 +65,6 @@ class ClusterUnderTest:
         self.endpoints = endpoints
         self.metrics = metrics
         self.source = source
-        self.sync_delay_ms = 0  # added to each sync of the nodes that start from now on
         self.in_sessions = False  # each node has one, with the weight of its systemd unit
         self._killed_s = 0.0  # processor time of the nodes that were killed
         own = (f"node-1/{bootstrap.CA_FILE}", f"{CLIENT}.key", f"{CLIENT}.pem")
@@ -126,7 +125,7 @@ class ClusterUnderTest:
             file = self.directory / name / bootstrap.CONFIGURATION_FILE
             with (self.directory / f"{name}.stderr").open("ab") as stderr:
                 self._processes[name] = subprocess.Popen(
-                    [*self._command(), "serve", "--config", str(file)],
+                    [sys.executable, "-m", "tools.main", "serve", "--config", str(file)],
                     stdin=subprocess.DEVNULL,
                     stderr=stderr,
                     cwd=self.source,
@@ -134,11 +133,6 @@ class ClusterUnderTest:
                 )
             if self.in_sessions:
                 weigh(self._processes[name].pid, NODE)
-
-    def _command(self) -> list[str]:
-        if self.sync_delay_ms:
-            return [sys.executable, "-m", "bench.slow_syncs", str(self.sync_delay_ms)]
-        return [sys.executable, "-m", "tools.main"]
 
     def pid(self, name: str) -> int:
         return self._processes[name].pid

@@ -22,7 +22,7 @@ import time
 from collections.abc import Awaitable, Callable
 from contextlib import AsyncExitStack
 from dataclasses import dataclass, field, replace
-from itertools import chain, count, pairwise
+from itertools import chain, count
 from pathlib import Path
 
 import psutil
@@ -54,23 +54,10 @@ class _Found:
     written_s: list[float] = field(default_factory=list)
 
 
-async def p99_ratios(directory: Path, rounds: int) -> list[float]:
-    """For each round, the p99 of sign-ins while data files are written, divided by the p99 just before and after."""
-    found = _Found()
-    await _measure(directory, USERS, rounds, found)
-    return [
-        percentile(during, 99) / percentile(before + after, 99)
-        for during, (before, after) in zip(found.during, pairwise(found.without), strict=True)
-        if during
-    ]
-
-
 async def measure_new(directory: Path, people: int = USERS) -> dict[str, float]:
     """Measure a new cluster with so many people."""
-    return await _measure(directory, people, 1 if people >= MANY_USERS else 3, _Found())
-
-
-async def _measure(directory: Path, people: int, rounds: int, found: _Found) -> dict[str, float]:
+    rounds = 1 if people >= MANY_USERS else 3
+    found = _Found()
     cluster = await asyncio.to_thread(ClusterUnderTest.make, directory, people, snapshots={"age_s": NEVER_S})
     cluster.start()
     try:

@@ -19,8 +19,12 @@ from google.protobuf.unknown_fields import UnknownFieldSet
 from grpc import aio
 
 from bench.cluster_under_test import ClusterUnderTest
-from bench.echo_server import identity_of
 from bench.ports import LOOPBACK, free_ports
+from cluster.node.bootstrap import CONFIGURATION_FILE
+from cluster.node.certificates.tls_files import load_tls_files
+from cluster.node.configuration.options import load_configuration
+from cluster.node.key_ring import load_keks
+from datastore.files import RealFiles
 
 STATUS = "/etcdserverpb.Maintenance/Status"
 HEADER, LEADER, MEMBER_ID = 1, 4, 2  # fields of its response, and of that header
@@ -90,7 +94,8 @@ async def running(directory: Path) -> AsyncIterator[Etcd]:
 
 
 def _command(node: Path, name: str, client: int, peer: int, together: str) -> list[str]:
-    tls = identity_of(node)
+    configuration = load_configuration(node / CONFIGURATION_FILE)
+    tls = load_tls_files(*configuration.tls_files, load_keks(configuration, RealFiles()))
     place = node / "etcd"
     place.mkdir()
     for file, pem in (("key", tls.key_pem), ("chain", tls.chain_pem), ("root", tls.root_pem)):

@@ -12,8 +12,6 @@ from bench.figures import CpuMeter, Spread
 
 WARM_UP_S = 1.0
 CAPACITY_CALLERS, CAPACITY_S = 64, 8.0  # a site's capacity is the rate of this closed loop
-# (calls in flight, seconds in which calls count) of each level.
-LEVELS: tuple[tuple[int, float], ...] = ((1, 4.0), (64, 5.0), (192, 6.0))
 
 
 @dataclass(frozen=True, slots=True)

@@ -8,8 +8,6 @@ from typing import Any
 from bench.endurance import HIGH_SHARE, described
 
 LOADS = (
-    ("empty call, one server", "empty_call", "one_server"),
-    ("empty call, three servers", "empty_call", "three_servers"),
     ("privacyIDEA, one server", "peers", "privacyidea"),
     ("our /validate/check", "peers", "plugin"),
     ("our RADIUS", "peers", "radius"),
@@ -22,8 +20,6 @@ def lines(results: dict[str, Any]) -> Iterator[str]:
     yield f"everything on this one machine; load average before: {machine['load_average_before']}"
     if stolen := machine.get("stolen_share"):
         yield f"the host withheld {stolen:.1%} of the processor time"
-    if disk := results.get("disk"):
-        yield f"\nfdatasync after 4 KiB:  p50 {disk['p50_ms']:.2f} ms  p99 {disk['p99_ms']:.2f} ms"
     yield from _headline(results.get("headline", {}))
     yield from _loads(results)
     if pins := results.get("pin"):
@@ -46,7 +42,6 @@ def lines(results: dict[str, Any]) -> Iterator[str]:
     if ldap := results.get("ldap"):
         yield f"\nLDAP search, p50: {ldap['direct_ms']:.2f} ms directly, {ldap['proxied_ms']:.2f} ms through the proxy"
     yield from _overload(results.get("overload", {}))
-    yield from _slow_disk(results.get("slow_disk", {}))
     yield from _endurance(results.get("endurance", {}))
     if results["expectations"]:
         yield "\nexpected                                                                     measured  expected"
@@ -57,8 +52,6 @@ def lines(results: dict[str, Any]) -> Iterator[str]:
 
 def _loads(results: dict[str, Any]) -> Iterator[str]:
     tables = [(title, results.get(part, {}).get(key)) for title, part, key in LOADS]
-    tables.append(("sign-ins, three nodes", results.get("sign_in")))
-    tables.append(("on streams", results.get("stream")))
     if any(table for _, table in tables):
         yield f"\n{'':26} in flight   a second    p50 ms    p99 ms   servers' cores   load generator's"
     for title, table in tables:
@@ -131,16 +124,6 @@ def _overload(overload: dict[str, Any]) -> Iterator[str]:
 
 def _pace(pace: dict[str, Any]) -> str:
     return f"  speed of the machine: a fixed piece of work took {pace['p50']:.2f} ms (p50), {pace['p90']:.2f} ms (p90)"
-
-
-def _slow_disk(slow_disk: dict[str, Any]) -> Iterator[str]:
-    if slow_disk:
-        yield f"\n{'a sync takes longer by':>22} {'at most a second':>17} {'a second':>9} accepted    p50 ms    p99 ms"
-    for delay_ms, seen in slow_disk.items():
-        yield (
-            f"{delay_ms:>19} ms {seen['most_a_second']:17.0f} {seen['a_second']:9.0f}"
-            f" {100 * seen['accepted_part']:6.2f} % {seen['p50_ms']:9.0f} {seen['p99_ms']:9.0f}"
-        )
 
 
 def _endurance(endurance: dict[str, Any]) -> Iterator[str]:

@@ -4,14 +4,11 @@ from __future__ import annotations
 
 import secrets
 from collections.abc import Awaitable, Callable, Sequence
-from itertools import cycle
 from typing import TYPE_CHECKING
 
 import grpc
 from grpc import aio
 
-from bench.cluster_under_test import ClusterUnderTest
-from bench.load import LEVELS, closed_loop
 from bench.population import IdleUsers, LoadUser
 from watchword.v1 import authentication_pb2 as authentication
 from watchword.v1.authentication_pb2_grpc import AuthenticationStub
@@ -45,40 +42,18 @@ async def verify_until_taken(
                 raise
 
 
-def signing_in(
-    people: IdleUsers, channels: Sequence[aio.Channel], *, in_turn: bool = False
-) -> Callable[[int], Awaitable[None]]:
+def signing_in(people: IdleUsers, channels: Sequence[aio.Channel]) -> Callable[[int], Awaitable[None]]:
     """Makes a function for `closed_loop`, which signs a person in and expects acceptance.
 
-    A caller always asks the same node, as clients do. With fewer callers than nodes, ask the nodes `in_turn`: the
-    leader and the followers are not equally fast.
+    A caller always asks the same node, as clients do.
     """
     stubs = [AuthenticationStub(channel) for channel in channels]
-    turns = cycle(range(len(stubs)))
 
     async def sign_in(caller: int) -> None:
         person = people.take()
-        stub = stubs[next(turns) if in_turn else caller % len(stubs)]
+        stub = stubs[caller % len(stubs)]
         answer = await verify_until_taken(stub, request_of(person))
         assert answer.decision == authentication.DECISION_ACCEPT, f"a right code was rejected: {answer.reason}"
         people.put_back(person)
 
     return sign_in
-
-
-async def measure(
-    cluster: ClusterUnderTest, levels: Sequence[tuple[int, float]] = LEVELS, people: IdleUsers | None = None
-) -> dict[str, dict[str, float]]:
-    """The figures of each level."""
-    people = people or IdleUsers(USERS)
-    channels = [cluster.channel(name) for name in cluster.endpoints]
-    figures = {}
-    try:
-        for in_flight, seconds in levels:
-            sign_in = signing_in(people, channels, in_turn=in_flight < len(channels))
-            load = await closed_loop(in_flight, seconds, sign_in, cluster.pids())
-            figures[str(in_flight)] = load.as_figures()
-    finally:
-        for channel in channels:
-            await channel.close()
-    return figures
