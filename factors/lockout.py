@@ -60,11 +60,6 @@ def is_locked(lockout: Lockout, now_ms: int) -> bool:
     return now_ms < lockout.locked_until_ms
 
 
-def failures_at(lockout: Lockout, now_ms: int, policy: LockoutPolicy) -> int:
-    """The number of failures that count at that time."""
-    return len(decayed(lockout, now_ms, policy).failures_ms)
-
-
 def decayed(lockout: Lockout, now_ms: int, policy: LockoutPolicy) -> Lockout:
     """Return the lockout without expired failures and without an expired lock."""
     failures = tuple(failure for failure in lockout.failures_ms if now_ms - failure < policy.window_ms)

@@ -7,7 +7,6 @@ from factors.lockout import (
     Lockout,
     LockoutPolicy,
     decayed,
-    failures_at,
     is_locked,
     is_repeated,
     record_failure,
@@ -15,6 +14,11 @@ from factors.lockout import (
 
 MINUTE = 60_000
 POLICY = LockoutPolicy(window_ms=5 * MINUTE)
+
+
+def failures_at(lockout: Lockout, now_ms: int, policy: LockoutPolicy) -> int:
+    """The number of failures that count at that time."""
+    return len(decayed(lockout, now_ms, policy).failures_ms)
 
 
 def after(*times_ms: int) -> Lockout:

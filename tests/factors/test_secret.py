@@ -1,69 +1,16 @@
 from urllib.parse import parse_qs, unquote, urlsplit
 
 import pyotp
-import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
 from factors.otp import Algorithm, Otp, code_at
-from factors.secret import (
-    SECRET_BYTES_MAX,
-    SECRET_BYTES_MIN,
-    InvalidSecret,
-    hotp_uri,
-    parse_base32,
-    to_base32,
-    totp_uri,
-)
+from factors.secret import SECRET_BYTES_MAX, SECRET_BYTES_MIN, hotp_uri, to_base32, totp_uri
+from tests.support.base32 import parse_base32
 
 SECRET = b"12345678901234567890"
 TEXT = "GEZDGNBVGY3TQOJQGEZDGNBVGY3TQOJQ"
 secrets = st.binary(min_size=SECRET_BYTES_MIN, max_size=SECRET_BYTES_MAX)
-
-
-@pytest.mark.parametrize(
-    "text",
-    [
-        TEXT,
-        TEXT.lower(),
-        "GEZD GNBV GY3T QOJQ GEZD GNBV GY3T QOJQ",
-        f" {TEXT}====\n",
-        "gezdgnbv-gy3tqojq-gezdgnbv-gy3tqojq",
-    ],
-)
-def test_padding_case_and_spaces_do_not_matter(text: str) -> None:
-    assert parse_base32(text) == SECRET
-
-
-@pytest.mark.parametrize(
-    "text",
-    [
-        "",
-        "A",
-        "GEZDGNBV",
-        TEXT + "1",
-        TEXT + "A",
-        TEXT[:-1] + "0",
-        TEXT[:-1] + "ß",
-        "A" * 5000,
-        TEXT + "\x00",
-        "Ａ" * 32,
-        "ı" * 32,
-    ],
-)
-def test_what_is_no_secret_is_refused_and_not_repeated(text: str) -> None:
-    with pytest.raises(InvalidSecret) as caught:
-        parse_base32(text)
-    assert len(text) < 2 or text not in str(caught.value)
-    assert caught.value.__cause__ is None
-
-
-def test_lengths_have_limits() -> None:
-    assert len(parse_base32(to_base32(bytes(SECRET_BYTES_MIN)))) == SECRET_BYTES_MIN
-    assert len(parse_base32(to_base32(bytes(SECRET_BYTES_MAX)))) == SECRET_BYTES_MAX
-    for length in (SECRET_BYTES_MIN - 1, SECRET_BYTES_MAX + 1):
-        with pytest.raises(InvalidSecret, match=f"{length} bytes"):
-            parse_base32(to_base32(bytes(length)))
 
 
 @given(secrets)

@@ -9,7 +9,7 @@ from grpc import aio
 
 from cluster.state.settings.records import Settings
 from factors.otp import Algorithm, Otp, code_at
-from factors.secret import parse_base32
+from tests.support.base32 import parse_base32
 from tests.support.services.direct_node import DirectNode, first_state
 from tests.support.services.running_server import RunningServer, field_of, reason_of
 from watchword.v1 import (

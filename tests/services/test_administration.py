@@ -12,8 +12,8 @@ from cluster.state.sign_in.faultless import RETYPED_MS
 from cluster.state.tokens.records import TokenStatus, TokenType
 from cluster.state.users import reads as user_reads
 from factors.otp import Algorithm, Otp, code_at, step_at
-from factors.secret import parse_base32
 from tests.services.administrator import SECRET, TOTP, Administrator, error_of, hotp_code
+from tests.support.base32 import parse_base32
 from tests.support.services.certificates import client_uri
 from tests.support.services.direct_node import ROLES, START_MS, DirectNode, first_state
 from tests.support.services.running_server import RunningServer, details_of, field_of, reason_of

@@ -6,13 +6,12 @@ from cluster.services.errors import CallError
 from cluster.state.core.names import parse_address
 from datastore.archive import archive_name, parse_archive_name
 from datastore.backups.names import parse_backup_name
-from factors.otp import Algorithm, Otp
 from factors.passcode import PASSCODE_CHARACTERS_MAX, PasscodeTooLong, normalise, splits
 from factors.recovery import canonical, fingerprint
-from factors.secret import InvalidSecret, parse_base32, to_base32, totp_uri
 from tests.fuzz.targets.sealing import IDENTITY
+from tools.users.typed_secret import typed_secret
 from watchword import incarnation
-from watchword.errors import ProfileError
+from watchword.errors import InvalidArgument, ProfileError
 from watchword.profile import checked_endpoint
 
 _FIELDS = (
@@ -52,11 +51,9 @@ def _text(data: bytes) -> str:
 
 def _secret(text: str) -> None:
     try:
-        secret = parse_base32(text)
-    except InvalidSecret:
-        return
-    assert parse_base32(to_base32(secret)) == secret
-    totp_uri(Otp(secret, Algorithm.SHA1, 6), period_s=30, account="alice", issuer="Watchword")
+        typed_secret(text)
+    except InvalidArgument as error:
+        assert len(str(error)) < 300, "an error must not quote the whole input"
 
 
 def _passcode(text: str) -> None:
