@@ -36,6 +36,7 @@ extra:
     project/CHANGELOG.md: 0.2
     project/: 0
     saml.md: 2
+    backups.md: 2
     by-hand.md: 0.3
     program-examples.md: 0.5
     log-events.md: 0.3
@@ -103,6 +104,7 @@ nav:
           - phones.md
           - tokens.md
           - pins.md
+          - recovery-codes.md
       - Rules:
           - rules.md
           - exemptions.md

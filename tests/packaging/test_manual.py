@@ -19,33 +19,54 @@ def build(site: Path, configuration: Path = ROOT / "mkdocs.yml") -> subprocess.C
     return subprocess.run(command, capture_output=True, text=True, check=False, env={"NO_MKDOCS_2_WARNING": "1"})
 
 
-@pytest.mark.long
-def test_the_site_builds_and_works_without_a_network(tmp_path: Path) -> None:
-    result = build(tmp_path)
+@pytest.fixture(scope="module")
+def site(tmp_path_factory: pytest.TempPathFactory) -> Path:
+    folder = tmp_path_factory.mktemp("manual")
+    result = build(folder)
     assert result.returncode == 0, result.stderr
+    return folder
+
+
+@pytest.mark.long
+def test_the_site_builds_and_works_without_a_network(site: Path) -> None:
     loaded = {
         (page.parent / source).resolve()
-        for page in tmp_path.rglob("*.html")
+        for page in site.rglob("*.html")
         for source in re.findall(r'<(?:script|img|link)\b[^>]*?\b(?:src|href)="([^"]+)"', page.read_text())
     }
-    assert tmp_path / "assets/iframe-worker.js" in loaded
+    assert site / "assets/iframe-worker.js" in loaded
     assert [file for file in loaded if not file.is_file()] == []
-    assert "<p>```" not in "".join(page.read_text() for page in tmp_path.rglob("*.html"))
-    assert "ASK_PIN" in (tmp_path / "program-examples.html").read_text(), "the page includes the examples"
+    assert "<p>```" not in "".join(page.read_text() for page in site.rglob("*.html"))
+    assert "ASK_PIN" in (site / "program-examples.html").read_text(), "the page includes the examples"
     wanted = {"add a VPN": "radius", "reset mfa": "everyday", "enrollment": "portal", "saml": "saml"}
     wanted["snapshot"] = "backups"
     with chromium() as browser:
-        assert {query: first_search_result(browser, tmp_path, query) for query in wanted} == wanted
+        assert {query: search_pages(browser, site, query)[0] for query in wanted} == wanted
 
 
-def first_search_result(browser, site: Path, query: str) -> str:
-    """Search in Chromium, from file:// and without a network."""
+@pytest.mark.timeout(300)
+def test_a_search_finds_the_right_page(site: Path) -> None:
+    wanted = {
+        "recovery codes": "recovery-codes",
+        "hardware requirements": "performance",
+        "backup": "backups",
+        "Splunk": "events",
+    }
+    with chromium() as browser:
+        for query, page in wanted.items():
+            assert page in search_pages(browser, site, query)[:3], query
+
+
+def search_pages(browser, site: Path, query: str) -> list[str]:
+    """Search in Chromium, from file:// and without a network. Returns the names of the pages, best first."""
     with browser.new_page(offline=True) as page:
         page.goto((site / "index.html").as_uri())
         page.get_by_role("textbox", name="Search").fill(query)
         page.keyboard.press("End")
-        link = page.locator(".md-search-result__link").first.get_attribute("href", timeout=120_000)
-    return str(link).removeprefix(f"{site.as_uri()}/").removesuffix(".html")
+        links = page.locator(".md-search-result__item > .md-search-result__link:first-child")
+        links.first.wait_for(state="attached", timeout=120_000)
+        urls = [str(link.get_attribute("href")) for link in links.all()]
+    return [url.removeprefix(f"{site.as_uri()}/").partition(".html")[0] for url in urls]
 
 
 def test_a_broken_link_or_anchor_fails_the_build(tmp_path: Path) -> None:
