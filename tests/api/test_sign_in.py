@@ -30,7 +30,7 @@ from watchword.v1.settings_pb2 import Settings
 __all__ = ["without_delays"]  # fixtures
 
 MANUAL = (Path(__file__).parents[2] / "docs" / "api.md").read_text()
-SCRIPT = re.search(r"```python\n(.*?)```", MANUAL, re.DOTALL)[1]
+SCRIPT = (Path(__file__).parents[2] / "docs/examples/http/sign_in.py").read_text()
 NEW_PIN = "580273"
 
 

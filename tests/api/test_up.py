@@ -69,7 +69,7 @@ def test_the_manuals_sign_in_script_works_over_https(start):
     watchword(cluster, "token", "add", "erin", "--type", "hotp", "--secret", SECRET)
     added = watchword(cluster, "application", "add", "shop", "--program", "--password-checked", "--api-key")
     environment |= {"WATCHWORD_KEY": added["secret"], "SSL_CERT_FILE": environment["CURL_CA_BUNDLE"]}
-    command = (sys.executable, "-I", "-c", example("python"), "erin", "192.0.2.7")
+    command = (sys.executable, "-I", MANUAL.parent / "examples/http/sign_in.py", "erin", "192.0.2.7")
     for status in (0, 1):  # a code works once
         done = subprocess.run(
             command, env=environment, input=code(0), capture_output=True, text=True, check=False, start_new_session=True

@@ -59,10 +59,10 @@ PROCEDURES = {
         "everything-lost",
         "everything-lost-profile",
     },
-    "one machine changed": {"snapshot-one", "address-one"},
-    "all machines changed": {"move-aside", "snapshot-all", "address-all"},
+    "one machine changed": {"address-one"},
+    "all machines changed": {"move-aside", "address-all"},
     "expired": {"certificates-expired", "operators-expired"},
-    "alone": {"damaged-alone", "key-lost-running", "key-lost", "key-lost-stopped"},
+    "alone": {"key-lost-running", "key-lost", "key-lost-stopped"},
 }
 
 
@@ -226,7 +226,7 @@ async def test_alone(machines: Machines) -> None:
     machines.ended(1)
     flip(machines.node(1) / "mfa.data")
     machines.shell("watchword serve --config /var/lib/watchword/node/watchword.toml", exit_code=5)
-    assert "no later data" in machines.run("damaged-alone")
+    assert "no later data" in machines.run("quorum-lost-for-good")
     async with machines.client(first) as client:
         counter = await signs_in_after_a_restore(client, 1 + JUMP)
 
@@ -274,7 +274,7 @@ async def test_one_machine_is_reverted_and_then_gets_another_address(machines: M
         assert re.search(r"^fail older copy: .* node recover --dir ", machines.shell(DIAGNOSE, 3, 2), re.MULTILINE)
         machines.until("older_copy")
         assert "start it" not in machines.status()
-        machines.run("snapshot-one", 3)
+        machines.run("damaged-stopped", 3)
         machines.until(LOSES_ONE)
         assert "older_copy" not in machines.status()
         assert not (await client.verify("anna", code(0))).accepted
@@ -305,8 +305,7 @@ async def test_all_machines_are_reverted_and_then_get_other_addresses(machines: 
         take_snapshot(machines, 1)
         assert (await client.verify("anna", code(0))).accepted
     revert(machines, 1)
-    machines.run("move-aside")
-    machines.run("snapshot-all")
+    machines.run("quorum-lost-for-good")
     async with machines.client() as client:
         assert not (await client.verify("anna", code(0))).accepted
         assert (await client.verify("anna", code(JUMP))).accepted

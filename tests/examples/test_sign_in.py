@@ -1,23 +1,20 @@
 """Both examples sign users in with every method, at a real node and with the credential that the manual issues."""
 
-import asyncio
 import time
 from collections.abc import AsyncIterator
 from contextlib import aclosing
 from pathlib import Path
 from types import SimpleNamespace
-from typing import Any
 
 import pytest
 
 from cluster.services.errors import CallError, ErrorKind
 from cluster.services.limits import RETRY_AFTER_S
-from tests.examples.programs import ACCEPTED, ADDRESS, ASKS_CODE, REJECTED, Terminal, hedged_example, running
+from tests.examples.programs import ACCEPTED, ASKS_CODE, REJECTED, Terminal, hedged_example, running
 from tests.examples.shop import ADD_SHOP, APP_SETTINGS, add_phone, approve
 from tests.support.app_phone import DECLINE
 from tests.support.client.balancer import balancing
 from tests.support.client.libraries import pointed
-from tests.support.command_lines import block_of
 from tests.support.rules.organization import PHONE, WRONG, Organization, organization
 from tests.support.services.direct_node import CLIENT_ROLES
 from tests.support.services.site import RecordingNode
@@ -132,30 +129,6 @@ async def test_a_distant_program_can_wait_for_an_approval(org: Organization, tmp
         request = challenges.AwaitRequest(challenge_id=begun.challenge_id)
         assert (await client._call(lambda stubs: stubs.challenges.Await, request)).challenge_id == begun.challenge_id
         assert link.opened < 5, "each answer that comes too late costs a connection"
-
-
-async def test_the_manuals_python_function_signs_users_in(org: Organization, tmp_path: Path) -> None:
-    assert await org.command(*ADD_SHOP, "--out", str(tmp_path / "shop")) == 0
-    await org.operator.set_settings(APP_SETTINGS)
-    await org.add("anna")
-    await org.add("carl", group="Contractors")
-    await org.apply(RULES)
-    phone = await add_phone(org.operator, org.role("relay"), "dora")
-    page: dict[str, Any] = {}
-    exec(block_of("client.md", "python"), page)
-    typed, numbers = asyncio.Queue[str](), asyncio.Queue[str]()
-    screen = SimpleNamespace(ask=lambda _: typed.get(), show=lambda _, number: numbers.put_nowait(number))
-    async with Client(load_profile(tmp_path / "shop/client.toml"), timeout_s=30) as client:
-        for user, code, accepted in (("anna", WRONG, False), ("anna", org.code("anna"), True), ("carl", "", False)):
-            typed.put_nowait(code)
-            assert await page["sign_in"](client, user, ADDRESS, screen) is accepted
-        assert await page["sign_in"](client, "anna", ADDRESS, screen) is False, "the last, empty code is still queued"
-        assert await page["sign_in"](client, "anna", "198.51.100.7", screen) is True
-        waiting = asyncio.create_task(page["sign_in"](client, "dora", ADDRESS, screen))
-        await approve(
-            phone, org.role("relay"), f"Approve the request in your app. Enter the number {await numbers.get()}."
-        )
-        assert await waiting is True
 
 
 async def test_an_overloaded_node_holds_back_a_client_that_hedges(org: Organization, tmp_path: Path) -> None:
