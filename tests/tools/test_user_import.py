@@ -1,14 +1,18 @@
 """`user import` against a fake node: what it says about rows, and when it asks."""
 
+import io
 import json
 import shlex
 from collections.abc import Callable
 from functools import partial
+from pathlib import Path
 
 import pytest
 
 from connectors.imports.plan import Outcome
+from connectors.imports.users.checkpoint import Checkpoint
 from tests.support.client.fake_cluster import FakeCluster, FakeNode
+from tools.main import run
 from tools.users.import_dialog import result_line
 from watchword.v1 import people_pb2 as people
 from watchword.v1.settings_pb2 import GetSettingsResponse, Settings
@@ -226,3 +230,21 @@ def test_of_two_columns_for_a_field_the_first_is_suggested_and_naming_both_is_a_
     code, _, said = watchword(text, "--column", "group=group1", "--column", "group=group2", "--dry-run")
     assert code == 0
     assert "--column group is given several times, and only group2 is read" in said
+
+
+def test_users_are_imported_from_standard_input(watchword: Run, node: FakeNode, monkeypatch, capsys) -> None:
+    def import_input(data: bytes) -> int:
+        monkeypatch.setattr("sys.stdin", io.TextIOWrapper(io.BytesIO(data)))
+        return run(("user", "import", "/dev/stdin"))
+
+    stored = []
+    monkeypatch.setattr(Checkpoint, "store", lambda checkpoint: stored.append(checkpoint.path.parent))
+    assert import_input(b"user,phone\nanna,+493012345678\n") == 0
+    assert phones(node) == ["+493012345678"]
+    assert stored
+    assert Path("/dev") not in stored
+    assert import_input(b"") != 0
+    assert "standard input is empty" in capsys.readouterr().err
+    monkeypatch.setattr("tools.users.standard_input.INPUT_BYTES_MAX", 8)
+    assert import_input(b"user\nanna\n") != 0
+    assert "standard input is larger" in capsys.readouterr().err

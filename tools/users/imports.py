@@ -140,7 +140,7 @@ async def import_users(
 
     All rows are checked before anything is changed, and each error names its line. In a terminal, the import shows a
     plan and asks you to confirm it. --dry-run shows how each row was read, and the values that it would replace. To
-    resume an interrupted import, repeat the command. docs/import.md describes the file.
+    resume an interrupted import, repeat the command. FILE may be /dev/stdin. docs/import.md describes the file.
 
     Exit codes: 1 if a row is wrong, or if a proposed column or the plan was not confirmed. Nothing was changed then,
     unless --partial was given, or the cluster refused the row only during the import.
@@ -148,13 +148,13 @@ async def import_users(
     With --json: {"rows", "wrong", "done", "problems": [{"line", "what"}], "file", "doubts", "plan"}, and after
     --dry-run "people": [{"line", "user", "change", …}] and "replaced": [{"line", "user", "field", "old", "new"}]
     """
-    from connectors.imports.tables.source import SourceFile
     from connectors.imports.tables.table import Layout
     from connectors.imports.users.decisions import Decisions
     from connectors.imports.users.import_run import UserImport
     from connectors.imports.users.mapping import COLUMNS, UserMapping, read_users
     from tools.users.import_dialog import ImportDialog
     from tools.users.import_preview import ReplacedValues, UserPreview
+    from tools.users.standard_input import open_source, place_for_progress
 
     columns, country = named_columns(session, column, COLUMNS), country and known_country(country)
     layout, decisions = Layout(separator, header_line, sheet), Decisions.of(value, skip_lines, disable_lines)
@@ -168,7 +168,7 @@ async def import_users(
         "dry-run": dry_run,
         "yes": yes,
     }
-    with ImportDialog(session, "user", file, options) as dialog, SourceFile(file, encoding, country) as source:
+    with ImportDialog(session, "user", file, options) as dialog, open_source(file, encoding, country) as source:
         async with session.client(timeout_s=TIMEOUT_S) as client:
             found = await dialog.settle(with_arguments(read_users, source, mapping), client)
             preview = UserPreview(dialog, found)
@@ -180,7 +180,8 @@ async def import_users(
                 replaced.print()
                 work.plan.notes += preview.notes
             else:
-                outcome = await _change_users(session, work, client, file, dialog, replaced, partial=partial)
+                with place_for_progress(file) as place:
+                    outcome = await _change_users(session, work, client, place, dialog, replaced, partial=partial)
         previews = {"people": preview.documents, "replaced": replaced.documents}
         code = dialog.finish(outcome, work.plan, found.table.description, previews)
     if not country:
