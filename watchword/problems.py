@@ -235,10 +235,14 @@ def of_node(node: NodeStatus) -> Iterator[SiteProblem]:
     elif archive.folder == "unwritable":
         yield own("share_unwritable", "the backup folder can't be written: check its mount, owner and free space")
     elif archive.folder in {"local", "unproven"} and not archive.HasField("surviving_recovery_point_ms"):
+        if node.in_container:
+            sharing = "check that the other containers have joined and mount the same volume"
+        else:
+            sharing = "mount the same share on all machines and run `watchword setup backups`"
         problem = own(
             "backups_not_shared",
-            "no other machine sees the backup folder, so the backups may be lost with this machine's own disk: mount"
-            " the same share on all machines and run `watchword setup backups`, or copy the backups off site",
+            "no other machine sees the backup folder, so the backups may be lost with this machine's own disk:"
+            f" {sharing}, or copy the backups off site",
         )
         if archive.folder == "unproven":
             problem.severity = SEVERITY_NOTICE

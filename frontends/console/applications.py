@@ -42,6 +42,7 @@ from frontends.saml.reading import Unreadable, provider_in
 from frontends.site import editable, services, texts
 from frontends.site.connection_details import connection_details
 from frontends.site.credentials import valid_credentials
+from frontends.site.published_ports import find_published_port
 from frontends.site.reading import SiteError, Tables, parsed
 from frontends.web.forms import form_of
 from frontends.web.languages import said, translated
@@ -244,6 +245,8 @@ class ApplicationPages:
         is_starting = details.get("servers") == [] and any(
             options["kind"] in each.services for each in machines.machines
         )
+        servers = details.get("servers")
+        published = find_published_port(options["kind"], servers, await staff.client.get_status()) if servers else None
         now_ms = int(self.console.site.now_s() * 1000)
         credentials = await valid_credentials(staff.client, now_ms) if options["kind"] == "program" else ()
         display_name = (await names_of(staff)).get(name, name)
@@ -265,7 +268,8 @@ class ApplicationPages:
             password=options.get("password", "passcode"),
             first_factor=options.get("first_factor"),
             entity_ids=options.get("entity_ids", ()),
-            servers=details.get("servers"),
+            servers=servers,
+            published=published,
             details={label: details[key] for key, label in DETAILS.items() if details.get(key)},
             credentials=[each for each in credentials if each.application == name],
             secret=secret,

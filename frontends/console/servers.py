@@ -51,4 +51,5 @@ class ServerPages:
             site=site,
             services=sorted(services_of(site), key=lambda each: each["state"] == "starting"),
             states=STATES,
+            in_containers=status.node.in_container,
         )

@@ -1,4 +1,4 @@
-"""The pages of real containers, with a certificate that the platform mounts and renews."""
+"""The pages and sign-in services of real containers, with a certificate that the platform mounts and renews."""
 
 import socket
 import ssl
@@ -87,3 +87,22 @@ def test_a_restore_to_an_earlier_time_gets_the_present_certificate(tmp_path: Pat
         pods.ask("restore", tmp_path / "earlier")
         wait_for(lambda: pods.processes[0].output.count("web_certificate_stored") == 3, "the pair to be stored again")
         assert versions(pods) == [2, 2]
+
+
+def test_commands_say_that_gateways_need_the_published_address(tmp_path: Path) -> None:
+    port = free_ports()
+    options = tmp_path / "volume-0/watchword/agent/agent.toml"
+    options.parent.mkdir(parents=True)
+    options.write_text(f'radius_listen = ["127.0.0.1:{port + 10}"]\n')
+    with pods_at(tmp_path, f"127.0.0.1:{port}") as pods:
+        pods.start()
+        for words in (("add", "vpn", "--radius", "192.0.2.10"), ("show", "vpn")):
+            printed = pods.run("application", *words).stdout
+            assert f"RADIUS servers: the address at which your platform publishes UDP port {port + 10}" in printed
+            assert "127.0.0.1" not in printed
+        pods.variables["WATCHWORD_PEERS"] = ""  # as on an administrator's own computer
+        shown = pods.ask("application", "show", "vpn")
+        assert shown["servers"] == [f"127.0.0.1:{port + 10}"]
+        assert shown["published"] == {"protocol": "UDP", "port": port + 10, "service": "NAME-sign-in"}
+        assert "These are the containers' own addresses" in pods.run("status").stdout
+        assert pods.ask("user", "import", "/dev/stdin", stdin="user\nanna\n")["done"] == 1

@@ -11,6 +11,7 @@ from pathlib import Path
 from typing import Any
 
 from agent.machine.host import this_host
+from cluster.node.backup.problems import remedy_for
 from datastore.backups.files import BackupFiles
 from datastore.errors import DatastoreError, NotFound, StorageFailed
 from datastore.recipients import OpeningKeys, load_recipient, recipient_text
@@ -117,7 +118,7 @@ async def create(
             receiving.close()
     except StorageFailed as error:
         what = f"the backup cannot be stored: {os.strerror(error.errno) if error.errno else error.action}"
-        remedy = "check the folder's owner and mode" if error.errno == errno.EACCES else error.remedy
+        remedy = "check the folder's owner and mode" if error.errno == errno.EACCES else remedy_for(error)
         raise NotStored(what, advice=f"{remedy}, or use another directory; no part of it is left") from error
     except DatastoreError as error:
         raise NotStored(str(error)) from error

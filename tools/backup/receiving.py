@@ -8,6 +8,8 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from cluster.node.backup.file_check import check_backup
+from cluster.node.backup.problems import advise_mount_options
+from cluster.node.container import is_in_container
 from cluster.node.errors import NodeError
 from cluster.node.progress import OnProgress, no_progress
 from datastore.backups.names import backup_name
@@ -66,7 +68,8 @@ def target_of(named: str, *, replace: bool = False) -> Target:
     if not stat.S_ISDIR(mode):
         raise wrong("is not in a directory", "name another place")
     if mode & stat.S_IWOTH and not mode & stat.S_ISVTX:
-        advice = f"run: chmod o-w {target.directory}, or name another place"
+        remedy = advise_mount_options() if is_in_container() else f"run: chmod o-w {target.directory}"
+        advice = f"{remedy}, or name another place"
         raise wrong("is in a directory where every user of this machine could replace it", advice)
     if target.name is not None and found:
         if not stat.S_ISREG(found):

@@ -13,6 +13,9 @@ from watchword.v1.site_pb2 import ListMachinesResponse
 __all__ = ["SILENT_MS", "is_pending", "is_silent", "services_of"]  # the console uses these, too
 
 COLUMNS: Final = ("MACHINE", "SERVICE", "STATE", "REVISION", "ADDRESS")
+OF_CONTAINERS: Final = (
+    "These are the containers' own addresses. Gateways need those at which your platform publishes the ports."
+)
 
 
 def certificates_of(found: ListMachinesResponse) -> list[dict[str, Any]]:

@@ -167,6 +167,8 @@ def print_tables(session: Session, view: "ClusterView", services: list[dict[str,
         return
     if services:
         session.output.table(services_view.COLUMNS, [services_view.row_of(each) for each in services])
+        if view.in_containers and any(service["addresses"] for service in services):
+            session.output.answer({}, services_view.OF_CONTAINERS)
     if archives := [archive_row(node) for node in view.nodes if node["archive"]]:
         session.output.table(ARCHIVE_COLUMNS, archives)
     if view.last_backup is not None:

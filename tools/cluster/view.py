@@ -58,6 +58,7 @@ class ClusterView:
     locations: tuple[dict[str, Any], ...] = ()  # those with a voter, in the order of their names
     preferred_location: str | None = None
     trial: dict[str, Any] | None = None  # None at a live site
+    in_containers: bool = False
 
     def document(self) -> dict[str, Any]:
         return {
@@ -138,6 +139,7 @@ def view_of(answers: Mapping[str, Answer]) -> ClusterView:
         preferred_location=(best or _best(believed)).preferred_location or None,
         leader_answered=leads,
         trial=_trial(_best(believed)),
+        in_containers=_best(believed).node.in_container,
         failed_servers=_failed_servers(believed),
         waiting_changes=_best(believed).waiting_changes,
         unsafe_settings=tuple({"name": each.name, "text": each.text} for each in _best(believed).unsafe_settings),

@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, Annotated
 
 import typer
 
+from tools.install.container_advice import INSTEAD_OF_TOPIC, JOINS_BY_ITSELF
 from tools.nodes.commands import LocationOption
 from tools.output import ExitCode
 from tools.prompt import confirmed, is_interactive
@@ -39,7 +40,7 @@ def register(app: typer.Typer) -> None:
 
 
 @contextlib.contextmanager
-def _changing(*, fits_containers: bool = False) -> Iterator["Host"]:
+def _changing(*, fits_containers: bool = False, topic: Topic | None = None) -> Iterator["Host"]:
     """This machine, for one command at a time. Errors of the node's files become errors of the command."""
     from agent.machine import host
     from cluster.node.errors import NodeError
@@ -47,7 +48,7 @@ def _changing(*, fits_containers: bool = False) -> Iterator["Host"]:
 
     here = host.this_host()
     if here.container and not fits_containers:
-        advice = "a container joins and starts by itself; see docs/containers.md"
+        advice = INSTEAD_OF_TOPIC[topic] if topic else JOINS_BY_ITSELF
         raise FailedPrecondition("this command is for installed machines", reason="NOT_INSTALLED", advice=advice)
     try:
         with here.changing():
@@ -108,7 +109,7 @@ async def setup(
 
     if topic is not None and location is not None:
         raise InvalidArgument("--location is for a new cluster", advice="use `watchword machine set NAME --location`")
-    with _changing() as host, _resumable(session, f"setup {topic}" if topic else "setup"):
+    with _changing(topic=topic) as host, _resumable(session, f"setup {topic}" if topic else "setup"):
         if topic is None:
             host.check_free_for(steps.COMMAND)
             return await steps.set_up(host, Dialog(session.output, answers), checked_location(location))

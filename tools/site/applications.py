@@ -3,6 +3,7 @@
 import json
 from collections.abc import Callable
 from contextlib import suppress
+from dataclasses import asdict
 from enum import StrEnum
 from functools import partial
 from pathlib import Path
@@ -15,7 +16,7 @@ from tools.completion import application_names
 from tools.output import ExitCode, Output
 from tools.scopes import warn_of_groups
 from tools.session import Session, command, group
-from watchword.errors import AlreadyExists, FailedPrecondition, InvalidArgument, NotFound, WatchwordError
+from watchword.errors import AlreadyExists, FailedPrecondition, InvalidArgument, NotFound, Unavailable, WatchwordError
 
 if TYPE_CHECKING:
     from watchword.client import Client
@@ -326,12 +327,21 @@ async def _details(
 ) -> dict[str, Any]:
     """What the other side needs to know."""
     from frontends.site.connection_details import connection_details
+    from frontends.site.published_ports import find_published_port
 
     certificates = await client.get_saml_certificates(name) if _options_of(name, tables)["kind"] == "saml" else ()
-    return connection_details(name, tables, found, secret, certificates)
+    details = connection_details(name, tables, found, secret, certificates)
+    if servers := details.get("servers"):
+        with suppress(Unavailable):  # a new secret must be shown all the same
+            if published := find_published_port(details["kind"], servers, await client.get_status()):
+                details["published"] = asdict(published)
+    return details
 
 
 def _lines(document: dict[str, Any]) -> list[str]:
+    if published := document.get("published"):
+        place = f"the address at which your platform publishes {published['protocol']} port {published['port']}"
+        document = document | {"servers": place}
     values = {
         label.format(document["kind"].upper()): document[key] for key, label in LABELS.items() if document.get(key)
     }
@@ -341,6 +351,9 @@ def _lines(document: dict[str, Any]) -> list[str]:
         value = ", ".join(each) if isinstance(each, list) else each
         is_fingerprint = label.endswith(LABELS["sha256"])  # it would not fit beside its label
         lines += [f"  {label}:", f"    {value}"] if is_fingerprint else [f"  {label + ':':{width}} {value}"]
+    if published:
+        service = published["service"]
+        lines.append(f"Watchword can't know that address. On Kubernetes, it is that of the Service {service}.")
     return lines
 
 
@@ -368,7 +381,8 @@ async def show(session: Session, name: NameArgument) -> ExitCode:
     """Show an application's options, and what to enter there.
 
     With --json: as `application add`, with "secret" null, and "options"; for a program, "credentials": [{"kind",
-    "name", "until_ms"}], which are the valid ones
+    "name", "until_ms"}], which are the valid ones. In containers, "servers" has their own addresses, and both commands
+    add "published": {"protocol", "port", "service"}, the port that gateways reach through the platform
     """
     import tomli_w
 

@@ -11,7 +11,7 @@ from typing import Final, Protocol
 from structlog.typing import FilteringBoundLogger
 
 from cluster.node.container import is_in_container
-from datastore.errors import BRING_BACK_FILE_SERVER, Damaged, DatastoreError, StorageFailed
+from datastore.errors import BRING_BACK_FILE_SERVER, Damaged, DatastoreError, InsecurePermissions, StorageFailed
 
 LOG_AGAIN_S: Final = 60.0
 # A container can't mount anything, and has neither systemd nor a service account.
@@ -77,13 +77,25 @@ def is_disk_full(error: Exception) -> bool:
     return isinstance(error, StorageFailed) and error.errno in {errno.ENOSPC, errno.EDQUOT}
 
 
+def remedy_for(error: StorageFailed) -> str:
+    """Say what to do about a failure in a backup folder, on this machine or in this container."""
+    return _CONTAINER_REMEDIES.get(error.errno, error.remedy) if is_in_container() else error.remedy
+
+
+def advise_mount_options() -> str:
+    """Say how to keep other users from writing to a container's volume. SMB shares ignore chmod."""
+    options = f"dir_mode=0750,file_mode=0640,uid={os.geteuid()}"
+    return f"on Azure Files or another SMB share, set the mount options {options}; elsewhere, use chmod go-w"
+
+
 def describe(error: Exception) -> str:
     """One line for the operator: the error and what to do. The node needs no restart for it."""
     if isinstance(error, StorageFailed):
         # Without the long name of a temporary file, all nodes say the same about a full share.
         place = f"a file in {os.path.dirname(error.path)}" if error.path.endswith(".tmp") else error.path
-        remedy = _CONTAINER_REMEDIES.get(error.errno, error.remedy) if is_in_container() else error.remedy
-        return f"cannot {error.action} {place}: {error.reason}; {remedy}"
+        return f"cannot {error.action} {place}: {error.reason}; {remedy_for(error)}"
+    if isinstance(error, InsecurePermissions) and is_in_container():
+        return f"{error.problem}; {advise_mount_options()}"
     if isinstance(error, Damaged):  # its own advice is for a node's files
         return f"{error.problem}; move that file out of the backup folder"
     return str(error) if isinstance(error, DatastoreError) else f"internal error: {type(error).__name__}; report it"

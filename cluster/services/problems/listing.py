@@ -36,7 +36,7 @@ def all_problems(
         *nodes.of_status(status, created_ms, now_ms),
         *comparisons.of_records(state, now_ms),
         *backups.find_folder_problems(state),
-        *site.of_site(machines),
+        *site.of_site(machines, in_container=status.node.in_container),
         *of_file,
         *site.of_kit(machines, status.keys.kek_id, now_ms, in_container=status.node.in_container),
         *site.of_schedule(machines, has_archive=status.node.HasField("archive"), in_container=status.node.in_container),

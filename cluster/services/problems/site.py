@@ -16,9 +16,9 @@ OFFSITE_DRILL_DAYS: Final = 30
 DRILL_LACKS_MEMORY: Final = "memory"  # in the place of a failed step
 
 
-def of_site(found: ListMachinesResponse) -> Iterator[SiteProblem]:
+def of_site(found: ListMachinesResponse, *, in_container: bool = False) -> Iterator[SiteProblem]:
     for machine in found.machines:
-        yield from _of_machine(machine)
+        yield from _of_machine(machine, in_container=in_container)
         if found.console_shares_name and has_pages_without_console(machine.allowed):
             text = (
                 f"{machine.name} may serve pages under the console's host name, so it could take over staff sessions:"
@@ -36,11 +36,14 @@ def of_site(found: ListMachinesResponse) -> Iterator[SiteProblem]:
             yield warning("service_unassigned", text, subject=service)
 
 
-def _of_machine(machine: Machine) -> Iterator[SiteProblem]:
+def _of_machine(machine: Machine, *, in_container: bool) -> Iterator[SiteProblem]:
     name, report = machine.name, machine.report
     if is_silent(machine):
-        text = f"the agent of {name} is offline: start that machine, or its agent"
-        text += f"; if it is gone for good, use `watchword machine remove {name}`"
+        if in_container:
+            advice = "see that container's log; after a restore, restart it (on Kubernetes, delete its pod)"
+        else:
+            advice = f"start that machine, or its agent; if it is gone for good, use `watchword machine remove {name}`"
+        text = f"the agent of {name} is offline: {advice}"
         yield (warning if machine.services else notice)("machine_silent", text, machine=name)
         return
     if report.problem and not is_slow(machine):
