@@ -464,6 +464,53 @@ def test_a_container_waits_with_an_unusable_secret_or_damaged_data(containers: C
 
 
 @pytest.mark.long
+def test_a_refused_container_leaves_and_joins_again_while_the_others_serve(containers: Containers, tmp_path) -> None:
+    containers.variables = WAITING
+    containers.start_with_backups(3)
+    wait_for((tmp_path / "volume-3/watchword/agent/client").exists, "the agent's profile")
+    containers.stop(3)
+    shutil.rmtree(tmp_path / "volume-3/watchword/node/journal")
+    containers.start(3)
+    containers.until_waiting(3, "the node refuses its data")
+    containers.leave(3)
+    containers.restart(3)
+    containers.until_whole()
+    assert "alice" in str(containers.run(3, "user", "list"))
+
+
+@pytest.mark.long
+def test_a_rehearsal_never_names_the_command_that_stops_a_site(containers: Containers, tmp_path: Path) -> None:
+    containers.variables = WAITING
+    containers.start_with_backups(1)
+    made = containers.inside(1, "kit", "create")
+    rehearse = ("restore", containers.folder, "--kit", shutil.copy(made["file"], tmp_path / "kit"), "--trial")
+
+    def printed_by(*arguments: object) -> str:
+        command = [*COMMAND, *map(str, arguments)]
+        environment = os.environ | containers.environment(1)
+        done = subprocess.run(
+            command, env=environment, input=made["passphrase"], capture_output=True, text=True, check=False
+        )
+        return done.stdout + done.stderr
+
+    printed = {"rehearse in a separate container": printed_by(*rehearse)}
+    containers.leave()
+    printed["a secret that only the rehearsal uses"] = printed_by(*rehearse)
+    containers.new_key()
+    containers.processes[1].says("secret_changed")
+    printed["End the rehearsal by deleting"] = printed_by(*rehearse)
+    printed["REHEARSAL since"] = printed_by("status")
+    printed["runs a rehearsal"] = printed_by("kit", "create")
+    containers.new_key()
+    containers.restart(1)
+    containers.until_waiting(1, "the node refuses its key")
+    printed["put the former key back"] = containers.fetch(1, "/readyz")[1]
+    for expected, text in printed.items():
+        assert expected in text
+        assert "leave" not in text
+
+
+@pytest.mark.long
 def test_empty_containers_follow_the_secret_unless_a_command_runs(containers: Containers, tmp_path: Path) -> None:
     containers.count = 2
     containers.variables = WAITING
