@@ -7,6 +7,7 @@ from typing import Any, Final
 
 import typer
 
+from tools.generate_reference.repetition import Entries, find_shared, split_shared
 from tools.kek_source import KEK_HELP
 from tools.main import application
 from tools.session import HELP_OPTIONS, Group
@@ -17,10 +18,15 @@ COLUMNS: Final = 120
 
 
 def command_reference() -> str:
-    """One section a command, sorted by name."""
-    sections = sorted(_section(context) for context in command_contexts())
-    introduction = f"Commands that decrypt files take `--kek FILE`: {KEK_HELP[0].lower()}{KEK_HELP[1:]}"
-    return "\n".join(["", _wrapped(introduction), "", *sections])
+    """Return the options that several commands share, and then one section for each command, sorted by name."""
+    contexts = list(command_contexts())
+    shared = find_shared([_entries(context, "option") for context in contexts], sections_min=3)
+    sections = sorted(_section(context, shared) for context in contexts)
+    kek = f"Commands that decrypt files take `--kek FILE`: {KEK_HELP[0].lower()}{KEK_HELP[1:]}"
+    introduction = "These options mean the same in every command that lists them as shared:"
+    return "\n".join(
+        ["", "### Shared options", "", _wrapped(kek), "", introduction, "", *shared.values(), "", *sections]
+    )
 
 
 def command_contexts() -> Iterator[Any]:
@@ -39,19 +45,31 @@ def _below(context: Any) -> Iterator[Any]:
         yield from _below(typer.Context(command, info_name=name, parent=context))
 
 
-def _section(context: Any) -> str:
+def _section(context: Any, shared: Entries) -> str:
     path = context.command_path.removeprefix("watchword ")
     arguments = [piece.strip("{}") for each in _own(context, "argument") for piece in each.get_usage_pieces(context)]
     required = [each.get_help_record(context)[0] for each in _own(context, "option") if each.required]
     lines = [f"### `{' '.join([path, *arguments, *required])}`", ""]
     for paragraph in (context.command.help or "").split("\n\n"):
         lines += [_as_markdown(paragraph), ""]
-    rows = [each.get_help_record(context) for kind in ("argument", "option") for each in _own(context, kind)]
-    if rows := [(name, text) for name, about in rows if (text := about.removesuffix("[required]").strip())]:
-        lines += ["| | |", "|---|---|"]
-        lines += [f"| `{_in_cell(name)}` | {_linked(_in_cell(about))} |" for name, about in rows]
-        lines.append("")
+    own_options, shared_names = split_shared(_entries(context, "option"), shared)
+    items = [*_entries(context, "argument").values(), *own_options]
+    if shared_names:
+        items.append(f"- [Shared](#shared-options): {shared_names}")
+    if items:
+        lines += [*items, ""]
     return "\n".join(lines)
+
+
+def _entries(context: Any, kind: str) -> Entries:
+    """Return a list item for each of the command's arguments or options that has a help text."""
+    entries = {}
+    for parameter in _own(context, kind):
+        name, help_text = parameter.get_help_record(context)
+        description = help_text.removesuffix("[required]").strip()
+        if description:
+            entries[name] = f"- `{name}`: {_linked(description)}"
+    return entries
 
 
 def _own(context: Any, kind: str) -> list[Any]:
@@ -90,7 +108,3 @@ def _linked(text: str) -> str:
     """The names of pages as links."""
     text = text.replace("docs/command-line.md", "[the section above](#long-json-answers)")
     return re.sub(r"docs/([a-z-]+\.md)", r"[\1](\1)", text)
-
-
-def _in_cell(text: str) -> str:
-    return text.replace("|", "\\|")

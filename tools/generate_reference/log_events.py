@@ -13,6 +13,7 @@ from pathlib import Path
 from typing import Final
 
 from tools.generate_reference.log_meanings import LEVELS, MEANINGS
+from tools.generate_reference.repetition import Entries, find_shared, split_shared
 
 ROOT: Final = Path(__file__).resolve().parents[2]
 _GATEWAYS: Final = "frontends/sign_in/gateways.py"
@@ -40,6 +41,7 @@ PACKAGES: Final = {
 }
 LOG_LEVELS: Final = ("debug", "info", "warning", "error")
 METHODS: Final = {**{level: level for level in LOG_LEVELS}, "exception": "error"}  # of loggers
+TABLE_HEAD: Final = "| event | level | fields | meaning |\n|---|---|---|---|\n"
 _EVENT: Final = re.compile(r"[a-z]+(_[a-z]+)*")
 
 INTRODUCTION: Final = """# Log events
@@ -68,12 +70,24 @@ class LogEvent:
 
 
 def log_event_reference() -> str:
+    """Return the page: one section for each program, and one for the events that several programs log alike."""
+    programs = {program: _rows(program) for program in MEANINGS}
+    shared = find_shared(programs.values(), sections_min=2)
     parts = [INTRODUCTION]
-    for program, meanings in MEANINGS.items():
-        found = logged_events(program)
-        parts.append(f"\n## {program}\n\n| event | level | fields | meaning |\n|---|---|---|---|\n")
-        parts += [_row(name, found.get(name, LogEvent()), meanings[name]) for name in sorted(meanings)]
+    for program, rows in programs.items():
+        own_rows, shared_names = split_shared(rows, shared)
+        parts.append(f"\n## {program}\n\n")
+        if shared_names:
+            parts.append(f"[Shared events](#shared-events): {shared_names}.\n\n")
+        parts += [TABLE_HEAD, *own_rows]
+    parts += ["\n## Shared events\n\n", TABLE_HEAD, *shared.values()]
     return "".join(parts)
+
+
+def _rows(program: str) -> Entries:
+    events = logged_events(program)
+    meanings = MEANINGS[program]
+    return {name: _row(name, events.get(name, LogEvent()), meanings[name]) for name in sorted(meanings)}
 
 
 def _row(name: str, event: LogEvent, meaning: str) -> str:

@@ -2,6 +2,7 @@
 
 import tomllib
 from collections.abc import Iterator
+from dataclasses import dataclass
 from pathlib import Path
 from typing import Final
 
@@ -12,6 +13,7 @@ from cluster.state.site.declarations import SERVICE_OF, SERVICES
 from frontends.site import schema
 from frontends.site.machine_options import MachineOptions
 from frontends.site.reading import choices_of, is_secret
+from tools.generate_reference.repetition import Entries, find_shared, split_shared
 from watchword.methods import BY_SPELLING, standard_name
 
 INTRODUCTION: Final = """# Site file reference
@@ -43,12 +45,36 @@ PAGES: Final = {
     **{name: each.manual for name, each in SERVICES.items() if each.manual},
 }
 DIRECTORY: Final = " Further directories are `[directories.NAME]`, with the same options."
+TABLE_HEAD: Final = "| option | type or range | default | description |\n|---|---|---|---|\n"
+SHARED_OPTIONS: Final = "## Shared options\nThese options are the same in every table that lists them as shared.\n\n"
+PROMPT_PREFIX: Final = "prompts."
+PROMPT_TYPE: Final = "text, up to 200 characters"  # A prompt of another type stays in its own table.
 MEANINGS: Final[dict[str, dict[str, str]]] = tomllib.loads(
     Path(__file__).with_name("site_options.toml").read_text(encoding="utf-8")
 )
 
 
+@dataclass(frozen=True, slots=True)
+class Section:
+    """A table of the site file, or agent.toml, before the options that it shares with others are taken out."""
+
+    title: str
+    text: str
+    rows: Entries
+    prompts: Entries  # rows with only the name and the default
+
+
 def site_reference() -> str:
+    """Return the page. Shared options and prompts stand once, and each table's section links to them."""
+    sections = site_sections()
+    shared = find_shared([_optional_rows(section) for section in sections], sections_min=2)
+    parts = [INTRODUCTION, *(_as_markdown(section, shared) for section in sections)]
+    parts.append(SHARED_OPTIONS + TABLE_HEAD + "".join(shared.values()))
+    return "\n".join([*parts, _prompt_reference(sections), LIMITS])
+
+
+def site_sections() -> list[Section]:
+    """Return every table with all of its options."""
     sections = [
         _section(f"`[{name}]`", _see(name) + (DIRECTORY if name == "directory" else ""), kind, name)
         for name, kind in schema.TABLES.items()
@@ -58,7 +84,37 @@ def site_reference() -> str:
         for name, kind in schema.APPLICATIONS.items()
     ]
     machine = "This optional file in the agent's directory applies to one machine. Restart the agent after a change."
-    return "\n".join([INTRODUCTION, *sections, _section("`agent.toml`", machine, MachineOptions, "agent"), LIMITS])
+    return [*sections, _section("`agent.toml`", machine, MachineOptions, "agent")]
+
+
+def _optional_rows(section: Section) -> Entries:
+    """Return the rows that may be shared. A required option stays in its own table, where nobody overlooks it."""
+    return {option: row for option, row in section.rows.items() if "| required |" not in row}
+
+
+def _as_markdown(section: Section, shared: Entries) -> str:
+    own_rows, shared_names = split_shared(section.rows, shared)
+    text = f"## {section.title}\n{section.text}\n"
+    if own_rows:
+        text += f"\n{TABLE_HEAD}{''.join(own_rows)}"
+    if shared_names:
+        text += f"\n[Shared options](#shared-options): {shared_names}.\n"
+    if section.prompts:
+        text += "\nSee [Prompts](#prompts) for the other options in `prompts`.\n"
+    return text
+
+
+def _prompt_reference(sections: list[Section]) -> str:
+    """List the prompts that all tables have in common, and then the others of each table."""
+    with_prompts = [section for section in sections if section.prompts]
+    shared = find_shared([section.prompts for section in with_prompts], sections_min=len(with_prompts))
+    groups = {" and ".join(section.title for section in with_prompts): list(shared.values())}
+    for section in with_prompts:
+        groups[f"{section.title} only"], _ = split_shared(section.prompts, shared)
+    text = f"## Prompts\nUsers see or type these texts. The type of each option is {PROMPT_TYPE}.\n"
+    for title, rows in groups.items():
+        text += f"\n| option in `prompts` of {title} | default |\n|---|---|\n{''.join(rows)}"
+    return text
 
 
 def _see(name: str) -> str:
@@ -70,16 +126,24 @@ def _see(name: str) -> str:
 
 def _meaning(table: str, option: str) -> str:
     """Return an option's description, or an empty string if it has none. A prompt is described by its default."""
-    if option.startswith("prompts."):
+    if option.startswith(PROMPT_PREFIX):
         return "A text that users see or type."
     return MEANINGS.get(table, {}).get(option) or MEANINGS["common"].get(option.rpartition(".")[2], "")
 
 
-def _section(title: str, text: str, kind: type[Struct], name: str) -> str:
+def _section(title: str, text: str, kind: type[Struct], name: str) -> Section:
     table = inspect.type_info(kind)
     assert isinstance(table, inspect.StructType)
-    rows = "".join(f"| {' | '.join(row)} | {_meaning(name, row[0].strip('`'))} |\n" for row in _rows(table, "", {}))
-    return f"## {title}\n{text}\n\n| option | type or range | default | description |\n|---|---|---|---|\n{rows}"
+    rows = {}
+    prompts = {}
+    for quoted_option, option_type, default in _rows(table, "", {}):
+        option = quoted_option.strip("`")
+        if option.startswith(PROMPT_PREFIX) and option_type == PROMPT_TYPE:
+            prompt = option.removeprefix(PROMPT_PREFIX)
+            prompts[prompt] = f"| `{prompt}` | {default} |\n"
+        else:
+            rows[option] = f"| `{option}` | {option_type} | {default} | {_meaning(name, option)} |\n"
+    return Section(title, text, rows, prompts)
 
 
 def _rows(table: inspect.StructType, prefix: str, seen: dict[type, str]) -> Iterator[tuple[str, str, str]]:
