@@ -13,6 +13,7 @@ x-node: &node
   environment:
     WATCHWORD_PEERS: watchword-1,watchword-2,watchword-3
     WATCHWORD_BACKUPS: /backups
+    WATCHWORD_WAIT_FOR_REPAIR: "true"
   secrets:
     - {source: kek, target: /run/secrets/watchword/kek}
     - {source: join-secret, target: /run/secrets/watchword/join-secret}

@@ -16,9 +16,9 @@ apiVersion: v1
 kind: PersistentVolumeClaim
 metadata:
   name: watchword-backups
-  annotations: {helm.sh/resource-policy: keep}
+  annotations: {"argocd.argoproj.io/sync-options":"Prune=false","helm.sh/resource-policy":"keep"}
 spec:
-  accessModes: [ReadWriteMany] # with Azure Files, mount with dir_mode=0750,file_mode=0640,uid=10001
+  accessModes: [ReadWriteMany]
   resources:
     requests: {storage: 20Gi}
 
@@ -33,9 +33,12 @@ spec:
   publishNotReadyAddresses: true # the containers must find each other before any of them is ready
   selector: {app.kubernetes.io/name: "watchword"}
   ports:
-    - {name: clients, port: 7400}
-    - {name: nodes, port: 7401}
-    - {name: containers, port: 7404}
+    - name: clients
+      port: 7400
+    - name: nodes
+      port: 7401
+    - name: containers
+      port: 7404
 ---
 # Source: watchword/templates/services.yaml
 # For your own front ends. Don't put an Ingress before it that ends TLS; see docs/load-balancer.md.
@@ -58,12 +61,20 @@ spec:
   externalTrafficPolicy: Local # RADIUS identifies a gateway by its source address
   selector: {app.kubernetes.io/name: "watchword"}
   ports:
-    - {name: radius, port: 1812, protocol: UDP}
-    - {name: accounting, port: 1813, protocol: UDP}
-    - {name: ldaps, port: 636}
-    - {name: ldap, port: 389}
-    - {name: https, port: 443}
-    - {name: http, port: 80} # for ACME
+    - name: radius
+      port: 1812
+      protocol: UDP
+    - name: accounting
+      port: 1813
+      protocol: UDP
+    - name: ldaps
+      port: 636
+    - name: ldap
+      port: 389
+    - name: https
+      port: 443
+    - name: http
+      port: 80
 
 ---
 # Source: watchword/templates/statefulset.yaml
@@ -80,7 +91,7 @@ spec:
     matchLabels: {app.kubernetes.io/name: "watchword"}
   template:
     metadata:
-      labels: {app.kubernetes.io/name: "watchword"}
+      labels: {"app.kubernetes.io/name":"watchword"}
     spec:
       automountServiceAccountToken: false
       enableServiceLinks: false # they would add variables that begin with WATCHWORD_
@@ -94,14 +105,16 @@ spec:
                 labelSelector:
                   matchLabels: {app.kubernetes.io/name: "watchword"}
       securityContext:
+        fsGroup: 10001
+        fsGroupChangePolicy: OnRootMismatch
+        runAsGroup: 10001
         runAsNonRoot: true
         runAsUser: 10001
-        runAsGroup: 10001
-        fsGroup: 10001
-        fsGroupChangePolicy: OnRootMismatch # otherwise each start makes the shared backups group-writable
-        seccompProfile: {type: RuntimeDefault}
-        sysctls: # lets the web pages and the LDAP proxy use their standard ports without root
-          - {name: net.ipv4.ip_unprivileged_port_start, value: "0"}
+        seccompProfile:
+          type: RuntimeDefault
+        sysctls:
+        - name: net.ipv4.ip_unprivileged_port_start
+          value: "0"
       containers:
         - name: watchword
           image: "watchword:latest"
@@ -114,6 +127,7 @@ spec:
             - name: WATCHWORD_CERTIFICATE_NAMES
               value: watchword-grpc,watchword-grpc.$(NAMESPACE),watchword-grpc.$(NAMESPACE).svc,watchword-grpc.$(NAMESPACE).svc.cluster.local
             - {name: TZ, value: "UTC"}
+            - {name: WATCHWORD_WAIT_FOR_REPAIR, value: "true"}
           ports:
             - {name: metrics, containerPort: 7402}
           resources:
@@ -135,6 +149,9 @@ spec:
           readinessProbe:
             httpGet: {path: /readyz, port: metrics}
             periodSeconds: 2
+          lifecycle:
+            preStop: # controllers and load balancers learn of a pod's end with a delay
+              exec: {command: [sleep, "5"]}
           volumeMounts:
             - {name: data, mountPath: /data}
             - {name: backups, mountPath: /backups}

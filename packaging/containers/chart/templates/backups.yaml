@@ -1,11 +1,12 @@
-{{- if and (include "watchword.backupsClaim" .) (not .Values.backups.existingClaim) }}
+{{- $name := include "watchword.backupsClaim" . }}
+{{- if and $name (not .Values.backups.existingClaim) }}
+{{- $kept := dict "helm.sh/resource-policy" "keep" "argocd.argoproj.io/sync-options" "Prune=false" }}
 apiVersion: v1
 kind: PersistentVolumeClaim
 metadata:
-  name: {{ include "watchword.backupsClaim" . }}
-  annotations: {helm.sh/resource-policy: keep}
+  {{- include "watchword.metadata" (dict "root" . "name" $name "annotations" $kept) | nindent 2 }}
 spec:
-  accessModes: [ReadWriteMany] # with Azure Files, mount with dir_mode=0750,file_mode=0640,uid=10001
+  accessModes: [ReadWriteMany]
   {{- with .Values.backups.storageClass }}
   storageClassName: {{ quote . }}
   {{- end }}

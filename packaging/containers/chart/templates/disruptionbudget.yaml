@@ -2,9 +2,9 @@
 apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:
-  name: {{ .Release.Name }}
+  {{- include "watchword.metadata" (dict "root" . "name" (include "watchword.name" .)) | nindent 2 }}
 spec:
   maxUnavailable: 1
   selector:
-    matchLabels: {{ include "watchword.labels" . }}
+    matchLabels: {{ include "watchword.selector" . }}
 {{- end }}

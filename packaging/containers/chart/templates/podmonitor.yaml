@@ -1,12 +1,12 @@
 {{- if and .Values.podMonitor.enabled (not .Values.rehearsal) }}
+{{- $name := include "watchword.name" . }}
 apiVersion: monitoring.coreos.com/v1
 kind: PodMonitor
 metadata:
-  name: {{ .Release.Name }}
-  labels: {{ toJson .Values.podMonitor.labels }}
+  {{- include "watchword.metadata" (dict "root" . "name" $name "labels" .Values.podMonitor.labels) | nindent 2 }}
 spec:
   selector:
-    matchLabels: {{ include "watchword.labels" . }}
+    matchLabels: {{ include "watchword.selector" . }}
   podMetricsEndpoints:
     - port: metrics
       relabelings: [{targetLabel: job, replacement: watchword}] # as docs/alerts.yml expects

@@ -1,24 +1,34 @@
+{{- include "watchword.refuseUnintendedShrinking" . }}
+{{- $name := include "watchword.name" . }}
 {{- $backups := include "watchword.backupsClaim" . }}
-{{- $grpc := print .Release.Name "-grpc" }}
+{{- $grpc := print $name "-grpc" }}
+{{- $hasWeb := include "watchword.hasWeb" . }}
+{{- $selector := include "watchword.selector" . }}
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
-  name: {{ .Release.Name }}
+  {{- include "watchword.metadata" (dict "root" . "name" $name) | nindent 2 }}
 spec:
-  serviceName: {{ .Release.Name }}
-  replicas: {{ ternary 1 .Values.replicas .Values.rehearsal }}
+  serviceName: {{ $name }}
+  replicas: {{ include "watchword.replicas" . }}
   podManagementPolicy: Parallel # no pod gets ready before all of them answer
   minReadySeconds: 15 # during an update, gives a pod's services time to start before the next pod stops
   selector:
-    matchLabels: {{ include "watchword.labels" . }}
+    matchLabels: {{ $selector }}
   template:
     metadata:
-      labels: {{ include "watchword.labels" . }}
+      labels: {{ merge (fromYaml $selector) (.Values.podLabels | default dict) (.Values.commonLabels | default dict) | toJson }}
+      {{- with merge (dict) (.Values.podAnnotations | default dict) (.Values.commonAnnotations | default dict) }}
+      annotations: {{ toJson . }}
+      {{- end }}
     spec:
+      {{- with include "watchword.serviceAccount" . }}
+      serviceAccountName: {{ quote . }}
+      {{- end }}
       automountServiceAccountToken: false
       enableServiceLinks: false # they would add variables that begin with WATCHWORD_
       terminationGracePeriodSeconds: 90
-      {{- range $key := list "imagePullSecrets" "nodeSelector" "tolerations" "topologySpreadConstraints" "affinity" }}
+      {{- range $key := list "imagePullSecrets" "priorityClassName" "nodeSelector" "tolerations" "topologySpreadConstraints" "affinity" }}
       {{- with get $.Values $key }}
       {{ $key }}: {{ toJson . }}
       {{- end }}
@@ -31,17 +41,9 @@ spec:
               podAffinityTerm:
                 topologyKey: kubernetes.io/hostname
                 labelSelector:
-                  matchLabels: {{ include "watchword.labels" . }}
+                  matchLabels: {{ $selector }}
       {{- end }}
-      securityContext:
-        runAsNonRoot: true
-        runAsUser: 10001
-        runAsGroup: 10001
-        fsGroup: 10001
-        fsGroupChangePolicy: OnRootMismatch # otherwise each start makes the shared backups group-writable
-        seccompProfile: {type: RuntimeDefault}
-        sysctls: # lets the web pages and the LDAP proxy use their standard ports without root
-          - {name: net.ipv4.ip_unprivileged_port_start, value: "0"}
+      securityContext: {{- include "watchword.podSecurityContext" . | nindent 8 }}
       containers:
         - name: watchword
           image: {{ quote .Values.image }}
@@ -62,6 +64,13 @@ spec:
             - name: WATCHWORD_CERTIFICATE_NAMES
               value: {{ $grpc }}{{ range list "" ".svc" ".svc.cluster.local" }},{{ $grpc }}.$(NAMESPACE){{ . }}{{ end }}
             - {name: TZ, value: {{ quote .Values.timeZone }}}
+            - {name: WATCHWORD_WAIT_FOR_REPAIR, value: "true"}
+            {{- if $hasWeb }}
+            - {name: WATCHWORD_WEB_TLS_DIR, value: /run/secrets/watchword-web}
+            {{- end }}
+            {{- with .Values.extraEnv }}
+            {{- toYaml . | nindent 12 }}
+            {{- end }}
           ports:
             - {name: metrics, containerPort: 7402}
           resources: {{- toYaml .Values.resources | nindent 12 }}
@@ -80,12 +89,23 @@ spec:
           readinessProbe:
             httpGet: {path: /readyz, port: metrics}
             periodSeconds: 2
+          {{- if and (or $hasWeb .Values.loadBalancer.enabled) (not .Values.rehearsal) }}
+          lifecycle:
+            preStop: # controllers and load balancers learn of a pod's end with a delay
+              exec: {command: [sleep, "5"]}
+          {{- end }}
           volumeMounts:
             - {name: data, mountPath: /data}
             {{- if $backups }}
             - {name: backups, mountPath: /backups{{ if .Values.rehearsal }}, readOnly: true{{ end }}}
             {{- end }}
             - {name: secrets, mountPath: /run/secrets/watchword, readOnly: true}
+            {{- if $hasWeb }}
+            - {name: web-tls, mountPath: /run/secrets/watchword-web, readOnly: true}
+            {{- end }}
+            {{- with .Values.extraVolumeMounts }}
+            {{- toYaml . | nindent 12 }}
+            {{- end }}
       volumes:
         {{- if $backups }}
         - name: backups
@@ -93,6 +113,16 @@ spec:
         {{- end }}
         - name: secrets
           secret: {secretName: {{ quote .Values.existingSecret }}, defaultMode: 0440}
+        {{- if $hasWeb }}
+        - name: web-tls
+          secret:
+            secretName: {{ required "web.tlsSecret must name the Secret with the certificate" .Values.web.tlsSecret | quote }}
+            defaultMode: 0440
+            optional: true # sign-ins over gRPC don't wait for a certificate
+        {{- end }}
+        {{- with .Values.extraVolumes }}
+        {{- toYaml . | nindent 8 }}
+        {{- end }}
   volumeClaimTemplates:
     - metadata: {name: data}
       spec:
