@@ -29,8 +29,10 @@ def released_package(version: str, debian: int = 12) -> Path:
         with tempfile.TemporaryDirectory() as source:
             bases.call("git", "-C", bases.ROOT, "archive", "--output", f"{source}/.tar", COMMITS[version])
             bases.call("tar", "-C", source, "-xf", f"{source}/.tar")
-            command = (sys.executable, "-m", "tests.install.packages", f"--release={debian}", "--fast", "--out", folder)
-            bases.call("env", "--chdir", source, *command)
+            has_builder = Path(source, "packaging/builder").exists()  # from 0.9.0 on
+            builder = ("packaging/builder", "deb") if has_builder else ("-m", "tests.install.packages")
+            options = (f"--release={debian}", "--fast", "--out", folder)
+            bases.call("env", "--chdir", source, sys.executable, *builder, *options)
 
     return next(bases.kept(f"package-{version}-debian{debian}", build).glob(f"watchword_{version}_*.deb"))
 

@@ -5,6 +5,7 @@ import os
 import pty
 import re
 import subprocess
+import textwrap
 from collections.abc import Mapping
 
 from tests.install.bases import ROOT
@@ -13,8 +14,8 @@ from tests.install.machines import Machine
 
 def from_manual(page: str, name: str) -> str:
     """The block of a page that is marked ```sh run=NAME."""
-    (block,) = re.findall(rf"^ *```sh run={name}\n *(.*?)\n *```", (ROOT / "docs" / page).read_text(), re.M | re.S)
-    return block
+    (block,) = re.findall(rf"^ *```sh run={name}\n(.*?)\n *```", (ROOT / "docs" / page).read_text(), re.M | re.S)
+    return textwrap.dedent(block)
 
 
 def typed(machine: Machine, line: str, answers: Mapping[str, str] | None = None) -> str:

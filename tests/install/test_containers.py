@@ -5,6 +5,7 @@ Podman runs them with the options of compose.yaml, and with volumes and secrets 
 
 import json
 import os
+import re
 import shlex
 import shutil
 import subprocess
@@ -110,6 +111,14 @@ class Containers:
         assert done.returncode == 0, done.stderr
         return json.loads(done.stdout)
 
+    def verify_as_program(self, user: str, passcode: str) -> str:
+        """Asks from another container on the same network, with the profile that the manual has fetched."""
+        call("chown", "-R", "10001", self.folder / "shop")
+        options = [f"--network=ns:/run/netns/{self.places['gateway'].namespace}", "--dns=none", "--no-hosts"]
+        options += [f"--volume={self.lab.folder}/hosts:/etc/hosts:ro", f"--volume={self.folder}/shop:/shop"]
+        verify = ("verify", user, passcode, "--profile", "/shop/client.toml")
+        return call(*self.podman, "run", "--rm", *LIMITS, *options, image.NAME, *verify)
+
     def is_healthy(self, name: str) -> bool:
         return self.attempt(name, *SERVICES[name]["healthcheck"]["test"][1:]).returncode == 0
 
@@ -193,6 +202,11 @@ def test_containers_survive_the_loss_of_one_volume_and_are_restored_after_the_lo
     containers.watchword(THIRD, "token", "add", "alice", "--type", "hotp", "--secret", SECRET)
     gateway = Gateway(containers, vpn["secret"])
     assert [gateway.ask(name) for name in SERVICES] == ["Accept"] * 3
+    containers.follow("program")
+    assert "ACCEPT" in containers.verify_as_program("alice", code(next(gateway.counters)))
+    passphrase = re.search(r"Passphrase: +(.+)", containers.follow("kit"))[1]
+    containers.attempt(SECOND, "sh", "-c", "cat >/dev/shm/kit", stdin=(containers.folder / "kit.txt").read_text())
+    containers.watchword(SECOND, "kit", "verify", "/dev/shm/kit", stdin=passphrase)
 
     stop = threading.Event()
     with ThreadPoolExecutor() as pool:

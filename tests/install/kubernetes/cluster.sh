@@ -4,6 +4,7 @@
 #     cluster.sh fetch             unpacks the programs into $LAB/tools; only this step uses the network
 #     cluster.sh up IMAGE.tar...   starts an empty cluster that has these images
 #     cluster.sh run COMMAND...    runs a command on the node, such as kubectl; pods and services are reachable there
+#                                  `ip netns exec staff`, `stranger` or `gateway` then leads to a host outside
 #     cluster.sh down              ends every process, and deletes the cgroups and $LAB/state
 #
 # $LAB is a folder outside /run, /var/lib and /var/log, and not on an overlay file system.
@@ -76,6 +77,15 @@ boot)
     ip link set lo up
     ip link add pods address 02:00:00:00:00:01 up type bridge && ip address add $node/16 dev pods
     ip route add 10.96.0.0/16 dev pods
+    # As in most clusters, the node also has a private address outside the pods' network.
+    ip address add 172.16.0.1/32 dev lo
+    for each in staff=10.20.0.9 stranger=203.0.113.9 gateway=192.0.2.10; do
+        host=${each%=*} address=${each#*=}
+        ip netns add "$host" && ip link add "$host" up type veth peer name eth0 netns "$host"
+        ip address add "${address%.*}.1/24" dev "$host" && ip -n "$host" address add "$address/24" dev eth0
+        ip -n "$host" link set lo up && ip -n "$host" link set eth0 up && ip -n "$host" route add default via "${address%.*}.1"
+    done
+    ip route add 198.51.100.0/24 dev pods # for the addresses of load balancers
     sysctl -q net.ipv4.ip_forward=1 net.bridge.bridge-nf-call-iptables=1
 
     # All components share one certificate and one token.
@@ -90,7 +100,7 @@ END
     # host-local counts upward, so each new pod has a new address.
     cat >cni/pods.conflist <<END
 {"cniVersion": "0.4.0", "name": "pods", "plugins": [{"type": "bridge", "bridge": "pods", "hairpinMode": true,
- "ipam": {"type": "host-local", "subnet": "10.244.0.0/16", "routes": [{"dst": "10.96.0.0/16", "gw": "$node"}]}}]}
+ "ipam": {"type": "host-local", "subnet": "10.244.0.0/16", "routes": [{"dst": "0.0.0.0/0", "gw": "$node"}]}}]}
 END
     cat >containerd.toml <<END
 version = 2
@@ -152,10 +162,20 @@ END
     touch started && wait ;;
 furnish)
     for image; do ctr --namespace k8s.io images import "$image" >/dev/null; done
-    # A stock of local volumes stands in for a storage class. Unlike hostPath, they get fsGroup. None is used twice.
-    for name in data-{1..40} share-{1..4}; do
+    # As in the clouds, the default class has only disks, which pods can't share.
+    for each in disks=true shares=false; do
+        kubectl create --filename - >/dev/null <<END
+apiVersion: storage.k8s.io/v1
+kind: StorageClass
+metadata: {name: ${each%=*}, annotations: {storageclass.kubernetes.io/is-default-class: "${each#*=}"}}
+provisioner: kubernetes.io/no-provisioner
+allowVolumeExpansion: true
+END
+    done
+    # A stock of local volumes stands in for a provisioner. Unlike hostPath, they get fsGroup. None is used twice.
+    for name in disks-{1..60} shares-{1..10}; do
         mkdir -p "$state/volumes/$name/lost+found"
-        case $name in data-*) mode=ReadWriteOnce ;; *) mode=ReadWriteMany ;; esac
+        case $name in disks-*) mode=ReadWriteOnce ;; *) mode=ReadWriteMany ;; esac
         cat <<END
 ---
 apiVersion: v1
@@ -164,6 +184,7 @@ metadata: {name: $name}
 spec:
   capacity: {storage: 20Gi}
   accessModes: [$mode]
+  storageClassName: ${name%-*}
   local: {path: $state/volumes/$name}
   nodeAffinity: {required: {nodeSelectorTerms: [{matchExpressions: [{key: kubernetes.io/os, operator: Exists}]}]}}
 END

@@ -1,4 +1,7 @@
-"""A real Kubernetes with the images of this checkout and of 0.8.0. WATCHWORD_KEEP_MACHINES=1 leaves it running."""
+"""A real Kubernetes with the images of this checkout and of two releases.
+
+WATCHWORD_KEEP_MACHINES=1 leaves it running.
+"""
 
 import os
 import tempfile
@@ -21,10 +24,13 @@ def save_image(folder, tag, debian, package, containerfile):
         call(*buildah, "push", image.NAME, f"docker-archive:{folder}/image.tar:watchword:{tag}")
 
 
-def save_released_image(folder):
-    file = folder / "Containerfile"
-    file.write_text(call("git", "-C", ROOT, "show", f"{COMMITS['0.8.0']}:packaging/containers/Containerfile"))
-    save_image(folder, "0.8.0", 12, released_package("0.8.0"), file)
+def released_image(version):
+    def save(folder):
+        file = folder / "Containerfile"
+        file.write_text(call("git", "-C", ROOT, "show", f"{COMMITS[version]}:packaging/containers/Containerfile"))
+        save_image(folder, version, 12, released_package(version), file)
+
+    return bases.kept(f"image-{version}", save) / "image.tar"
 
 
 def cluster(lab, *words):
@@ -39,11 +45,11 @@ def kubernetes(tmp_path_factory):
         program(name, package)
     lab, new = bases.kept("kubernetes-1.34", lambda it: cluster(it, "fetch")), tmp_path_factory.mktemp("image")
     save_image(new, "new", 13, packages.built(), image.CONTAINERFILE)
-    old = bases.kept("image-0.8.0", save_released_image)
+    released = [released_image(version) for version in ("0.8.0", "0.9.0")]
     if (lab / "state").exists():
         cluster(lab, "down")
     try:
-        cluster(lab, "up", new / "image.tar", old / "image.tar")
+        cluster(lab, "up", new / "image.tar", *released)
         yield lab
     finally:
         if not os.environ.get("WATCHWORD_KEEP_MACHINES"):
@@ -54,6 +60,6 @@ def kubernetes(tmp_path_factory):
 def admin(kubernetes, tmp_path_factory):
     """Each file begins with empty namespaces."""
     made = Workstation(kubernetes, tmp_path_factory.mktemp("workstation"))
-    made.run("kubectl delete namespace --ignore-not-found mfa other shop && kubectl create namespace shop")
+    made.run("kubectl delete namespace --ignore-not-found mfa other shop traefik && kubectl create namespace shop")
     made.enter("mfa")
     return made

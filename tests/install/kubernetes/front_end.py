@@ -46,12 +46,18 @@ async def sign_in(client, user):
     print(began, user, code, outcome, flush=True)  # noqa: T201
 
 
+def secret_version():
+    """The kubelet writes each version of a Secret to a new folder."""
+    return os.path.realpath(PROFILE)
+
+
 async def load():
-    """It doesn't wait for answers, so an outage is counted in full. Only another endpoint gives it a new client."""
+    """It doesn't wait for answers, so an outage is counted in full. Only a changed Secret gives it a new client."""
     while True:
-        profile, turn = load_profile(PROFILE), int(time.time() * RATE)
-        async with Client(profile) as client, asyncio.TaskGroup() as group:
-            while turn % RATE or load_profile(PROFILE).endpoints == profile.endpoints:
+        version = secret_version()
+        turn = int(time.time() * RATE)
+        async with Client(load_profile(PROFILE)) as client, asyncio.TaskGroup() as group:
+            while turn % RATE or secret_version() == version:
                 turn += 1
                 await asyncio.sleep(turn / RATE - time.time())
                 group.create_task(sign_in(client, f"user{turn % USERS}"))

@@ -3,14 +3,13 @@
 The tests run in order.
 """
 
-import json
 import re
 import shlex
 import sys
 from contextlib import contextmanager
 from itertools import count
 
-from tests.install.kubernetes.workstation import WATCHWORD
+from tests.install.kubernetes.workstation import SECRET_PROBLEM, WATCHWORD
 from tests.install.machines import wait_for
 from tests.install.terminal import from_manual
 from tests.support.end_to_end.running import SECRET, code
@@ -30,7 +29,7 @@ def new_kit(admin, *former):
         assert stored in [each.read_bytes() for each in admin.folder.glob("kit.txt.*")]
     else:
         screen = admin.follow("kit", "the-readers-secret")
-    admin.passphrase = re.search(r"Passphrase: +(.+)", screen)[1]
+    admin.note_passphrase(screen)
     assert "a user signed in" in admin.follow("drill", admin.passphrase)
     assert admin.passphrase not in admin.run("kubectl logs $RELEASE-0")
 
@@ -41,24 +40,15 @@ def lose_volumes(admin, *numbers):
     admin.delete_pods(" ".join(pods))
 
 
-def decide(admin, user, passcode):
-    """The answer to the front end's pod."""
-    done = admin.attempt(
-        f"kubectl exec -n shop shop -- watchword verify {user} {passcode} --profile /shop/client.toml --json"
-    )
-    assert done.stdout, done.stderr
-    return json.loads(done.stdout)["decision"]
-
-
 @contextmanager
 def recovering(admin):
     """Afterward, the same pod signs in, and a code that it has used before is refused."""
     used = code(next(ANNAS_COUNTERS))
-    assert decide(admin, "anna", used) == "ACCEPT"
+    assert admin.decide("anna", used) == "ACCEPT"
     yield
     admin.until_whole()
     admin.until_signing_in()
-    assert decide(admin, "anna", used) == "REJECT"
+    assert admin.decide("anna", used) == "REJECT"
 
 
 def test_the_chart_installs_a_site_with_backups(admin):
@@ -93,7 +83,7 @@ def test_a_deleted_leader_and_a_lost_volume(admin):
 def test_a_rehearsal_reaches_nothing_of_the_live_site(admin):
     admin.run("ww application add vpn --radius 192.0.2.1; ww backup create /backups/watchword")
     with admin.without_a_failed_sign_in():
-        assert "rehearsal: passed" in admin.follow("rehearse", admin.passphrase)
+        assert "Rehearsal passed" in admin.follow("rehearse", admin.passphrase)
         admin.delete_pods("rehearsal-0")
 
         def sockets():
@@ -111,21 +101,33 @@ def test_a_rehearsal_reaches_nothing_of_the_live_site(admin):
     assert {*re.findall(r"(?m)(?:^|watchword-[0-9a-f]{8}-)(\d+)-", names)} == {"1"}
 
 
+def assert_secret_is_not_blamed(admin):
+    assert SECRET_PROBLEM not in admin.attempt("ww status --check").stdout
+
+
 def test_the_key_is_rotated_at_the_third_attempt(admin):
     with admin.without_a_failed_sign_in():
         admin.follow("rotate", old="ww key rotate", new="exit 0 &&")
+        assert_secret_is_not_blamed(admin)
         admin.follow("rotate", old="change nextKey=false", new="exit 0")
+        assert_secret_is_not_blamed(admin)
         admin.delete_pods("watchword-0")
         admin.until_whole()
         admin.follow("rotate")
+        assert_secret_is_not_blamed(admin)
     assert "kit_outdated" in admin.attempt("ww status --check").stdout
     new_kit(admin, admin.passphrase)
 
 
-def test_the_site_grows_to_five_and_back(admin):
+def test_the_site_grows_to_five_and_shrinks_only_on_purpose(admin):
     with admin.without_a_failed_sign_in():
         admin.follow("grow")
         admin.until_whole(5)
+        forgetful = admin.attempt("helm upgrade $RELEASE $CHART --set image=$IMAGE,existingSecret=$RELEASE")
+        assert "5 pods are running, and these values would leave 3" in forgetful.stderr, forgetful
+        assert "a release of its own" in admin.attempt("change rehearsal=true").stderr
+        admin.run("change")
+        assert len(admin.pods()) == 5
         admin.follow("shrink")
         admin.until_whole()
     admin.until_healthy()
@@ -159,7 +161,9 @@ def test_the_kit_and_the_bucket_bring_the_site_back_under_other_names(admin):
         assert ("watchword-backups" in claims, admin.run(listing)) == (True, claims)
         admin.run("kubectl delete namespace mfa")
 
-        assert "No copy has arrived" in admin.run(rebuild.splitlines()[-1], admin.passphrase)
+        restored = admin.attempt(rebuild.splitlines()[-1], admin.passphrase)
+        assert restored.returncode == 0, restored
+        assert "No copy has arrived" in restored.stderr
 
         admin.run("sed -i s/watchword-grpc.mfa/second-grpc.other/ shop/client.toml")
         secret = "kubectl create secret generic shop --namespace shop --from-file shop/ --dry-run=client --output json"

@@ -1,28 +1,127 @@
-"""A site with the manifest and the image of 0.8.0 takes the generated manifest."""
+"""A site with the chart and the image of 0.9.0 is upgraded. Then its Secret is overwritten, and it gets a new key.
 
-from tests.released.releases import HERE
+The tests run in order.
+"""
+
+import json
+
+from tests.install.bases import ROOT, call
+from tests.install.kubernetes.workstation import SECRET_PROBLEM
+from tests.install.machines import wait_for
+from tests.install.releases import COMMITS
+from tests.support.end_to_end.running import SECRET, code
+
+ALL_PODS = "watchword-0 watchword-1 watchword-2"
+ASK_READINESS = """
+import http.client
+connection = http.client.HTTPConnection("127.0.0.1", 7402)
+connection.request("GET", "/readyz")
+response = connection.getresponse()
+print(response.status, response.read().decode())
+"""
 
 
-def apply(admin, file, tag):
-    admin.run(f"sed s/watchword:latest/watchword:{tag}/ {file} | kubectl apply --filename - && settled")
+def lasting_facts(admin):
+    """Return what other objects and existing volumes depend on."""
+    listed = json.loads(admin.run("kubectl get statefulset,service,pvc,pdb --output json"))["items"]
+    facts = {}
+    for item in listed:
+        spec = item["spec"]
+        template = spec.pop("template", None)
+        if template:
+            spec["security"] = template["spec"]["securityContext"]
+            spec["labels"] = template["metadata"]["labels"]
+        facts[f"{item['kind']}/{item['metadata']['name']}"] = {"uid": item["metadata"]["uid"], **spec}
+    return facts
+
+
+def volumes(admin):
+    return admin.run("kubectl get pvc --output custom-columns=:metadata.uid,:spec.volumeName")
+
+
+def overwrite_key(admin):
+    admin.run("store kek $(new_key | base64 -w0)")
+    admin.refresh_secrets()
+
+
+def until_all_refuse_the_key(admin):
+    def refuses(pod):
+        answer = admin.attempt(f"kubectl exec -i {pod} -- python3 -", ASK_READINESS).stdout
+        return answer.startswith("503") and "former key" in answer
+
+    wait_for(lambda: all(map(refuses, ALL_PODS.split())), "pods that wait for their key", 180, 2)
+    for name, pod in admin.pods().items():
+        (container,) = pod["status"]["containerStatuses"]
+        assert (container["restartCount"], container["ready"]) == (0, False)
+        assert "former key" in admin.run(f"kubectl logs {name}")
+
+
+def test_an_upgrade_costs_no_sign_in_and_changes_nothing_that_lasts(admin):
+    archive = admin.folder / "released.tar"
+    call("git", "-C", ROOT, "archive", "--output", archive, f"{COMMITS['0.9.0']}:packaging/containers/chart")
+    values = "image=watchword:0.9.0,existingSecret=$RELEASE,backups.storageClass=shares,loadBalancer.enabled=true"
+    admin.run(f"mkdir released && tar -C released -xf {archive} && new_secret $RELEASE")
+    admin.run(f"helm install $RELEASE released --set {values} && settled")
     admin.until_whole()
-
-
-def test_an_upgrade_costs_no_sign_in_and_no_restorable_time(admin):
-    admin.run("new_secret watchword")
-    apply(admin, HERE / "0.8.0/kubernetes.yaml", "0.8.0")
-    admin.add_to_site(
-        '[nodes]\ncertificate_names = ["watchword-grpc.mfa.svc"]\n[backups]\ndirectory = "/backups/watchword"'
-    )
     admin.start_front_end()
+    admin.run(f"ww user add anna; ww token add anna --type hotp --secret {SECRET}")
+    admin.note_passphrase(admin.follow("kit", old="--offsite-account READER"))
+    admin.follow("drill", admin.passphrase)
     admin.until_healthy()
     before = admin.answer("status")
+    facts = lasting_facts(admin)
 
     with admin.without_a_failed_sign_in():
-        apply(admin, "packaging/containers/kubernetes.yaml", "new")
+        admin.run("helm upgrade $RELEASE $CHART --reuse-values --set image=$IMAGE && settled && save_values")
+        admin.until_whole()
         admin.run("ww drill --stored")
 
     admin.until_healthy()
     after = admin.answer("status")
     assert after["command_version"] > before["command_version"]
     assert after["recovery"]["period"]["from_ms"] == before["recovery"]["period"]["from_ms"]
+    assert lasting_facts(admin) == facts
+
+
+def test_an_overwritten_secret_is_reported_while_the_key_can_be_saved(admin):
+    with admin.without_a_failed_sign_in():
+        overwrite_key(admin)
+        wait_for(lambda: SECRET_PROBLEM in admin.attempt("ww status --check").stdout, "the warning", 180, 3)
+        assert "/dev/shm/watchword/kek.key" in admin.attempt("ww status").stdout
+        admin.follow("put-back")
+        admin.refresh_secrets()
+        admin.until_healthy()
+
+
+def test_pods_with_a_wrong_key_wait_until_the_former_one_is_back(admin):
+    former = admin.run("kubectl get secret $RELEASE --output 'jsonpath={.data.kek}'")
+    overwrite_key(admin)
+    admin.delete_pods(ALL_PODS)
+    until_all_refuse_the_key(admin)
+
+    admin.run(f"store kek {former}")
+    admin.refresh_secrets()
+    admin.until_whole()
+    admin.until_signing_in()
+
+
+def test_the_kit_of_the_release_recovers_in_place_after_the_wrong_order(admin):
+    before = volumes(admin)
+    assert admin.decide("anna", code(0)) == "ACCEPT"
+    admin.run("ww backup create /backups/watchword")
+    admin.run("kubectl delete secret $RELEASE && new_secret $RELEASE")
+    admin.delete_pods(ALL_PODS)
+    until_all_refuse_the_key(admin)
+
+    admin.note_passphrase(admin.follow("new-key", admin.passphrase))
+
+    admin.until_whole()
+    admin.run("kubectl delete secret shop --namespace shop && rm -r shop")
+    admin.follow(
+        "program", old="application add shop --program --password-checked", new="client add shop --application shop"
+    )
+    admin.run("kubectl annotate pod shop --namespace shop refreshed=true")
+    admin.until_signing_in()
+    assert (admin.decide("anna", code(0)), admin.decide("anna", code(21))) == ("REJECT", "ACCEPT")
+    assert "a user signed in" in admin.follow("drill", admin.passphrase)
+    assert volumes(admin) == before

@@ -1,6 +1,7 @@
 """An administrator's shell with kubectl and Helm, which types the blocks of docs/kubernetes.md."""
 
 import json
+import re
 import subprocess
 import sys
 import time
@@ -13,17 +14,25 @@ from tests.install.terminal import from_manual
 
 HERE, WATCHWORD = Path(__file__).parent, Path(sys.executable).with_name("watchword")
 CLIENT_TIMEOUT_S = 10
+SECRET_PROBLEM = "mounted_secret_wrong"
 # There is no Docker here. tests/install/test_containers.py runs the manual's command for a new key.
 NEW_KEY = f'new_key() {{ {WATCHWORD} key new "${{made:=$(mktemp -up .)}}" >&2 && cat "$made"; }}'
+# A command with a here-document, or a line with those that continue it after &&.
+COMMAND = re.compile(r"^.*<<END\n(?:.*\n)*?END$|^(?:.*&&\n)*.+", re.MULTILINE)
 
 
 class Workstation:
     def __init__(self, lab, folder):
-        self.lab, self.folder, self.release, self.passphrase = lab, folder, "watchword", ""
+        self.lab = lab
+        self.folder = folder
+        self.release = "watchword"
+        self.passphrase = ""
+        self.radius_secret = ""
         (folder / "packaging").symlink_to(ROOT / "packaging")
 
     def attempt(self, script, stdin=""):
-        names = from_manual("kubernetes.md", "names"), NEW_KEY, f"RELEASE={self.release} IMAGE=watchword:new"
+        own_names = f"RELEASE={self.release} IMAGE=watchword:new SHARED_CLASS=shares"
+        names = from_manual("kubernetes.md", "names"), NEW_KEY, own_names
         command = ["env", f"LAB={self.lab}", HERE / "cluster.sh", "run", "bash", "-ec", "\n".join((*names, script))]
         return subprocess.run(
             command, cwd=self.folder, input=stdin, capture_output=True, text=True, timeout=900, check=False
@@ -35,9 +44,9 @@ class Workstation:
         return done.stdout
 
     def follow(self, block, stdin="", old="", new=""):
-        """Each line must succeed, which `set -e` doesn't ensure for a list with &&."""
-        lines = from_manual("kubernetes.md", block).replace(old, new).splitlines()
-        screen = self.run("\n".join(it if it.endswith("&&") else f"{it}\ntest $? = 0" for it in lines), stdin)
+        """Each command must succeed, which `set -e` doesn't ensure for a list with &&."""
+        commands = COMMAND.findall(from_manual("kubernetes.md", block).replace(old, new))
+        screen = self.run("\n".join(f"{command}\ntest $? = 0" for command in commands), stdin)
         print(f"\n{time.strftime('%X')} {block}:\n{screen}")  # noqa: T201
         return screen
 
@@ -55,6 +64,19 @@ class Workstation:
     def answer(self, words):
         return json.loads(self.attempt(f"ww {words} --json").stdout or "{}")
 
+    def within(self, host):
+        """Return the words that run a command on a host outside the cluster."""
+        return "env", f"LAB={self.lab}", str(HERE / "cluster.sh"), "run", "ip", "netns", "exec", host
+
+    def pods(self):
+        """Return the Kubernetes objects of the site's pods, by name."""
+        listed = json.loads(self.run("kubectl get pod --selector app.kubernetes.io/name=$RELEASE --output json"))
+        return {pod["metadata"]["name"]: pod for pod in listed["items"]}
+
+    def refresh_secrets(self):
+        """Any change to a pod makes the kubelet update its mounted Secrets, which otherwise takes a minute or more."""
+        self.run(f"kubectl annotate pod --all --overwrite refreshed={time.time_ns()}")
+
     def add_to_site(self, text):
         self.run("ww site apply /dev/stdin", f"{self.run('ww site show')}\n{text}\n")
 
@@ -71,6 +93,16 @@ class Workstation:
         while (done := self.attempt("ww status --check")).returncode:
             assert time.monotonic() < deadline, done.stdout + done.stderr
             time.sleep(5)
+
+    def note_passphrase(self, screen):
+        self.passphrase = re.search(r"Passphrase: +(.+)", screen)[1]
+
+    def decide(self, user, passcode):
+        """Return the answer that the front end's pod gets."""
+        verify = f"watchword verify {user} {passcode} --profile /shop/client.toml --json"
+        done = self.attempt(f"kubectl exec --namespace shop shop -- {verify}")
+        assert done.stdout, done.stderr
+        return json.loads(done.stdout)["decision"]
 
     # The front end
 
