@@ -70,7 +70,9 @@ class Account:
     """Sends signed requests. Its methods raise ServerFailed and httpx's errors."""
 
     def __init__(self, http: httpx.AsyncClient, key: ec.EllipticCurvePrivateKey, binding: Binding | None) -> None:
-        self._http, self._key, self._binding = http, key, binding
+        self._http = http
+        self._key = key
+        self._binding = binding
         self._signer: dict[str, Any] = {"jwk": jwk_of(key)}
         self._nonce = ""
         self.urls: dict[str, Any] = {}
@@ -187,14 +189,18 @@ async def _value(file: Path) -> bytes:
 def order(file: Path) -> int:
     """Returns the exit code."""
     try:
-        line, code = asyncio.run(_value(file)).decode(), 0
+        line = asyncio.run(_value(file)).decode()
+        code = 0
     except ConfigurationError as error:
-        line, code = f"{CAUSE}{error}", 2
+        line = f"{CAUSE}{error}"
+        code = 2
     except (ServerFailed, OSError, httpx.HTTPError) as error:
         if isinstance(error, AskedToWait):
             print(f"{PAUSE}{error.pause_s}", file=sys.stderr)
-        line, code = f"{CAUSE}the ACME server: {' '.join(problem_of(error).split())}", 1
+        line = f"{CAUSE}the ACME server: {' '.join(problem_of(error).split())}"
+        code = 1
     except (ValueError, LookupError, TypeError, AttributeError, httpx.InvalidURL):
-        line, code = f"{CAUSE}the ACME server's answer is malformed: check the option directory", 1
+        line = f"{CAUSE}the ACME server's answer is malformed: check the option directory"
+        code = 1
     print(line, file=sys.stderr, flush=True)
     return code

@@ -60,7 +60,8 @@ SETTLE_S: Final = 3.0  # lets gateways that have failed over finish, before the 
 REVIEW_S: Final = 86_400.0  # between two checks for certificates that need renewal
 # A failed change is tried again after RETRY_S, and the pause then doubles. If an attempt has stopped a working program,
 # the pause grows up to REVIEW_S.
-RETRY_S, RETRY_S_MAX = 15.0, 120.0
+RETRY_S = 15.0
+RETRY_S_MAX = 120.0
 REPORT_S: Final = 30.0  # an unchanged report is repeated, since a restore forgets it; that costs no log entry
 
 
@@ -100,10 +101,13 @@ class Agent:
 
     async def run(self, on_started: Callable[[], object]) -> None:
         """Run until cancelled, and then stop all programs. `on_started` is called when the last good revision runs."""
-        following, renewing = asyncio.create_task(self._follow()), asyncio.create_task(self._renewal.run())
-        reporting, floating = asyncio.create_task(self._report_problems()), asyncio.create_task(self._floating.run())
+        following = asyncio.create_task(self._follow())
+        renewing = asyncio.create_task(self._renewal.run())
+        reporting = asyncio.create_task(self._report_problems())
+        floating = asyncio.create_task(self._floating.run())
         guarding = asyncio.create_task(self._maintenance.run(self._client))
-        watching, watchdog = asyncio.create_task(self._watch_node()), asyncio.create_task(self._watch_haproxy())
+        watching = asyncio.create_task(self._watch_node())
+        watchdog = asyncio.create_task(self._watch_haproxy())
         keeping = asyncio.create_task(keep_addresses(self._directory, self._node_hosts))
         try:
             with suppress(SiteError):  # such as an option that this release doesn't have; the cluster's file decides
@@ -174,9 +178,11 @@ class Agent:
 
     async def _forget(self) -> None:
         """The machine was removed: stop its programs, and delete their secrets."""
-        running, self._running = self._running, {}
+        running = self._running
+        self._running = {}
         await stop_all([*running.values()])
-        self._kept, self._dealt_with = Kept(endpoints=self._kept.endpoints), None
+        self._kept = Kept(endpoints=self._kept.endpoints)
+        self._dealt_with = None
         self._keep(Delivery())
         await self._renewal.take(self._good, 0)
 
@@ -192,7 +198,8 @@ class Agent:
         if await self._authority.install(self._client, self._kept, progress.authority):
             self._dealt_with = None
         if progress != self._dealt_with:
-            is_repeated, self._has_interrupted = self._dealt_with is None, False
+            is_repeated = self._dealt_with is None
+            self._has_interrupted = False
             await certificates.renew_own(self._client, self._profile)
             await self._learn(progress.endpoints)
             if progress.changed_ms:

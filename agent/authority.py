@@ -21,8 +21,10 @@ class AuthorityFollower:
     """Its methods raise WatchwordError."""
 
     def __init__(self, profile: Profile, log: FilteringBoundLogger) -> None:
-        self._profile, self._log = profile, log
-        self._stamp, self._status = b"", GetAuthorityResponse()
+        self._profile = profile
+        self._log = log
+        self._stamp = b""
+        self._status = GetAuthorityResponse()
         self._own = Held(b"", ())
         self._reported: tuple[bytes, Held] | None = None
 
@@ -30,7 +32,9 @@ class AuthorityFollower:
         """Put the files that are due into the profile and into `kept`. Returns whether programs need new files."""
         if stamp == self._stamp:
             return False
-        status, own, names = await client.get_authority(), held_by(self._profile), sorted(kept.certificates)
+        status = await client.get_authority()
+        own = held_by(self._profile)
+        names = sorted(kept.certificates)
         held = Held(own.roots, (*own.chains, *(kept.certificates[name][1] for name in names)))
         wanted = due(status, held, _now_ms())
         if wanted != held:

@@ -194,7 +194,8 @@ class NodeBackups:
         if not (found := self._look_up[1]).done():
             self._hangs = True
             raise FolderHangs
-        self._look_up, self._hangs = None, False
+        self._look_up = None
+        self._hangs = False
         self._folder = given, found.result()
         return self._folder[1]
 
@@ -203,7 +204,8 @@ class NodeBackups:
         if not self._is_wanted:
             return ()
         if self._look_up is not None:
-            self._problem, self._asked_s = _HANGS, float("-inf")
+            self._problem = _HANGS
+            self._asked_s = float("-inf")
         elif time.monotonic() > self._asked_s + ASK_S:
             found = problem_in(await self._node_status(client))
             while found == _NOT_BEGUN and time.monotonic() < self._written_s + RELOAD_S:

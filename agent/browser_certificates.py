@@ -96,7 +96,8 @@ def report_of(entrance: Entrance, chain: bytes | None, now: datetime) -> Certifi
     report = CertificateReport(host=entrance.host, source=entrance.source, temporary=chain is None)
     with suppress(*UNREADABLE, UnusableFile):  # the program's own check names what is wrong with a file
         first = x509.load_pem_x509_certificates(pem_of(chain or b""))[0]
-        begins, ends = first.not_valid_before_utc, first.not_valid_after_utc
+        begins = first.not_valid_before_utc
+        ends = first.not_valid_after_utc
         report.expires_ms = int(ends.timestamp() * 1000)
         report.expires_soon = now > ends - min(WARNING, (ends - begins) / 4)
     return report

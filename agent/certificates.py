@@ -25,7 +25,8 @@ from watchword.profile import Profile
 def is_due(chain: bytes, now: datetime) -> bool:
     """Whether two thirds of the certificate's time are over."""
     certificate = x509.load_pem_x509_certificates(chain)[0]
-    begins, ends = certificate.not_valid_before_utc, certificate.not_valid_after_utc
+    begins = certificate.not_valid_before_utc
+    ends = certificate.not_valid_after_utc
     return now > ends - (ends - begins) / 3
 
 

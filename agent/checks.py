@@ -17,7 +17,8 @@ class Checks:
     """The latest requested check, and its results."""
 
     def __init__(self, programs: Callable[[], Iterable[Supervised]], backups: NodeBackups) -> None:
-        self._programs, self._backups = programs, backups
+        self._programs = programs
+        self._backups = backups
         self._begun_ms = self._asked_ms = 0
         self._web_machines = 1  # the highest number so far, so that neither this machine nor a restart is news
         self._task: asyncio.Task[None] | None = None
@@ -25,8 +26,10 @@ class Checks:
 
     def noted(self, progress: SiteProgress) -> SiteProgress:
         """Take out of the progress what is no change of the site."""
-        self._web_machines, progress.web_machines = max(self._web_machines, progress.web_machines), 0
-        self._asked_ms, progress.check_ms = max(self._asked_ms, progress.check_ms), 0
+        self._web_machines = max(self._web_machines, progress.web_machines)
+        progress.web_machines = 0
+        self._asked_ms = max(self._asked_ms, progress.check_ms)
+        progress.check_ms = 0
         return progress
 
     def occasion(self) -> tuple[int, int]:

@@ -43,7 +43,9 @@ class Child:
     """A `Launch`. Its log becomes part of the agent's, with the service's name."""
 
     def __init__(self, plan: Plan, runtime: Path, module: str) -> None:
-        self._plan, self._module, self._status = plan, module, ""
+        self._plan = plan
+        self._module = module
+        self._status = ""
         self.directory = Path(tempfile.mkdtemp(prefix=f"{plan.name[:24]}-", dir=runtime))
         try:
             (runtime / SOCKETS / plan.name).mkdir(mode=0o700, parents=True, exist_ok=True)
@@ -132,7 +134,8 @@ class Child:
 
     async def _follow(self, process: Process) -> str:
         """Copy the log until the process ends. Returns the cause."""
-        cause, tag = b"", f'{{"service":"{self._plan.name}",'
+        cause = b""
+        tag = f'{{"service":"{self._plan.name}",'
         log = Lossy(sys.stderr)
         async for data in _lines_of(process):
             line = data.decode(errors="replace")

@@ -69,7 +69,8 @@ def load_kept(directory: Path) -> Kept | None:
     if not (directory / "last-good").exists():
         return Kept()
     try:
-        sealed, key = (directory / "last-good").read_bytes(), (directory / "last-good.key").read_bytes()
+        sealed = (directory / "last-good").read_bytes()
+        key = (directory / "last-good.key").read_bytes()
         opened = AESGCM(key).decrypt(sealed[:_NONCE_BYTES], sealed[_NONCE_BYTES:], _PURPOSE)
         return msgspec.msgpack.decode(opened, type=Kept)
     except (OSError, ValueError, InvalidTag, msgspec.DecodeError):
@@ -78,7 +79,8 @@ def load_kept(directory: Path) -> Kept | None:
 
 def save_kept(directory: Path, kept: Kept) -> None:
     """Raises OSError."""
-    key_file, nonce = directory / "last-good.key", os.urandom(_NONCE_BYTES)
+    key_file = directory / "last-good.key"
+    nonce = os.urandom(_NONCE_BYTES)
     if not key_file.exists() or key_file.stat().st_size != 32:
         replace_file(key_file, AESGCM.generate_key(256))
     sealed = AESGCM(key_file.read_bytes()).encrypt(nonce, msgspec.msgpack.encode(kept), _PURPOSE)

@@ -98,8 +98,12 @@ class Floating:
         is_drained: Callable[[], bool],
         log: FilteringBoundLogger,
     ) -> None:
-        self._launcher, self._machine, self._good, self._log = launcher, machine, good, log
-        self._read, self._share = Delivery(), Share()
+        self._launcher = launcher
+        self._machine = machine
+        self._good = good
+        self._log = log
+        self._read = Delivery()
+        self._share = Share()
         self._program: Supervised | None = None
         self._obstacle = ""
         self._healthy_until_s = 0.0

@@ -18,7 +18,8 @@ CONFIGURATION: Final = "keepalived.conf"
 
 def run(file: Path) -> None:
     """Does not return. Raises ConfigurationError."""
-    options, base = load_options(file, KeepalivedOptions, "docs/web.md"), file.parent
+    options = load_options(file, KeepalivedOptions, "docs/web.md")
+    base = file.parent
     for each in options.places:
         if why := network.why_taken(IPv4Address(each.address)):
             advice = "correct web.floating_addresses, or let VRRP (IP protocol 112) pass between the machines"

@@ -53,7 +53,8 @@ class Voters:
 def voters_in(answers: Answers) -> Voters:
     """A node that was not asked counts as the others report it. It is pure."""
     statuses = current_statuses(answers).values()
-    best, own = next(iter(statuses), GetStatusResponse()), {each.node.id: each.node for each in statuses}
+    best = next(iter(statuses), GetStatusResponse())
+    own = {each.node.id: each.node for each in statuses}
     voters = [own.get(each.id, each) for each in (best.node, *best.peers) if each.voter]
     serving = (
         each.id
@@ -105,7 +106,10 @@ class Maintenance:
     def __init__(
         self, directory: Path, name: str, is_back: Callable[[], bool], log: FilteringBoundLogger, *, may_inhibit: bool
     ) -> None:
-        self._directory, self._name, self._is_back, self._log = directory, name, is_back, log
+        self._directory = directory
+        self._name = name
+        self._is_back = is_back
+        self._log = log
         self._may_inhibit = may_inhibit
         self._ended: Drain | None = None
         self._inhibitor: Process | None = None
@@ -148,6 +152,8 @@ class Maintenance:
             self._log.warning("shutdown_not_inhibited")
 
     async def _release(self) -> None:
-        inhibitor, self._inhibitor, self._has_failed = self._inhibitor, None, False
+        inhibitor = self._inhibitor
+        self._inhibitor = None
+        self._has_failed = False
         if inhibitor is not None:
             await inhibitor.communicate(b"")

@@ -86,7 +86,9 @@ class NodeUnits:
     """`name` is the machine's, and `directory` its node's."""
 
     def __init__(self, name: str, directory: Path, log: FilteringBoundLogger) -> None:
-        self._name, self._directory, self._log = name, directory, log
+        self._name = name
+        self._directory = directory
+        self._log = log
         self._problem: SiteProblem | None = None
         self._told: tuple[Supervised, bytes] | None = None
 
@@ -95,7 +97,8 @@ class NodeUnits:
 
     def tell_alerts(self, programs: Mapping[str, Supervised]) -> None:
         """Publish the problem, or its end, for this machine's alerts connector."""
-        program, contents = programs.get(own_node.FILE.parent.name), own_node.encoded(self.problems())
+        program = programs.get(own_node.FILE.parent.name)
+        contents = own_node.encoded(self.problems())
         if program and self._told != (program, contents) and program.publish(own_node.FILE.name, contents):
             self._told = program, contents
 

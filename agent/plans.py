@@ -101,7 +101,8 @@ def _with_new_access(tables: Tables, applications: Tables, failed: Delivery) -> 
 
 def _moved_passwords(good: Delivery, failed: Delivery) -> set[str]:
     """The secrets that the last good revision sends to a server for which the change's values are not meant."""
-    before, after = _uses(good), _uses(failed)
+    before = _uses(good)
+    after = _uses(failed)
     return {name for name, uses in before.items() if any(" at " in each for each in {*uses} - {*after.get(name, ())})}
 
 

@@ -108,7 +108,8 @@ class _Account:
     """A directory's account. After one refusal it is not tried on further servers, since that could lock it."""
 
     def __init__(self, name: str, password: str, ca_file: Path | None, allow_plain: bool) -> None:
-        self._name, self._password = name, password
+        self._name = name
+        self._password = password
         self._connected = partial(connected, ca_file=ca_file, allow_plain=allow_plain, timeout_s=PROBE_S / 4)
         self._binding = asyncio.Lock()
         self._is_refused = False

@@ -182,7 +182,8 @@ class Supervised:
             began_s = time.monotonic()
             try:
                 cause = await self._launch.run(self._on_ready)
-                self.problem, self._why_killed = self._why_killed or cause, ""
+                self.problem = self._why_killed or cause
+                self._why_killed = ""
             except OSError as error:
                 self.problem = _not_started(error)
             self._log.error("service_ended", service=self.plan.name, why=self.problem)
@@ -191,6 +192,7 @@ class Supervised:
             await asyncio.sleep(pause_s / 2)
 
     def _on_ready(self, pid: int) -> None:
-        self.problem, self._pid = "", pid
+        self.problem = ""
+        self._pid = pid
         self._log.info("service_started", service=self.plan.name, pid=pid)
         self._tried.set()

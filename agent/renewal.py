@@ -84,7 +84,10 @@ class Renewal:
         log: FilteringBoundLogger,
         occasion: Callable[[], object],
     ) -> None:
-        self._client, self._launcher, self._machine, self._log = client, launcher, machine, log
+        self._client = client
+        self._launcher = launcher
+        self._machine = machine
+        self._log = log
         self._served: list[Served] = []
         self._changed_ms = 0
         self._is_trial = False
@@ -98,7 +101,9 @@ class Renewal:
         with suppress(SiteError):
             served = await asyncio.to_thread(served_of, delivery, self._machine)
         if served != self._served:
-            self._served, self._due_since_s, self._problems = served, None, {}
+            self._served = served
+            self._due_since_s = None
+            self._problems = {}
         self._changed_ms, self._is_trial = changed_ms, delivery.HasField("trial")
 
     def reports(self) -> Iterator[CertificateReport]:
@@ -145,7 +150,8 @@ class Renewal:
     async def _order(self, served: Served) -> float:
         """Returns the pause that the CA has asked for, or 0."""
         assert served.order is not None, "only those are due"
-        entrance, problems = served.entrance, self._problems
+        entrance = served.entrance
+        problems = self._problems
         lines: list[bytes] = []
         try:
             job = Supervised(served.order, self._launcher, self._log)

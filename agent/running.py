@@ -77,7 +77,8 @@ async def _until_stopped(
         running = Agent(directory, launcher, options, load_profile(profile_path(directory)), log)
         await running.run(lambda: manager.tell("READY=1", f"STATUS=Release {__version__}"))  # for `watchword restart`
 
-    working, feeding = asyncio.ensure_future(work()), asyncio.ensure_future(manager.feed())
+    working = asyncio.ensure_future(work())
+    feeding = asyncio.ensure_future(manager.feed())
     guarding = asyncio.ensure_future(refuse_copy() if launcher.has_units and options.node else asyncio.Event().wait())
 
     def stop(*_: object) -> None:

@@ -13,7 +13,8 @@ _PROPERTIES: Final = "ActiveState,UnitFileState,MainPID,Result,ExecMainCode,Exec
 
 async def ended(pid: int) -> None:
     """Returns when the process has ended."""
-    loop, event = asyncio.get_running_loop(), asyncio.Event()
+    loop = asyncio.get_running_loop()
+    event = asyncio.Event()
     with suppress(ProcessLookupError):
         descriptor = pidfd_open(pid)
         loop.add_reader(descriptor, event.set)

@@ -63,7 +63,8 @@ class Unit:
 
     def __init__(self, plan: Plan) -> None:
         self._plan = plan
-        self._instance, self._unit = instance_of(plan.name), unit_of(plan)
+        self._instance = instance_of(plan.name)
+        self._unit = unit_of(plan)
         self._is_started = False
 
     def _shared_folder(self) -> Path:

@@ -88,7 +88,8 @@ def read_secret(
     spec: str, base: Path, option: str, bytes_max: int = SECRET_BYTES_MAX, *, allow_invisible: bool = False
 ) -> str:
     """Read a password: a single line of printable UTF-8. Raises ConfigurationError."""
-    data, path = read_secret_bytes(spec, base, option, 1, bytes_max), private_path(spec, base, option)
+    data = read_secret_bytes(spec, base, option, 1, bytes_max)
+    path = private_path(spec, base, option)
     try:
         text = data.decode()
     except UnicodeDecodeError:

@@ -11,7 +11,8 @@ ROUNDED: Final = re.compile(r"[1-9]\d{5}0{5,}")  # a rounded number such as 4,91
 def written_out(text: str) -> str:
     """Convert 2.6009001E+07 to 26009001. Other text is unchanged, including 2.6009E+07, which may have lost digits."""
     if found := _SCIENTIFIC.fullmatch(text):
-        digits, length = found[1] + found[2], int(found[3]) + 1
+        digits = found[1] + found[2]
+        length = int(found[3]) + 1
         if length <= min(len(digits), EXACT_DIGITS_MAX) and not digits[length:].strip("0"):
             return digits[:length]
     return text

@@ -125,7 +125,10 @@ class _Attendance:
     """Handles the jobs during one epoch of the lease."""
 
     def __init__(self, client: Jobs, lease: HeldLease, work: Work, log: FilteringBoundLogger) -> None:
-        self._client, self._lease, self._work, self._log = client, lease, work, log
+        self._client = client
+        self._lease = lease
+        self._work = work
+        self._log = log
         self._begun: dict[tuple[str, int], _Begun] = {}
 
     async def tell(self, routes: Callable[[], Routes] | None) -> None:
@@ -175,7 +178,10 @@ class _Begun:
     def __init__(
         self, client: Jobs, lease: HeldLease, job: errands.Errand, work: Work, log: FilteringBoundLogger
     ) -> None:
-        self._client, self._lease, self._job, self._log = client, lease, job, log
+        self._client = client
+        self._lease = lease
+        self._job = job
+        self._log = log
         self._is_over = self._is_reported = False
         self.task = asyncio.create_task(self._carry_out(work))
 

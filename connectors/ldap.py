@@ -36,7 +36,8 @@ PASSWORD_POLICY: Final = "1.3.6.1.4.1.42.2.27.8.5.1"  # noqa: S105  # the contro
 UNBIND: Final = bytes.fromhex("3008 02047fffffff 4200")  # sansldap's own has an invalid message ID and tag
 _MODIFY_ID: Final = 0x7FFFFFFE  # sansldap has no Modify, and counts its own message IDs from 1
 _MODIFY, _MODIFIED = (asn1.ASN1Tag(asn1.TagClass.APPLICATION, number, True) for number in (6, 7))
-_ADD, _DELETE = 0, 1
+_ADD = 0
+_DELETE = 1
 NOT_HERE: Final = frozenset({Code.NO_SUCH_OBJECT, Code.REFERRAL})
 _SERVER_PROBLEMS: Final[dict[int, str]] = {
     Code.STRONG_AUTH_REQUIRED: "it demands TLS",
@@ -88,7 +89,8 @@ class Session:
 
         A refusal says little about the server's health: a domain controller asks another one about a wrong password.
         """
-        waited_s, self._waited_s = self._waited_s, 0.0
+        waited_s = self._waited_s
+        self._waited_s = 0.0
         return waited_s
 
     async def bind(self, name: str, password: str, *, timeout_s_min: float = 0) -> None:
@@ -164,7 +166,8 @@ class Session:
     async def _exchange(self, expected: type[Response], timeout_s_min: float = 0) -> tuple[list[LdapEntry], Response]:
         """Send the pending request, and return the entries and the final response."""
         entries: list[LdapEntry] = []
-        size, began_s = 0, monotonic()
+        size = 0
+        began_s = monotonic()
         async with asyncio.timeout(max(self._timeout_s, timeout_s_min)):
             if self._writer.is_closing():
                 raise ConnectionResetError  # uvloop's write would raise RuntimeError
@@ -251,7 +254,8 @@ def _loaded(ca_file: Path | None, _modified_ns: int) -> ssl.SSLContext:
 
 async def _start_tls(plain: socket.socket) -> None:
     """Ask for TLS. This has its own codec and no stream, so no unencrypted byte can pass for a later response."""
-    loop, codec = asyncio.get_running_loop(), sansldap.LDAPClient()
+    loop = asyncio.get_running_loop()
+    codec = sansldap.LDAPClient()
     codec.extended_request(sansldap.ExtendedOperations.LDAP_START_TLS.value)
     await loop.sock_sendall(plain, codec.data_to_send())
     for _ in range(100):  # the response is tiny, however it is split
@@ -297,7 +301,9 @@ def _modify_result(data: bytes) -> tuple[int, str] | None:
         message = asn1.ASN1Reader(data).read_sequence()
         if message.read_integer() == _MODIFY_ID:
             result = message.read_sequence(_MODIFIED)
-            code, _, text = result.read_enumerated(int), result.read_octet_string(), result.read_octet_string()
+            code = result.read_enumerated(int)
+            _ = result.read_octet_string()
+            text = result.read_octet_string()
             return code, text.decode(errors="replace")
     except asn1.NotEnougData:
         if len(data) < READ_BYTES:

@@ -22,7 +22,8 @@ TTL_S = 30.0
 RENEWED_AT = 1 / 3  # of the lease's duration
 RETRY_S = 1.0  # after a renewal that got no answer
 POLL_S = 5.0  # between attempts to acquire a lease that another connector holds
-HELD, LOST = "LEASE_HELD", "LEASE_LOST"
+HELD = "LEASE_HELD"
+LOST = "LEASE_LOST"
 
 Done = TypeVar("Done")
 Work = Callable[[HeldLease], Awaitable[Done]]

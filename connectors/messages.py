@@ -14,7 +14,8 @@ class Message(str):
 def worded(template: str, /, **values: object) -> str:
     """Fill in a template's `%(name)s`, and mark it for translators. A value may be another message."""
     made = Message(template % values)
-    made.template, made.values = template, values
+    made.template = template
+    made.values = values
     return made
 
 

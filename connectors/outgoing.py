@@ -277,7 +277,8 @@ class Failover(Generic[Server]):
 
         While another server works, a failed one is not asked again, so its recovery goes unnoticed.
         """
-        all_failed, since_s = self.have_all_failed(), self._monotonic() - REPORTED_S
+        all_failed = self.have_all_failed()
+        since_s = self._monotonic() - REPORTED_S
         return {each: why for each, why in self.avoided().items() if all_failed or self._failed_s[each] > since_s}
 
     def avoided(self) -> dict[Server, str]:

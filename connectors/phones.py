@@ -124,7 +124,8 @@ def phone_number(text: str, country: str) -> str:
         raise NoPhoneNumber(why)
     extension = ""
     if found := _EXTENSION.fullmatch(text := _REPEATED.sub(r"\1", text)):
-        text, extension = found[1], _digits(found[2])
+        text = found[1]
+        extension = _digits(found[2])
         if len(extension) > EXTENSION_DIGITS_MAX:
             raise NoPhoneNumber(worded("the extension has more than %(limit)s digits", limit=EXTENSION_DIGITS_MAX))
     text = _without_decimals(text, country)
@@ -164,7 +165,8 @@ def _without_decimals(text: str, country: str) -> str:
         return _digits(amount[0])
     if not (decimal := _DECIMAL.fullmatch(text)):
         return text
-    whole, decimals = decimal[1] or decimal[3], decimal[2] or decimal[4]
+    whole = decimal[1] or decimal[3]
+    decimals = decimal[2] or decimal[4]
     if decimals.strip("0"):
         raise NoPhoneNumber(worded("this is a number with a fraction; %(how)s", how=_how(country)))
     is_of_program = whole.removeprefix("+").isdecimal() and decimal[2]
@@ -205,7 +207,8 @@ def _number(text: str, country: str) -> PhoneNumber:
         numbers = (_valid(digits, each) for each in (country, *_SAME_PLAN.get(country, ())))
         return _existing(next(filter(None, numbers), None), country)
     # Spreadsheets remove a plus sign and leading zeros, so these digits may begin with a country code.
-    home, abroad = _valid(f"+{code}{digits}", ""), _valid(f"+{digits}", "")
+    home = _valid(f"+{code}{digits}", "")
+    abroad = _valid(f"+{digits}", "")
     if (
         home is None
         and abroad is None
@@ -271,7 +274,8 @@ def _is_mobile(number: PhoneNumber) -> bool:
 
 def _check_end(number: PhoneNumber, text: str, country: str) -> None:
     """Raise NoPhoneNumber if the country code is repeated, as in 0 49 170 1234567, or an extension seems to follow."""
-    national, code = str(number.national_number), str(number.country_code)
+    national = str(number.national_number)
+    code = str(number.country_code)
     is_long = len(national) > NATIONAL_DIGITS_MAX
     if is_long and national.startswith(code) and _valid(f"+{national}", ""):
         raise NoPhoneNumber(

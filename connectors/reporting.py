@@ -60,13 +60,16 @@ async def _keep_reporting(client: Client, reporter: str, load: Callable[[], Fron
     repeat_at = 0.0
     while True:
         await asyncio.sleep(CHECK_S)
-        servers, now = current_report(), load()
+        servers = current_report()
+        now = load()
         overloaded = [*map(_printable, now.overloaded[:SERVERS_MAX])]
         peaks = {table: max(ratio, peaks.get(table, 0.0)) for table, ratio in now.used_ratios.items()}
         is_due = (servers or overloaded or any(peaks.values())) and loop.time() >= repeat_at
         if (servers, overloaded) != sent or is_due:
-            sent, repeat_at = (servers, overloaded), loop.time() + REPEAT_S
-            report, peaks = FrontEndLoad(overloaded=overloaded, used_ratios=peaks), {}
+            sent = (servers, overloaded)
+            repeat_at = loop.time() + REPEAT_S
+            report = FrontEndLoad(overloaded=overloaded, used_ratios=peaks)
+            peaks = {}
             await client.report_failed_servers(reporter, servers, report)
 
 

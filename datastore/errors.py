@@ -119,7 +119,9 @@ class InsecurePermissions(DatastoreError):
     """
 
     def __init__(self, path: str, mode: int, wanted: int) -> None:
-        self.path, self.mode, self.wanted = path, mode, wanted
+        self.path = path
+        self.mode = mode
+        self.wanted = wanted
         super().__init__(f"{path} has mode {mode:04o}, wider than {wanted:04o}; run: chmod {wanted:04o} {path}")
 
 
@@ -133,7 +135,10 @@ class Damaged(DatastoreError):
     """
 
     def __init__(self, path: str, offset: int, what: str, remedy: str = "use another copy") -> None:
-        self.path, self.offset, self.what, self.remedy = path, offset, what, remedy
+        self.path = path
+        self.offset = offset
+        self.what = what
+        self.remedy = remedy
         super().__init__(
             f"{path} is damaged at byte {offset}: {what}; "
             "nothing was changed: restore the file from a good copy, or let this node join as a new member"
@@ -152,7 +157,9 @@ class WrongKey(DatastoreError):
     """
 
     def __init__(self, path: str, needed: tuple[str, ...], held: tuple[str, ...], message: str = "") -> None:
-        self.path, self.needed, self.held = path, needed, held
+        self.path = path
+        self.needed = needed
+        self.held = held
         super().__init__(
             message
             or f"{path} was sealed under key-encryption key {' or '.join(needed)}, and this process has "
@@ -167,7 +174,9 @@ class NewerFormat(DatastoreError):
     """
 
     def __init__(self, path: str, found: int, known: int, what: str = "format") -> None:
-        self.path, self.found, self.known = path, found, known
+        self.path = path
+        self.found = found
+        self.known = known
         super().__init__(
             f"{path} has {what} version {found}, this release reads up to {known}; install a newer release"
         )
@@ -177,7 +186,10 @@ class ForeignFile(DatastoreError):
     """The file is of another cluster, incarnation, member or kind than expected."""
 
     def __init__(self, path: str, what: str, found: str, expected: str) -> None:
-        self.path, self.what, self.found, self.expected = path, what, found, expected
+        self.path = path
+        self.what = what
+        self.found = found
+        self.expected = expected
         super().__init__(
             f"{path} belongs to another {what}: {found}, expected {expected}; restore this node's own file"
         )
@@ -187,7 +199,9 @@ class OlderThanCurrent(DatastoreError):
     """An older data file must not replace the current one."""
 
     def __init__(self, path: str, index: int, current_index: int) -> None:
-        self.path, self.index, self.current_index = path, index, current_index
+        self.path = path
+        self.index = index
+        self.current_index = current_index
         super().__init__(
             f"{path} is at index {index}, before the current data file at {current_index}; "
             "nothing was changed: remove it, or restore it as a backup"
@@ -201,7 +215,8 @@ class UnusableKey(DatastoreError):
     """
 
     def __init__(self, source: str, what: str) -> None:
-        self.source, self.what = source, what
+        self.source = source
+        self.what = what
         super().__init__(f"no usable key-encryption key from {source}: {what}")
 
 
@@ -212,7 +227,9 @@ class ArchiveGap(DatastoreError):
     """
 
     def __init__(self, directory: str, first_index: int, last_index: int) -> None:
-        self.directory, self.first_index, self.last_index = directory, first_index, last_index
+        self.directory = directory
+        self.first_index = first_index
+        self.last_index = last_index
         super().__init__(
             f"{directory} holds no archive of the entries from {first_index} to {last_index}; "
             "put the missing files there, restore only the entries before them, or restore from a later backup"
@@ -223,7 +240,9 @@ class ArchivesDiffer(DatastoreError):
     """Two archive files of one incarnation hold different entries at one index: one of them is not the cluster's."""
 
     def __init__(self, path: str, other_path: str, index: int) -> None:
-        self.path, self.other_path, self.index = path, other_path, index
+        self.path = path
+        self.other_path = other_path
+        self.index = index
         super().__init__(
             f"{path} and {other_path} hold different entries at index {index}; "
             "find out which file is this cluster's, and move the other one elsewhere"

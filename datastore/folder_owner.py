@@ -31,7 +31,8 @@ def in_folder(folder: str | Path, action: Callable[[], T]) -> T:
 def as_owner(owned: os.stat_result, action: Callable[[], T]) -> T:
     """Call `action` with the rights of a file's owner, who also owns what it creates. Only root's rights change."""
     libc = ctypes.CDLL(None)
-    group, user = libc.setfsgid(owned.st_gid), libc.setfsuid(owned.st_uid)
+    group = libc.setfsgid(owned.st_gid)
+    user = libc.setfsuid(owned.st_uid)
     try:
         return action()
     finally:

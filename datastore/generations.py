@@ -29,7 +29,10 @@ class Generations:
 
     def __init__(self, files: Files, directory: str, name: str = "mfa.data", keep: int = 3) -> None:
         assert keep >= 1, "the current data file is always kept"
-        self._files, self._directory, self._name, self.keep = files, directory, name, keep
+        self._files = files
+        self._directory = directory
+        self._name = name
+        self.keep = keep
         self._previous = re.compile(re.escape(name) + r"\.(\d+)")
 
     @property

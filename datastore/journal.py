@@ -62,9 +62,12 @@ class Journal:
     ) -> None:
         """Use `create` or `open`."""
         self._lock = lock
-        self._files, self._directory, self._limits = files, directory, limits
+        self._files = files
+        self._directory = directory
+        self._limits = limits
         self.member_id = log.member_id
-        self.base_index, self.base_term = log.base_index, log.base_term
+        self.base_index = log.base_index
+        self.base_term = log.base_term
         self._entries = log.entries
         self.tail_bytes = sum(len(entry.data) for entry in log.entries)
         hard_state = log.hard_state or HardState(0, None)
@@ -211,12 +214,14 @@ class Journal:
     def set_term(self, term: int, voted_for: str | None) -> None:
         """Moves to a new term, or records the vote in the current one."""
         assert term >= self.current_term, f"term {term} after term {self.current_term}"
-        self.current_term, self.voted_for = term, voted_for
+        self.current_term = term
+        self.voted_for = voted_for
         self._change(HardState(term, voted_for))
 
     def install(self, index: int, term: int) -> None:
         """Replaces the whole log by a snapshot that ends with the entry (index, term). Current term and vote stay."""
-        self.base_index, self.base_term = index, term
+        self.base_index = index
+        self.base_term = term
         self._entries = []
         self.tail_bytes = 0
         self._cut(index)
@@ -328,7 +333,8 @@ class Journal:
         assert self._pending is None, "one sync at a time"
         if not self._waiting:
             return None
-        changes, self._waiting = self._waiting, []
+        changes = self._waiting
+        self._waiting = []
         resets = [change for change in changes if is_reset(change)]
         steps, touched = self._sealer.seal(changes)
         superseded = self._superseded_by(resets[-1]) if resets else NOTHING_SUPERSEDED

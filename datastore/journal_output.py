@@ -99,8 +99,11 @@ class ChangeSealer:
         last: tuple[int, int],
         hard_state: HardState,
     ) -> None:
-        self._identity, self._member_id, self._limits = identity, member_id, limits
-        self.keys, self._random = keys, random
+        self._identity = identity
+        self._member_id = member_id
+        self._limits = limits
+        self.keys = keys
+        self._random = random
         self._sequence = last_sequence
         self._index, self._term = last
         self._hard_state = hard_state
@@ -169,7 +172,8 @@ class SegmentOutput:
     """The open segment file. One `write` runs at a time. After a failed `write`, every further one is refused."""
 
     def __init__(self, files: Files, directory: str) -> None:
-        self._files, self._directory = files, directory
+        self._files = files
+        self._directory = directory
         self._file: File | None = None
         self._failed = False
         self.writing: tuple[str, Stamp] | None = None  # the name and stamp of the open segment
@@ -237,8 +241,13 @@ class PendingSync:
         upto: int,
         last_index: int,
     ) -> None:
-        self._output, self._steps, self._superseded = output, steps, superseded
-        self.touched, self.reset, self.upto, self.last_index = touched, reset, upto, last_index
+        self._output = output
+        self._steps = steps
+        self._superseded = superseded
+        self.touched = touched
+        self.reset = reset
+        self.upto = upto
+        self.last_index = last_index
         self.done = False
 
     def run(self) -> None:

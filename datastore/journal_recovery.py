@@ -136,14 +136,17 @@ def _replay(log: RecoveredLog, opened: _Opened, keys: Opens, last: bool) -> int 
             opened.path, SEGMENT_READ_BYTES_MAX, f"it has {size:,} bytes, which exceeds the maximum segment size"
         )
     data = opened.file.read_at(0, size)
-    first, torn_at, records = True, None, 0
+    first = True
+    torn_at = None
+    records = 0
     index, term = log.last
     append = log.entries.append
     for offset, record in read_records(opened.path, opened.stored, key, data, last):
         if isinstance(record, JournalEntry):
             if first or record.index != index + 1 or record.term < term:
                 raise Damaged(opened.path, offset, f"entry {record.index} does not follow entry {index}")
-            index, term = record.index, record.term
+            index = record.index
+            term = record.term
             append(record)
         elif record is None and not first:
             torn_at = offset

@@ -121,7 +121,9 @@ def parse_kek(source: str, data: bytes, passphrase: Passphrase | None = None) ->
         case ["watchword-kek", "1", "id", kek_id, "argon2id", salt, *costs] if len(costs) == len(_ARGON2_BOUNDS):
             if passphrase is None:
                 raise UnusableKey(source, "the key is derived from a passphrase; give the passphrase")
-            given, salted, numbers = passphrase(), _hex(source, salt, 16), _costs(source, costs)
+            given = passphrase()
+            salted = _hex(source, salt, 16)
+            numbers = _costs(source, costs)
             kek = _from_passphrase(given, salted, *numbers)
             # A file saved on Windows may have a byte-order mark and a carriage return that are not part of the
             # passphrase.

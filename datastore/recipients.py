@@ -64,7 +64,8 @@ class Recipient:
     def wrap(self, key: DataKey, random: Random) -> WrappedKey:
         """ECIES: an ephemeral key pair, HKDF of the shared secret, AES-256-GCM. Both ids are authenticated."""
         own = X25519PrivateKey.from_private_bytes(random(KEY_BYTES))
-        ephemeral, nonce = own.public_key().public_bytes_raw(), random(NONCE_BYTES)
+        ephemeral = own.public_key().public_bytes_raw()
+        nonce = random(NONCE_BYTES)
         shared = own.exchange(X25519PublicKey.from_public_bytes(self.key))
         cipher = AESGCM(derive(shared, ephemeral + self.key, _LABEL))
         sealed = cipher.encrypt(nonce, key.key, _context(self.id, key.id))
@@ -92,7 +93,9 @@ class RecoveryKey:
         sealed = wrapped.sealed
         if len(sealed) != KEY_BYTES + NONCE_BYTES + KEY_BYTES + TAG_BYTES:
             return None
-        ephemeral, nonce, rest = sealed[:KEY_BYTES], sealed[KEY_BYTES:][:NONCE_BYTES], sealed[KEY_BYTES + NONCE_BYTES :]
+        ephemeral = sealed[:KEY_BYTES]
+        nonce = sealed[KEY_BYTES:][:NONCE_BYTES]
+        rest = sealed[KEY_BYTES + NONCE_BYTES :]
         try:
             shared = X25519PrivateKey.from_private_bytes(self.key).exchange(
                 X25519PublicKey.from_public_bytes(ephemeral)

@@ -118,7 +118,8 @@ class SealedWriter:
         attributes: bytes = b"",
     ) -> None:
         self._sealing = Sealing(identity, kind, schema, keys, random, attributes)
-        self._files, self._path = files, path
+        self._files = files
+        self._path = path
         self._file = files.create(path)
         self._sealed_bytes = 0
         self.contents = hashlib.sha256()  # of all that was written
@@ -182,7 +183,9 @@ class SealedReader:
     def chunks(self) -> Iterator[bytes]:
         """The contents, in chunks of at most 64 KiB. Raises Damaged at the first chunk that does not verify."""
         decrypt = _cipher(self._stored, self.data_key).decrypt
-        raw_header, offset, number = self._stored.raw, len(self._stored.raw), 0
+        raw_header = self._stored.raw
+        offset = len(self._stored.raw)
+        number = 0
         last = False
         while not last:
             sealed = self._file.read_at(offset, SEALED_CHUNK_BYTES)
@@ -197,7 +200,8 @@ class SealedReader:
                 raise Damaged(
                     self.path, offset, self._why(decrypt_as=not last, number=number, sealed=sealed)
                 ) from error
-            offset, number = offset + len(sealed), number + 1
+            offset = offset + len(sealed)
+            number = number + 1
             self.offset = offset
 
     def objects(self, object_bytes_max: int) -> Iterator[object]:
@@ -207,12 +211,14 @@ class SealedReader:
     def batches(self, object_bytes_max: int) -> Iterator[tuple[list[object], bytes]]:
         """The contents as lists of some hundred msgpack objects, each with the bytes that encode it. Raises Damaged."""
         unpacker = msgpack.Unpacker(use_list=False, max_buffer_size=2 * object_bytes_max, **UNPACK_LIMITS)
-        encoded, end = bytearray(), 0
+        encoded = bytearray()
+        end = 0
         try:
             for chunk in self.chunks():
                 unpacker.feed(chunk)
                 encoded += chunk
-                objects, begin = list[object](), end
+                objects = list[object]()
+                begin = end
                 for each in unpacker:
                     objects.append(each)
                     end = unpacker.tell()  # after the loop, it would count the beginning of the next object too

@@ -153,7 +153,10 @@ def read_records(path: str, stored: StoredHeader, key: DataKey, data: bytes, las
     512-byte boundary within it, to the end.
     """
     decrypt = _cipher(stored, key).decrypt
-    checksum, size, number, offset = stored.checksum, len(data), 0, len(stored.raw)
+    checksum = stored.checksum
+    size = len(data)
+    number = 0
+    offset = len(stored.raw)
     zeros_from = len(data.rstrip(b"\0")) if last else size
     view = memoryview(data)
     while offset < size:
@@ -161,7 +164,8 @@ def read_records(path: str, stored: StoredHeader, key: DataKey, data: bytes, las
             yield _torn(path, offset, last, "the file ends within a record's length")
             return
         length, check = FRAME.unpack_from(data, offset)
-        start, end = offset + FRAME.size, offset + FRAME.size + length
+        start = offset + FRAME.size
+        end = offset + FRAME.size + length
         if zlib.crc32(view[offset : offset + 4]) != check or length < TAG_BYTES:
             zero = zeroed(offset, start, zeros_from)
             yield _torn(path, offset, last and zero, f"the length of record {number} does not verify")
@@ -180,7 +184,8 @@ def read_records(path: str, stored: StoredHeader, key: DataKey, data: bytes, las
         if record is None:
             raise Damaged(path, offset, f"record {number} is of an unknown type")
         yield OpenedRecord(offset, record)
-        offset, number = end, number + 1
+        offset = end
+        number = number + 1
 
 
 def zeroed(offset: int, end: int, zeros_from: int) -> bool:

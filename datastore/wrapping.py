@@ -91,7 +91,8 @@ def wrap(kek: KeyEncryptionKey, key: DataKey, random: Random) -> WrappedKey:
 
 def unwrap(kek: KeyEncryptionKey, wrapped: WrappedKey) -> DataKey | None:
     """The data key without its number, which is in the file's header. None if `kek` has not wrapped it."""
-    nonce, sealed = wrapped.sealed[:NONCE_BYTES], wrapped.sealed[NONCE_BYTES:]
+    nonce = wrapped.sealed[:NONCE_BYTES]
+    sealed = wrapped.sealed[NONCE_BYTES:]
     if len(nonce) + len(sealed) != NONCE_BYTES + KEY_BYTES + TAG_BYTES:
         return None
     try:

@@ -99,7 +99,8 @@ class DevelopmentCompany(DevelopmentProgram):
 
     def completed(self, present: reading.Tables, *, takes_alerts: bool = True) -> reading.Tables:
         """The site's tables, with those of the demo that are missing."""
-        tables, backups = dict(present), {"directory": str(self.directory / BACKUPS)}
+        tables = dict(present)
+        backups = {"directory": str(self.directory / BACKUPS)}
         if tables.get("backups", {}).get("directory", "").endswith(f"/{COMPANY}/{BACKUPS}"):  # DIR may have moved
             tables["backups"] = tables["backups"] | backups
         if not self.is_demo:
@@ -119,7 +120,8 @@ class DevelopmentCompany(DevelopmentProgram):
 
     async def _run(self) -> None:
         server = LdapServer(entries.entries_of(samples=self.place.has_samples), entries.PASSWORD)
-        address, drills = self.place.layout.directory_server, asyncio.create_task(self._run_drills())
+        address = self.place.layout.directory_server
+        drills = asyncio.create_task(self._run_drills())
         with (
             handling_signals(drills.cancel, structlog.get_logger()),
             closing(await asyncio.start_server(server.serve, address.host, address.port)),

@@ -47,7 +47,8 @@ class DevelopmentMail(DevelopmentProgram):
         return 0
 
     async def _run(self) -> None:
-        stopped, server = asyncio.Event(), MailServer(self.directory / BOX)
+        stopped = asyncio.Event()
+        server = MailServer(self.directory / BOX)
         with handling_signals(stopped.set, structlog.get_logger()):
             async with await asyncio.start_server(server.serve, self.address.host, self.address.port, limit=LINE_MAX):
                 await stopped.wait()
@@ -97,7 +98,8 @@ class MailServer:
 
     async def _keep(self, reader: asyncio.StreamReader) -> bool:
         """Read and save a message. Returns False if it is too large."""
-        mail, size = [], 0
+        mail = []
+        size = 0
         while (line := await reader.readline()) not in {b".\r\n", b""}:
             size += len(line)
             if size <= MAIL_BYTES_MAX:

@@ -56,7 +56,9 @@ async def run(
         if behavior_of(number).by_hand:
             telephones.handset.text = words
 
-    log, trunk, center = structlog.get_logger(), place.layout.sip_trunk, place.layout.sms_center
+    log = structlog.get_logger()
+    trunk = place.layout.sip_trunk
+    center = place.layout.sms_center
     profile = load_profile(place.profile)
     async with (
         Client(profile, timeout_s=TIMEOUT_S_MAX) as client,  # all programs start at once
@@ -65,7 +67,8 @@ async def run(
         MessageCenter.open(center.host, on_text, center.port),
     ):
         await until_serving(client)
-        apps, app = asyncio.Event(), demo.web.app if demo else ""
+        apps = asyncio.Event()
+        app = demo.web.app if demo else ""
         working = asyncio.gather(
             _run_apps(client, place, app, apps.set, tell), _serve_demo(demo, page_client, telephones.handset)
         )
@@ -130,5 +133,6 @@ async def _number_shown(place: DevelopmentDirectory, question_id: str) -> str:
 
 
 def _stored_state(file: Path) -> State:
-    node, files = load_configuration(file), RealFiles()
+    node = load_configuration(file)
+    files = RealFiles()
     return read_node(files, node.directory, OpeningKeys(load_keks(node, files))).state

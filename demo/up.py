@@ -91,7 +91,8 @@ def up_command(
     for number in (*STOPS, signal.SIGHUP):
         signal.signal(number, stop.on_signal)
     try:
-        ports, samples = Ports(directory, web, phones), samples and web and phones
+        ports = Ports(directory, web, phones)
+        samples = samples and web and phones
         place = open_or_make(RealFiles(), directory, nodes, port, samples=samples, check_ports=ports.check_new)
         lock = DirectoryLock.take(place.path)
         configurations = checked_configurations(place, ports)
@@ -236,7 +237,9 @@ class RestartedNode:
     def __init__(self, config: Path) -> None:
         command = [*WATCHWORD, "serve", "--config", str(config)]
         self._process = subprocess.Popen(command, stdin=subprocess.DEVNULL, start_new_session=True)  # noqa: S603
-        self.pid, self.terminate, self.kill = self._process.pid, self._process.terminate, self._process.kill
+        self.pid = self._process.pid
+        self.terminate = self._process.terminate
+        self.kill = self._process.kill
 
     @property
     def exitcode(self) -> int | None:
@@ -433,7 +436,8 @@ class DevelopmentCluster:
                 continue
             del self._running[name]
             self.exit_code = code if code > 0 else 1
-            how, configuration = _how_it_ended(code), self._configurations[name]
+            how = _how_it_ended(code)
+            configuration = self._configurations[name]
             if self._demo and code not in ASKED_TO_END:
                 self._report_crash(f"{name} {how}", configuration.directory / "log")
                 continue

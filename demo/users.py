@@ -18,13 +18,16 @@ from watchword.v1.people_pb2 import METHOD_OATH_TOKEN, PRESENCE_NEW, Person, Per
 
 STAFF: Final = {"helpdesk": administration.ROLE_HELPDESK, "operator": administration.ROLE_OPERATOR}
 WITH_APP: Final = (*STAFF, "dora", "emil", "fritz", "hugo", "ida", "jonas", "karla", "lena")
-UNCONFIRMED, INVITED, WITHOUT_MAIL = "nora", "gina", "max"
+UNCONFIRMED = "nora"
+INVITED = "gina"
+WITHOUT_MAIL = "max"
 NAMES: Final = (*WITH_APP, UNCONFIRMED, INVITED, WITHOUT_MAIL)
 NEWCOMER: Final = "alex"  # the demo page enrolls this user
 PHONE_USERS: Final = "Phone users"  # a local group; the departments are in the directory
 SAMPLE_PLUGIN: Final = "Sample SSH"  # what the demo calls its plug-in
 VPN_GROUP: Final = "Remote workers"
-VPN_MEMBER, VPN_OUTSIDER = "lena", "karla"
+VPN_MEMBER = "lena"
+VPN_OUTSIDER = "karla"
 LOCKED_YESTERDAY: Final = "maria.rossi"  # in the sample history
 STEP_S: Final = 30
 WRONG_CODES: Final = 5

@@ -88,7 +88,8 @@ class DevelopmentWeb:
     @classmethod
     def make(cls, place: DevelopmentDirectory, *, with_demo: bool) -> DevelopmentWeb:
         """Create the directories."""
-        port, app_port = place.layout.web_port, place.layout.app_port
+        port = place.layout.web_port
+        app_port = place.layout.app_port
         for name in ("web", "app"):
             (place.path / name).mkdir(mode=0o700, exist_ok=True)
         urls = (f"https://{LOOPBACK}:{port}", f"https://{NAME}:{port}", f"https://{NAME}:{app_port}")
@@ -227,9 +228,11 @@ class DevelopmentWeb:
         return is_ours and is_due(chain, datetime.now(UTC)) and (self.place.path / ROOT_KEY_FILE).exists()
 
     async def _complete_settings(self, client: Client) -> None:
-        settings, wanted = await client.get_settings(), Settings()
+        settings = await client.get_settings()
+        wanted = Settings()
         if not settings.passkey_domain:
-            wanted.passkey_domain, wanted.passkey_origins = NAME, self.url
+            wanted.passkey_domain = NAME
+            wanted.passkey_origins = self.url
         if not settings.app_address and settings.passkey_domain in {"", NAME}:
             wanted.app_address = self.app
         if not settings.console_code_alone:

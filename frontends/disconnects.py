@@ -54,7 +54,8 @@ async def deliver(cluster: DisconnectQueue, senders: Mapping[str, Sender], log: 
                 last_error = error.reason
                 await asyncio.sleep(POLL_S)
                 continue
-            finished, last_error = finished[FINISHED_MAX:], ""
+            finished = finished[FINISHED_MAX:]
+            last_error = ""
             for application, batch in groupby(taken.disconnects, lambda each: each.application):
                 busy[application] = asyncio.create_task(_send_all(senders[application], [*batch], log))
             if busy and not (taken.more or finished):

@@ -32,7 +32,8 @@ def may_be_passcode(typed: str) -> bool:
 
 def old_pin_of(passcode: str, next_code: str) -> str:
     """The PIN at the beginning of an accepted passcode; empty if it has none."""
-    text, following = without_separators(passcode), without_separators(next_code)
+    text = without_separators(passcode)
+    following = without_separators(next_code)
     if not text[-LETTERED_LENGTH:].isdigit():
         return text[:-LETTERED_LENGTH]
     length = len(following) if following.isdigit() and len(following) in CODE_DIGITS else CODE_DIGITS[0]

@@ -23,7 +23,8 @@ def seal(state_key: bytes, purpose: bytes, text: bytes, bound_to: bytes) -> byte
 
 def unseal(state_key: bytes, purpose: bytes, sealed: bytes, bound_to: bytes) -> bytes | None:
     """Decrypt a value. Returns None if it was not sealed with this key, `purpose` and `bound_to`."""
-    salt, rest = sealed[:SALT_BYTES], sealed[SALT_BYTES:]
+    salt = sealed[:SALT_BYTES]
+    rest = sealed[SALT_BYTES:]
     try:
         return AESGCM(_key(state_key, purpose, salt)).decrypt(NONCE, rest, bound_to)
     except InvalidTag:

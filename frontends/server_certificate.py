@@ -24,7 +24,8 @@ def load_certificate(options: CertificateOptions, base: Path) -> ssl.SSLContext:
     if not options.certificate_file or not options.key:
         raise ConfigurationError("certificate_file and key belong together; name both, or neither")
     context = ssl.create_default_context(ssl.Purpose.CLIENT_AUTH)
-    certificate, key = base / options.certificate_file, private_path(options.key, base, "key")
+    certificate = base / options.certificate_file
+    key = private_path(options.key, base, "key")
     read_private(options.key, base, "key", KEY_FILE_BYTES_MAX)  # checks who may read it
     try:
         with pem_file(certificate) as plain_certificate, pem_file(key) as plain_key:

@@ -87,7 +87,8 @@ class _TellingCause:
     """Standard error, which also writes the line with a program's last error to standard output, for the agent."""
 
     def __init__(self, cause: str) -> None:
-        self._cause, self._stream = cause, sys.stderr
+        self._cause = cause
+        self._stream = sys.stderr
 
     def write(self, text: str) -> int:
         if text.startswith(self._cause):

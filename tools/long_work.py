@@ -42,17 +42,23 @@ def exiting_if_stalled(output: Output, exit_code: int = 1) -> Iterator[None]:
     Progress is any byte that it reads from or writes to a file, a second or so of computing, or `note_progress`.
     A read from a share that hangs can't be interrupted in any other way.
     """
-    clock, thread_id = time.pthread_getcpuclockid(threading.get_ident()), threading.get_native_id()
-    last_used_s, last_bytes, stalled_s = time.clock_gettime(clock), _transferred_bytes(thread_id), 0.0
+    clock = time.pthread_getcpuclockid(threading.get_ident())
+    thread_id = threading.get_native_id()
+    last_used_s = time.clock_gettime(clock)
+    last_bytes = _transferred_bytes(thread_id)
+    stalled_s = 0.0
 
     def check() -> None:
         nonlocal last_used_s, last_bytes, stalled_s
-        used_s, transferred = time.clock_gettime(clock), _transferred_bytes(thread_id)
+        used_s = time.clock_gettime(clock)
+        transferred = _transferred_bytes(thread_id)
         idle_s = 0.0 if transferred is None else WORKING_SHARE * STALLED_S  # if in doubt, slow work goes on
         stalled_s += INTERVAL_S  # a suspended process doesn't count
         if transferred != last_bytes or used_s - last_used_s > idle_s or _progressed.is_set():
             _progressed.clear()
-            last_used_s, last_bytes, stalled_s = used_s, transferred, 0.0
+            last_used_s = used_s
+            last_bytes = transferred
+            stalled_s = 0.0
         if stalled_s >= STALLED_S:
             message = f"nothing was read or written for {STALLED_S / 60:.0f} minutes"
             advice = "check the disk or the share, and try again"

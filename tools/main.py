@@ -204,7 +204,8 @@ def help_(
 ) -> int:
     """Show help for a command, such as `watchword help user add`."""
     shown: Any = typer.main.get_command(application(words or ()))
-    shown.describes_all, shown.epilog = True, EXIT_CODES
+    shown.describes_all = True
+    shown.epilog = EXIT_CODES
     context = typer.Context(shown, info_name="watchword", help_option_names=HELP_OPTIONS)
     for word in words or ():
         if not isinstance(shown, Group):

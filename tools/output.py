@@ -26,7 +26,8 @@ from watchword import errors
 SERVICE_PREFIX = "/opt/watchword/.venv"  # where the Debian package and packaging/install.sh install
 FIRST_PYTHON_WITHOUT_CALLS = (3, 15)
 BEFORE_COMMAND = ", run: "
-BOLD, NORMAL = "\x1b[1m", "\x1b[0m"
+BOLD = "\x1b[1m"
+NORMAL = "\x1b[0m"
 
 
 class ExitCode(IntEnum):

@@ -162,7 +162,8 @@ class Session:
         from agent.machine.host import this_host
         from watchword.lookups import lookups
 
-        path, host = self.named_profile() or _checked_owner(_default_profile()), this_host()
+        path = self.named_profile() or _checked_owner(_default_profile())
+        host = this_host()
         if host.container and path == host.profile and not os.path.exists(path):
             advice = "the container's log says what it is waiting for"
             raise ProfileError("there is no profile, because this container's node has not served yet", advice=advice)

@@ -29,7 +29,8 @@ def is_address_or_network(text: str) -> bool:
 
 def matcher(wanted: str) -> Callable[[str], bool]:
     """Return the test for an address, a network or another text. An empty one matches everything."""
-    network, same = network_in(wanted), comparable(wanted)
+    network = network_in(wanted)
+    same = comparable(wanted)
 
     def matches(address: str) -> bool:
         if network is None:

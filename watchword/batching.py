@@ -49,5 +49,6 @@ class Batching:
         # It rises one step at a time, so that a single burst does not make the callers after it wait.
         risen = min(self._concurrency + 1, self._peak)
         self._concurrency = min(max(self._concurrency * FADING, risen), 2 * max(self._peaks))
-        self._peak, self._unsent = 0, unsent
+        self._peak = 0
+        self._unsent = unsent
         self._due_at = now if unsent else now + INTERVAL_S

@@ -12,7 +12,8 @@ class BreakInCalls(Calls):
 
     async def get_break_in(self) -> messages.GetBreakInResponse:
         """Internal: return the remaining recovery work. This reads all pages of the list."""
-        request, whole = messages.GetBreakInRequest(), messages.GetBreakInResponse()
+        request = messages.GetBreakInRequest()
+        whole = messages.GetBreakInResponse()
         while True:
             with newer_call():
                 page = await self._call(lambda stubs: stubs.site.GetBreakIn, request)

@@ -216,7 +216,9 @@ class _Stream:
             await self._call.done_writing()
 
     def _next_batch(self) -> CallBatch:
-        batch, size, now = CallBatch(canceled=self._canceled[:BATCH_CALLS_MAX]), 0, self._loop.time()
+        batch = CallBatch(canceled=self._canceled[:BATCH_CALLS_MAX])
+        size = 0
+        now = self._loop.time()
         del self._canceled[:BATCH_CALLS_MAX]
         for number, pending in list(islice(self._unsent.items(), BATCH_CALLS_MAX)):
             size += pending.call.ByteSize()

@@ -234,7 +234,8 @@ class Client(
 
     def _use(self, endpoints: tuple[str, ...]) -> None:
         if endpoints != self._endpoints:
-            usual, self._endpoints = self._endpoints[self._first % len(self._endpoints)], endpoints
+            usual = self._endpoints[self._first % len(self._endpoints)]
+            self._endpoints = endpoints
             self._first = endpoints.index(usual) if usual in endpoints else 0
             self._nearness.start_over(len(endpoints), self._first)
             for verifier in self._verifiers:
@@ -557,7 +558,9 @@ class Client(
         failed: list[errors.Unavailable] = []
         running: dict[asyncio.Task[Answer | _Undecided], int] = {}  # with the index of the endpoint
         in_use: set[Stubs] = set()
-        is_due, newest, hedge_at = True, None, None
+        is_due = True
+        newest = None
+        hedge_at = None
         try:
             while True:
                 if is_due and (attempt := failover.next(self._monotonic())) is not None:
@@ -569,7 +572,8 @@ class Client(
                 wait_s = None if hedge_at is None else hedge_at - self._monotonic()
                 done, _ = await asyncio.wait(running, timeout=wait_s, return_when=asyncio.FIRST_COMPLETED)
                 if not done:
-                    is_due, hedge_at = self._budget.hedge(), None
+                    is_due = self._budget.hedge()
+                    hedge_at = None
                     continue
                 index, outcome = running.pop(task := done.pop()), task.result()
                 if not isinstance(outcome, _Undecided):

@@ -165,7 +165,8 @@ class CoalescingVerifier:
     def use_endpoints(self, names: Sequence[str], first: int) -> None:
         """Use these nodes from now on. The streams to those that stay are kept."""
         known = {each.name: each for each in self._endpoints}
-        self._endpoints, self._first = [known.get(name) or _Endpoint(name) for name in names], first
+        self._endpoints = [known.get(name) or _Endpoint(name) for name in names]
+        self._first = first
 
     # One request
 
@@ -254,7 +255,8 @@ class CoalescingVerifier:
 
     def _choose(self, now: float) -> _Endpoint:
         """Choose the preferred or last used node, else the next one not in backoff, else the one to retry soonest."""
-        count, self._first = len(self._endpoints), self._nearness.choose(self._first)
+        count = len(self._endpoints)
+        self._first = self._nearness.choose(self._first)
         first = self._first if self._nearness.leader is None else self._nearness.leader
         ring = [self._endpoints[(first + step) % count] for step in range(count)]
         return next((each for each in ring if each.retry_at <= now), min(ring, key=lambda each: each.retry_at))
@@ -291,7 +293,8 @@ class CoalescingVerifier:
             on_result=partial(self._result, endpoint),
             on_end=partial(self._ended, endpoint),
         )
-        endpoint.stream, self._streams[stream] = stream, stubs
+        endpoint.stream = stream
+        self._streams[stream] = stubs
         return stream
 
     def _report(self, stream: VerifyStream, error: errors.WatchwordError) -> None:
@@ -303,7 +306,8 @@ class CoalescingVerifier:
         if result.WhichOneof("outcome") == "error":
             self._result_failed(endpoint, stream, pending, result)
             return
-        endpoint.failures, endpoint.retry_at = 0, 0.0
+        endpoint.failures = 0
+        endpoint.retry_at = 0.0
         self._budget.answered()
         if not pending.answer.done():
             # A missing or unknown decision counts as a rejection.

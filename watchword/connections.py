@@ -136,8 +136,11 @@ class Connections:
         del self._retired[stubs]
 
     async def close(self) -> None:
-        stubs, waiting = [*self._current.values(), *self._retired], [*self._retired.values()]
-        self._current, self._retired, self._loop = {}, {}, None
+        stubs = [*self._current.values(), *self._retired]
+        waiting = [*self._retired.values()]
+        self._current = {}
+        self._retired = {}
+        self._loop = None
         for task in waiting:
             task.cancel()
         await asyncio.gather(*(each.channel.close() for each in stubs))

@@ -60,7 +60,8 @@ class RetryBudget:
 
     def refused(self) -> bool:
         """Count a refusal; return whether to retry the call."""
-        self._left, self._hedges = max(0.0, self._left - 1.0), 0.0
+        self._left = max(0.0, self._left - 1.0)
+        self._hedges = 0.0
         return self._left > self.MOST / 2
 
 

@@ -130,7 +130,8 @@ def _nodes_of(statuses: Sequence[GetStatusResponse], problems: Sequence[SiteProb
     """Each node by its own status, or else as the best informed node sees it."""
     if not statuses:
         return []
-    best, own = statuses[0], {each.node.id: each.node for each in statuses}
+    best = statuses[0]
+    own = {each.node.id: each.node for each in statuses}
     nodes = [copy(own.get(each.id, each)) for each in (best.node, *best.peers)]
     for node in nodes:
         if any((each.name, each.machine) == (NODE_AWAY, node.id) for each in problems):

@@ -151,7 +151,8 @@ class IdentityCalls(Calls):
         return found
 
     async def _selected(self, selection: identities.UserSelection.ValueType) -> list[identities.SelectUsersResponse]:
-        request, found = identities.SelectUsersRequest(selection=selection), list[identities.SelectUsersResponse]()
+        request = identities.SelectUsersRequest(selection=selection)
+        found = list[identities.SelectUsersResponse]()
         with newer_call():
             while True:
                 page = await self._call(lambda stubs: stubs.administration.SelectUsers, request)

@@ -101,7 +101,8 @@ class IncarnationMemory:
         if found is None or found.counter < self._newest.counter or found == self._newest:
             return
         if found.counter > self._newest.counter or not self._newest.id:
-            self._newest, self._accepted = found, ""
+            self._newest = found
+            self._accepted = ""
             if self._file is not None and found.counter > 1:
                 self._store(self._file)
 

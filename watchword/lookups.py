@@ -88,7 +88,8 @@ class Lookups:
         lookup.set_running_or_notify_cancel()  # so that a caller who gives up doesn't cancel it
         entry.lookup, entry.began = lookup, self._monotonic()
         if is_address(host):
-            entry.addresses, entry.without_tls_until = (host,), math.inf
+            entry.addresses = (host,)
+            entry.without_tls_until = math.inf
             lookup.set_result(None)
             return lookup
         try:

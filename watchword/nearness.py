@@ -96,7 +96,8 @@ class Nearness:
             if has_locations or await self._must_ask_all():
                 has_locations = await self._measure(had_locations=has_locations)
             await asyncio.sleep(AGAIN_S if has_locations or self._prefer_leader else WITHOUT_LOCATIONS_S)
-        self._near, self.leader = [], None
+        self._near = []
+        self.leader = None
 
     async def _must_ask_all(self) -> bool:
         """Ask the node in use whether another choice may be better. If it is silent, only the others can tell."""

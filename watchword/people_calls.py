@@ -56,7 +56,8 @@ class PeopleCalls(Calls):
         With that or `is_import`, new phone numbers are announced only to users who have `notify`.
         """
         request = people.PutPeopleRequest(request_id=self._request_id(request_id), changes=changes, lease=lease)
-        request.approves_disconnects, request.is_import = approves_disconnects, is_import
+        request.approves_disconnects = approves_disconnects
+        request.is_import = is_import
         return _refusals(await self._call(lambda stubs: stubs.people.PutPeople, request))
 
     async def check_people(

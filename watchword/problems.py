@@ -189,9 +189,11 @@ def _of_servers(statuses: Iterable[GetStatusResponse]) -> Iterator[SiteProblem]:
         own = {each.server: each for each in reversed(reports) if each.client == client}
         alike = {each.problem: [at for at in sorted(own) if own[at].problem == each.problem] for each in own.values()}
         cause = "; ".join(sorted(f"{', '.join(servers)}: {problem}" for problem, servers in alike.items()))
-        level, text = warning, f"client {client} can't use {cause}; check that server and the network"
+        level = warning
+        text = f"client {client} can't use {cause}; check that server and the network"
         if BIND_NAME_REFUSED in cause or any(each.outage for each in reports if each.client == client):
-            level, text = outage, f"{client} can use no directory server, so it can't check passwords: {cause}"
+            level = outage
+            text = f"{client} can use no directory server, so it can't check passwords: {cause}"
             text += "; `watchword site check` tests the servers from each machine"
         since_ms = max(each.since_ms for each in own.values())  # so that an acknowledgment covers no further server
         yield level("server_failed", text, subject=client, since_ms=since_ms, cause=cause)

@@ -144,7 +144,8 @@ class RuleCalls(Calls):
         With `reading_s`, new directory groups are read first, for about this long at most.
         The answer has no `review` if a node of an earlier release has compared nothing, or too little to find anybody.
         """
-        request, deadline = await self._request_for(change, dry_run=True), time.monotonic() + reading_s
+        request = await self._request_for(change, dry_run=True)
+        deadline = time.monotonic() + reading_s
         request.read_groups = reading_s > 0
         while (checked := await self._replace_rules(request)).HasField("still_reading"):
             request.read_groups = checked.still_reading and time.monotonic() < deadline
@@ -182,7 +183,8 @@ class RuleCalls(Calls):
         )
         await self._attach_rules(request, change.rules or b"")
         if (site := change.site) is not None:
-            request.site.replaces, request.site.restore_kept = site.replaces, site.restore_kept
+            request.site.replaces = site.replaces
+            request.site.restore_kept = site.restore_kept
             request.site.reverts = site.reverts
             for digests, content in ((request.site.file, site.file), (request.site.needs, site.needs)):
                 if dry_run and content and request.ByteSize() + len(content) <= PART_BYTES:  # so it stores nothing
@@ -228,7 +230,8 @@ class RuleCalls(Calls):
 
     async def list_forwarded(self) -> list[rules.ForwardedUser]:
         """All users whose sign-ins were forwarded to another RADIUS server, and who still have no factor."""
-        found, request = list[rules.ForwardedUser](), rules.ListForwardedRequest()
+        found = list[rules.ForwardedUser]()
+        request = rules.ListForwardedRequest()
         while True:
             with newer_call():
                 page = await self._call(lambda stubs: stubs.rules.ListForwarded, request)
@@ -257,7 +260,8 @@ class RuleCalls(Calls):
 
         With `part` or `user_ids`, only of those accounts. A node before release 0.6.0 lists all.
         """
-        found, shared = dict[str, frozenset[str]](), cache(frozenset[str])
+        found = dict[str, frozenset[str]]()
+        shared = cache(frozenset[str])
         names = [text("user_ids", each) for each in user_ids]
         request = rules.ListMembershipsRequest(lease=text("lease", lease), part=part, user_ids=names)
         while True:

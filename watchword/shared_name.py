@@ -29,7 +29,8 @@ def target_of(endpoint: str, fallback: Sequence[str] = ()) -> tuple[str, str]:
     `fallback` has the IP addresses to use instead of DNS.
     """
     named, address = split_endpoint(endpoint)
-    addresses, port = (address,) if address else fallback, named.rpartition(":")[2]
+    addresses = (address,) if address else fallback
+    port = named.rpartition(":")[2]
     if not addresses:
         return endpoint, ""
     if all(":" not in each for each in addresses):

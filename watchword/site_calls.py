@@ -38,7 +38,8 @@ class SiteCalls(Calls):
         request = site.ActivateSiteRequest(
             file=await self._upload(file), needs=await self._upload(needs), replaces=replaces, restore_kept=restore_kept
         )
-        request.request_id, request.reverts = self._request_id(None), reverts
+        request.request_id = self._request_id(None)
+        request.reverts = reverts
         return (await self._call(lambda stubs: stubs.site.ActivateSite, request)).revision
 
     async def change_application(

@@ -183,7 +183,8 @@ def option_problem(message: str, top: Collection[str], manual: str) -> tuple[str
     `top`: the options at the top of the file. People often add them at its end, where they belong to the last table.
     """
     problem, _, place = message.replace("`key` in ", "").partition(" - at `$")
-    problem, place = problem[:1].lower() + problem[1:], place.strip("`.")
+    problem = problem[:1].lower() + problem[1:]
+    place = place.strip("`.")
     advice = next((advice for mistake, advice in _MISTAKES if mistake.search(problem)), "")
     advice = advice or f"{manual} describes all options"
     problem = _PATTERN.sub("this text has a wrong form", problem)

@@ -146,7 +146,9 @@ class VerifyStream:
     def _next_batch(self) -> VerifyBatch | None:
         """The waiting requests that fit into one message. Requests whose callers were canceled are dropped."""
         now = self._loop.time()
-        batch, size, longest_s = VerifyBatch(), 0, 0.0
+        batch = VerifyBatch()
+        size = 0
+        longest_s = 0.0
         while self._queue and len(batch.requests) < BATCH_REQUESTS_MAX:
             pending = self._queue[0]
             if pending.answer.done():

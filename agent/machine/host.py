@@ -346,7 +346,8 @@ class ContainerHost(Host):
 
     def systemctl(self, *words: str) -> None:
         """Stop or disable a unit. A container has nothing to reload."""
-        verb, unit = words[0], words[-1]
+        verb = words[0]
+        unit = words[-1]
         if verb == "disable":
             self.layout.left.touch()
         if verb in {"stop", "disable"}:

@@ -15,7 +15,8 @@ from frontends.site.keepalived import ADVERTISEMENT_S, GROUP
 PROBES: Final = 3
 PROBE_S: Final = 0.3
 _WITHOUT_CLIENT: Final = frozenset({"06", "07", "0A"})  # the states TIME_WAIT, CLOSE and LISTEN
-_ARP, _VRRP = 0x0806, 112
+_ARP = 0x0806
+_VRRP = 112
 _ARP_REQUEST: Final = struct.pack("!HHBBH", 1, 0x0800, 6, 4, 1)  # for an IPv4 address on Ethernet
 
 

@@ -44,7 +44,8 @@ async def renew_if_expired(profile: Profile, config: Path) -> bool:
     """Returns whether the certificate was renewed. Raises WatchwordError, NodeError or DatastoreError."""
     try:
         chain = profile.certificate_file.read_bytes()
-        identity, until_ms = identity_of(chain), validity(chain).until_ms
+        identity = identity_of(chain)
+        until_ms = validity(chain).until_ms
     except (OSError, *UNREADABLE):
         return False  # using the profile reports that
     if identity is None or until_ms >= system_wall_ms():

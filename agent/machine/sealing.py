@@ -12,7 +12,8 @@ from watchword.errors import FailedPrecondition
 
 NAME: Final = "watchword.kek"
 SOURCE: Final = f"credential:{NAME}"  # the option `kek` of the node
-PLAIN, SEALED = "kek.key", "kek.cred"
+PLAIN = "kek.key"
+SEALED = "kek.cred"
 TPM_S: Final = 60.0
 NO_TPM: Final = (
     "the key-encryption key on this machine is not sealed by a TPM, so a stolen disk or VM image gives it away;"

@@ -48,9 +48,11 @@ class Bucket:
     def __init__(self, access: Access, ca_file: str | None, patience: Patience) -> None:
         _, self._name, *folders = access.options.path.parts
         self._folder = "".join(f"{each}/" for each in folders)
-        self.lacks_versions, self._patience = False, patience
+        self.lacks_versions = False
+        self._patience = patience
         with _failures():
-            self._client, self._connections = _client_for(access), _Connections(access, ca_file)
+            self._client = _client_for(access)
+            self._connections = _Connections(access, ca_file)
         self._client.meta.events.register("before-send.s3", lambda request, **_: self._connections.send(request))
 
     def close(self) -> None:
@@ -135,7 +137,8 @@ class _Connections(URLLib3Session):  # type: ignore[misc]  # botocore has no typ
     """Connects as the uploads do. botocore's own TLS context would refuse an issuing CA without its root."""
 
     def __init__(self, access: Access, ca_file: str | None) -> None:
-        self._tls, options = client_context(pem_of(access.ca).decode() or None), access.options
+        self._tls = client_context(pem_of(access.ca).decode() or None)
+        options = access.options
         # Only HTTPS goes through a proxy, and by default through that of the environment.
         proxies = {"https": options.proxy} if options.proxy else get_environ_proxies(options.url)
         super().__init__(
@@ -150,7 +153,8 @@ class _Connections(URLLib3Session):  # type: ignore[misc]  # botocore has no typ
 
 
 def _client_for(access: Access) -> Any:
-    options, url = access.options, urlsplit(access.options.url)
+    options = access.options
+    url = urlsplit(access.options.url)
     defaults = {name: (None, None, *rest) for name, (_, _, *rest) in Session.SESSION_VARIABLES.items()}
     session = Session(defaults | dict.fromkeys(("config_file", "credentials_file"), (None, None, os.devnull, None)))
     session.get_component("response_parser_factory").set_parser_defaults(timestamp_parser=_time_in)

@@ -88,7 +88,10 @@ class Copier:
     """
 
     def __init__(self, folder: Path, incarnation: str, put: Callable[[Path, str, float], None]) -> None:
-        self._folder, self._incarnation, self._put, self._files = folder, incarnation, put, BackupFiles()
+        self._folder = folder
+        self._incarnation = incarnation
+        self._put = put
+        self._files = BackupFiles()
         self._sent: _Sent | None = None
         self._lock = threading.Lock()
 
@@ -123,14 +126,16 @@ class Copier:
         before = sent.archives
         if before and first <= before[-1].last_index + 1:
             before, first = before[:-1], min(first, before[-1].first_index)
-        sent.archives, sent.after = [*before, ArchiveFile(first, last, "")], last
+        sent.archives = [*before, ArchiveFile(first, last, "")]
+        sent.after = last
         return len(packed) < len(waiting)
 
     @reads_again_if_stale
     def _readable_after(self, identity: Identity, after: int, backup_index: int) -> list[ArchiveFile]:
         """The next files. The node bridges a gap or an unreadable file with a backup, from which the copy goes on."""
         archives = list_archives(self._files, str(self._folder), identity)
-        readable, refusal = [], None
+        readable = []
+        refusal = None
         for each in (it for it in archives if it.last_index > after):
             try:
                 header_of(self._files, each.path)
@@ -206,10 +211,14 @@ class Service:
     def __init__(
         self, store: Store, folder: Path, incarnation: str, interval_s: float, log: FilteringBoundLogger
     ) -> None:
-        self._store, self._folder, self._interval_s, self._log = store, folder, interval_s, log
+        self._store = store
+        self._folder = folder
+        self._interval_s = interval_s
+        self._log = log
         self._copier = Copier(folder, incarnation, store.put)
         self._problems = {"archive": "", "backups": ""}
-        self._weakness, self._check_at_s = "", float("-inf")
+        self._weakness = ""
+        self._check_at_s = float("-inf")
 
     def run(self, manager: ServiceManager) -> int:
         """Returns only if a thread has ended by a defect."""
@@ -242,7 +251,8 @@ class Service:
             may_be_stored = False
             try:
                 work()
-                failures, self._problems[what] = 0, ""
+                failures = 0
+                self._problems[what] = ""
                 pauses.note_success()
             except (StoreFailed, DatastoreError, OSError) as error:
                 may_be_stored = isinstance(error, StoreFailed) and error.may_be_stored

@@ -39,13 +39,15 @@ class Described:
 
     def name(self, unique: bytes) -> str:
         """`unique` has 8 random bytes."""
-        time, suffix = datetime.fromtimestamp(self.created_s, UTC), "backup" if self.is_backup else "tar"
+        time = datetime.fromtimestamp(self.created_s, UTC)
+        suffix = "backup" if self.is_backup else "tar"
         place = f"{self.cluster}-{self.incarnation}-{self.first}-{self.last}"
         return f"watchword-{place}-{time:{_TIME}}-{unique.hex()}.{suffix}"
 
 
 def of_backup(identity: Identity, index: int, created_ms: int) -> Described:
-    cluster, prefix = identity.cluster_id[:8], identity.incarnation_id[:8]
+    cluster = identity.cluster_id[:8]
+    prefix = identity.incarnation_id[:8]
     return Described(cluster, identity.incarnation_counter, prefix, index, index, created_ms // 1000, is_backup=True)
 
 

@@ -24,7 +24,10 @@ class Patience:
 
     def repeat(self, request: Callable[[], T], attempts_min: int = 1, progress: Callable[[], int] = lambda: 0) -> T:
         """A failure counts as the first one again if `progress` is higher than at any failure before it."""
-        deadline, pause_s, attempts, furthest = None, PAUSE_S_MIN, 0, 0
+        deadline = None
+        pause_s = PAUSE_S_MIN
+        attempts = 0
+        furthest = 0
         while True:
             attempts += 1
             try:

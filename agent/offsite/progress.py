@@ -46,7 +46,8 @@ class Freshness:
     def note(self, incarnation: str, index: int, now_s: float) -> None:
         """The cluster had committed no entry after `index` at this time."""
         if incarnation != self._incarnation:
-            self._incarnation, self.as_of_s = incarnation, None
+            self._incarnation = incarnation
+            self.as_of_s = None
             self._samples.clear()
         self._samples.append((index, now_s))
 

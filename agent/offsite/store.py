@@ -67,7 +67,9 @@ class Store:
     """
 
     def __init__(self, access: Access, memory: Path, owner: tuple[int, int] | None = None) -> None:
-        self._access, self._options, self._owner = access, access.options, owner
+        self._access = access
+        self._options = access.options
+        self._owner = owner
         self._home = self.new_folder(memory)
         self._running: set[subprocess.Popen[bytes]] = set()
         path = self._options.path
@@ -206,7 +208,8 @@ class Store:
         return str(path)
 
     def _configuration(self) -> dict[str, str]:
-        options, url = self._options, urlsplit(self._options.url)
+        options = self._options
+        url = urlsplit(self._options.url)
         if options.is_sftp:
             keys = "".join(
                 f"*{'' if url.port in {None, 22} else f':{url.port}'} {each}\n" for each in options.host_keys

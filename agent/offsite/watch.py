@@ -32,10 +32,15 @@ from watchword.v1.site_pb2 import Delivery, OffsiteCopy, ProgramReport
 
 class OffsiteWatch:
     def __init__(self, options: MachineOptions, backups: NodeBackups, program: Callable[[], Supervised | None]) -> None:
-        self._options, self._backups, self._program = options, backups, program
-        self._freshness, self._progress, self._url = Freshness(), Progress(), ""
+        self._options = options
+        self._backups = backups
+        self._program = program
+        self._freshness = Freshness()
+        self._progress = Progress()
+        self._url = ""
         self._asked_s = float("-inf")
-        self._incarnation, self._is_outdated = "", False
+        self._incarnation = ""
+        self._is_outdated = False
 
     async def completed(self, plan: Plan, delivery: Delivery) -> Plan | None:
         """The service's plan gets the folder that the node will use, or is dropped without one. Raises SiteError."""
@@ -62,7 +67,8 @@ class OffsiteWatch:
 
     def needs_new_plan(self) -> bool:
         """Says once that the node has another incarnation than the service, as after a failover."""
-        is_outdated, self._is_outdated = self._is_outdated, False
+        is_outdated = self._is_outdated
+        self._is_outdated = False
         return is_outdated
 
     async def review(self, client: Client) -> None:

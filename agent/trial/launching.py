@@ -69,7 +69,8 @@ def confined(plan: Plan, networks: Sequence[str]) -> Plan:
     for each in directories:
         each["change_passwords"] = False
     if this_host().container:
-        options, plan = _on_loopback(options), replace(plan, listen=tuple(map(_loopback, plan.listen)))
+        options = _on_loopback(options)
+        plan = replace(plan, listen=tuple(map(_loopback, plan.listen)))
     limits = Limits((*LOOPBACK, *networks), tuple(_directory_servers(directories)), tuple(_upstream_servers(options)))
     files = {OPTIONS_FILE: msgspec.json.encode(options), LIMITS_FILE: msgspec.json.encode(limits)}
     return replace(plan, files=plan.files | files)

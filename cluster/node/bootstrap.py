@@ -123,7 +123,8 @@ def write_state(
     on_progress: OnProgress = no_progress,
 ) -> None:
     """Write a member's first data file, and the journal that follows it. Both are durable on return."""
-    at, path = state.position, str(directory / DATA_FILE)
+    at = state.position
+    path = str(directory / DATA_FILE)
     write_snapshot(files, path, identity, keys, random, state.snapshot(), now_ms, on_progress=on_progress)
     Journal.create(files, journal_directory(directory), identity, member_id, keys, random, at.index, at.term).close()
     files.sync_directory(str(directory))

@@ -122,7 +122,8 @@ def check_dns(configuration: LoadedConfiguration, endpoints: Iterable[str]) -> I
 
 
 def _check_permissions(configuration: LoadedConfiguration, files: Files) -> Check:
-    name, directory = "permissions", configuration.directory
+    name = "permissions"
+    directory = configuration.directory
     try:
         files.check_directory(str(directory))
         owner = directory.stat().st_uid
@@ -205,7 +206,8 @@ def _check_copies(
 
 def _check_journal(configuration: LoadedConfiguration, files: Files) -> Iterator[Check]:
     """Check that there is a journal, without reading it: a running node may be writing it."""
-    name, directory = "journal", journal_directory(configuration.directory)
+    name = "journal"
+    directory = journal_directory(configuration.directory)
     try:
         files.check_directory(directory)
         if not any(entry.endswith(".journal") for entry in files.list(directory)):
@@ -231,7 +233,8 @@ def _check_certificates(
 ) -> Iterator[Check]:
     if not keks:
         return  # the node's private key is encrypted with them
-    name, path = "certificate", configuration.certificate_file
+    name = "certificate"
+    path = configuration.certificate_file
     if (advice := expired_certificate(configuration, now_ms)) is not None:
         yield Check(name, Verdict.FAIL, advice)
         return
@@ -243,12 +246,11 @@ def _check_certificates(
         yield Check(name, Verdict.FAIL, str(error))
         return
     days = days_left(tls.chain_pem, now_ms)
-    verdict, what = Verdict.OK, f"{path} expires in {days} days"
+    verdict = Verdict.OK
+    what = f"{path} expires in {days} days"
     if days < DAYS_LOW:
-        verdict, what = (
-            Verdict.WARN,
-            f"{what}; a running node renews it: start the node, or look for certificate_not_renewed in its log",
-        )
+        verdict = Verdict.WARN
+        what = f"{what}; a running node renews it: start the node, or look for certificate_not_renewed in its log"
     yield Check(name, verdict, what)
 
 
@@ -280,7 +282,8 @@ def _check_addresses(
     configuration: LoadedConfiguration, files: Files, keks: tuple[KeyEncryptionKey, ...]
 ) -> Iterator[Check]:
     """Report configured addresses that differ from those in the cluster's membership or in the certificate."""
-    own, is_alone = None, False
+    own = None
+    is_alone = False
     # Other checks report files that can't be read.
     with contextlib.suppress(DatastoreError, OSError, msgspec.DecodeError, *UNREADABLE):
         identity = identity_of(configuration.certificate_file.read_bytes())
@@ -316,7 +319,8 @@ def check_disk(directory: Path, clock: Callable[[], float]) -> Iterator[Check]:
         yield Check("disk", verdict, f"{space}: free up space, because a node stops when the disk is full")
     else:
         yield Check("disk", Verdict.OK, space)
-    p50, p99 = times_ms[len(times_ms) // 2], times_ms[min(len(times_ms) - 1, len(times_ms) * 99 // 100)]
+    p50 = times_ms[len(times_ms) // 2]
+    p99 = times_ms[min(len(times_ms) - 1, len(times_ms) * 99 // 100)]
     measured = f"fdatasync p50 {p50:.1f} ms, p99 {p99:.1f} ms"
     if p50 > SYNC_P50_MS_WARN or p99 > SYNC_P99_MS_WARN:
         yield Check("sync", Verdict.WARN, f"{measured}: every sign-in waits for it; use a faster disk")

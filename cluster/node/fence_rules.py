@@ -42,7 +42,8 @@ def notice_of(state: State, now_ms: int, rivals: Iterable[Notice] = ()) -> tuple
     """
     if (failover := failovers.announced(state, now_ms)) is None:
         return None
-    identity, first = state.identity, failover.first
+    identity = state.identity
+    first = failover.first
     notice = Notice(
         identity.incarnation_counter,
         identity.incarnation_id,
@@ -57,7 +58,8 @@ def notice_of(state: State, now_ms: int, rivals: Iterable[Notice] = ()) -> tuple
 
 def fence_for(notice: Notice, state: State, member_id: str, lifted: Collection[str]) -> Fence | None:
     """The fence that an authenticated notice puts on the member with this state; None if it goes on serving."""
-    failover, identity = state.read(FAILOVER, SINGLE), state.identity
+    failover = state.read(FAILOVER, SINGLE)
+    identity = state.identity
     own = Standing(identity.incarnation_counter, failover.at_ms if failover else 0, identity.incarnation_id)
     if not fences(notice, own, lifted):
         return None

@@ -70,7 +70,8 @@ async def _send_to(frame: bytes, host: str, ip_address: str, port: int, tls: ssl
 
 async def stand_by(prepared: Prepared, fence: Fence, log: FilteringBoundLogger, until: asyncio.Future[None]) -> None:
     """Run as a fenced node until `until` is done."""
-    configuration, reason = prepared.configuration, why(fence.notice)
+    configuration = prepared.configuration
+    reason = why(fence.notice)
     log.error("fenced", reason=reason, way_out="let it join the new cluster with `watchword rejoin`")
 
     def page(code: HTTPStatus, **document: str) -> Callable[[], Page]:

@@ -75,7 +75,8 @@ class LineServer:
             accepted, address = listening.accept()
         except OSError:
             return  # the client has closed the connection already
-        loop, host = asyncio.get_running_loop(), str(address[0]).removeprefix("::ffff:")
+        loop = asyncio.get_running_loop()
+        host = str(address[0]).removeprefix("::ffff:")
         has_room = len(self._connections) < CONNECTIONS_MAX and self._by_host[host] < CONNECTIONS_PER_HOST_MAX
         if not has_room or not self._handshakes.admits(host, loop.time()):
             accepted.close()
@@ -86,7 +87,9 @@ class LineServer:
         task.add_done_callback(self._connections.discard)
 
     async def _serve(self, accepted: socket.socket, host: str) -> None:
-        loop, reader, transport = asyncio.get_running_loop(), asyncio.StreamReader(REQUEST_BYTES_MAX), None
+        loop = asyncio.get_running_loop()
+        reader = asyncio.StreamReader(REQUEST_BYTES_MAX)
+        transport = None
         try:
             async with asyncio.timeout(REQUEST_S):
                 transport, _ = await loop.connect_accepted_socket(

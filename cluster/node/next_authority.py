@@ -36,7 +36,8 @@ async def follow_authority(
         if not authority.replacement(consensus.state).is_under_way or not is_settled():
             continue
         status = authority_message(consensus.state, authority.NODE + consensus.opened.member_id)
-        held, now_ms = Held(certificate.tls.root_pem, (certificate.tls.chain_pem,)), consensus.clock.wall_ms()
+        held = Held(certificate.tls.root_pem, (certificate.tls.chain_pem,))
+        now_ms = consensus.clock.wall_ms()
         if (wanted := due(status, held, now_ms)) != held:
             await certificate.install(wanted.roots, wanted.chains[0])
         elif request := report(status, held, now_ms):

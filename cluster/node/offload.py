@@ -97,7 +97,8 @@ class SingleTaskWorker:
     """
 
     def __init__(self, worker: Offload, monotonic: Callable[[], float]) -> None:
-        self._worker, self._monotonic = worker, monotonic
+        self._worker = worker
+        self._monotonic = monotonic
         self._since: float | None = None  # when the task began, or last reported progress
 
     @property

@@ -24,7 +24,9 @@ class Pace:
         thread_time: Callable[[], float] = time.thread_time,
         sleep: Callable[[float], None] = time.sleep,
     ) -> None:
-        self._monotonic, self._thread_time, self._sleep = monotonic, thread_time, sleep
+        self._monotonic = monotonic
+        self._thread_time = thread_time
+        self._sleep = sleep
         self._signed_in_s = -math.inf
         self._thread = threading.local()
 

@@ -30,7 +30,8 @@ class ProgressFile:
     """The node's side. It uses the disk, so keep it out of the event loop. A failure to write is ignored."""
 
     def __init__(self, directory: Path, monotonic: Callable[[], float] = time.monotonic) -> None:
-        self._path, self._monotonic = directory / PROGRESS, monotonic
+        self._path = directory / PROGRESS
+        self._monotonic = monotonic
         self._due_s = math.inf
 
     def report(self, done: int, total: int, step: str) -> None:
@@ -63,7 +64,9 @@ class Patience:
     """
 
     def __init__(self, directory: Path | None, limit_s: float, monotonic: Callable[[], float] = time.monotonic) -> None:
-        self._directory, self._limit_s, self._monotonic = directory, limit_s, monotonic
+        self._directory = directory
+        self._limit_s = limit_s
+        self._monotonic = monotonic
         self._moved_s = monotonic()
         self._reached: dict[str, int] = {}
         self._left_over = directory and read_progress(directory)  # by a node that was killed

@@ -49,7 +49,8 @@ class FileReloader:
         self._trail_limits = trail_limits
         self._follow_backups = follow_backups
         self._watch = FileWatch(log)
-        worker, problems = WorkerThread("reload"), consensus.observation.problems
+        worker = WorkerThread("reload")
+        problems = consensus.observation.problems
         opened = prepared.opened
         self.certificate = NodeCertificate(
             prepared.configuration,

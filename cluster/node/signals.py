@@ -41,7 +41,9 @@ def terminal_check() -> Callable[[], bool]:
 @contextlib.contextmanager
 def handling_signals(stop: Callable[[], object], log: FilteringBoundLogger) -> Iterator[None]:
     """Handle signals in the running event loop, and warn about certificates that expire soon."""
-    loop, requested, is_terminal_closed = asyncio.get_running_loop(), asyncio.Event(), terminal_check()
+    loop = asyncio.get_running_loop()
+    requested = asyncio.Event()
+    is_terminal_closed = terminal_check()
     for stream in (sys.stdout, sys.stderr):
         reopen_on_reload(stream)
     for number in STOPS:

@@ -26,5 +26,6 @@ async def follow_site_names(
         if not is_current():
             continue
         if (latest := revisions.head_of(consensus.state).revision) != revision:
-            revision, names = latest, await asyncio.to_thread(site_names_in, file_with_names(consensus.state))
+            revision = latest
+            names = await asyncio.to_thread(site_names_in, file_with_names(consensus.state))
         await certificate.follow_names(names, is_replacing=authority.replacement(consensus.state).is_under_way)

@@ -61,7 +61,8 @@ def prepare(
     Raises:
         NodeError, DatastoreError: says in one line what is wrong and what to do. The node's data is unchanged.
     """
-    files, clock = RealFiles(), NodeClock()
+    files = RealFiles()
+    clock = NodeClock()
     files.check_directory(str(configuration.directory))
     lock = DirectoryLock.take(configuration.directory, partial(_limit_trail, files, configuration))
     check_writable(configuration.directory)
@@ -70,8 +71,10 @@ def prepare(
         raise DataRefusedError(advice)
     kek, *others = load_keks(configuration, files)
     keep = configuration.options.snapshots.generations
-    keys, repaired_from = KeyRing(kek, new_data_key(os.urandom), held=tuple(others)), None
-    directory, progress = configuration.directory, ProgressFile(configuration.directory)
+    keys = KeyRing(kek, new_data_key(os.urandom), held=tuple(others))
+    repaired_from = None
+    directory = configuration.directory
+    progress = ProgressFile(configuration.directory)
     open_files = partial(
         open_node, files, directory, kek, os.urandom, keep, other_keks=tuple(others), on_progress=progress.report
     )

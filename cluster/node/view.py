@@ -85,9 +85,11 @@ class ClusterViews:
     def cluster_status(self) -> cluster_pb2.GetStatusResponse:
         """Return the cluster's status. Fields that this node does not know are left unset."""
         consensus = self._consensus
-        status, members = consensus.engine.status(), member_reads.members(consensus.state)
+        status = consensus.engine.status()
+        members = member_reads.members(consensus.state)
         voters = consensus.engine.configuration.voters
-        identity, reports = consensus.opened.identity, member_reads.member_reports(consensus.state)
+        identity = consensus.opened.identity
+        reports = member_reads.member_reports(consensus.state)
         leader = members.get(status.leader) if status.leader else None
         peers = [
             _peer(status, peer, member, peer.member_id in voters, reports.get(peer.member_id))
@@ -136,7 +138,8 @@ class ClusterViews:
         data_file = consensus.data_files.current
         # Out of service, the node still receives log entries, but applies none.
         stopped_at = consensus.state.position if consensus.replica.out_of_service else None
-        digest, state = stopped_at.running_digest if stopped_at else status.digest, consensus.state
+        digest = stopped_at.running_digest if stopped_at else status.digest
+        state = consensus.state
         # A node of an earlier release shows the digest anyway, and programs compare this node's value with that one.
         is_hashed = max(state.identity.command_version, common_version(state)) >= features.HASHED_DIGESTS
         return cluster_pb2.NodeStatus(

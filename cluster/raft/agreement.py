@@ -76,7 +76,8 @@ class Agreement:
         self.disputed_index = None
 
     def _judge(self, index: int) -> Verdict:
-        own, theirs = self._own.get(index), self._theirs.get(index)
+        own = self._own.get(index)
+        theirs = self._theirs.get(index)
         if own is None or not theirs:
             return Verdict.UNDECIDED
         if all(digest == own for digest in theirs.values()):

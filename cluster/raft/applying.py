@@ -94,7 +94,8 @@ class Applier:
         else:
             digest = self._state_machine.configure(index, entry.term, self.stamp_ms, configuration)
             self._membership.applied(index)
-            was_listed, self._listed = self._listed, self._membership.member_id in configuration.members
+            was_listed = self._listed
+            self._listed = self._membership.member_id in configuration.members
             if (
                 was_listed and not self._listed
             ):  # while catching up, a member also applies changes from before it joined

@@ -13,7 +13,9 @@ class CopyDetection:
 
     def __init__(self, own: str, told_s: float, told_again_s: float) -> None:
         """Treat this process as the copy once refusals have lasted `told_s`, with gaps of at most `told_again_s`."""
-        self._own, self._told_s, self._told_again_s = own, told_s, told_again_s
+        self._own = own
+        self._told_s = told_s
+        self._told_again_s = told_again_s
         self._since = self._last = -math.inf
         self.leader: str | None = None  # the member that this process follows, or its own id
 

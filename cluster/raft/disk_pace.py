@@ -31,11 +31,14 @@ class _Stopwatch:
     def observe(self, last_index: int, stored_index: int, now: float) -> bool:
         """Returns whether there is a new measurement."""
         if self.since is None and last_index > self.index:
-            self.index, self.since = last_index, now
+            self.index = last_index
+            self.since = now
         if self.since is None or stored_index < self.index:
             return False
         self.took_s = now - self.since if now - self.since < ABSENT_S else None
-        self.index, self.since, self.measured_at = last_index, None, now
+        self.index = last_index
+        self.since = None
+        self.measured_at = now
         return True
 
     def delay_s(self, now: float) -> float | None:
@@ -53,7 +56,8 @@ class DiskPace:
         self._margin_s = margin_s
         self._own = _Stopwatch(last_index)
         self._peers: dict[str, _Stopwatch] = {}
-        self._slow_since, self._slow_entries = 0.0, 0
+        self._slow_since = 0.0
+        self._slow_entries = 0
 
     def observe(
         self, last_index: int, synced_index: int, matches: Mapping[str, int], majority: int, now: float
@@ -73,7 +77,8 @@ class DiskPace:
             self._slow_entries = 0
             return None
         if not (self._slow_entries and is_continued):
-            self._slow_since, self._slow_entries = now - (self._own.took_s or 0.0), 0
+            self._slow_since = now - (self._own.took_s or 0.0)
+            self._slow_entries = 0
         self._slow_entries += 1
         if self._slow_entries < SLOW_ENTRIES_MIN or now - self._slow_since < SLOW_FOR_S:
             return None
@@ -85,7 +90,8 @@ class DiskPace:
         return peer in self._peers and self._is_slower(self._peers[peer], self._own, now)
 
     def _is_slower(self, one: _Stopwatch, other: _Stopwatch, now: float) -> bool:
-        slow_s, fast_s = one.delay_s(now), other.delay_s(now)
+        slow_s = one.delay_s(now)
+        fast_s = other.delay_s(now)
         if slow_s is None or fast_s is None:
             return False
         return slow_s >= max(fast_s + self._margin_s, fast_s * SLOWER_TIMES)

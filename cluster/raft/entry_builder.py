@@ -94,7 +94,8 @@ class EntryBuilder:
             self._remember(groups)
 
     def _remember(self, groups: Sequence[Group]) -> None:
-        term, applied_index = self._journal.current_term, self.core.applied_index
+        term = self._journal.current_term
+        applied_index = self.core.applied_index
         kept = self._appended if self._appended_term == term else {}
         self._appended = {group_id: index for group_id, index in kept.items() if index > applied_index}
         self._appended_term = term
@@ -111,7 +112,8 @@ class EntryBuilder:
         return True
 
     def refuse_all(self, reason: str) -> None:
-        waiting, self._waiting = self._waiting, {}
+        waiting = self._waiting
+        self._waiting = {}
         for origin, group in waiting.values():
             self._refuse(origin, group.group_id, reason)
 
@@ -136,7 +138,8 @@ class EntryBuilder:
     def _stamp(self) -> int | None:
         """The stamp for the next entry, or None if too few clocks agree with it."""
         self.hand_leadership_to = None
-        own, now = self._clock.wall_ms(), self._clock.monotonic()
+        own = self._clock.wall_ms()
+        now = self._clock.monotonic()
         voters = self._membership.other_voters
         readings = {peer: self._readings[peer] for peer in voters if peer in self._readings}
         if not self._clock.trusted():

@@ -92,10 +92,12 @@ class Follower:
 
     def _append(self, peer: str, term: int, matched: Matched, commit_index: int) -> None:
         if matched.entries:
-            prev_index, prev_term = matched.prev_index, matched.prev_term
+            prev_index = matched.prev_index
+            prev_term = matched.prev_term
         else:
             # There are no new entries, and no conflict: the rest of the log must stay.
-            prev_index, prev_term = self._journal.last_index, self._journal.last_term
+            prev_index = self._journal.last_index
+            prev_term = self._journal.last_term
         self._acknowledges = None if self._is_commit_notice(term, matched, commit_index) else matched
         try:
             self.core.deliver(

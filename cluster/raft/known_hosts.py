@@ -8,8 +8,10 @@ class KnownHosts:
 
     def __init__(self, at_once: int, a_second: float) -> None:
         self._hosts: set[str] = set()
-        self._at_once, self._a_second = float(at_once), a_second
-        self._tokens, self._looked_at = self._at_once, -math.inf
+        self._at_once = float(at_once)
+        self._a_second = a_second
+        self._tokens = self._at_once
+        self._looked_at = -math.inf
 
     def add(self, host: str) -> None:
         self._hosts.add(host)

@@ -155,7 +155,8 @@ class Links:
 
     def renew(self, server_tls: ssl.SSLContext, client_tls: ssl.SSLContext, *, distrusted: bool = False) -> None:
         """Use other certificates for new connections. Open ones stay, unless a root certificate is `distrusted` now."""
-        self._server_tls, self._client_tls = server_tls, client_tls
+        self._server_tls = server_tls
+        self._client_tls = client_tls
         if distrusted:
             for connection in list(self._unauthenticated):
                 connection.end()
@@ -207,7 +208,8 @@ class Links:
 
     def refuse(self, member_id: str, reason: str) -> None:
         """Log that a frame of that peer was refused, and end the connection on which it came."""
-        now, lately = asyncio.get_running_loop().time(), self._refused.get(member_id)
+        now = asyncio.get_running_loop().time()
+        lately = self._refused.get(member_id)
         goes_on = lately is not None and now - lately.last < self.settings.refused_lately_s
         self._refused[member_id] = _Refused(lately.first if lately and goes_on else now, now, reason)
         self.warn("peer_frame_refused", member_id, reason=reason)
@@ -408,10 +410,12 @@ class Links:
     async def _dial(self, member_id: str) -> None:
         """Keep one connection to a peer open, until the task is cancelled."""
         loop = asyncio.get_running_loop()
-        delay, began = 0.0, loop.time()
+        delay = 0.0
+        began = loop.time()
         while True:
             connection = Dialled(self, member_id)
-            longest, flaps = self.settings.retry_soon_s, False
+            longest = self.settings.retry_soon_s
+            flaps = False
             try:
                 await self._connect(connection, self._peers[member_id])
                 opened_at = loop.time()

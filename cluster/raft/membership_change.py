@@ -29,7 +29,8 @@ class MembershipChanges:
         self._proposals = proposals
         self._monotonic = monotonic
         self._asked: tuple[int, Configuration] | None = None  # the last proposed change, and its term
-        self._asked_at, self._asked_index = 0.0, 0
+        self._asked_at = 0.0
+        self._asked_index = 0
         self.core: Core  # set by the engine, which the core needs first
 
     def propose(self, new: Configuration) -> None:
@@ -41,7 +42,8 @@ class MembershipChanges:
             raise ChangeRefused("the clocks don't agree, or leadership is being transferred")
 
     def _objection(self, new: Configuration) -> str | None:
-        core, membership = self.core, self._membership
+        core = self.core
+        membership = self._membership
         if not core.is_leader:
             return "this node is not the leader"
         # Raft's single-server changes are safe only after an entry of the leader's own term, and one at a time.
@@ -64,7 +66,8 @@ class MembershipChanges:
 
         A follower that has died a moment ago still counts as answering, but it does not hold this index.
         """
-        asked, now = (self.core.term, new), self._monotonic()
+        asked = (self.core.term, new)
+        now = self._monotonic()
         if asked != self._asked or now - self._asked_at > AGAIN_S:
             self._asked, self._asked_index = asked, self.core.applied_index
         self._asked_at = now

@@ -176,7 +176,9 @@ class Dialled(PeerConnection):
         return True
 
     def _flush(self) -> None:
-        waiting, self._waiting, self._waiting_bytes = self._waiting, [], 0
+        waiting = self._waiting
+        self._waiting = []
+        self._waiting_bytes = 0
         if self._transport is not None and not self._ended:
             self._transport.write(b"".join(waiting))
 

@@ -83,7 +83,8 @@ class Progress:
         """End the round if the follower has all entries that our log had when the round began; begin the next one."""
         if self.match >= self._round_end:
             self._round_s = now - self._round_began
-            self._round_end, self._round_began = last_index, now
+            self._round_end = last_index
+            self._round_began = now
 
     def has_caught_up(self, now: float, within_s: float) -> bool:
         """Whether the last round and the current one took less than `within_s` (dissertation, section 4.2.1).

@@ -28,7 +28,9 @@ socket.inet_ntop = _socket.inet_ntop
 
 PINNED_VERSION: Final = "0.3.17"
 ENTRY_BYTES_MAX: Final = 4 * 1024 * 1024
-FOLLOWER, CANDIDATE, LEADER = 0, 1, 2
+FOLLOWER = 0
+CANDIDATE = 1
+LEADER = 2
 
 
 def check_version() -> None:

@@ -109,7 +109,8 @@ class Replication:
                 self._replicate_to(peer)
 
     def _replicate_to(self, peer: str) -> None:
-        progress, now = self.progress[peer], self._monotonic()
+        progress = self.progress[peer]
+        now = self._monotonic()
         if progress.stalled(now, self._settings.retransmit):
             progress.go_back()
         in_log = progress.mode is not Mode.SNAPSHOT and self._send_entries(peer, progress, now)
@@ -168,7 +169,8 @@ class Replication:
     def on_append_reply(self, peer: str, term: int, reply: AppendReply) -> None:
         if not self._is_current(peer, term):
             return
-        progress, now = self.progress[peer], self._monotonic()
+        progress = self.progress[peer]
+        now = self._monotonic()
         if not reply.success:
             progress.rejected(reply.index, self._journal.last_index, now)
             self._tell_engine(peer, alive_only=True)
@@ -211,7 +213,8 @@ class Replication:
         """Compare the disks, and return the voter that should take over from this leader, if any. Call at each tick."""
         if not self.core.is_leader:
             return None
-        journal, membership = self._journal, self._membership
+        journal = self._journal
+        membership = self._membership
         matches = {peer: self.progress[peer].match for peer in membership.other_voters if peer in self._connected}
         return self.pace.observe(
             journal.last_index, journal.synced_index, matches, membership.majority, self._monotonic()

@@ -54,6 +54,7 @@ class PeerHistory:
 
     def acknowledged(self, term: int, index: int) -> None:
         if term > self.acknowledged_term:
-            self.acknowledged_term, self.acknowledged_index = term, index
+            self.acknowledged_term = term
+            self.acknowledged_index = index
         elif term == self.acknowledged_term:
             self.acknowledged_index = max(self.acknowledged_index, index)

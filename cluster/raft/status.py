@@ -90,7 +90,8 @@ class StatusReader:
     settings: RaftSettings
 
     def status(self) -> EngineStatus:
-        core, now = self.core, self.clock.monotonic()
+        core = self.core
+        now = self.clock.monotonic()
         committed = min(core.commit_index, self.journal.synced_index)
         return EngineStatus(
             member_id=self.member_id,
@@ -136,7 +137,8 @@ class StatusReader:
         if self.core.is_leader:
             return False  # it steps down sooner
         # A former leader counts from the last answers of a majority, and not from when it stepped down.
-        progress, needed = self.replication.progress, self.membership.majority - 1
+        progress = self.replication.progress
+        needed = self.membership.majority - 1
         answers = sorted(progress[peer].heard for peer in self.membership.other_voters if peer in progress)
         heard = max(self.elections.leader_heard, answers[-needed] if 0 < needed <= len(answers) else -math.inf)
         return self.clock.monotonic() - heard > self.settings.election_timeout_max + ELECTION_S

@@ -833,11 +833,13 @@ class CallError(Exception):
 
     def __init__(self, kind: ErrorKind, *values: object, advice: str = "") -> None:
         row = kind.value
-        text, advice = filled(row.text, values), advice or filled(row.advice, values)
+        text = filled(row.text, values)
+        advice = advice or filled(row.advice, values)
         super().__init__(f"{text}; {advice}")
         self.code = row.status
         self.reason = kind.reason
-        self.text, self.advice = text, advice
+        self.text = text
+        self.advice = advice
         info = ErrorInfo(reason=kind.reason, domain=DOMAIN, metadata={"next": advice})
         self.details: tuple[Message, ...] = (info, *_details(row, kind.reason, filled(row.subject, values), text))
 

@@ -197,7 +197,8 @@ class State:
         self._counted: tallies.Counted = Counter()  # the sign-ins of the entry which is being applied
         self.signed_in_ms = 0  # the time of the last sign-in; it is not stored, and no command depends on it
         # The last entry that the archive needs at once. These are not stored either.
-        self.changed_index, self.changed_ms = position.index, position.stamp_ms
+        self.changed_index = position.index
+        self.changed_ms = position.stamp_ms
         self._requests = requests
         self.pseudonyms = Pseudonyms(store.single(REQUEST_KEY).key)
         self._rule_list: RuleList | None = None
@@ -371,7 +372,8 @@ class State:
         before = self._position
         now_ms = self._advance(index, term, stamp_ms)
         transaction = Transaction(self._store)
-        self.changed_index, self.changed_ms = index, now_ms
+        self.changed_index = index
+        self.changed_ms = now_ms
         membership.configure(transaction, voters, learners, now_ms)
         self._store.commit(transaction.writes)
         if transaction.touches_unpacked:
@@ -388,7 +390,8 @@ class State:
         # Stamps never decrease. If one did, the log time would stand still.
         self._now_ms = now_ms = max(stamp_ms, before.stamp_ms)
         if term != before.term:
-            self.changed_index, self.changed_ms = index, now_ms
+            self.changed_index = index
+            self.changed_ms = now_ms
         self._requests.advance(now_ms, self._settings.request_ids_kept_ms)
         continuations.forget(self._store, now_ms)
         challenge_ends.forget(self._store, now_ms)
@@ -426,7 +429,8 @@ class State:
             forms = retries.forms_of(envelope, command, self._identity.command_version)
             first = self._requests.find(key, contents, *(self._requests.digest(envelope.kind, each) for each in forms))
         else:
-            forms, first = None, self._requests.find(key, contents)
+            forms = None
+            first = self._requests.find(key, contents)
         if first is not None:
             return first
         if not self._requests.admits(client, self._settings.request_ids_max):
@@ -455,7 +459,8 @@ class State:
         result, transaction = self._run(envelope, command, now_ms)
         if transaction is not None:
             if self.changed_index <= self._position.index and _changes_data(transaction, result):
-                self.changed_index, self.changed_ms = self._position.index + 1, now_ms
+                self.changed_index = self._position.index + 1
+                self.changed_ms = now_ms
             if self._identity.command_version >= features.TALLIES:
                 tallies.count(self._counted, transaction, result.events, self._identity.command_version)
             self._store.commit(transaction.writes)
@@ -466,7 +471,8 @@ class State:
     def _run(self, envelope: Envelope, command: Command, now_ms: int) -> tuple[Result, Transaction | None]:
         """The handler's result and its transaction; no transaction if the handler refused or failed."""
         transaction = Transaction(self._store)
-        client, roles = envelope.client, self.roles_of(envelope.client)
+        client = envelope.client
+        roles = self.roles_of(envelope.client)
         access = programs.access_of(self, client, envelope.access) if Role.PROGRAM in roles else envelope.access
         if access is None:
             return Result(Code.PERMISSION_DENIED, field="application"), None

@@ -133,7 +133,8 @@ def violations(
 ) -> Iterator[Violation]:
     """Yield all violations; a valid state has none. Never raises an error."""
     yield from _of_the_whole(state)
-    done, total = 0, sum(state.count(table) for table, _ in _CHECKS)
+    done = 0
+    total = sum(state.count(table) for table, _ in _CHECKS)
     for table, check in _CHECKS:
         found: list[tuple[bytes, str]] = []
         for piece in filter(None, state.pieces(table)):
@@ -148,7 +149,8 @@ def violations(
 
 
 def _of_the_whole(state: State) -> Iterator[Violation]:
-    identity, at = state.identity, state.position
+    identity = state.identity
+    at = state.position
     if at.index == UNFILLED_INDEX:
         yield Violation(IDENTITY.name, "the node had joined and was not filled yet with the data of the cluster")
     if at.index < 0 or at.term < 0 or at.stamp_ms < 0 or len(at.running_digest) != DIGEST_BYTES:

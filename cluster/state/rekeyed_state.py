@@ -66,7 +66,8 @@ def signing_keys(state: State) -> list[str]:
 
 def rekey(state: State, new: NewKeys, later: LaterTokenUse | None = None) -> State:
     """Return the state with new keys. `state` comes from `reincarnate`, and is unchanged."""
-    draft, now_ms = state.draft(), state.position.stamp_ms
+    draft = state.draft()
+    now_ms = state.position.stamp_ms
     (member_id,) = state.keys(MEMBERS)
     by = f"node/{member_id.decode()}"
     cleaning.empty_tables(draft, *EMPTIED)
@@ -139,7 +140,8 @@ def _replace_secrets(state: State, draft: Transaction, new: NewKeys, by: str) ->
     """A signing key that nothing uses is replaced too, since a later application would take it over."""
     trusted = signing_keys(state)
     for key in state.keys(SECRETS):
-        name, secret = key.decode(), state.read(SECRETS, key)
+        name = key.decode()
+        secret = state.read(SECRETS, key)
         assert secret is not None, "every key has a record"
         if name.startswith(GENERATED) and name not in trusted:
             after = replace(secret, parts=_stored(draft, new.value_of(name)), previous=(), version=secret.version + 1)

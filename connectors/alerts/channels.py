@@ -43,8 +43,11 @@ class Email:
     recipients: tuple[Address, ...]
 
     async def send(self, message: Message) -> Result:
-        connection, text = MailServer(self.server), Text(message.subject, message.text)
-        has_arrived, problem, is_refused = False, "", False
+        connection = MailServer(self.server)
+        text = Text(message.subject, message.text)
+        has_arrived = False
+        problem = ""
+        is_refused = False
         try:
             for number, to in enumerate(self.recipients, 1):
                 identifier = message_id(secrets.token_hex(16), "alerts")
@@ -80,7 +83,8 @@ class Endpoint:
             ):
                 if answer.is_success:
                     return Result(has_arrived=True)
-                problem, is_refused = f"it answers with HTTP {answer.status_code}", answer.status_code in REFUSALS
+                problem = f"it answers with HTTP {answer.status_code}"
+                is_refused = answer.status_code in REFUSALS
                 return Result(False, problem, is_refused, retry_after_s(answer.headers, time.time()))
         except (httpx.HTTPError, OSError, UnicodeError) as error:
             return Result(False, problem_of(error))

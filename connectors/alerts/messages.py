@@ -16,7 +16,11 @@ from msgspec import Struct
 from cluster.state.core.event_kinds import EVENT_KINDS
 from watchword.v1.events_pb2 import AuditEvent
 
-PROBLEM, RESOLVED, LOCKOUT, GAP, TEST = "problem", "resolved", "user_locked", "events_missing", "test"
+PROBLEM = "problem"
+RESOLVED = "resolved"
+LOCKOUT = "user_locked"
+GAP = "events_missing"
+TEST = "test"
 EVENTS: Final = {name: kind.alert for name, kind in EVENT_KINDS.items() if kind.alert}
 HEADINGS: Final = {PROBLEM: "Problem", RESOLVED: "Resolved", **EVENTS, GAP: "Events missing", TEST: "Test alert"}
 LINE_CHARACTERS_MAX: Final = 700

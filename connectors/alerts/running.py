@@ -63,8 +63,12 @@ class Alerter:
     def __init__(
         self, client: Client, configuration: Configuration, log: FilteringBoundLogger, wall_ms: Callable[[], int]
     ) -> None:
-        self._client, self._configuration, self._log, self._wall_ms = client, configuration, log, wall_ms
-        options, nothing = configuration.options, Delivered(Place(wall_ms()))
+        self._client = client
+        self._configuration = configuration
+        self._log = log
+        self._wall_ms = wall_ms
+        options = configuration.options
+        nothing = Delivered(Place(wall_ms()))
         self._collectors = {
             name: Collector(nothing, options.collect_s * 1000, options.per_hour) for name in configuration.channels
         }
@@ -91,7 +95,8 @@ class Alerter:
         """Look at the site once, and send what is due."""
         lease = self._lease  # before loading, so that everything that the previous holder has stored is known
         has_quorum = await self._load()
-        standby, is_reading = has_quorum and lease is None, False
+        standby = has_quorum and lease is None
+        is_reading = False
         if standby:
             await self.stop_reading()
         else:

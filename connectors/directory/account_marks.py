@@ -21,7 +21,8 @@ DISABLED = {
 EXPIRES = ("krbPrincipalExpiration", "pwdEndTime", "ds-pwp-account-expiration-time", "loginExpirationTime")
 PASSWORD_EXPIRES = "krbPasswordExpiration"  # noqa: S105 - the name of an attribute
 # The server itself ignores these, so they may be left over from a service that is gone.
-SHADOW, SAMBA = "shadowExpire", "sambaAcctFlags"
+SHADOW = "shadowExpire"
+SAMBA = "sambaAcctFlags"
 CONTROL = "userAccountControl"  # in a copy of Active Directory
 STATES = {
     "inetUserStatus": ("inactive", "deleted"),
@@ -59,7 +60,8 @@ def seconds_in(text: str) -> int | None:
     if not (found := _TIME.fullmatch(text)):
         return None
     digits, sign, hours, minutes = found.groups("0")
-    year, (month, *rest) = int(digits[:4]), (int(digits[at : at + 2] or 0) for at in range(4, 14, 2))
+    year = int(digits[:4])
+    (month, *rest) = (int(digits[at : at + 2] or 0) for at in range(4, 14, 2))
     ahead_s = (int(hours) * 3600 + int(minutes) * 60) * (-1 if sign == "-" else 1)
     # The year 0 is how OpenLDAP says "forever", and a date that doesn't exist must still end an account.
     return calendar.timegm((max(year, 1), min(max(month, 1), 12), *rest)) - ahead_s

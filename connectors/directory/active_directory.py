@@ -90,7 +90,8 @@ def entry_of(entry: LdapEntry, now_s: float, *, is_catalog: bool = False) -> Ent
 
 def _is_enabled(entry: LdapEntry, now_s: float, is_catalog: bool) -> bool | None:
     """Every user has both attributes, so a missing one is hidden. Only a global catalog has no `accountExpires`."""
-    control, expires = number_in(entry, "userAccountControl"), number_in(entry, "accountExpires")
+    control = number_in(entry, "userAccountControl")
+    expires = number_in(entry, "accountExpires")
     if control and control & ACCOUNT_DISABLE:
         return False
     if expires and expires != NEVER and expires / 10**7 - SECONDS_1601_TO_1970 <= now_s:

@@ -97,7 +97,8 @@ async def stored_memberships(
 
 async def memberships_among(client: Client, source: str, names: Iterable[str]) -> dict[str, frozenset[str]]:
     """Return the stored groups of these accounts. The result may include other accounts."""
-    stored, asked = dict[str, frozenset[str]](), _askable(names)
+    stored = dict[str, frozenset[str]]()
+    asked = _askable(names)
     for start in range(0, len(asked), ASKED):
         own = asked[start : start + ASKED]
         found = await client.list_memberships(source, user_ids=own)

@@ -42,8 +42,11 @@ class Comparing:
         planner: Planner,
         bind_name: str = "",
     ) -> None:
-        self._found, self._possible, self._attributes = found, possible, attributes
-        self._examined, self._planner = examined, planner
+        self._found = found
+        self._possible = possible
+        self._attributes = attributes
+        self._examined = examined
+        self._planner = planner
         self._own = canonical_name(bind_name) if "=" in bind_name else ""
         self._lists = [*(entries for _, entries in found), *possible.values()]
         self._by_id = [{each.id: each for each in reversed(entries)} for entries in self._lists]

@@ -57,7 +57,8 @@ class Connection:
         convert: Callable[[list[LdapEntry]], Iterable[Read]],
     ) -> list[Read]:
         """As `search`, but only what `convert` makes of each page is kept. An incomplete search returns nothing."""
-        found, began_s = list[Read](), time.thread_time()
+        found = list[Read]()
+        began_s = time.thread_time()
 
         async def take(page: list[LdapEntry], has_more: bool) -> None:
             nonlocal began_s

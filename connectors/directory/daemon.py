@@ -57,8 +57,10 @@ async def _follow_new_groups(
     client: Client, configuration: Configuration, seconds: float, known_request_ms: int = 0
 ) -> None:
     """Wait for this long, or for an operator's next request. Meanwhile, read the groups that new rules wait for."""
-    loop, lease = asyncio.get_running_loop(), configuration.options.lease
-    until_s, tried = loop.time() + seconds, set[str]()
+    loop = asyncio.get_running_loop()
+    lease = configuration.options.lease
+    until_s = loop.time() + seconds
+    tried = set[str]()
     while (left_s := until_s - loop.time()) > 0:
         await asyncio.sleep(min(left_s, GROUPS_POLL_S))
         with suppress(WatchwordError):  # the next run reports what is wrong

@@ -12,7 +12,8 @@ class DisconnectAllowance:
     """What is left of `departures_max` in one run. `users` is their number at the last full comparison."""
 
     def __init__(self, client: Client, lease: HeldLease, options: Options, users: int) -> None:
-        self._client, self._lease = client, lease
+        self._client = client
+        self._lease = lease
         self._left = departures_allowed(options.departures_max, users)
 
     async def settle(self) -> None:

@@ -57,12 +57,15 @@ async def nesting_of(
 
     With `newer`, a filter for changed entries, the entries of unchanged users are neither read nor missed.
     """
-    base, domain = _base_of(connection, top), domain_of(top)
+    base = _base_of(connection, top)
+    domain = domain_of(top)
     # In a global catalog, the unchanged users of other domains would be taken for groups.
     only = f"(|{_ONLY_WITH_MEMBERS}{newer})" if newer and not connection.is_catalog else ""
     level = await _search(connection, base, "distinguishedName", names, active_directory.GROUPS)
-    groups, found = [*level], {each.name for each in level}
-    parents, listed = list[str](), list[tuple[LdapEntry, str]]()
+    groups = [*level]
+    found = {each.name for each in level}
+    parents = list[str]()
+    listed = list[tuple[LdapEntry, str]]()
     waiting = [each.name for each in level] if len(level) == len(names) else [*names]
     while waiting:
         parents += waiting

@@ -49,14 +49,16 @@ class Explanation:
 
 async def explain(client: Client, configuration: Configuration, name: str) -> Explanation:
     """Raises InvalidArgument, DirectoryUnavailable or DirectoryRefused."""
-    options, name = configuration.options, name.rpartition("\\")[2].strip()
+    options = configuration.options
+    name = name.rpartition("\\")[2].strip()
     if not name.isprintable() or not 0 < len(name.encode()) <= NAME_BYTES_MAX:
         raise InvalidArgument(f"a name is printable text of 1 to {NAME_BYTES_MAX} bytes", advice="correct it")
     found = await read_from_any(configuration.access, partial(_find, configuration, name))
     if not found:
         return Explanation([])
     try:
-        compared, error = await planned(client, configuration), ""
+        compared = await planned(client, configuration)
+        error = ""
     except DirectoryRefused as refusal:
         compared, error = Comparison((), (), 0, 0, full=True), str(refusal)
     ids = [entry.id for entry, _ in found]
@@ -80,7 +82,8 @@ async def has_account(configuration: Configuration, name: str) -> bool:
 
 
 async def _find(configuration: Configuration, name: str, connection: Connection) -> list[tuple[Entry, Results]]:
-    reader, mapping = await reader_of_items(connection, configuration), configuration.options.attributes
+    reader = await reader_of_items(connection, configuration)
+    mapping = configuration.options.attributes
     attributes = dict.fromkeys((*mapping.user_name, *USER_NAMES[reader.options.directory.kind], *mapping.mail))
     named = f"(|{''.join(f'({each}={escaped(name)})' for each in attributes)})"
     bases = dict.fromkeys((await reader.top(), *(item.base for item in reader.options.items)))

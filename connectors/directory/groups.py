@@ -76,7 +76,8 @@ async def members_of(
     names: set[str] = set()
     uids: set[str] = set()
     numbers: set[str] = set()
-    unlisted, hidden = [], []
+    unlisted = []
+    hidden = []
     waiting = list(groups)
     followed: set[str] = set()
     while waiting:

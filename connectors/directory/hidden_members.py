@@ -36,9 +36,12 @@ def certain_users(
 
     The `group` of an item with hidden members stays with the users who have it.
     """
-    names, stored = {each.id: each.user_id for each in known}, {each.id: each.person for each in known}
-    desired, selected = desired_users(found, attributes, names), dict(found)
-    users, last_members = dict(desired.people), []
+    names = {each.id: each.user_id for each in known}
+    stored = {each.id: each.person for each in known}
+    desired = desired_users(found, attributes, names)
+    selected = dict(found)
+    users = dict(desired.people)
+    last_members = []
     for hidden, candidates in possible.items():
         others = desired_users((selected | {hidden: candidates}).items(), attributes, names).people
         for key in ({each.id for each in candidates} - {each.id for each in selected[hidden]}) & users.keys():

@@ -16,7 +16,8 @@ from connectors.ldap import GLOBAL_CATALOG_PORTS, endpoint_of
 from connectors.ldap_entries import LdapEntry
 from watchword.v1.people_pb2 import LockoutPolicy
 
-THRESHOLD, WINDOW = "lockoutThreshold", "lockOutObservationWindow"
+THRESHOLD = "lockoutThreshold"
+WINDOW = "lockOutObservationWindow"
 _THRESHOLD_MAX: Final = 65_535
 _TICKS_PER_MS: Final = -10_000  # durations are negative, in units of 100 ns
 

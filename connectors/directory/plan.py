@@ -122,7 +122,8 @@ def with_successions(
     `leavers` has the IDs of their own accounts. Where none is known, the cluster refuses the name, and an operator
     decides. A removal has the successor's ID, by which the cluster checks it.
     """
-    removals, others = [], []
+    removals = []
+    others = []
     for each in changes:
         is_new = each.action is Action.ADD
         own = leavers.get(each.user_id) if is_new or each.former_user_id else None

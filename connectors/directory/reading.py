@@ -353,7 +353,8 @@ class ActiveDirectory(_Items):
         own = active_directory.sid_text(domain) if domain else None
         sids = [each for each in members if each.rpartition("-")[0] == own]
         names = [each for each in members if "=" in each and domain_of(each) == domain_of(top)]
-        entries, groups = list[Entry](), list[GroupMembers]()
+        entries = list[Entry]()
+        groups = list[GroupMembers]()
         for any_of in (*filters_for(active_directory.SID, sids), *filters_for("distinguishedName", names)):
             for base in await self.bases():
                 entries += await self._users(ItemOptions(base, base=base, filter=any_of), newer)
@@ -407,7 +408,8 @@ class ActiveDirectory(_Items):
 
     async def _users(self, item: ItemOptions, newer: str) -> list[Entry]:
         base = await self._checked_base(item)
-        nesting, further = await self._nesting(item.groups, newer), f"{item.filter}{newer}"
+        nesting = await self._nesting(item.groups, newer)
+        further = f"{item.filter}{newer}"
         members = [*filters_for("memberOf", nesting.parents), *filters_for("distinguishedName", nesting.missed)]
         found: list[Entry] = []
         for any_of in members if item.groups else [""]:
@@ -509,7 +511,8 @@ class Ldap(_Items):
         return found
 
     def _entry_of(self, entry: LdapEntry, now_s: float) -> Entry:
-        enabled, marks = is_enabled(entry, now_s), marks_of_others(entry, now_s)
+        enabled = is_enabled(entry, now_s)
+        marks = marks_of_others(entry, now_s)
         return Entry(entry.text(LDAP_ID), entry.texts(), enabled, entry.name, marks)
 
     async def _note_others(self, item: ItemOptions, base: str, members: Members) -> None:

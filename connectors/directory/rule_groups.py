@@ -110,7 +110,8 @@ async def follow_groups(
     wanted = await wanted_groups(client, lease.name)
     if wanted is None:
         return Followed([], "")
-    before, was_bound = {each.name: each for each in wanted.reported}, {each.name: each for each in wanted.bound}
+    before = {each.name: each for each in wanted.reported}
+    was_bound = {each.name: each for each in wanted.bound}
     last_digest, _, position = since.partition("/")
     read = await _read(configuration, wanted, position, by_names=by_names)
     if read.newer:
@@ -120,7 +121,8 @@ async def follow_groups(
             await client.report_groups(lease.name, lease.epoch, wanted.reported)
             return Followed([], mark)
         read = await _read(configuration, wanted, "", by_names=by_names)
-    found, bound = read.found, read.bound
+    found = read.found
+    bound = read.bound
     missing = [each for each in read.missing if each.id or before.get(each.name, RuleGroup()).exists]
     for name in {each.name for each in missing} & {name for name, each in before.items() if each.exists}:
         found[name] = "it was deleted, or the account may no longer read it"
@@ -248,8 +250,11 @@ async def _read(configuration: Configuration, wanted: GetWantedGroupsResponse, s
 
     A group that can't be read is not missing, and its binding doesn't change. `since` is an earlier `position`.
     """
-    stored, foreign = {each.name: each for each in wanted.bound}, {each.name: each.foreign for each in wanted.foreign}
-    result, waiting, servers = _Read(), deque([*wanted.names, *foreign]), configuration.access.servers
+    stored = {each.name: each for each in wanted.bound}
+    foreign = {each.name: each.foreign for each in wanted.foreign}
+    result = _Read()
+    waiting = deque([*wanted.names, *foreign])
+    servers = configuration.access.servers
     stopped: list[str] = []  # the servers that have answered at first, but not for the first waiting group
     attribute = configuration.options.attributes.user_name
     only_names = AttributeOptions(attribute, (), (), (), (), (), ())
@@ -298,7 +303,8 @@ async def _read(configuration: Configuration, wanted: GetWantedGroupsResponse, s
 
 
 async def _read_group(reader: Reader, before: BoundGroup, result: _Read, *, by_names: bool) -> None:
-    name, entry = before.name, await group_entries.entry_of(reader, before, by_names=by_names)
+    name = before.name
+    entry = await group_entries.entry_of(reader, before, by_names=by_names)
     if isinstance(entry, group_entries.Namesakes):
         result.found[name] = f"{entry.count} groups have this name; write the distinguished name of one"
         return
@@ -334,12 +340,14 @@ def _pass_on_foreign(result: _Read) -> None:
 
 
 def _report(found: Mapping[str, Found], before: Mapping[str, RuleGroup]) -> list[RuleGroup]:
-    report, problems = [], 0
+    report = []
+    problems = 0
     for name, members in found.items():
         if name.startswith(FOREIGN):
             report += _foreign_report(name, members, before)
             continue
-        group, problem = RuleGroup(name=name, known=True), members if isinstance(members, str) else ""
+        group = RuleGroup(name=name, known=True)
+        problem = members if isinstance(members, str) else ""
         if isinstance(members, GroupMembers):
             group.exists, group.members = True, len(members.entries)
             problem = next((INCOMPLETE[each.trouble] for each in members.problems), "")
@@ -348,7 +356,8 @@ def _report(found: Mapping[str, Found], before: Mapping[str, RuleGroup]) -> list
             is_new = group.exists and not last.exists  # it has no last members to keep
             group.known, group.exists, group.members = last.known and not is_new, last.exists, last.members
         if problem:
-            text, problems = problem.encode("ascii", "replace").decode()[:PROBLEM_CHARACTERS_MAX], problems + 1
+            text = problem.encode("ascii", "replace").decode()[:PROBLEM_CHARACTERS_MAX]
+            problems = problems + 1
             group.problem = text if problems <= PROBLEMS_MAX and text.isprintable() else "failed"
         report.append(group)
     return report

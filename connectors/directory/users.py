@@ -220,7 +220,8 @@ def with_further_groups(desired: DesiredUsers, found: Iterable[tuple[ItemOptions
     for item, entries in found:
         for entry in entries if item.group else ():
             groups.setdefault(entry.id, {})[item.group] = None
-    users, problems = dict(desired.people), [*desired.problems]
+    users = dict(desired.people)
+    problems = [*desired.problems]
     for key, each in desired.people.items():
         further = GROUP_SEPARATOR.join(name for name in groups.get(key, ()) if name != each.person.group)
         if len(further.encode()) > FURTHER_GROUPS_BYTES_MAX:

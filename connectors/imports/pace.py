@@ -63,7 +63,8 @@ def batches(items: Iterable[Item], size_bytes: Callable[[Item], int], items_max:
         size = size_bytes(item)
         if batch and (total + size > BATCH_BYTES_MAX or len(batch) == items_max):
             yield batch
-            batch, total = [], 0
+            batch = []
+            total = 0
         batch.append(item)
         total += size
     if batch:

@@ -126,14 +126,17 @@ class MailServer:
             raise
 
     async def _send(self, smtp: SMTP, message: EmailMessage, sender: Address, to: Address) -> Delivery:
-        options, encoding, policy = [], "ascii", email.policy.SMTP
+        options = []
+        encoding = "ascii"
+        policy = email.policy.SMTP
         if smtp.supports_extension("dsn"):
             options.append("RET=HDRS")  # a bounce does not quote the PIN (RFC 3461, section 4.3)
         if not to.addr_spec.isascii():
             if not smtp.supports_extension("smtputf8"):
                 return Delivery(Fate.NEVER, "the mail server accepts only ASCII addresses")
             options.append("SMTPUTF8")
-            encoding, policy = "utf-8", email.policy.SMTPUTF8
+            encoding = "utf-8"
+            policy = email.policy.SMTPUTF8
         # Long lines, since some programs don't recognise a Message-ID that is folded.
         data = message.as_bytes(policy=policy.clone(max_line_length=HEADER_CHARACTERS_MAX))
         try:
@@ -162,7 +165,8 @@ class MailServer:
         return Delivery(Fate.ACCEPTED)
 
     async def close(self) -> None:
-        smtp, self._smtp = self._smtp, None
+        smtp = self._smtp
+        self._smtp = None
         if smtp is not None:
             with suppress(*_SMTP_ERRORS):
                 await smtp.quit()

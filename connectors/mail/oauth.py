@@ -39,7 +39,8 @@ def access_tokens(options: OauthOptions, user: str, base: Path) -> AccessTokens:
         )
     access = http_access(options, base, "server.oauth.")
     if options.service_account:
-        url, scope = options.token_url or GOOGLE_URL, options.scope or GOOGLE_SCOPE
+        url = options.token_url or GOOGLE_URL
+        scope = options.scope or GOOGLE_SCOPE
         account = _service_account(options.service_account, base)
         return AccessTokens(url, lambda now_s: account.form(url, scope, user, now_s), access)
     form = {"client_id": options.client_id.strip(), "client_secret": _secret(options, "client_secret", base)}
@@ -65,7 +66,8 @@ def _secret(options: OauthOptions, name: str, base: Path) -> str:
 
 def _service_account(spec: str, base: Path) -> ServiceAccount:
     option = "server.oauth.service_account"
-    path, data = private_path(spec, base, option), read_private(spec, base, option, ACCOUNT_BYTES_MAX)
+    path = private_path(spec, base, option)
+    data = read_private(spec, base, option, ACCOUNT_BYTES_MAX)
     try:
         account = msgspec.json.decode(text_of(data), type=ServiceAccount)
         account.form("", "", "", time.time())  # signs, so a damaged key is found now

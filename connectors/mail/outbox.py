@@ -97,7 +97,8 @@ class Outbox:
         self._log = log
         self._sleep = sleep
         self._interval_s = interval_s
-        self._per_day, self._wall_ms = per_day, wall_ms
+        self._per_day = per_day
+        self._wall_ms = wall_ms
         self._sent: dict[int, int] = {}  # as in `Memory`
         self._is_at_limit = False  # whether the provider named its daily limit in the last round
         # Emails that the mail server has accepted, but the cluster has not recorded yet. They survive a lost lease.
@@ -159,7 +160,8 @@ class Outbox:
         taken = answer.mails
         self._more = answer.waiting if taken else 0
         # This count is from before the call, so an email that has arrived since then changes it at the next poll.
-        self._not_due, self._polls = 0 if taken else waiting, 0
+        self._not_due = 0 if taken else waiting
+        self._polls = 0
         tries = (self._send(lease, mail, server) for mail, server in zip(taken, self._servers, strict=False))
         ends = await asyncio.gather(*tries, return_exceptions=True)
         for end in ends:

@@ -113,7 +113,8 @@ def judged(code: int, text: str, sender: str = "") -> Refusal:
     is the sender's address, or empty if that is also the recipient's.
     """
     text = text.replace(f"<{sender}>", "sender") if sender else text
-    enhanced, words = _enhanced(text), _ADDRESS.sub("", text)
+    enhanced = _enhanced(text)
+    words = _ADDRESS.sub("", text)
     codes = codes_of(code, text)
     if is_daily_limit(words):
         return Refusal(final=False, why=f"{codes}: {DAILY_LIMIT}", at_daily_limit=True)

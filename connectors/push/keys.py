@@ -44,7 +44,8 @@ class PushKey:
         signed_s, token = self._tokens.pop((host, contact), (0.0, ""))
         if not token or not signed_s <= now_s < signed_s + REUSED_S:
             claims = {"aud": f"https://{host}", "exp": int(now_s) + VALID_S, "sub": contact}
-            signed_s, token = now_s, jwt.encode({"typ": "JWT", "alg": "ES256"}, claims, self._key)
+            signed_s = now_s
+            token = jwt.encode({"typ": "JWT", "alg": "ES256"}, claims, self._key)
         self._tokens[host, contact] = signed_s, token
         if len(self._tokens) > TOKENS_MAX:
             del self._tokens[next(iter(self._tokens))]

@@ -42,8 +42,12 @@ class Waker:
         *,
         wall_ms: Callable[[], int] = lambda: time.time_ns() // 1_000_000,
     ) -> None:
-        self._client, self._messages, self._log, self._wall_ms = client, messages, log, wall_ms
-        self._key, self._lease = PushKey.new(), HeldLease()
+        self._client = client
+        self._messages = messages
+        self._log = log
+        self._wall_ms = wall_ms
+        self._key = PushKey.new()
+        self._lease = HeldLease()
 
     async def prepare(self, lease: HeldLease) -> None:
         """Load the cluster's key. If there is none yet, store this connector's key in the cluster."""
@@ -64,7 +68,8 @@ class Waker:
         """Wake all of the user's devices, and report the push subscriptions that no longer exist."""
         valid_s = (job.until_ms - self._wall_ms()) / 1000
         fates = await asyncio.gather(*(self._messages.send(self._key, to, valid_s) for to in job.push))
-        sent, failed = fates.count(Fate.SENT), fates.count(Fate.FAILED)
+        sent = fates.count(Fate.SENT)
+        failed = fates.count(Fate.FAILED)
         self._log.info("app_woken", sent=sent, gone=len(fates) - sent - failed, failed=failed)
         gone = [to.address for to, fate in zip(job.push, fates, strict=True) if fate is Fate.GONE]
         if gone:

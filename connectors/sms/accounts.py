@@ -46,7 +46,8 @@ class Account:
         sending = await self.provider.send(text)
         self._bad_requests = self._bad_requests + 1 if sending.fate is Fate.BAD_REQUEST else 0
         if sending.fate in {Fate.ACCEPTED, Fate.INVALID_NUMBER, Fate.UNDELIVERABLE}:
-            self._problem, self._has_sent = "", True
+            self._problem = ""
+            self._has_sent = True
         elif sending.fate is Fate.REFUSED and self.provider.is_connected is False:
             pass  # the provider names this problem itself, until it is connected again
         elif sending.fate is not Fate.BAD_REQUEST or self._bad_requests >= BAD_REQUESTS_MAX:
@@ -63,7 +64,8 @@ class Accounts:
 
     def listen(self, on_receipt: Callable[[str, Sending], None], on_reply: Callable[[str, str], None]) -> None:
         for provider in self.providers:
-            provider.on_receipt, provider.on_reply = on_receipt, on_reply
+            provider.on_receipt = on_receipt
+            provider.on_reply = on_reply
 
     def routes(self) -> list[Route]:
         return [account.route() for account in self._accounts]

@@ -47,7 +47,8 @@ def decode(coding: int, data: bytes) -> str:
         return data.decode("utf-16-be", "replace")
     if coding == LATIN_1:
         return data.decode("latin-1")
-    characters, is_escaped = [], False
+    characters = []
+    is_escaped = False
     for value in data:
         if is_escaped or value != _ESCAPE:
             basic = _BASIC[value] if value < len(_BASIC) else "\ufffd"

@@ -33,7 +33,9 @@ class Http:
     problem = ""
 
     def __init__(self, options: HttpOptions, password: str, access: HttpAccess) -> None:
-        self._options, self._password, self.access = options, password, access
+        self._options = options
+        self._password = password
+        self.access = access
         self._client: httpx.AsyncClient | None = None
         self.on_receipt: Callable[[str, Sending], None] = lambda _reference, _sending: None
         self.on_reply: Callable[[str, str], None] = lambda _number, _text: None
@@ -50,7 +52,8 @@ class Http:
             self._client = http_client(self.access, auth=httpx.BasicAuth(user, self._password) if user else None)
 
     async def close(self) -> None:
-        client, self._client = self._client, None
+        client = self._client
+        self._client = None
         if client is not None:
             await client.aclose()
 
@@ -96,9 +99,11 @@ def sending_of(status: int, answer: str, options: HttpOptions) -> Sending:
         fate = Fate.UNKNOWN if httpx.codes.is_server_error(status) else _FATES.get(status, Fate.REFUSED)
         why = f"HTTP {status}"
     elif options.failure and re.search(options.failure, answer):
-        fate, why = Fate.REFUSED, "its answer matches http.failure"
+        fate = Fate.REFUSED
+        why = "its answer matches http.failure"
     elif not re.search(options.success, answer):
-        fate, why = Fate.REFUSED, "its answer does not match http.success"
+        fate = Fate.REFUSED
+        why = "its answer does not match http.success"
     else:
         return Sending(Fate.ACCEPTED)
     code = next((int(each) for each in _ERROR_CODE.findall(answer) if int(each) != status), None)

@@ -179,11 +179,13 @@ def decode_message(pdu: Pdu) -> Message:
     destination = Address(fields.byte(), fields.byte(), fields.string())
     esm_class = fields.byte()
     if pdu.command == Command.DATA_SM:
-        validity, data = "", b""
+        validity = ""
+        data = b""
         receipt, coding = fields.take(2)
     else:
         fields.take(2)
-        _schedule, validity = fields.string(), fields.string()
+        _schedule = fields.string()
+        validity = fields.string()
         receipt, _replace, coding, _default, length = fields.take(5)
         data = fields.take(length)
     parameters = fields.parameters()
@@ -266,10 +268,12 @@ class _Fields:
     """Reads the fields of a body in order. The methods raise Malformed if the body ends too early."""
 
     def __init__(self, body: bytes) -> None:
-        self._body, self._position = body, 0
+        self._body = body
+        self._position = 0
 
     def take(self, count: int) -> bytes:
-        start, self._position = self._position, self._position + count
+        start = self._position
+        self._position = self._position + count
         if self._position > len(self._body):
             raise Malformed("a PDU ends in the middle of a field")
         return self._body[start : self._position]

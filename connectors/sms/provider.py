@@ -75,7 +75,8 @@ class Provider(Protocol):
 async def despite_throttling(attempt: Callable[[], Awaitable[Sending]], timeout_s: float) -> Sending:
     """Repeat an attempt for up to `timeout_s` while it is throttled. Other texts are not held up."""
     loop = asyncio.get_running_loop()
-    deadline, pause_s = loop.time() + timeout_s, THROTTLED_PAUSE_S
+    deadline = loop.time() + timeout_s
+    pause_s = THROTTLED_PAUSE_S
     while (sending := await attempt()).fate is Fate.THROTTLED and loop.time() + pause_s < deadline:
         await asyncio.sleep(pause_s)
         pause_s = THROTTLED_PAUSE_S_MAX

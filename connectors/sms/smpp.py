@@ -31,7 +31,10 @@ SENT_MAX: Final = 2_000  # texts for which a receipt is still recognized
 EARLY_MAX: Final = 100  # receipts that are kept because they may have overtaken the response with their message ID
 SHORT_CODE_DIGITS_MAX: Final = 8
 # Types of number, and numbering plans.
-UNKNOWN, INTERNATIONAL, NETWORK_SPECIFIC, ALPHANUMERIC = 0, 1, 3, 5
+UNKNOWN = 0
+INTERNATIONAL = 1
+NETWORK_SPECIFIC = 3
+ALPHANUMERIC = 5
 ISDN: Final = 1
 
 
@@ -45,8 +48,10 @@ class Smpp:
     """An account at a message center. Texts are never queued: without a session they are refused at once."""
 
     def __init__(self, options: SmppOptions, access: Access) -> None:
-        self._options, self._timeout_s = options, access.timeout_s
-        self.access, self.system_id = access, options.system_id
+        self._options = options
+        self._timeout_s = access.timeout_s
+        self.access = access
+        self.system_id = options.system_id
         self._sessions = [Session(access, command, self._take) for command in BINDS[options.bind]]
         self._long_texts = count(secrets.randbelow(256))
         self._sends_validity = True

@@ -44,7 +44,9 @@ class Connection:
     def __init__(
         self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter, on_message: Callable[[Message], None]
     ) -> None:
-        self._reader, self._writer, self._on_message = reader, writer, on_message
+        self._reader = reader
+        self._writer = writer
+        self._on_message = on_message
         self._sequence = 0
         self._received = 0
         self._waiting: dict[int, asyncio.Future[Pdu | None]] = {}
@@ -121,7 +123,9 @@ class Session:
     """One bind, of the kind `command`, at the first host that accepts it."""
 
     def __init__(self, access: Access, command: Command, on_message: Callable[[Message], None]) -> None:
-        self._access, self._command, self._on_message = access, command, on_message
+        self._access = access
+        self._command = command
+        self._on_message = on_message
         self._hosts = Failover(access.hosts)
         self._connection: Connection | None = None
         self._has_tried = asyncio.Event()  # whether the attempt after the start, or after a lost connection, is over
@@ -154,8 +158,10 @@ class Session:
         return self._connection if self.is_bound else None
 
     async def close(self) -> None:
-        running, self._running = self._running, None
-        connection, self._connection = self._connection, None
+        running = self._running
+        self._running = None
+        connection = self._connection
+        self._connection = None
         self._has_tried.set()
         try:
             if running is not None:
@@ -170,7 +176,8 @@ class Session:
 
     async def _run(self) -> NoReturn:
         while True:
-            started_s, self._pause_s = time.monotonic(), RECONNECT_S
+            started_s = time.monotonic()
+            self._pause_s = RECONNECT_S
             try:
                 host, connection = await self._hosts.ask(self._bind, self._access.timeout_s)
             except NoServerAnswered:

@@ -72,7 +72,8 @@ def _show_certificate(tls: ssl.SSLContext, options: Options, base: Path) -> None
 
 
 def _load_certificate(tls: ssl.SSLContext, options: Options, base: Path) -> None:
-    certificate, key = base / options.certificate, base / (options.key or options.certificate)
+    certificate = base / options.certificate
+    key = base / (options.key or options.certificate)
     try:
         with pem_file(certificate) as plain_certificate, pem_file(key) as plain_key:
             tls.load_cert_chain(plain_certificate, plain_key, "")  # never prompt for a passphrase

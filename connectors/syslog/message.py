@@ -11,7 +11,9 @@ from watchword.verification import name_of
 
 PROGRAM: Final = "watchword"
 FACILITY: Final = 10  # security and authorization messages
-WARNING, NOTICE, INFO = 4, 5, 6
+WARNING = 4
+NOTICE = 5
+INFO = 6
 # The events that need an operator's attention.
 WARNINGS: Final = frozenset(
     {"user_locked", "user_blocked", "sign_in_reported", "country_closed", "app_refused", "mail_failed", "gap"}

@@ -84,7 +84,10 @@ class Forwarding:
         *,
         monotonic: Callable[[], float] = time.monotonic,
     ) -> None:
-        self._client, self._configuration, self._log, self.sent = client, configuration, log, sent
+        self._client = client
+        self._configuration = configuration
+        self._log = log
+        self.sent = sent
         self._server = server
         self._monotonic = monotonic
         self._written = 0  # bytes, before encryption
@@ -97,7 +100,8 @@ class Forwarding:
         """Describe why `run` has ended. A failure of the syslog server is also recorded for `watchword status`."""
         if isinstance(error, Unavailable) and not isinstance(error, ConnectionEnded):
             return error.message
-        server, problem = self._configuration.options.server, self._problem(error)
+        server = self._configuration.options.server
+        problem = self._problem(error)
         self._server.failed(server, problem)
         return f"{server}: {problem}"
 
@@ -135,7 +139,8 @@ class Forwarding:
             writer.transport.abort()  # an orderly shutdown would wait for a server that has stopped reading
 
     async def _send(self, writer: asyncio.StreamWriter) -> None:
-        options, name = self._configuration.options, self._configuration.host_name
+        options = self._configuration.options
+        name = self._configuration.host_name
         trail = Trail(self._client, self.sent)
         async for each in trail.events(time.time_ns() // 1_000_000):
             if isinstance(each, EventGap):
@@ -152,11 +157,13 @@ class Forwarding:
 
     async def _settle(self, writer: asyncio.StreamWriter) -> None:
         """Keep the checkpoint up to date. Raises TimeoutError if the server stops accepting events."""
-        taken, taken_s = 0, self._monotonic()
+        taken = 0
+        taken_s = self._monotonic()
         accepted_s = taken_s + SETTLED_S
         while True:
             await asyncio.sleep(CHECK_S)
-            now_s, queued = self._monotonic(), _queued_bytes(writer)
+            now_s = self._monotonic()
+            queued = _queued_bytes(writer)
             if not queued or self._written - queued > taken:
                 taken_s = now_s
             elif now_s > taken_s + self._configuration.options.timeout_s:

@@ -60,7 +60,8 @@ class Trail:
 
         A node returns only the latest events of a period, so a period with too many events is split.
         """
-        since_ms, width_ms = self.place.at_ms, max(1, now_ms - self.place.at_ms)
+        since_ms = self.place.at_ms
+        width_ms = max(1, now_ms - self.place.at_ms)
         while since_ms < now_ms:
             request = ReadEventsRequest(limit=AT_ONCE, since_ms=since_ms, until_ms=since_ms + width_ms)
             found = [each async for each in self._read(request)]
@@ -69,7 +70,8 @@ class Trail:
                 continue
             for each in filter(self._is_new, found):
                 yield each
-            since_ms, width_ms = since_ms + width_ms, 2 * width_ms
+            since_ms = since_ms + width_ms
+            width_ms = 2 * width_ms
         async for each in self._read(ReadEventsRequest(limit=AT_ONCE, since_ms=since_ms, follow=True)):
             if self._is_new(each):
                 yield each

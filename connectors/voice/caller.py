@@ -30,7 +30,8 @@ class NotReached(Exception):
 
     def __init__(self, outcome: Outcome.ValueType, detail: str) -> None:
         super().__init__(detail)
-        self.outcome, self.detail = outcome, detail
+        self.outcome = outcome
+        self.detail = detail
 
 
 class TrunkFailed(Exception):
@@ -38,7 +39,8 @@ class TrunkFailed(Exception):
 
     def __init__(self, detail: str, *, may_have_rung: bool) -> None:
         super().__init__(detail)
-        self.detail, self.may_have_rung = detail, may_have_rung
+        self.detail = detail
+        self.may_have_rung = may_have_rung
 
 
 class Caller:
@@ -52,8 +54,11 @@ class Caller:
         dialler: Callable[[], Dialler],
         log: FilteringBoundLogger,
     ) -> None:
-        self._options, self._trunks, self._prompts = options, trunks, prompts
-        self._dialler, self._log = dialler, log
+        self._options = options
+        self._trunks = trunks
+        self._prompts = prompts
+        self._dialler = dialler
+        self._log = log
         self._freed = asyncio.Condition()
 
     async def carry_out(self, job: errands.Errand, report: ReportJob) -> None:

@@ -26,7 +26,8 @@ class Call:
     """One call. Its events are queued until they are read."""
 
     def __init__(self, number: int, send: Callable[[messages.Order], None]) -> None:
-        self._number, self._send = number, send
+        self._number = number
+        self._send = send
         self._events: asyncio.Queue[messages.CallEvent] = asyncio.Queue()
         self._closed: messages.Closed | None = None
 
@@ -71,7 +72,8 @@ class SipProcess:
     """A child process that carries calls. If it exits, its calls end, and a new process is started."""
 
     def __init__(self, begin: messages.Begin, log: FilteringBoundLogger) -> None:
-        self._begin, self._log = begin, log
+        self._begin = begin
+        self._log = log
         self._registered: Sequence[Trunk] = ()
         self._numbers = count(1)
         self._calls: dict[int, Call] = {}

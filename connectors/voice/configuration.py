@@ -138,7 +138,8 @@ def _ca_file(options: Options, base: Path) -> str:
 
 
 def _rtp_ports(options: Options) -> tuple[int, int]:
-    found, fewest = re.fullmatch(r"([0-9]+)-([0-9]+)", options.rtp_ports), RTP_PORTS_MIN * options.processes
+    found = re.fullmatch(r"([0-9]+)-([0-9]+)", options.rtp_ports)
+    fewest = RTP_PORTS_MIN * options.processes
     first, last = (int(found[1]), int(found[2])) if found else (0, 0)
     if first < 1_024 or last > 65_535 or last - first + 1 < fewest:
         raise ConfigurationError(
@@ -149,7 +150,8 @@ def _rtp_ports(options: Options) -> tuple[int, int]:
 
 
 def _trunk(options: Options, place: int, base: Path) -> Trunk:
-    trunk, name = options.trunk[place], f"trunk[{place}]"
+    trunk = options.trunk[place]
+    name = f"trunk[{place}]"
     if trunk.register and not trunk.user:
         raise ConfigurationError(f"{name}: register needs a user", advice="set user and password")
     if trunk.register and trunk.from_user not in ("", trunk.user):

@@ -53,7 +53,9 @@ class Conversation:
     """The dialog of one call. `patience_s` is how long it waits for input after the greeting, or after a key."""
 
     def __init__(self, call: Call, job: errands.Errand, prompts: Prompts, patience_s: float) -> None:
-        self._call, self._job, self._prompts = call, job, prompts
+        self._call = call
+        self._job = job
+        self._prompts = prompts
         self._patience_s = patience_s
         self._has_beeped = False
 

@@ -52,7 +52,8 @@ class Keys:
             return ""
         sound = self._rest + sound
         end = len(sound) // BLOCK_BYTES * BLOCK_BYTES
-        self._rest, pressed = sound[end:], ""
+        self._rest = sound[end:]
+        pressed = ""
         for place in range(0, end, BLOCK_BYTES):
             key = key_of(sound[place : place + BLOCK_BYTES])
             self._recent = [*self._recent, key][-max(PRESSED_BLOCKS, RELEASED_BLOCKS) :]

@@ -118,7 +118,8 @@ def _checked(file: Path) -> Path:
             form = (sound.getnchannels(), sound.getsampwidth(), sound.getframerate())
             seconds = sound.getnframes() / RATE_HZ
     except (OSError, EOFError, wave.Error) as error:
-        form, seconds = (0, 0, 0), 0.0
+        form = (0, 0, 0)
+        seconds = 0.0
         problem = str(error)
     else:
         problem = "it has another form"

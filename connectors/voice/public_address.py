@@ -13,7 +13,10 @@ HOST: Final = "127.0.0.1"
 _HEADER: Final = struct.Struct(">HHI12s")  # type, length, cookie, transaction
 _ATTRIBUTE: Final = struct.Struct(">HHHHI")  # type, length, address family, port, address
 _COOKIE: Final = 0x2112A442
-_REQUEST, _SUCCESS, _XOR_MAPPED_ADDRESS, _IPV4 = 0x0001, 0x0101, 0x0020, 1
+_REQUEST = 0x0001
+_SUCCESS = 0x0101
+_XOR_MAPPED_ADDRESS = 0x0020
+_IPV4 = 1
 
 
 class _Responder(asyncio.DatagramProtocol):
@@ -28,7 +31,8 @@ class _Responder(asyncio.DatagramProtocol):
             return
         kind, _, cookie, transaction = _HEADER.unpack_from(data)
         if (kind, cookie) == (_REQUEST, _COOKIE):
-            port, address = sender[1] ^ (_COOKIE >> 16), int(self._address) ^ _COOKIE
+            port = sender[1] ^ (_COOKIE >> 16)
+            address = int(self._address) ^ _COOKIE
             mapped = _ATTRIBUTE.pack(_XOR_MAPPED_ADDRESS, 8, _IPV4, port, address)
             self._transport.sendto(_HEADER.pack(_SUCCESS, len(mapped), _COOKIE, transaction) + mapped, sender)
 

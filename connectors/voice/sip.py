@@ -87,7 +87,9 @@ class Conversation:
     """Plays and analyzes the audio of one call."""
 
     def __init__(self, number: int, call: Call, dtmf: str) -> None:
-        self._number, self._call, self._dtmf = number, call, dtmf
+        self._number = number
+        self._call = call
+        self._dtmf = dtmf
         self._ear = Ear()
         self._keys = Keys()
         self._uses_tones = dtmf == "inband"
@@ -150,7 +152,8 @@ class Conversation:
         if self.is_over:
             return
         self._stop()
-        self._sound, self._plays_prompt = sound, is_prompt
+        self._sound = sound
+        self._plays_prompt = is_prompt
         self._speak()
 
     def _stop(self) -> None:
@@ -214,7 +217,8 @@ class Conversation:
         if len(sound) < LATE_BYTES:
             return 0
         stats = self._call.audio.stats()
-        before, self._lost_bytes = self._lost_bytes, stats.rx_discarded_bytes + stats.rx_dropped_bytes
+        before = self._lost_bytes
+        self._lost_bytes = stats.rx_discarded_bytes + stats.rx_dropped_bytes
         return max(0, self._lost_bytes - before)
 
     def end(self, reason: str) -> None:
@@ -265,9 +269,11 @@ class Registration:
     """Reports each change of an agent's registration. The library renews it by itself, also after an error."""
 
     def __init__(self, agent: messages.Agent, user_agent: UserAgent) -> None:
-        self._agent, self._user_agent = agent, user_agent
+        self._agent = agent
+        self._user_agent = user_agent
         self._error: str | None = None
-        self._has_succeeded, self._is_over = asyncio.Event(), False
+        self._has_succeeded = asyncio.Event()
+        self._is_over = False
 
     async def begin(self) -> None:
         self._user_agent.on(self._on_event)
@@ -403,7 +409,8 @@ class Line:
     async def unregister(self) -> None:
         """Give up all registrations. If the library did that as it closes, it would ignore the password challenge."""
         async with self._registering:
-            ending, self._registrations = self._registrations, {}
+            ending = self._registrations
+            self._registrations = {}
             await asyncio.gather(*(registration.end() for registration in ending.values()))
 
     async def _dial(self, order: messages.Dial) -> None:
@@ -449,7 +456,8 @@ class ResponseHandler(logging.Handler):
 
     def __init__(self, on_response: Callable[[Response], None]) -> None:
         super().__init__()
-        self._loop, self._on_response = asyncio.get_running_loop(), on_response
+        self._loop = asyncio.get_running_loop()
+        self._on_response = on_response
 
     def emit(self, record: logging.LogRecord) -> None:
         """Called in a thread of the library."""

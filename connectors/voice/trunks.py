@@ -55,7 +55,8 @@ class Trunk:
         return self.calls < self.options.lines
 
     def fail(self, reason: str, now_s: float) -> None:
-        self.error, self.failed_s = reason, now_s
+        self.error = reason
+        self.failed_s = now_s
 
     def is_avoided(self, now_s: float) -> bool:
         return now_s - self.failed_s < AVOIDED_S or bool(self.registration_error)

@@ -239,7 +239,9 @@ class _Cursor:
     def __init__(self, reader: ArchiveReader, named: ArchiveFile, expected: int) -> None:
         if (reader.first_index, reader.last_index) != (named.first_index, named.last_index):
             raise Damaged(named.path, 0, "its name and its contents state different entries")
-        self.reader, self.path, self.ended = reader, named.path, False
+        self.reader = reader
+        self.path = named.path
+        self.ended = False
         self._entries = reader.entries()
         self.entry = next(self._entries)
         while self.entry.index < expected:

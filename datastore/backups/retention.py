@@ -121,7 +121,8 @@ def plan_pruning(holdings: Sequence[IncarnationFiles], keep: KeepNumbers, eviden
             rules = protected | {Reason.EXPIRED: paths}
             expired_index = max((each.last_index for each in holding.archives), default=0)
         else:
-            rules, expired_index = protected | {Reason.OTHER_INCARNATION: paths}, 0
+            rules = protected | {Reason.OTHER_INCARNATION: paths}
+            expired_index = 0
         for_backups |= _decide(holding.backups, rules)
         kept_from = min((each.index for each in holding.backups if not for_backups[each.path].deletes), default=inf)
         for_archives |= _decide(holding.archives, _archive_rules(holding.archives, kept_from, expired_index, evidence))
@@ -195,7 +196,8 @@ class _Ages:
     """
 
     def __init__(self, backups: Iterable[DatedBackup], present_ms: int, keep: KeepNumbers) -> None:
-        self.present_ms, self._period = present_ms, _longest_period(keep)
+        self.present_ms = present_ms
+        self._period = _longest_period(keep)
         self._dates_ms = sorted(each.created_ms for each in backups if each.created_ms <= present_ms)
         gaps_ms = (min(later - earlier, self._period.unit_ms) for earlier, later in pairwise(self._dates_ms))
         self._elapsed_ms = [*accumulate(gaps_ms, initial=0)]
@@ -225,7 +227,8 @@ def list_checked_backups(holding: IncarnationFiles, intact: Collection[str]) -> 
 
 def _protect_backups(holdings: Sequence[IncarnationFiles], ages: _Ages, evidence: Evidence) -> _Rules:
     """The rules that keep a backup whatever the retention is."""
-    dated, loss_ms = sorted(it for each in holdings for it in _list_dated_backups(each)), evidence.loss_ms
+    dated = sorted(it for each in holdings for it in _list_dated_backups(each))
+    loss_ms = evidence.loss_ms
     of_today = (each.path for each in dated if 0 <= ages.present_ms - each.created_ms <= DAY_MS)
     manual = [path for path in of_today if path in evidence.manual and path in evidence.intact]
     return {
@@ -261,7 +264,8 @@ def _thin_out(own: IncarnationFiles, keep: KeepNumbers, ages: _Ages, protected: 
     # Without these, the gap after the oldest backup would grow beyond what counts, and it would never expire.
     newest += _longest_period(keep).newest_of_each(within)
     beginning = [*expired[-1:], *within[:1]] if within else []
-    usable_paths, expired_index = {each.path for each in usable}, expired[-1].index if expired else 0
+    usable_paths = {each.path for each in usable}
+    expired_index = expired[-1].index if expired else 0
     rules = protected | {
         Reason.NEWEST_OF_PERIOD: {each.path for each in newest},
         Reason.BEGINNING: {each.path for each in beginning},

@@ -84,7 +84,8 @@ def remove_record(files: Files, path: str) -> None:
 def sha256_of(files: Files, path: str, pause: Pause = no_pause) -> str:
     """Compute the SHA-256 of a file on the disk, in hex."""
     files.forget_cached(path)
-    sha256, offset = hashlib.sha256(), 0
+    sha256 = hashlib.sha256()
+    offset = 0
     with contextlib.closing(files.open(path, writable=False)) as file:
         while data := file.read_at(offset, _READ_BYTES):
             pause()

@@ -24,7 +24,8 @@ _INITIAL, _FINAL = 0x80, 0x82  # the tags of substrings
 
 class Entry:
     def __init__(self, name: str, attributes: Mapping[str, Sequence[str]]) -> None:
-        self._name, self._attributes = name, attributes
+        self._name = name
+        self._attributes = attributes
         self._folded = {key.lower().encode(): [*map(str.casefold, values)] for key, values in attributes.items()}
 
     def folded(self, attribute: bytes) -> Sequence[str]:
@@ -50,7 +51,8 @@ class LdapServer:
 
     async def serve(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         """Answer one connection. A malformed request ends it."""
-        data, is_bound = b"", False
+        data = b""
+        is_bound = False
         with closing(writer), suppress(OSError, Malformed):
             while received := await reader.read(FRAME_BYTES_MAX):
                 data += received
@@ -94,7 +96,8 @@ class LdapServer:
     def _search(self, body: bytes, is_bound: bool) -> tuple[Code, list[bytes]]:
         match frames.elements(body):
             case [(_, name), (_, scope), _, (_, size_limit), _, _, condition, (_, attributes)]:
-                base, matches = _key(name), _filter(*condition)
+                base = _key(name)
+                matches = _filter(*condition)
             case _:
                 raise Malformed("a search has eight elements")
         if base and not is_bound:
@@ -125,7 +128,8 @@ def _filter(tag: int, body: bytes, depth: int = 0) -> Callable[[Entry], bool]:
     if depth > FILTER_DEPTH_MAX:
         raise Malformed("a filter is nested too deeply")
     if tag in {_AND, _OR, _NOT}:
-        parts, combine = [_filter(*each, depth + 1) for each in frames.elements(body)], any if tag == _OR else all
+        parts = [_filter(*each, depth + 1) for each in frames.elements(body)]
+        combine = any if tag == _OR else all
         return lambda entry: combine(each(entry) for each in parts) != (tag == _NOT)
     if tag == _PRESENT:
         return lambda entry: bool(entry.folded(body))

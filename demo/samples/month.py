@@ -46,10 +46,12 @@ DAY_MS: Final = 24 * HOUR_MS
 DAYS: Final = 30
 GROUP: Final = "Sample users"
 EXTERNAL: Final = "External staff"  # a local group, since the directory is read only after this month
-ADMINISTRATOR, HELPDESK = "priya.novak", "omar.silva"
+ADMINISTRATOR = "priya.novak"
+HELPDESK = "omar.silva"
 APPLICATIONS: Final = {"entra": ENTRA_NAME, **{each.key: each.name for each in SAMPLES}, "dev": SAMPLE_PLUGIN}
 OFFICE: Final = "203.0.113.10"
-SIGN_INS_WEEKDAY, SIGN_INS_WEEKEND = 90, 30
+SIGN_INS_WEEKDAY = 90
+SIGN_INS_WEEKEND = 30
 
 Step = tuple[int, Callable[[], object]]  # the time, and what happens then
 
@@ -79,7 +81,8 @@ def record_month(first: State, now_ms: int, domain: str, origin: str, random: Ca
 
 class Company:
     def __init__(self, past: Recorder, random: Callable[[int], bytes]) -> None:
-        self._past, self._random = past, random
+        self._past = past
+        self._random = random
         self._story = Random(1)  # noqa: S311 - it chooses no secrets
         public = ec.generate_private_key(ec.SECP256R1()).public_key()
         self._key = ES256.from_cryptography_key(public)  # type: ignore[no-untyped-call] # the library has no types
@@ -91,7 +94,8 @@ class Company:
         self._others = [each for each in self._employees.values() if each not in self._cast]
 
     def changes(self, now_ms: int) -> Iterator[Step]:
-        start_ms, story = self._past.now_ms, self._story
+        start_ms = self._past.now_ms
+        story = self._story
         yield start_ms, self._set_up
         for each in self._others:
             if story.random() < 0.88:
@@ -109,7 +113,8 @@ class Company:
         yield now_ms - 3 * DAY_MS, partial(self._change, ADMINISTRATOR, DisableUser(self._others[-1].name))
 
     def sign_ins(self, now_ms: int) -> Iterator[Step]:
-        story, today = self._story, now_ms // DAY_MS
+        story = self._story
+        today = now_ms // DAY_MS
         for day in range(today - DAYS, today + 1):
             usual = SIGN_INS_WEEKDAY if (day + 3) % 7 < 5 else SIGN_INS_WEEKEND  # day 0 was a Thursday
             for each in story.sample(self._others, int(usual * story.uniform(0.85, 1.15))):
@@ -189,7 +194,8 @@ class Company:
             "action": "deny",
         }
         file = f"[[rules]]\n{tomli_w.dumps({**rule, **options})}".encode()
-        packed, latest = revisions.packed(rules_in(file)), revisions.latest(self._past.state).revision
+        packed = revisions.packed(rules_in(file))
+        latest = revisions.latest(self._past.state).revision
         replacement = ReplaceRules(latest, (sha256(file).digest(),), (sha256(packed).digest(),))
         self._change(ADMINISTRATOR, PutRulesPart(file), PutRulesPart(packed), replacement)
 

@@ -57,13 +57,16 @@ class Recorder:
         self, command: Command, generated: bytes = b"", *, by: str = CLIENT, access: AccessContext = NO_ACCESS
     ) -> Result:
         """Apply a command as a log entry of its own, and keep its events."""
-        state, index, client = self.state, self.state.position.index + 1, self._prefix + by
+        state = self.state
+        index = self.state.position.index + 1
+        client = self._prefix + by
         packed = codec.pack(
             command, request_id=f"sample-{index}", client=client, generated=generated, version=VERSION, access=access
         )
         ((result,),) = state.apply(index, state.position.term, self.now_ms, [codec.pack_group([packed], self.now_ms)])
         assert result.code is Code.OK, (type(command), result.code, result.field)
-        events, methods = result.events, methods_of(state, result.events)
+        events = result.events
+        methods = methods_of(state, result.events)
         self.lines += lines_of(index, self.now_ms, events, state.pseudonyms.of, self._prefix, key_of(state), methods)
         return result
 

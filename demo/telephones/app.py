@@ -71,7 +71,8 @@ class AppPhone:
                 status = (await self._http.get("/questions", params={"known": known})).status_code
                 page = (await self._http.get("/")).text if status == httpx.codes.OK else ""
             except httpx.HTTPError:
-                page, status = "", 0
+                page = ""
+                status = 0
             if page:
                 found = _attributes(page)
                 known = found.get("data-known", "")

@@ -48,7 +48,10 @@ BEHAVIORS: Final = {
 }
 
 # Users who have the Watchword app.
-YES, NO, SILENT, NOT_ME = "app-yes", "app-no", "app-silent", "app-not-me"
+YES = "app-yes"
+NO = "app-no"
+SILENT = "app-silent"
+NOT_ME = "app-not-me"
 USERS: Final = {
     YES: "approves in the app",
     NO: "declines",

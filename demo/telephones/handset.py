@@ -23,7 +23,10 @@ class Handset:
     @contextmanager
     def call(self, caller: str) -> Iterator[Actions]:
         """Ring, and provide the person's actions. A new call takes the place of an earlier one."""
-        self.state, self.caller, self.typed, self.text = "ringing", caller, "", ""
+        self.state = "ringing"
+        self.caller = caller
+        self.typed = ""
+        self.text = ""
         actions = self._actions = Actions()
         try:
             yield actions

@@ -21,7 +21,8 @@ class MessageCenter:
     """An SMPP server that calls `on_text` with the sender, number and text of each message."""
 
     def __init__(self, on_text: OnText, behaviour: Callable[[str], Behavior] = behavior_of) -> None:
-        self._on_text, self._behavior = on_text, behaviour
+        self._on_text = on_text
+        self._behavior = behaviour
         self._numbers = count(1)
         self._connections: set[asyncio.Task[None]] = set()
         self._parts: dict[str, str] = {}  # the parts of a multipart SMS received so far, by number

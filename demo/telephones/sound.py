@@ -63,12 +63,14 @@ class Sound(asyncio.DatagramProtocol):
     """
 
     def __init__(self, events: int = 101, on_answer: Callable[[float], None] = lambda _: None) -> None:
-        self._events, self._on_answer = events, on_answer
+        self._events = events
+        self._on_answer = on_answer
         self.keys = ""
         self._key_time = -1
         self._pressed_s: float | None = None
         self._silent_packets = 0
-        self._sequence, self._time = secrets.randbits(16), secrets.randbits(32)
+        self._sequence = secrets.randbits(16)
+        self._time = secrets.randbits(32)
         self._source = secrets.token_bytes(4)
         self._transport: asyncio.DatagramTransport | None = None
 
@@ -78,7 +80,8 @@ class Sound(asyncio.DatagramProtocol):
     def datagram_received(self, data: bytes, _address: tuple[str | None, int]) -> None:
         if len(data) <= HEAD_BYTES:
             return
-        kind, time = data[1] & 0x7F, int.from_bytes(data[4:8], "big")
+        kind = data[1] & 0x7F
+        time = int.from_bytes(data[4:8], "big")
         if kind == self._events:
             if time != self._key_time and data[HEAD_BYTES] < len(KEYS):  # each key press spans several packets
                 self._key_time = time
@@ -124,7 +127,8 @@ class Sound(asyncio.DatagramProtocol):
 
     async def press(self, key: str, to: tuple[str, int]) -> None:
         if key == "#":
-            self._pressed_s, self._silent_packets = asyncio.get_running_loop().time(), 0
+            self._pressed_s = asyncio.get_running_loop().time()
+            self._silent_packets = 0
         for place, ends in _key_packets():
             duration = min(place + 1, KEY_PACKETS) * PACKET_SAMPLES
             payload = struct.pack(">BBH", KEYS.index(key), VOLUME | (0x80 if ends else 0), duration)
@@ -139,7 +143,9 @@ def _key_packets() -> Iterable[tuple[int, bool]]:
 
 def offered(sdp: str) -> tuple[tuple[str, int], int]:
     """Return the caller's RTP address and the payload type of telephone events (default 101) from an SDP offer."""
-    host, port, events = "127.0.0.1", 0, 101
+    host = "127.0.0.1"
+    port = 0
+    events = 101
     for line in sdp.splitlines():
         if line.startswith("c=IN IP4 "):
             host = line.split()[2]

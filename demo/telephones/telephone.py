@@ -94,7 +94,10 @@ class Telephones(asyncio.DatagramProtocol):
         behaviour: Callable[[str], Behavior] = behavior_of,
         on_key: Callable[[str], None] = lambda _: None,
     ) -> None:
-        self._host, self._on_call, self._behavior, self._on_key = host, on_call, behaviour, on_key
+        self._host = host
+        self._on_call = on_call
+        self._behavior = behaviour
+        self._on_key = on_key
         self._calls: dict[str, Call] = {}
         self.handset = Handset()
         self.answers_s: list[float] = []  # the delay between each # and the caller's response

@@ -66,8 +66,11 @@ class SampleApplication:
     """
 
     def __init__(self, sample: Sample, url: str, issuer: str, folder: Path, tls: ssl.SSLContext) -> None:
-        self.sample, self._issuer, self._tls = sample, issuer, tls
-        self._redirect_uri, self._secret_file = url + sample.callback, folder / sample.secret_file
+        self.sample = sample
+        self._issuer = issuer
+        self._tls = tls
+        self._redirect_uri = url + sample.callback
+        self._secret_file = folder / sample.secret_file
         self.sessions: dict[str, dict[str, Any]] = {}
         self._signed_out_uri = url + sample.signed_out
         self._id_tokens: dict[str, str] = {}  # by session
@@ -75,7 +78,8 @@ class SampleApplication:
 
     async def begin(self, user: str, *, in_full: bool) -> str:
         """Return the URL at which a user signs in. `in_full`: no session may replace that. Raises NotSignedIn."""
-        state, begun = secrets.token_urlsafe(), _Begun(secrets.token_urlsafe(), secrets.token_urlsafe())
+        state = secrets.token_urlsafe()
+        begun = _Begun(secrets.token_urlsafe(), secrets.token_urlsafe())
         challenge = urlsafe_b64encode(sha256(begun.verifier.encode()).digest()).decode().rstrip("=")
         fields = {"response_type": "code", "scope": SCOPE, "redirect_uri": self._redirect_uri, "login_hint": user}
         fields |= {"state": state, "nonce": begun.nonce, "code_challenge": challenge, "code_challenge_method": "S256"}
@@ -96,7 +100,8 @@ class SampleApplication:
         provider = await self._fetch(f"{self._issuer}/.well-known/openid-configuration")
         fields = {"grant_type": "authorization_code", "code": code, "redirect_uri": self._redirect_uri}
         tokens = await self._fetch(provider["token_endpoint"], fields | {"code_verifier": begun.verifier})
-        claims, session = await self._verified(tokens["id_token"], nonce=begun.nonce), secrets.token_urlsafe()
+        claims = await self._verified(tokens["id_token"], nonce=begun.nonce)
+        session = secrets.token_urlsafe()
         self.sessions = dict([*self.sessions.items(), (session, claims)][-WAITING_MAX:])
         self._id_tokens = {key: self._id_tokens.get(key, tokens["id_token"]) for key in self.sessions}
         return session

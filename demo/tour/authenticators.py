@@ -16,7 +16,8 @@ class Authenticators:
     """Its methods raise NotSignedIn or WatchwordError."""
 
     def __init__(self, file: Path, client: Client) -> None:
-        self._file, self._client = file, client
+        self._file = file
+        self._client = client
 
     def load_app(self, user: str) -> pyotp.TOTP:
         apps = msgspec.json.decode(self._file.read_bytes(), type=dict[str, str]) if self._file.exists() else {}

@@ -15,7 +15,8 @@ class CommandRun:
     """It starts at once. `exit_code` is None while it runs."""
 
     def __init__(self, label: str, profile: Path, *words: str) -> None:
-        self.command, self.lines = shlex.join(("watchword", *words)), list[str]()
+        self.command = shlex.join(("watchword", *words))
+        self.lines = list[str]()
         self.mark = Mark(label, time.monotonic())
         self.exit_code: int | None = None
         self._task = asyncio.create_task(self._run("--profile", str(profile), *words))

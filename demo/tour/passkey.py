@@ -33,7 +33,10 @@ TIMEOUT_S: Final = 30.0
 
 class OperatorPasskey:
     def __init__(self, web: DevelopmentWeb, client: Client, apps: Authenticators, tls: ssl.SSLContext) -> None:
-        self._web, self._client, self._apps, self._tls = web, client, apps, tls
+        self._web = web
+        self._client = client
+        self._apps = apps
+        self._tls = tls
         self._enrolling = asyncio.Lock()
 
     async def sign_in_url(self) -> str:
@@ -66,7 +69,8 @@ class OperatorPasskey:
             await portal.close_session(session)
 
     def _portal(self) -> Client:
-        profile, kept = load_profile(self._web.place.profile), load_kept(self._web.place.path / agent.DIRECTORY)
+        profile = load_profile(self._web.place.profile)
+        kept = load_kept(self._web.place.path / agent.DIRECTORY)
         for services, (key, chain) in kept.certificates.items() if kept else ():
             if "portal" in services.split("+"):
                 return Client(profile, credentials=Credentials(profile.ca_file.read_bytes(), chain, key))

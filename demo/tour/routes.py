@@ -107,14 +107,18 @@ class DemoPages:
     """The routes. `watch` must run beside them, so that no page waits for a node that is down."""
 
     def __init__(self, demo: Demo, client: Client, handset: Handset) -> None:
-        self._demo, self._client, self._handset = demo, client, handset
+        self._demo = demo
+        self._client = client
+        self._handset = handset
         web = demo.web
         tls = ssl.create_default_context(cafile=web.place.path / CA_FILE)
         self._applications = [SampleApplication(e, demo.url, f"{web.url}/oidc", web.directory, tls) for e in SAMPLES]
         self._apps = Authenticators(web.directory / APPS_FILE, client)
         self._passkey = OperatorPasskey(web, client, self._apps, tls)
-        self._progress, self._visited_s = Progress(), -VISIT_S
-        self._program, self._marks = SampleProgram(), deque[Mark](maxlen=MARKS_KEPT)
+        self._progress = Progress()
+        self._visited_s = -VISIT_S
+        self._program = SampleProgram()
+        self._marks = deque[Mark](maxlen=MARKS_KEPT)
         self._program_problem = ""
         self._runs: dict[str, CommandRun] = {}  # the latest comes last
         self._states = dict.fromkeys(demo.endpoints, "Starting")
@@ -202,7 +206,8 @@ class DemoPages:
             try:
                 if self._program.is_wanted:
                     load_profile(profile)
-                    token, self._program_problem = await program_setup.new_token(self._client), ""
+                    token = await program_setup.new_token(self._client)
+                    self._program_problem = ""
                     await self._program.run(profile, token)
             except WatchwordError as error:
                 self._program_problem = str(error)
@@ -278,7 +283,8 @@ class DemoPages:
         return RedirectResponse("/", 303)
 
     async def _switch(self, request: Request) -> Response:
-        name, action = request.path_params["name"], request.path_params["action"]
+        name = request.path_params["name"]
+        action = request.path_params["action"]
         if name not in self._states or action not in (KILL, START):
             return Response(status_code=404)
         self._demo.switches.request(action, name)
@@ -289,7 +295,8 @@ class DemoPages:
 
     async def _run(self, request: Request) -> Response:
         """Start a backup or a drill, unless one is running."""
-        place, name = self._demo.web.place, request.path_params["name"]
+        place = self._demo.web.place
+        name = request.path_params["name"]
         (folder,) = shlex.split(shown_path(place.path / COMPANY / BACKUPS))
         if not (words := {"backup": ("backup", "create", folder), "drill": ("drill", "--stored")}.get(name)):
             return Response(status_code=404)
@@ -319,8 +326,10 @@ class DemoPages:
             return await self._start(request, f"The console was not opened: {why}")
 
     async def _vpn(self, request: Request) -> Response:
-        form, users = await request.form(), (VPN_MEMBER, VPN_OUTSIDER)
-        secret, user = str(form.get("secret", "")).strip(), str(form.get("user", ""))
+        form = await request.form()
+        users = (VPN_MEMBER, VPN_OUTSIDER)
+        secret = str(form.get("secret", "")).strip()
+        user = str(form.get("user", ""))
         connected = problem = ""
         if secret and user in users:
             try:
@@ -349,7 +358,8 @@ class DemoPages:
             return self._sample_page(application, "application.html", 503, problem=str(why))
 
     async def _handle_callback(self, application: SampleApplication, request: Request) -> Response:
-        query, sample = request.query_params, application.sample
+        query = request.query_params
+        sample = application.sample
         try:
             session = await application.finish(query.get("state", ""), query.get("code", ""))
         except NotSignedIn as why:

@@ -38,7 +38,9 @@ class SampleProgram:
         self.succeeded = self.failed = 0
         self.is_paused = False
         self._watched_until_s = 0.0
-        self._counter, self._request_id, self._has_failed = 0, secrets.token_hex(16), False
+        self._counter = 0
+        self._request_id = secrets.token_hex(16)
+        self._has_failed = False
 
     @property
     def is_wanted(self) -> bool:
@@ -57,7 +59,8 @@ class SampleProgram:
 
     async def _sign_in(self, client: Client, token: pyotp.HOTP) -> None:
         """The same request is sent until it is answered, since it may have used up its code. Each error counts."""
-        began_s, request_id = time.monotonic(), self._request_id
+        began_s = time.monotonic()
+        request_id = self._request_id
         try:
             result = await client.verify(USER, token.at(self._counter), request_id=request_id)
         except WatchwordError as error:
@@ -68,7 +71,8 @@ class SampleProgram:
         if request_id == self._request_id:
             self.succeeded += result.accepted
             self._counter += result.accepted or self._has_failed
-            self._request_id, self._has_failed = secrets.token_hex(16), False
+            self._request_id = secrets.token_hex(16)
+            self._has_failed = False
 
     def _note(self, began_s: float, failure: str) -> None:
         self.recent.append(Measurement(began_s, time.monotonic() - began_s, failure))

@@ -20,7 +20,8 @@ BODY_BYTES_MAX = 4096
 
 async def serve(demo: Demo, client: Client, handset: Handset) -> None:
     """Run until canceled."""
-    pages, address = DemoPages(demo, client, handset), urlsplit(demo.url)
+    pages = DemoPages(demo, client, handset)
+    address = urlsplit(demo.url)
     app = add_request_guard(Starlette(routes=pages.routes()), demo.url, demo.web.url)
     settings = uvicorn.Config(app, str(address.hostname), address.port or 0, log_config=None, lifespan="off", ws="none")
     await asyncio.gather(Server(settings).serve(), pages.watch(), pages.follow_progress(), pages.run_program())

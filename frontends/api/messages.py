@@ -72,7 +72,8 @@ def _merge(fields: dict[str, Any], message: Message, place: str) -> None:
         field: Any = next((each for each in message.DESCRIPTOR.fields if name in {each.name, each.json_name}), None)
         if field is None:
             raise _invalid(place + ascii(name)[1:-1][:NAME_SHOWN_MAX], "there is no such field", _SEE)
-        slot, path = field.containing_oneof or field, place + field.name
+        slot = field.containing_oneof or field
+        path = place + field.name
         if slot in seen:
             raise _invalid(path, "this field or its alternative appears twice", "remove one of them")
         seen.add(slot)
@@ -87,7 +88,8 @@ def _merge(fields: dict[str, Any], message: Message, place: str) -> None:
 
 def _merge_nested(field: FieldDescriptor, value: Any, message: Message, path: str) -> None:
     """No request of the API has a map or a well-known type, so each nested message is a JSON object."""
-    items, inner = value if field.is_repeated else [value], getattr(message, field.name)
+    items = value if field.is_repeated else [value]
+    inner = getattr(message, field.name)
     if not isinstance(items, list) or not all(isinstance(each, dict) for each in items):
         raise _invalid(path, f"must be {_expected(field)}", _SEE)
     for each in items:

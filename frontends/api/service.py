@@ -66,8 +66,10 @@ class Api:
 
     async def _call(self, request: Request) -> Response:
         scheme, _, key = request.headers.get("authorization", "").partition(" ")
-        key, address = key.strip() if scheme.lower() == "bearer" else "", address_of(request).partition("%")[0]
-        caller, method = (api_keys.digest_of(key), address), messages.METHODS[request.scope["path"]]
+        key = key.strip() if scheme.lower() == "bearer" else ""
+        address = address_of(request).partition("%")[0]
+        caller = (api_keys.digest_of(key), address)
+        method = messages.METHODS[request.scope["path"]]
         try:
             if caller not in self._accepted:
                 await self._check_key(key, address)

@@ -61,7 +61,8 @@ class StoreApp:
         return _answered(value=True)  # an iPhone's first contact, or a token for Google's push service
 
     async def _enroll(self, fields: Fields) -> Response:
-        serial, code = fields["serial"], fields["enrollment_credential"]
+        serial = fields["serial"]
+        code = fields["enrollment_credential"]
         key = b64decode(fields["pubkey"].replace(" ", "+").translate(_STANDARD), validate=True)
         enrolled = await self.cluster.enrol_phone(serial, code, key, request_id=self._request_id(fields))
         if enrolled.outcome != app.ActivateResponse.OUTCOME_ACTIVATED:

@@ -290,9 +290,11 @@ class ApplicationPages:
     @with_passkey
     async def console_application_form(self, request: Request, staff: Staff) -> Response:
         site, tables = await site_of(staff)
-        name, kind = request.query_params.get("name", ""), request.query_params.get("kind", "")
+        name = request.query_params.get("name", "")
+        kind = request.query_params.get("kind", "")
         if name in site.editable and (found := editable.application_of(name, tables["applications"][name])):
-            shown, details = (await names_of(staff)).get(name, name), editable.details_of(tables["applications"][name])
+            shown = (await names_of(staff)).get(name, name)
+            details = editable.details_of(tables["applications"][name])
             is_shared = bool(tables["applications"][name].get("single_sign_on"))
             entered = Entered(name, found, False, site.revision, shown, details)
             return self._form(
@@ -367,7 +369,9 @@ class ApplicationPages:
 
     async def _review(self, request: Request, staff: Staff, tables: Tables, entered: Entered) -> Response | None:
         """The page that asks first, if a change to an application lets users in more easily; or that page's lists."""
-        form, name, stored = await form_of(request), entered.name, tables.get("applications", {}).get(entered.name)
+        form = await form_of(request)
+        name = entered.name
+        stored = tables.get("applications", {}).get(entered.name)
         is_download = "download" in request.query_params
         if entered.is_new or stored is None or ("reviewed" in form and not is_download):
             return None
@@ -389,7 +393,8 @@ class ApplicationPages:
     @with_passkey
     async def console_application_ask(self, request: Request, staff: Staff) -> Response:
         """Ask before an application is removed, or its secret is replaced."""
-        name, site = request.query_params.get("name", ""), await staff.client.get_site()
+        name = request.query_params.get("name", "")
+        site = await staff.client.get_site()
         if name not in site.editable:
             return self.console.go(APPLICATIONS, staff.visit.but(next="", notice="application_fixed"))
         is_removal = request.query_params.get("do") == "remove"
@@ -399,7 +404,8 @@ class ApplicationPages:
     @signed_in
     async def console_application_done(self, request: Request, staff: Staff) -> Response:
         form = await form_of(request)
-        name, revision = form.get("name", ""), number_in(form, "revision")
+        name = form.get("name", "")
+        revision = number_in(form, "revision")
         request_id = self.console.request_id(form, form.get("do", ""), name)
         if form.get("do") == "remove":
             await staff.client.change_application(name, None, revision, request_id=request_id)
@@ -428,13 +434,17 @@ def _objection_in(error: errors.WatchwordError) -> dict[str, str]:
 
 def entered_in(form: Mapping[str, str], tables: Tables) -> Entered:
     """Pasted metadata adds to the entity IDs and URLs. An existing application keeps its kind of subject."""
-    kind, shown, is_new = form["kind"], " ".join(form.get("name", "").split()), "new" in form
+    kind = form["kind"]
+    shown = " ".join(form.get("name", "").split())
+    is_new = "new" in form
     name = form.get("id", "").strip() or id_for(shown)
-    peers, entity_ids = re.split(r"[\s,;]+", form.get("peers", "")), form.get("entity_ids", "").split()
+    peers = re.split(r"[\s,;]+", form.get("peers", ""))
+    entity_ids = form.get("entity_ids", "").split()
     saml = importing.typed(entity_ids, _distinct(peers)) if kind == "saml" and is_new else None
     if (metadata := form.get("metadata", "").strip()) and saml:
         with suppress(Unreadable):
-            saml, metadata = _with_metadata(saml, metadata, has_groups=bool(form.get("groups", "").strip())), ""
+            saml = _with_metadata(saml, metadata, has_groups=bool(form.get("groups", "").strip()))
+            metadata = ""
     stored = {} if is_new else tables.get("applications", {}).get(name, {})
     details = Details(
         saml.entity_ids if saml else _distinct(entity_ids),
@@ -448,7 +458,8 @@ def entered_in(form: Mapping[str, str], tables: Tables) -> Entered:
     checks_passwords = form.get("first_factor") != "application" if is_web else form.get("password") == "ldap"
     listed = editable.peers_of(stored) if stored and kind in KINDS_WITH_FIXED_PEERS else _distinct(peers)
     listed = saml.acs_urls if saml else listed
-    application, revision = Application(kind, listed, checks_passwords), number_in(form, "revision")
+    application = Application(kind, listed, checks_passwords)
+    revision = number_in(form, "revision")
     # Older nodes take only applications without details.
     is_simple = kind in KINDS_WITH_SECRET and not is_web and details == Details()
     has_details = not is_simple or (stored and editable.details_of(stored))
@@ -483,7 +494,10 @@ def _distinct(texts: list[str]) -> tuple[str, ...]:
 
 def objections_to(entered: Entered, tables: Tables) -> dict[str, str]:
     """Return what is wrong with the form, by field. `site_error` is about the site as a whole."""
-    found, name, application, details = {}, entered.name, entered.application, entered.details
+    found = {}
+    name = entered.name
+    application = entered.application
+    details = entered.details
     others = tables.get("applications", {})
     if not SECRET_NAME.fullmatch(name) or name.startswith(GENERATED):
         found["id"] = WRONG_NAME

@@ -56,7 +56,9 @@ class AuditPages:
 
 
 async def _read(search: Search, filters: dict[str, Any]) -> Found[AuditEvent]:
-    by, rule, kind = search.user("by"), search.asked.get("rule", ""), search.asked.get("kind", "")
+    by = search.user("by")
+    rule = search.asked.get("rule", "")
+    kind = search.asked.get("kind", "")
     kinds = change_labels.KINDS.get(kind, [kind] if kind else [])
     found = await search.staff.client.list_changes(ListChangesRequest(by=by, rule=rule, kinds=list(kinds), **filters))
     return Found(found.changes, found.next_page_token, found.coverage)

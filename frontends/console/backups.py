@@ -56,10 +56,13 @@ class BackupPages:
 
     @signed_in
     async def console_backups(self, request: Request, staff: Staff) -> Response:
-        site, clock = await machines_for(staff), staff.clock
+        site = await machines_for(staff)
+        clock = staff.clock
         health, trail = await asyncio.gather(health_for(staff, site), _drill_events(staff))
-        recovery, kit = health.recovery, site.kit if site.HasField("kit") else None
-        period, requested_ms = recovery.period, recovery.requested_ms or 0
+        recovery = health.recovery
+        kit = site.kit if site.HasField("kit") else None
+        period = recovery.period
+        requested_ms = recovery.requested_ms or 0
         folder = period.directory if period else "FOLDER"
         allowed = ("--allow", address) if (address := trusted_address_of(request)) else ()
         drills = drills_of(recovery, trail.changes)

@@ -53,7 +53,8 @@ class BrandingPages:
     @with_passkey
     async def console_branding(self, _: Request, staff: Staff) -> Response:
         site, tables = await site_of(staff)
-        table, issuer = tables.get("organization", {}), (await staff.client.get_settings()).issuer
+        table = tables.get("organization", {})
+        issuer = (await staff.client.get_settings()).issuer
         options = {each: table.get(each) for each in ("name", "contact", "accent_color", "logo_has_name")}
         present = ChangeBrandingRequest(replaces=site.revision, **options)
         present.issuer = issuer_for(present.name) if issuer == PRODUCT else issuer
@@ -116,12 +117,15 @@ def issuer_for(name: str) -> str:
 
 def _entered(form: Mapping[str, str], uploaded: bytes) -> tuple[ChangeBrandingRequest, Logo | None, dict[str, str]]:
     """Return the form's values, its new logo, and what is wrong by field. The cluster checks the texts."""
-    objections, logo, color = {}, None, form.get("accent_color", DEFAULT_ACCENT).lower()
+    objections = {}
+    logo = None
+    color = form.get("accent_color", DEFAULT_ACCENT).lower()
     if not COLOR.fullmatch(color):
         objections["accent_color"], color = OBJECTIONS["accent_color"], DEFAULT_ACCENT
     elif (darker := readable(color, WHITE)) != color:
         objections["accent_color"], color = translated(TOO_LIGHT) % {"color": color}, darker
-    removes_logo, earlier = "remove_logo" in form and not uploaded, form.get("upload", "")
+    removes_logo = "remove_logo" in form and not uploaded
+    earlier = form.get("upload", "")
     if (uploaded or earlier) and not removes_logo and (logo := _raster_image(uploaded, earlier)) is None:
         objections["logo"] = OBJECTIONS["logo"]
     wanted = ChangeBrandingRequest(

@@ -62,7 +62,8 @@ class CallerPages:
     @signed_in
     async def console_caller_challenged(self, request: Request, staff: Staff) -> Response:
         form = await form_of(request)
-        user, method = form.get("user", ""), "APP" if form.get("method") == "app" else "TEXT_MESSAGE"
+        user = form.get("user", "")
+        method = "APP" if form.get("method") == "app" else "TEXT_MESSAGE"
         if form.get("method") == "word":
             check = await staff.client.begin_caller_check(user, request_id=self.console.request_id(form, user, "word"))
             return self.console.page("verify-word", staff, user=user, portal=check.portal_url, checked=None)
@@ -77,14 +78,16 @@ class CallerPages:
     @signed_in
     async def console_caller_word(self, request: Request, staff: Staff) -> Response:
         form = await form_of(request)
-        user, word = form.get("user", ""), form.get("word", "")
+        user = form.get("user", "")
+        word = form.get("word", "")
         request_id = self.console.request_id(form, user, word)
         checked = await staff.client.finish_caller_check(user, word, request_id=request_id)
         return self.console.page("verify-word", staff, user=user, checked=checked)
 
     @signed_in
     async def console_caller_approval(self, request: Request, staff: Staff) -> Response:
-        user, found = request.query_params.get("user", ""), None
+        user = request.query_params.get("user", "")
+        found = None
         with suppress(errors.InvalidArgument):
             found = await staff.client.await_(request.query_params.get("challenge", ""), timeout_s=LOOK_S)
         if found is None:

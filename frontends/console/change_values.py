@@ -49,7 +49,8 @@ def rows(event: AuditEvent, applications: Mapping[str, str]) -> list[Row]:
             or ("…" if change.unchanged else translated(_NONE))
             for side in (change.old, change.new)
         )
-        old, new = "" if is_whole and is_new else old, "" if is_whole and is_gone else new
+        old = "" if is_whole and is_new else old
+        new = "" if is_whole and is_gone else new
         found.append(Row(_label(event.kind, change.field), old, new, _note(change)))
     return found
 

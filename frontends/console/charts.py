@@ -93,7 +93,8 @@ def breakdowns(period: HourOfSignIns, since_ms: int, names: Mapping[str, str]) -
     def labeled(counts: Mapping[int, int], labels: Mapping[int, str]) -> list[tuple[str, int, int]]:
         return [(translated(labels[key]), count, key) for key, count in counts.items() if key in labels]
 
-    spellings, applications = dict[str, str](), Counter[str]()
+    spellings = dict[str, str]()
+    applications = Counter[str]()
     for each in period.applications:
         name = names.get(each.application.casefold(), each.application)
         applications[spellings.setdefault(name.casefold(), name)] += each.accepted + each.rejected

@@ -53,11 +53,9 @@ async def _enrollment(staff: Staff) -> Enrollment:
         request.states.append(but)
         return total - (await staff.client.find_people(request)).total
 
-    without, disabled, of_staff = (
-        console.PERSON_STATE_NO_FACTOR,
-        console.PERSON_STATE_DISABLED,
-        console.PERSON_STATE_STAFF,
-    )
+    without = console.PERSON_STATE_NO_FACTOR
+    disabled = console.PERSON_STATE_DISABLED
+    of_staff = console.PERSON_STATE_STAFF
     users, unenrolled, others, others_without = await asyncio.gather(
         count(but=disabled), count(without, but=disabled), count(but=of_staff), count(without, but=of_staff)
     )

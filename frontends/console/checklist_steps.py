@@ -142,7 +142,9 @@ def is_testing(site: ListMachinesResponse, check_ms: int) -> bool:
 
 
 def _step(name: str, facts: Facts) -> Step:
-    status, site, topic = facts.status, facts.site, TOPICS[name]
+    status = facts.status
+    site = facts.site
+    topic = TOPICS[name]
     if status is None or site is None:
         return Step(State.UNKNOWN, NO_ANSWER, "watchword status")
     match name:

@@ -41,7 +41,8 @@ async def _groups(staff: Staff, text: str, *, source: str = "", with_source: boo
     """Groups with exactly this name come first, or thousands that contain it could hide them."""
     typed_source, colon, name = text.partition(":")
     if colon and not source and (typed_source == LOCAL or typed_source.partition("-")[0] == "directory"):
-        text, within = name.strip(), typed_source
+        text = name.strip()
+        within = typed_source
     else:
         within = source
     request = partial(ListGroupsRequest, source=within, page_size=SHOWN + 1, with_unused=True)

@@ -149,7 +149,8 @@ class ConnectorPages:
     async def console_run_approved(self, request: Request, staff: Staff) -> Response:
         """Approve exactly the run that the page showed."""
         form = await form_of(request)
-        name, run = form.get("name", ""), form.get("run", "")
+        name = form.get("name", "")
+        run = form.get("run", "")
         await staff.client.approve_connector(name, run, request_id=self.console.request_id(form, name, run))
         return self.console.back(staff.visit, "disconnecting" if form.get("disconnects") else "approved")
 

@@ -41,7 +41,8 @@ class DeletedUserPages:
 
     @signed_in
     async def console_deleted(self, request: Request, staff: Staff) -> Response:
-        text, chosen = request.query_params.get("text", "").strip(), request.query_params.get("id", "")
+        text = request.query_params.get("text", "").strip()
+        chosen = request.query_params.get("id", "")
         users = [
             each
             for each in reversed(await staff.client.list_deleted_users())

@@ -18,13 +18,18 @@ class Device(NamedTuple):
 def device_of(token: administration.Token) -> Device:
     """Describe a device. The Watchword app is stored as a passkey, but is a different method."""
     if token.type == administration.TOKEN_TYPE_STORE_APP:
-        kind, icon = said("Approval app"), "APP"
+        kind = said("Approval app")
+        icon = "APP"
     elif token.HasField("app"):
-        kind, icon = said("Watchword app"), "APP"
+        kind = said("Watchword app")
+        icon = "APP"
     elif token.type == administration.TOKEN_TYPE_PASSKEY:
-        kind, icon = said("Passkey"), "PASSKEY"
+        kind = said("Passkey")
+        icon = "PASSKEY"
     elif token.serial:
-        kind, icon = said("Hardware token"), "TOKEN"
+        kind = said("Hardware token")
+        icon = "TOKEN"
     else:
-        kind, icon = said("Authenticator app"), "CODE"
+        kind = said("Authenticator app")
+        icon = "CODE"
     return Device(token.name or token.serial or translated(kind), translated(kind), icon, token)

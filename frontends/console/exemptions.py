@@ -62,7 +62,8 @@ _CONDITION: Final = re.compile(f"(?:^|(?<=; ))(?:{'|'.join(CONDITIONS)})(?=:|$)"
 def in_words(columns: Sequence[str], cells: Sequence[str], labels: Mapping[str, str]) -> tuple[str, ...]:
     """A row with the reader's words in place of keywords. `labels` are the names of the applications."""
     row = dict(zip(columns, cells, strict=True))
-    name, others = row["application"], translated(said("All other applications"))
+    name = row["application"]
+    others = translated(said("All other applications"))
     row["application"] = others if name == "*" else labels.get(name, name)
     row["cause"] = translated(CAUSES.get(row["cause"], row["cause"]))
     if row.get("risk") in RISKS:

@@ -96,7 +96,8 @@ class GroupPages:
 
     @signed_in
     async def console_group(self, request: Request, staff: Staff) -> Response:
-        name, source = request.query_params.get("name", ""), request.query_params.get("source", LOCAL)
+        name = request.query_params.get("name", "")
+        source = request.query_params.get("source", LOCAL)
         wanted = request_of("", name, "", source)
         wanted.page_token = request.query_params.get("page", "")
         try:

@@ -34,7 +34,8 @@ class LocalUserPages:
     @with_passkey
     async def console_local_set(self, request: Request, staff: Staff) -> Response:
         form = await form_of(request)
-        user, local = (await staff.client.get_user(form.get("user", ""))).user.user_id, "remove" not in form
+        user = (await staff.client.get_user(form.get("user", ""))).user.user_id
+        local = "remove" not in form
         if local and (notice := await self._objection(user)):
             return self.console.back(staff.visit, notice)
         await staff.client.set_local(

@@ -143,4 +143,5 @@ def _drop_dead_links(tokens: list[Token], folder: str) -> None:
             is_relative = bool(path) and not _SCHEME.match(path)
             is_dead = is_relative and posixpath.normpath(posixpath.join(folder, path)) not in files()
         if is_dead and token.type in ("link_open", "link_close"):
-            token.tag, token.attrs = "span", {}
+            token.tag = "span"
+            token.attrs = {}

@@ -30,7 +30,8 @@ class Overview:
     @signed_in
     async def console_fraud_reviewed(self, request: Request, staff: Staff) -> Response:
         form = await form_of(request)
-        user, at_ms = form.get("user", ""), number_in(form, "at_ms")
+        user = form.get("user", "")
+        at_ms = number_in(form, "at_ms")
         await staff.client.review_fraud_report(user, at_ms, request_id=self.console.request_id(form, "review", user))
         return self.console.back(staff.visit, "fraud_reviewed")
 
@@ -38,7 +39,8 @@ class Overview:
     async def console_overview(self, request: Request, staff: Staff) -> Response:
         days = asked if (asked := number_in(request.query_params, "days")) in charts.PERIODS else 1
         edges = charts.edges_of(days, staff.clock)
-        found, names = await staff.client.get_overview(since_ms=edges[0]), await names_of(staff)
+        found = await staff.client.get_overview(since_ms=edges[0])
+        names = await names_of(staff)
         bars = charts.bars_of(found, edges, staff.clock)
         since_ms = max(edges[0], charts.counted_since_ms(found))
         health = await health_for(staff, await machines_for(staff))

@@ -164,7 +164,8 @@ def with_passkey(page: Page) -> Page:
 
     @functools.wraps(page)
     async def checked(self: Any, request: Request, staff: Staff) -> Response:
-        console, visit = cast("Console", self.console), staff.visit
+        console = cast("Console", self.console)
+        visit = staff.visit
         if not staff.is_operator:
             return console.back(visit.but(next=""), "not_allowed")
         if not console.has_passkey(visit):

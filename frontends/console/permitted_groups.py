@@ -64,7 +64,8 @@ class PermittedGroupPages:
     @signed_in
     @with_passkey
     async def console_permitted_form(self, request: Request, staff: Staff) -> Response:
-        name, (_, tables) = request.query_params.get("name", ""), await site_of(staff)
+        name = request.query_params.get("name", "")
+        (_, tables) = await site_of(staff)
         if (options := tables.get("applications", {}).get(name)) is None:
             return self._gone(staff)
         rules = await asyncio.to_thread(rule_texts.rules_in, (await staff.client.get_rules()).file)
@@ -88,12 +89,15 @@ class PermittedGroupPages:
 
     @signed_in
     async def console_permitted_previewed(self, request: Request, staff: Staff) -> Response:
-        form, (site, tables) = await form_of(request), await site_of(staff)
-        name, found = form.get("name", ""), await staff.client.get_rules()
+        form = await form_of(request)
+        (site, tables) = await site_of(staff)
+        name = form.get("name", "")
+        found = await staff.client.get_rules()
         if (options := tables.get("applications", {}).get(name)) is None:
             return self._gone(staff)
         rules = await asyncio.to_thread(rule_texts.rules_in, found.file)
-        pair, is_limited = rule_texts.pair_for(rules, name), form.get("who") != "everyone"
+        pair = rule_texts.pair_for(rules, name)
+        is_limited = form.get("who") != "everyone"
         typed = tuple(dict.fromkeys(filter(None, map(str.strip, form.get("groups", "").splitlines()))))
         change = Change(name, typed * is_limited, site.revision, found.revision, pair)
         pair_names = [rules[each]["name"] for each in pair]
@@ -129,7 +133,8 @@ class PermittedGroupPages:
         change = self.console.site.forms.open(SEALED, (await form_of(request)).get("change", ""), Change)
         if change is None:
             return self.console.go(APPLICATIONS, staff.visit.but(next="", notice="changed_meanwhile"))
-        page, found = address(APPLICATION, name=change.name), await staff.client.get_rules()
+        page = address(APPLICATION, name=change.name)
+        found = await staff.client.get_rules()
         if (found.revision, (await staff.client.get_site()).revision) != (change.rules_revision, change.site_revision):
             return self.console.go(page, staff.visit.but(next="", notice="changed_meanwhile"))
         saved = await staff.client.permit_groups(change.name, change.groups, change.site_revision)

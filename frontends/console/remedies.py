@@ -93,7 +93,8 @@ def for_device(token: Token, may: Iterable[int]) -> list[Button]:
 
     A token with a serial number is unassigned rather than deleted, so that it can be given to another user.
     """
-    is_pending, is_active = token.state == TOKEN_STATE_PENDING, token.state == TOKEN_STATE_ACTIVE
+    is_pending = token.state == TOKEN_STATE_PENDING
+    is_active = token.state == TOKEN_STATE_ACTIVE
     idle = {
         console.REMEDY_CONFIRM_TOKEN: not is_pending,
         console.REMEDY_RESYNC_TOKEN: is_pending or not token.digits,
@@ -127,7 +128,8 @@ def is_for_operators(problem: Hindrance, may: Iterable[int], *, for_staff: bool)
 
 def further(shown: Iterable[Button], may: Iterable[int], user: User) -> list[Button]:
     """Return the other actions for the user in a fixed order, omitting those that would have no effect."""
-    labels, is_enabled = {each.label for each in shown}, user.state != USER_STATE_DISABLED
+    labels = {each.label for each in shown}
+    is_enabled = user.state != USER_STATE_DISABLED
     has_phone = user.person.phone or user.person.backup_phone or user.phone_delay.phones
     idle = {
         console.REMEDY_UNLOCK: not user.lockout.locked and not user.locked_without_password_until_ms,

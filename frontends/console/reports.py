@@ -112,7 +112,8 @@ class Reports:
         first, last = period(query, staff.clock)
         wanted = request_of(kind, query, staff.clock)
         wanted.page_size, wanted.page_token = SHOWN, query.get("page", "")
-        problem, found = "", console.GetReportResponse()
+        problem = ""
+        found = console.GetReportResponse()
         try:
             found = await staff.client.get_report(wanted)
         except errors.NotAllowed:

@@ -63,7 +63,8 @@ def _comments_of(block: str) -> str:
 
 def _blocks_in(file: bytes) -> tuple[str, list[str]]:
     """Split the file into what precedes the rules, and each rule with the comments above it."""
-    text, rules = repaired(settings_in(file)), toml_of(file).get("rules", [])
+    text = repaired(settings_in(file))
+    rules = toml_of(file).get("rules", [])
     starts = [each.start() for each in _START.finditer(text)]
     blocks = [text[start:end] for start, end in zip(starts, (*starts[1:], len(text)), strict=False)]
     head = text[: starts[0]] if starts else text
@@ -99,7 +100,8 @@ def rule_of(form: Mapping[str, str], methods: Sequence[str]) -> Rule:
 
 def _results_of(form: Mapping[str, str], *, continues: bool) -> dict[str, str]:
     """A rule that continues must state even a default. For any other, no later rule counts, so the defaults apply."""
-    remember, unenrolled = form.get("remembering", ""), form.get("unenrolled", "")
+    remember = form.get("remembering", "")
+    unenrolled = form.get("unenrolled", "")
     if remember not in {LATER, NEVER}:
         remember = form.get("remember", "").strip() or " " * (remember == PERIOD)  # a missing period is refused
     omitted = {LATER} if continues else {LATER, NEVER, "email-link"}

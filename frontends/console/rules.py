@@ -107,7 +107,8 @@ class RulePages:
     @signed_in
     async def console_rules_explained(self, request: Request, staff: Staff) -> Response:
         asked = {name: request.query_params.get(name, "").strip() for name in ("user", "application", "address")}
-        found, labels = None, await labels_of(staff)
+        found = None
+        labels = await labels_of(staff)
         application = id_of(asked["application"], labels)
         asked["application"] = labels.get(application, application)
         if asked["user"] and asked["application"]:
@@ -156,7 +157,8 @@ class RulePages:
 
     @signed_in
     async def console_rule_previewed(self, request: Request, staff: Staff) -> Response:
-        form, (found, rules) = await form_of(request), await _present(staff)
+        form = await form_of(request)
+        (found, rules) = await _present(staff)
         if number_in(form, "revision") != found.revision:
             return self._outdated(staff)
         removed = _index(form.get("rule", ""), len(rules))
@@ -191,7 +193,8 @@ class RulePages:
         file = await asyncio.to_thread(rule_texts.edited, found.file, edit)
         checked = await reviews.tried(staff, ProposedChange(file))
         rules = await asyncio.to_thread(rule_texts.rules_in, file)
-        count, labels = len(rules) - len(before) + (edit.removed is not None), await labels_of(staff)
+        count = len(rules) - len(before) + (edit.removed is not None)
+        labels = await labels_of(staff)
         return self.console.page(
             "rules-preview",
             staff,

@@ -80,7 +80,8 @@ class SettingsPages:
     @signed_in
     async def console_settings_preview(self, request: Request, staff: Staff) -> Response:
         """Preview the changes without applying them."""
-        form, found = await form_of(request), await staff.client.get_settings()
+        form = await form_of(request)
+        found = await staff.client.get_settings()
         changes = [
             Changed(name, DECLARATIONS[name].label, before, after, WARNINGS.get((name, after), ""))
             for name in FIELDS
@@ -92,7 +93,8 @@ class SettingsPages:
 
     @signed_in
     async def console_settings_done(self, request: Request, staff: Staff) -> Response:
-        form, wanted = await form_of(request), Settings()
+        form = await form_of(request)
+        wanted = Settings()
         try:
             for name in FIELDS.keys() & form.keys():
                 set_text(wanted, name, form[name])
@@ -105,12 +107,14 @@ class SettingsPages:
 
 def line(found: Settings, name: str) -> Line:
     declared = DECLARATIONS[name]
-    choices, allowed = tuple(choices_of(FIELDS[name])), declared.allowed
+    choices = tuple(choices_of(FIELDS[name]))
+    allowed = declared.allowed
     numbers = (*allowed, int(declared.initial)) if isinstance(allowed, Range) and not choices else ()
     limits = tuple(_duration(each) if name.endswith("_ms") else str(each) for each in numbers)
     is_unsafe = bool(declared.risk) and getattr(found, name) == declared.default
     value = text_of(found, name)
-    is_fixed, needs_passkey = declared.needs is Needs.CERTIFICATE, declared.needs is Needs.PASSKEY
+    is_fixed = declared.needs is Needs.CERTIFICATE
+    needs_passkey = declared.needs is Needs.PASSKEY
     return Line(name, declared.label, value, choices, is_fixed, needs_passkey, HINTS[name], limits, is_unsafe)
 
 
@@ -123,7 +127,8 @@ def choices_of(field: FieldDescriptor) -> Mapping[str, int]:
 
 def text_of(found: Settings, name: str) -> str:
     """Format a setting's value for display: `15 min`, `on`, `required`."""
-    field, value = FIELDS[name], getattr(found, name)
+    field = FIELDS[name]
+    value = getattr(found, name)
     if field.enum_type is not None:
         known = field.enum_type.values_by_number.get(value)
         return _choice(field, known.name) if known else str(value)
@@ -155,7 +160,8 @@ def _duration(value_ms: int) -> str:
 
 def set_text(wanted: Settings, name: str, text: str) -> None:
     """Parse `text` into the setting `name` of `wanted`. Raises ValueError if it is invalid."""
-    field, text = FIELDS[name], text.strip()
+    field = FIELDS[name]
+    text = text.strip()
     if choices := choices_of(field):
         if text not in choices:
             raise ValueError(name)

@@ -44,7 +44,8 @@ class ConsoleSignIn:
 
     async def console_code_sent(self, request: Request, visit: ConsoleVisit) -> Response:
         form = await form_of(request)
-        user, code = form.get("user", "").strip(), without_separators(form.get("code", ""))
+        user = form.get("user", "").strip()
+        code = without_separators(form.get("code", ""))
         if not user or not code:
             return self.console.go(SIGN_IN, visit.but(notice="no_code"))
         async with self.console.site.admitted(request, APPLICATION, user):

@@ -32,7 +32,8 @@ class SignInPages:
 
     @signed_in
     async def console_sign_ins(self, request: Request, staff: Staff) -> Response:
-        search, token = await Search.of(SIGN_INS, request, staff), request.query_params.get("page", "")
+        search = await Search.of(SIGN_INS, request, staff)
+        token = request.query_params.get("page", "")
         return self.console.page(
             "sign-ins",
             staff,

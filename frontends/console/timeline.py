@@ -24,7 +24,8 @@ class Stretch(NamedTuple):
 
 def stretches_of(period: Period) -> list[Stretch]:
     """The period from its beginning to its end. Restorable times are rounded inward to seconds, as in `status`."""
-    found, kit_ms = [Stretch("gap", first, _up(last)) for first, last in period.gaps], period.earlier_kit_before_ms or 0
+    found = [Stretch("gap", first, _up(last)) for first, last in period.gaps]
+    kit_ms = period.earlier_kit_before_ms or 0
     for first, last in period.parts:
         if first < kit_ms:
             found.append(Stretch("earlier-kit", _up(first), max(_up(first), min(last, kit_ms))))

@@ -63,7 +63,8 @@ class Upload(NamedTuple):
     defaults: dict[str, str]
 
     def read(self, answers: Answers) -> TokenFile:
-        key, defaults = key_of(self.key) or None, TokenDefaults(**self.defaults)
+        key = key_of(self.key) or None
+        defaults = TokenDefaults(**self.defaults)
         with SourceFile(Path("upload"), data=self.data) as source:
             return read_tokens(
                 source, TokenMapping(key=key, password=self.password, defaults=defaults, answers=answers)
@@ -92,7 +93,8 @@ class TokenImportPages:
         parts = await parts_of(request)
         data = parts.pop("file", b"")
         form = {name: value.decode(errors="replace") for name, value in parts.items()}
-        forms, purpose = self.console.site.forms, f"token import {sha256(staff.visit.session).hexdigest()}"
+        forms = self.console.site.forms
+        purpose = f"token import {sha256(staff.visit.session).hexdigest()}"
         upload = forms.open(purpose, form["upload"], Upload) if "upload" in form else _upload_in(form, data)
         if upload is None or len(upload.data) > FILE_BYTES_MAX:
             return self._page(staff.noting("import_too_large" if upload else "upload_over"))

@@ -31,7 +31,8 @@ class TokenStock:
     @signed_in
     async def console_tokens(self, request: Request, staff: Staff) -> Response:
         """List the stock, or find any token by its serial number."""
-        serial, page = typed_serial(request.query_params.get("serial", "")), request.query_params.get("page", "")
+        serial = typed_serial(request.query_params.get("serial", ""))
+        page = request.query_params.get("page", "")
         try:
             if serial:
                 found = ListTokensResponse(tokens=[await staff.client.find_token(serial)])
@@ -51,7 +52,8 @@ class TokenStock:
     @signed_in
     async def console_token_assigned(self, request: Request, staff: Staff) -> Response:
         form = await form_of(request)
-        serial, user = form.get("serial", ""), form.get("user", "").strip()
+        serial = form.get("serial", "")
+        user = form.get("user", "").strip()
         try:
             await staff.client.assign_token(serial, user, request_id=self.console.request_id(form, serial, user))
         except errors.InvalidArgument:

@@ -98,7 +98,8 @@ class Search:
 
     def _unknown(self) -> list[str]:
         """Return the fields whose text names nothing that is known."""
-        application, address = self.asked.get("application", "").casefold(), self.asked.get("address", "")
+        application = self.asked.get("application", "").casefold()
+        address = self.asked.get("address", "")
         known = {"", UNNAMED, "portal", "console", *(each.casefold() for pair in self.names.items() for each in pair)}
         return [
             *(name for name, meant in self.users.items() if not meant.user_id),
@@ -118,7 +119,8 @@ class Search:
 
     def periods(self) -> dict[str, str]:
         """Return the links to the same search in the usual periods, by their labels."""
-        today, links = self.staff.clock.now.date(), {}
+        today = self.staff.clock.now.date()
+        links = {}
         others = {name: text for name, text in self.asked.items() if name not in TIMES}
         for label, days in PERIODS.items():
             first, last = (str(today - timedelta(days=each)) for each in days)
@@ -127,8 +129,10 @@ class Search:
 
     def _filters(self) -> dict[str, Any]:
         """Return the fields that both kinds of requests have. Raises ValueError or OverflowError for a wrong date."""
-        asked, clock = self.asked, self.staff.clock
-        since_ms, until_ms = self.exact_ms("since"), self.exact_ms("until")
+        asked = self.asked
+        clock = self.staff.clock
+        since_ms = self.exact_ms("since")
+        until_ms = self.exact_ms("until")
         if "first" in asked:
             since_ms = clock.start_ms(date.fromisoformat(asked["first"]))
         if "last" in asked:

@@ -99,7 +99,8 @@ class UserChange:
             if entry.value:
                 setattr(person, name, entry.value)
         user = entries["user"] = Entry(form.get("user", "").strip(), "")
-        notice, welcome = "not_saved", "welcome" in form
+        notice = "not_saved"
+        welcome = "welcome" in form
         if not any(each.objection for each in entries.values()):
             change = people.PersonChange(
                 user_id=user.value, presence=people.PRESENCE_NEW, person=person, welcome=welcome

@@ -126,7 +126,8 @@ class UserForms:
     async def console_bypass_given(self, request: Request, staff: Staff) -> Response:
         """Issue a bypass. There is no redirect, so no cookie or URL has the code. Reloading shows the same code."""
         form = await form_of(request)
-        user, reason = form.get("user", ""), form.get("reason", "").strip()
+        user = form.get("user", "")
+        reason = form.get("reason", "").strip()
         if not reason:
             return self.console.back(staff.visit, "reason_missing")
         use = await _bypass_use(staff, user)
@@ -145,7 +146,8 @@ class UserForms:
     @signed_in
     async def console_block_sent(self, request: Request, staff: Staff) -> Response:
         form = await form_of(request)
-        user, reason = form.get("user", ""), form.get("reason", "").strip()
+        user = form.get("user", "")
+        reason = form.get("reason", "").strip()
         if not reason:
             return self.console.back(staff.visit, "reason_missing")
         await staff.client.block_user(
@@ -155,10 +157,12 @@ class UserForms:
 
     @signed_in
     async def console_ask(self, request: Request, staff: Staff) -> Response:
-        name, query = request.path_params["asked"], request.query_params
+        name = request.path_params["asked"]
+        query = request.query_params
         if name not in FORMS:
             return self.console.back(staff.visit.but(next=""), "")
-        user, token = query.get("user", ""), query.get("token", "")
+        user = query.get("user", "")
+        token = query.get("token", "")
         tokens = (await staff.client.get_user(user)).tokens if token else ()
         device = next((device_of(each) for each in tokens if each.token_id == token), None)
         if token and device is None:
@@ -170,8 +174,11 @@ class UserForms:
 
     @signed_in
     async def console_answered(self, request: Request, staff: Staff) -> Response:
-        name, form = request.path_params["asked"], await form_of(request)
-        user, token, client = form.get("user", ""), form.get("token", ""), staff.client
+        name = request.path_params["asked"]
+        form = await form_of(request)
+        user = form.get("user", "")
+        token = form.get("token", "")
+        client = staff.client
         if name not in FORMS:
             return self.console.back(staff.visit.but(next=""), "")
         typed = {each.name: without_separators(form.get(each.name, "")) for each in FORMS[name].fields}

@@ -108,7 +108,8 @@ class UserListPages:
         try:
             found = await staff.client.find_people(wanted)
         except errors.InvalidArgument:
-            found, problem = console.FindPeopleResponse(), "not_found"
+            found = console.FindPeopleResponse()
+            problem = "not_found"
         given = {name for name, value in query.items() if value}
         # This page's own form also sends its empty fields, and redirects only if there is exactly one match.
         if given == {"text"} and (query.keys() == given or found.total == 1) and (only := meant(wanted.text, found)):

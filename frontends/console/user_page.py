@@ -147,7 +147,8 @@ class UserPage:
         change, notice = CHANGES.get(form.get("do", ""), (None, ""))
         if change is None:
             return self.console.back(staff.visit, "")
-        user, token = form.get("user", ""), form.get("token", "")
+        user = form.get("user", "")
+        token = form.get("token", "")
         await change(staff.client, user, token, self.console.request_id(form, form["do"], user, token))
         return self.console.back(staff.visit, notice)
 

@@ -9,7 +9,8 @@ import xlsxwriter
 from starlette.responses import Response
 
 MEDIA_TYPE: Final = "application/vnd.openxmlformats-officedocument.spreadsheetml.sheet"
-WIDTH_MIN, WIDTH_MAX = 12, 50
+WIDTH_MIN = 12
+WIDTH_MAX = 50
 ROWS_MAX: Final = 50_000
 
 Cell = str | int | datetime | None

@@ -42,7 +42,8 @@ class NotAsked(Exception):
     """A request that is rejected without a response to Microsoft. `reason` is logged, and `sentences` are shown."""
 
     def __init__(self, reason: str, *sentences: str) -> None:
-        self.reason, self.sentences = reason, sentences
+        self.reason = reason
+        self.sentences = sentences
         super().__init__(reason)
 
 
@@ -97,7 +98,8 @@ def asked(form: Mapping[str, str], options: EntraOptions, cloud: Cloud) -> tuple
         )
     if "openid" not in form.get("scope", "").split():
         raise NotAsked("other_scope", said("Microsoft sent a request that this server doesn’t support."), ASK_HELPDESK)
-    nonce, state = form.get("nonce", ""), form.get("state")
+    nonce = form.get("nonce", "")
+    state = form.get("state")
     if not 0 < len(nonce) <= NONCE_MAX or len(state or "") > STATE_MAX:
         raise NotAsked("no_nonce" if not nonce else "too_long", said("The request is incomplete."), BEGIN_AGAIN)
     acr, wanted = _wanted(form.get("claims", ""))

@@ -93,7 +93,8 @@ class Graph:
         for each in policy.get("authenticationMethodConfigurations", ()):
             setting = each.get("openIdConnectSetting") or {}
             if setting.get("discoveryUrl") == discovery:
-                name, application = each.get("displayName") or "", each.get("appId") or ""
+                name = each.get("displayName") or ""
+                application = each.get("appId") or ""
                 enabled = each.get("state") == "enabled"
                 return Method(each["id"], name, setting.get("clientId") or "", application, enabled)
         return None
@@ -122,7 +123,8 @@ class Graph:
             for _ in range(TRIES):
                 asked = [_in_batch(*each) for each in left.values()]
                 answer = await self._call("POST", f"{self._root}/$batch", {"requests": asked})
-                wait_s, has_expired = 0.0, False
+                wait_s = 0.0
+                has_expired = False
                 for each in answer["responses"]:
                     if each["status"] in BUSY:
                         wait_s = max(wait_s, _wait_s(each.get("headers") or {}))

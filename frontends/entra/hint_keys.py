@@ -18,7 +18,8 @@ from frontends.errors import ConfigurationError
 KEPT_S = 86_400.0
 RETRY_S = 60.0  # in the background, after a failure
 # The minimum time between fetches for unknown keys, since anyone can send a hint with a made-up key ID.
-PAUSE_S, PAUSE_AFTER_FAILURE_S = 10.0, 1.0
+PAUSE_S = 10.0
+PAUSE_AFTER_FAILURE_S = 1.0
 WAIT_S_MAX = 8.0  # how long a sign-in waits for a fetch; below load balancers' timeouts
 DOCUMENT_BYTES_MAX = 1 << 20
 

@@ -34,7 +34,8 @@ TOKEN_S = VALID_S + 300  # counted from the moment when the page was shown
 def entra_service(options: EntraOptions, site: WebSite) -> WebService:
     """Build the routes. Raises ConfigurationError."""
     cloud = cloud_of(options)
-    stand_in, access = options.stand_in, http_access(options, site.directory, "entra.")
+    stand_in = options.stand_in
+    access = http_access(options, site.directory, "entra.")
     hint_keys: HintKeys = (
         FileKeys(site.directory / stand_in.keys_file) if stand_in else MicrosoftKeys(cloud.discovery, site.log, access)
     )
@@ -161,7 +162,8 @@ class EntraPages:
         wanted = msgspec.msgpack.decode(answered.question.context, type=EntraRequest)
         if not answered.accepted or not answered.method:  # Microsoft takes any token for a second factor
             return self._back("web/pages/onward.html", wanted, error="access_denied")
-        sign_ins, address = self.site.sign_ins, sign_in_address(request)
+        sign_ins = self.site.sign_ins
+        address = sign_in_address(request)
         is_bound = not wanted.unbound or await finishing.bind(sign_ins, address, answered, wanted.unbound)
         terms = finishing.ApplicationTerms(frozenset(answered.question.methods), unsuitable=not is_bound)
         found = await exchange.conclude(answered, terms)

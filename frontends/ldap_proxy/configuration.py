@@ -71,7 +71,8 @@ class Configuration:
 
 def load_configuration(path: Path) -> Configuration:
     """Read and check a configuration file and the files that it names. Raises ConfigurationError."""
-    options, base = load_options(path, Options, MANUAL), path.absolute().parent
+    options = load_options(path, Options, MANUAL)
+    base = path.absolute().parent
     with errors_in(path):
         return Configuration(
             options=options,

@@ -81,7 +81,10 @@ async def serve(context: Context, accepted: socket.socket) -> None:
 
 class Connection:
     def __init__(self, context: Context, client: ApplicationStream, idle: asyncio.Timeout) -> None:
-        self._context, self._client, self._idle, self._log = context, client, idle, context.log
+        self._context = context
+        self._client = client
+        self._idle = idle
+        self._log = context.log
         self._upstream: Stream | None = None
         self._relaying: asyncio.Task[None] | None = None
         self._is_bound = False
@@ -150,7 +153,8 @@ class Connection:
     async def _bind(self, request: Message, bind: Bind) -> bytes:
         """Return the response: the directory's own, unless the name, the password or the second factor is wrong."""
         self._note_activity(self._context.application.options.timeout_s)
-        options, listed = self._context.application.options, self._context.application.service_account(bind.name)
+        options = self._context.application.options
+        listed = self._context.application.service_account(bind.name)
         is_own = not bind.name or bool(listed) or self._context.application.is_checked_account(bind.name)
         # An application searches with its own account for known users, too, so that bind must not wait behind others.
         arrival = Arrival(options.name, bind.name, within(WAIT_S), has_begun=is_own, has_left=self._has_left)
@@ -192,7 +196,8 @@ class Connection:
 
     async def _bind_user(self, request: Message, bind: Bind) -> bytes:
         """Translate a user's bind. Its connection to the directory is kept only if the sign-in ends in `Accept`."""
-        options, loop = self._context.application.options, asyncio.get_running_loop()
+        options = self._context.application.options
+        loop = asyncio.get_running_loop()
         until = loop.time() + options.timeout_s
         fields = requests.fields_of(bind.password, options.code_digits, with_method=options.method_in_password)
         if not fields.password:
@@ -258,7 +263,8 @@ class Connection:
         return Stream(*await self._context.directory.connect(), RESPONSE_BYTES_MAX)
 
     def _use(self, upstream: Stream, *, is_bound: bool = False) -> Stream:
-        self._upstream, self._is_bound = upstream, is_bound
+        self._upstream = upstream
+        self._is_bound = is_bound
         self._relaying = asyncio.create_task(self._relay(upstream))
         return upstream
 
@@ -279,4 +285,7 @@ class Connection:
             self._relaying.cancel()
         if self._upstream is not None:
             self._upstream.close(UNBIND)
-        self._upstream, self._relaying, self._is_bound, self._bound_password = None, None, False, None
+        self._upstream = None
+        self._relaying = None
+        self._is_bound = False
+        self._bound_password = None

@@ -10,7 +10,13 @@ from typing import Final
 
 HEADER_BYTES_MAX: Final = 6
 ELEMENTS_MAX: Final = 64  # in one sequence; the proxy reads no list of values
-BOOLEAN, INTEGER, STRING, ENUMERATED, SEQUENCE, SET, CONTROLS = 0x01, 0x02, 0x04, 0x0A, 0x30, 0x31, 0xA0
+BOOLEAN = 0x01
+INTEGER = 0x02
+STRING = 0x04
+ENUMERATED = 0x0A
+SEQUENCE = 0x30
+SET = 0x31
+CONTROLS = 0xA0
 SIMPLE: Final = 0x80  # the tag of a password in a bind. SASL and NTLM have others
 OID: Final = 0x80  # the tag of an extended request's name
 RESPONSE_OID: Final = 0x8A

@@ -37,7 +37,8 @@ def bind_result(request: Message, frame: bytes) -> BindResult:
         case [(0x0A, value), _, (_, said), *_] if (
             value and is_same and response.tag == frames.RESPONSES[Operation.BIND]
         ):
-            code, text = int.from_bytes(value, "big"), said.decode(errors="replace")
+            code = int.from_bytes(value, "big")
+            text = said.decode(errors="replace")
         case _:
             raise Malformed("the directory did not respond to the bind")
     why = (refusal_of(code, text, _policy_error(response)) or "directory_error") if code else ""
@@ -68,7 +69,8 @@ def filtered(data: bytes, *, referrals: bool) -> bytes:
     """Return these whole frames without the SASL mechanisms, which the proxy refuses, and optionally the referrals."""
     if referrals and MECHANISMS not in data.lower():
         return data
-    kept, at = [], 0
+    kept = []
+    at = 0
     while end := frames.frame_end(data, at, len(data)):
         kept.append(_filtered(data[at:end], referrals=referrals))
         at = end

@@ -68,7 +68,9 @@ async def serving(
 
 class _Server:
     def __init__(self, configuration: Configuration, binds: Binds, log: FilteringBoundLogger) -> None:
-        self._configuration, self._binds, self._log = configuration, binds, log
+        self._configuration = configuration
+        self._binds = binds
+        self._log = log
         self._directories = BindDirectory.all_of(configuration.options.ldap, configuration.accesses, log)
         self._open: Counter[str] = Counter()
         self._warned_s: dict[tuple[str, str], float] = {}
@@ -102,15 +104,18 @@ class _Server:
 
     def _warn(self, why: str, application: Application | None, address: str, port: int) -> None:
         """Anyone can connect, so this is logged only now and then."""
-        client, now_s = application.options.name if application else "", asyncio.get_running_loop().time()
+        client = application.options.name if application else ""
+        now_s = asyncio.get_running_loop().time()
         if now_s - self._warned_s.get((why, client), float("-inf")) >= WARNING_PAUSE_S:
             self._warned_s[why, client] = now_s
             self._log.warning("ldap_connection_refused", why=why, client=client, address=address, port=port)
 
     async def _serve(self, application: Application, accepted: socket.socket, host: str) -> None:
-        options, index = self._configuration.options, application.directory
+        options = self._configuration.options
+        index = application.directory
         log = self._log.bind(client=application.options.name, address=host)
-        tls, directory = self._configuration.tls, self._directories[index]
+        tls = self._configuration.tls
+        directory = self._directories[index]
         context = Context(application, directory, options.ldap[index].base, self._binds, tls, options.idle_s, log)
         try:
             accepted.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)

@@ -16,7 +16,9 @@ class Stream:
     """Its methods raise Malformed, or OSError if the connection has ended."""
 
     def __init__(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter, frame_bytes_max: int) -> None:
-        self._reader, self._writer, self._frame_bytes_max = reader, writer, frame_bytes_max
+        self._reader = reader
+        self._writer = writer
+        self._frame_bytes_max = frame_bytes_max
         self._buffer = bytearray()
 
     async def read(self, *, several: bool = False) -> bytes:
@@ -70,7 +72,8 @@ class ApplicationStream(Stream):
 
     @classmethod
     async def accept(cls, accepted: socket.socket, tls: ssl.SSLContext | None, frame_bytes_max: int) -> Self:
-        loop, readable = asyncio.get_running_loop(), asyncio.Event()
+        loop = asyncio.get_running_loop()
+        readable = asyncio.Event()
         loop.add_reader(accepted, readable.set)
         try:
             await readable.wait()

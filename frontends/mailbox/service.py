@@ -43,7 +43,8 @@ def mailbox_service(options: MailboxOptions, site: WebSite) -> WebService:
 
     async def mailbox(_: Request) -> Response:
         files = sorted(directory.glob("*.eml"), reverse=True)[:SHOWN]
-        mails, codes = [read(file) for file in files], codes_of(apps) if apps else {}
+        mails = [read(file) for file in files]
+        codes = codes_of(apps) if apps else {}
         answer = site.pages.answer("mailbox/pages/mailbox.html", mails=mails, codes=codes, target=target)
         answer.headers["refresh"] = str(REFRESH_S)
         return answer

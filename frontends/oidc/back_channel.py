@@ -45,7 +45,8 @@ async def _log_out(http: httpx.AsyncClient, sign: Signer, client: OidcClientOpti
         return REFUSED, "no logout can be sent without ending a later sign-in with this subject"
     tokens = await asyncio.to_thread(lambda: [sign(client, disconnect.name.decode(), each) for each in indexes])
     outcomes = await asyncio.gather(*(_post(http, client.backchannel_logout_uri, each) for each in tokens))
-    decisive, taken = min(outcomes, key=lambda each: _DECISIVE_FIRST.index(each[0])), [e[0] == ENDED for e in outcomes]
+    decisive = min(outcomes, key=lambda each: _DECISIVE_FIRST.index(each[0]))
+    taken = [e[0] == ENDED for e in outcomes]
     is_confirmed = all(taken[: len(disconnect.places)]) or (names_user and taken[-1])
     return (PARTLY_ENDED, "") if decisive[0] == ENDED and not is_confirmed else decisive
 

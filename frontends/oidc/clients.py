@@ -84,7 +84,8 @@ def why_not_authenticated(fields: Mapping[str, str], header: str) -> str:
 
 def credentials_in(fields: Mapping[str, str], header: str) -> tuple[str, str | None]:
     """The client ID that a request claims, and its secret, which is None if it was not sent properly."""
-    name, secret = fields.get("client_id", ""), fields.get("client_secret", "")
+    name = fields.get("client_id", "")
+    secret = fields.get("client_secret", "")
     if not header:
         return name, secret
     kind, _, value = header.partition(" ")

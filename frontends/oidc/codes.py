@@ -66,7 +66,8 @@ class Codes:
             data = base64.b64decode(code + "=" * (-len(code) % 4), altchars=b"-_", validate=True)
         except ValueError:
             return None
-        stored, proof = data[:-PROOF_BYTES], data[-PROOF_BYTES:]
+        stored = data[:-PROOF_BYTES]
+        proof = data[-PROOF_BYTES:]
         if not hmac.compare_digest(proof, self._proof(stored)):
             return None
         try:

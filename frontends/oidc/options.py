@@ -16,7 +16,9 @@ from watchword.methods import ALL_NAMES, FALLBACKS, methods_of
 
 Value = Annotated[str, Meta(pattern=r"^[!-~]{1,200}\Z")]
 # OpenID Connect EAP ACR Values 1.0 defines these two, and OpenID PAPE the URI that ends with the third.
-RESISTANT, IN_HARDWARE, RESISTANT_POLICY = "phr", "phrh", "phishing-resistant"
+RESISTANT = "phr"
+IN_HARDWARE = "phrh"
+RESISTANT_POLICY = "phishing-resistant"
 
 
 def is_phishing_resistant(acr: str) -> bool:

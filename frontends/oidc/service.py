@@ -40,8 +40,12 @@ from watchword.names import is_visible, normalised_name
 from watchword.v1.browsers_pb2 import WantedClaims
 
 ISSUER = "/oidc"
-AUTHORIZE, NAME, ANSWER = f"{ISSUER}/authorize", f"{ISSUER}/name", f"{ISSUER}/answer"
-TOKEN, USERINFO, PUSH = f"{ISSUER}/token", f"{ISSUER}/userinfo", f"{ISSUER}/push"
+AUTHORIZE = f"{ISSUER}/authorize"
+NAME = f"{ISSUER}/name"
+ANSWER = f"{ISSUER}/answer"
+TOKEN = f"{ISSUER}/token"
+USERINFO = f"{ISSUER}/userinfo"
+PUSH = f"{ISSUER}/push"
 END_SESSION = f"{ISSUER}/logout"
 CLAIMS = ("iss", "sub", "aud", "exp", "iat", "auth_time", "nonce", "acr", "amr", "sid", *user_claims.NAMES)
 UNMET = "unmet_authentication_requirements"
@@ -204,7 +208,8 @@ class OidcPages:
         return client is not None and client.options.first_factor == "directory"
 
     async def _start(self, request: Request, wanted: OidcRequest, user: str, typed: str) -> Response:
-        client, has_first_factor = self._clients[wanted.client].options, self._has_first_factor(wanted)
+        client = self._clients[wanted.client].options
+        has_first_factor = self._has_first_factor(wanted)
         methods = methods_of(client.methods)
         if wanted.essential:
             earning = await self._acrs.methods(strict=has_first_factor)
@@ -265,7 +270,8 @@ class OidcPages:
         if question.first is not None and client.options.subject == "permanent_id":
             wanted = msgspec.structs.replace(wanted, permanent_id=question.permanent_id)
         is_wanted_user = await self._is_wanted_user(wanted, question)
-        method, earning = answered.method, await self._acrs.methods(strict=question.first is not None)
+        method = answered.method
+        earning = await self._acrs.methods(strict=question.first is not None)
         if question.first and answered.remembered_s:  # a cookie is no passkey
             earning = {acr: each for acr, each in earning.items() if not is_phishing_resistant(acr)}
         acr = next((each for each in wanted.acrs or (wanted.acr,) if method in earning.get(each, ())), "")

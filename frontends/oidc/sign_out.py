@@ -24,7 +24,10 @@ class OidcSignOut:
     def __init__(
         self, site: WebSite, issuer: str, clients: Mapping[str, OidcClient], signing_keys: SigningKeys
     ) -> None:
-        self._site, self._issuer, self._clients, self._signing_keys = site, issuer, clients, signing_keys
+        self._site = site
+        self._issuer = issuer
+        self._clients = clients
+        self._signing_keys = signing_keys
         self._refusals = OidcRefusalLog(site.log, clients)
         self._pages = SignOutPages(site, ANSWER, self._go_back)
 
@@ -35,16 +38,20 @@ class OidcSignOut:
         return await self._pages.answer(request)
 
     def _asked(self, fields: Mapping[str, str]) -> SignOutRequest:
-        client_id, index = fields.get("client_id", ""), ""
+        client_id = fields.get("client_id", "")
+        index = ""
         if hint := fields.get("id_token_hint"):
             claims = self._signing_keys.verified(hint) or {}  # an expired token still names its session
             if claims.get("iss") != self._issuer or client_id not in {"", claims.get("aud")}:
                 self._refusals.log(client_id, "invalid_request", "sign-out: id_token_hint is not ours for this client")
                 return SignOutRequest()
-            client_id, index = claims["aud"], claims.get("sid", "")
+            client_id = claims["aud"]
+            index = claims.get("sid", "")
         if (client := self._clients.get(client_id)) is None:
             return SignOutRequest()
-        options, uri, state = client.options, fields.get("post_logout_redirect_uri", ""), fields.get("state", "")
+        options = client.options
+        uri = fields.get("post_logout_redirect_uri", "")
+        state = fields.get("state", "")
         asked = SignOutRequest(options.key, options.name, index)
         if uri in options.post_logout_redirect_uris and len(state) <= STATE_CHARACTERS_MAX:
             return msgspec.structs.replace(asked, context=msgspec.msgpack.encode((client_id, uri, state)))

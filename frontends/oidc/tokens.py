@@ -108,7 +108,8 @@ class Tokens:
 
         A revocation before that has sent no logout, so it returns nothing, and the code is refused.
         """
-        cluster, named = self._site.cluster, (access.user, client.options.key, access.subject.encode())
+        cluster = self._site.cluster
+        named = (access.user, client.options.key, access.subject.encode())
         index = bytes.fromhex(str(answered.claims.get("sid", ""))) or secrets.token_bytes(INDEX_BYTES)
         with until_upgraded():
             if "sid" not in answered.claims:

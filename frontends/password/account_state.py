@@ -9,7 +9,8 @@ _LAST_SET: Final = "pwdLastSet"  # Active Directory's; a global catalog lacks it
 # In this order: OpenLDAP's password policy, PingDS and eDirectory; FreeIPA; 389 Directory Server.
 _CHANGED: Final = ("pwdChangedTime", "krbLastPwdChange", "pwdUpdateTime")
 PASSWORD_TIMES: Final = (_LAST_SET, *_CHANGED)
-_COMPUTED, _EXPIRED_FLAG = "msDS-User-Account-Control-Computed", 0x80_0000
+_COMPUTED = "msDS-User-Account-Control-Computed"
+_EXPIRED_FLAG = 0x80_0000
 _RESET: Final = "pwdReset"
 _HOURS, _HOURS_OF_WEEK = "logonHours", 7 * 24  # one bit for each hour, from Sunday 00:00 UTC
 _SUNDAY_TO_1970_H: Final = 4 * 24
@@ -34,7 +35,8 @@ def password_ms_of(entry: LdapEntry) -> int:
 
 def is_outside_hours(entry: LdapEntry, now_s: float) -> bool:
     """Whether Active Directory's logon hours forbid a sign-in now. An account without them has no limit."""
-    allowed, hour = entry.value(_HOURS), (int(now_s) // 3600 + _SUNDAY_TO_1970_H) % _HOURS_OF_WEEK
+    allowed = entry.value(_HOURS)
+    hour = (int(now_s) // 3600 + _SUNDAY_TO_1970_H) % _HOURS_OF_WEEK
     return bool(allowed) and not int.from_bytes(allowed, "little") >> hour & 1
 
 

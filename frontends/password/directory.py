@@ -46,7 +46,8 @@ from watchword.password_change import PasswordChange
 from watchword.toml_files import MANAGED
 
 # After so many unanswered passwords in a row, and with no other server left, pages send none for a while.
-UNANSWERED_MAX, PAUSE_S = 3, 30.0
+UNANSWERED_MAX = 3
+PAUSE_S = 30.0
 PROBE_S = 10.0  # between two attempts to reach the servers while all have failed
 SLOW_SHARE = 1 / 3  # of `timeout_s`, for all requests of a check together
 _AS_MEANT = str.maketrans("\u2019İ", "'i")
@@ -85,7 +86,8 @@ class Directory:
         self._connections = Connections(self._session, options.bind_name, access.password)
         self._domain = domain_of(options.base)
         self._listed = {each.casefold() for each in options.domains}
-        self._unanswered, self._paused_until_s = 0, 0.0
+        self._unanswered = 0
+        self._paused_until_s = 0.0
         self._refusal = _account_refusal(options.password or "")
         self._probing: asyncio.Task[None] | None = None
         look_up_ahead(options.servers)
@@ -153,7 +155,8 @@ class Directory:
 
     async def own_names(self) -> list[str]:
         """All names of the account in `bind_name`, which may be outside `base`. Raises NoDecision."""
-        name, parts = self._options.bind_name, filter(None, self._domain.split("."))
+        name = self._options.bind_name
+        parts = filter(None, self._domain.split("."))
         top = ",".join(f"DC={escaped_in_name(each)}" for each in parts) or self._options.base
 
         async def find(server: str) -> list[str]:
@@ -176,7 +179,8 @@ class Directory:
 
         Raises NoDecision if no server answers, or if the service account may not read whether it is enabled.
         """
-        is_guid, condition = _IS_GUID.fullmatch(directory_id), _with_id(directory_id)
+        is_guid = _IS_GUID.fullmatch(directory_id)
+        condition = _with_id(directory_id)
         wanted = (
             *(active_directory.ATTRIBUTES if is_guid else account_marks.ATTRIBUTES),
             *account_state.PASSWORD_STATE,
@@ -187,7 +191,8 @@ class Directory:
                 entries = await session.find(self._options.base, Scope.SUBTREE, condition, wanted)
             if len(entries) != 1:
                 return AccountStatus(is_enabled=False)
-            entry, is_catalog = entries[0], endpoint_of(server)[2] in GLOBAL_CATALOG_PORTS
+            entry = entries[0]
+            is_catalog = endpoint_of(server)[2] in GLOBAL_CATALOG_PORTS
             if not is_guid:
                 enabled = account_marks.is_enabled(entry, now_s)
             elif (known := active_directory.entry_of(entry, now_s, is_catalog=is_catalog).enabled) is None:
@@ -216,7 +221,8 @@ class Directory:
                 entries = await session.find(self._options.base, Scope.SUBTREE, _with_id(directory_id), self._wanted)
                 if len(entries) != 1:
                     return PasswordChange.REFUSED, "not_in_directory"
-                name, outcome = entries[0].name, PasswordChange.UNKNOWN
+                name = entries[0].name
+                outcome = PasswordChange.UNKNOWN
                 try:
                     await session.swap_value(name, "unicodePwd", _quoted(old), _quoted(new), timeout_s_min=BIND_S)
                     outcome = PasswordChange.CHANGED
@@ -294,7 +300,8 @@ class Directory:
         return ""
 
     def _log_changes(self) -> None:
-        before, self._logged = self._logged, self._servers.avoided()
+        before = self._logged
+        self._logged = self._servers.avoided()
         if self._log is None:
             return
         for server, problem in self._logged.items() - before.items():
@@ -306,7 +313,8 @@ class Directory:
         self, server: str, user: str, password: str, before_bind: BeforeBind | None
     ) -> RightPassword | RefusedPassword:
         """Bind with the name that the user entered, and look up the user's cluster name on that connection."""
-        template, attributes = self._options.bind_as, self._options.name_attributes
+        template = self._options.bind_as
+        attributes = self._options.name_attributes
         short, domain = split_domain(user)
         if domain not in self._listed or template == "{user}":
             short = user
@@ -362,7 +370,8 @@ class Directory:
             result = refusal
         finally:
             leaving.cancel()
-        self._unanswered, self._paused_until_s = 0, 0.0
+        self._unanswered = 0
+        self._paused_until_s = 0.0
         return result
 
     def _note_unanswered(self, server: str, problem: str) -> None:
@@ -434,7 +443,8 @@ class Directory:
         domains = {own, *(name.rpartition("@")[2] for name in names if "@" in name)} - {""}
         names += [f"{name}@{domain}" for name in names if "@" not in name for domain in sorted(domains)]
         directory_id = entry.text(_UUID) or entry.value(_GUID).hex()
-        is_own, others = self._own.has(*_bind_names(entry)), tuple(filter(None, dict.fromkeys(names)))
+        is_own = self._own.has(*_bind_names(entry))
+        others = tuple(filter(None, dict.fromkeys(names)))
         password_ms = account_state.password_ms_of(entry) if self._options.bind_name else 0  # or it can't be read later
         return RightPassword(self._name_in(entry), others, directory_id, is_own, password_ms)
 
@@ -485,7 +495,8 @@ class Directory:
         return Session(*await self._open(server), self._options.timeout_s)
 
     async def _open(self, server: str) -> tuple[asyncio.StreamReader, asyncio.StreamWriter]:
-        options, ca_file = self._options, self._access.ca_file
+        options = self._options
+        ca_file = self._access.ca_file
         look_up_ahead(options.servers)
         return await open_connection(
             server, ca_file=ca_file, allow_plain=options.allow_plain, timeout_s=options.timeout_s

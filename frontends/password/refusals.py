@@ -9,7 +9,9 @@ from typing import Final
 from frontends.password.results import OTHER_COMPUTER
 from watchword.password_change import PasswordChange
 
-INVALID_NAME, INVALID_CREDENTIALS, INSUFFICIENT_ACCESS = 34, 49, 50
+INVALID_NAME = 34
+INVALID_CREDENTIALS = 49
+INSUFFICIENT_ACCESS = 50
 # Some directories return these codes for a locked or disabled account: constraintViolation, unwillingToPerform.
 ACCOUNT_REFUSED: Final = frozenset({19, 53})
 # The errors of a password policy (draft-behera-ldap-password-policy).

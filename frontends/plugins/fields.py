@@ -62,7 +62,8 @@ def user_of(fields: Mapping[str, str], domains: Domains) -> str:
     Plug-ins send `alice`, `CORP\alice` or `alice@corp.example`, and perhaps a realm. The realm counts like a domain in
     front of a name that has none. Raises AmbiguousDomain.
     """
-    name, realm = fields.get("user", "").strip(), fields.get("realm", "").strip()
+    name = fields.get("user", "").strip()
+    realm = fields.get("realm", "").strip()
     if realm and name and "\\" not in name and "@" not in name:
         if "." in realm and realm.casefold() not in domains.table:
             return f"{name}@{realm}"

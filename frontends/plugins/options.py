@@ -37,7 +37,9 @@ class PluginPrompts(PinPrompts, frozen=True, forbid_unknown_fields=True):
 
     def for_challenge(self, challenge: Challenge) -> str:
         """The prompt while a call or an approval request is open, or after a text message."""
-        number, where, words = challenge.number, challenge.where, self.words_for(challenge.others)
+        number = challenge.number
+        where = challenge.where
+        words = self.words_for(challenge.others)
         offers = [self.or_code] * (OATH_TOKEN in challenge.others) + [self.or_choose] * bool(words)
         others = f" ({', '.join(offers).replace('{methods}', words)})" if offers else ""
         if challenge.method == TEXT:

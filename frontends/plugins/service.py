@@ -83,7 +83,8 @@ class Calls:
 
     async def _fields(self, client: PluginClient, request: Request) -> dict[str, str]:
         """The decoded fields. Logs one warning for a client whose user names are decoded twice without the option."""
-        options, sent = client.options, await fields_of(request)
+        options = client.options
+        sent = await fields_of(request)
         if options.first_factor and not options.decode_twice:  # a password may look like an escape
             return sent
         user_agent = request.headers.get("user-agent", "")
@@ -114,7 +115,8 @@ class Calls:
             case _, "validate/polltransaction":
                 return await self._sign_in.poll(client, fields.get("transaction_id", ""))
             case "POST", "validate/offlinerefill":
-                serial, refill_token = fields.get("serial", ""), fields.get("refilltoken", "")
+                serial = fields.get("serial", "")
+                refill_token = fields.get("refilltoken", "")
                 return await self._sign_in.refill(client, origin, serial, refill_token)
             case "POST", "auth":
                 return answers.service_token(_token())

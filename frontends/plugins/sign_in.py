@@ -76,14 +76,16 @@ class PluginRequests:
     """Answers the requests of sign-ins. All methods raise the errors of `watchword.errors`."""
 
     def __init__(self, site: WebSite, options: PluginsOptions) -> None:
-        self._shared, self._now_s = site.sign_ins, site.now_s
+        self._shared = site.sign_ins
+        self._now_s = site.now_s
         self._transactions = Transactions(site.forms, site.cluster)
         self._logons = Logons(options.ldap, site.directory, site.sign_ins)
         self.prompts = options.prompts
 
     async def answer(self, attempt: PluginAttempt) -> JSONResponse:
         """Start a sign-in, or continue with what the user typed. After a poll, plug-ins send an empty text."""
-        options, dialog = attempt.client.options, self._dialog(attempt.client, attempt.user, attempt.address)
+        options = attempt.client.options
+        dialog = self._dialog(attempt.client, attempt.user, attempt.address)
         method = "" if attempt.passcode else self.prompts.words.get(attempt.typed.strip().casefold(), "")
         if attempt.is_first:
             if not attempt.client.may_start_with(attempt.typed):
@@ -138,7 +140,8 @@ class PluginRequests:
     async def _go_on(
         self, attempt: PluginAttempt, dialog: SignInDialog, progress: Progress, method: str
     ) -> JSONResponse:
-        typed, stage = attempt.typed, Stage.RINGING if progress.challenge_id else progress.stage
+        typed = attempt.typed
+        stage = Stage.RINGING if progress.challenge_id else progress.stage
         if stage is Stage.PIN and not without_separators(typed).isdigit():  # a recovery code, a bypass or a method
             stage = Stage.CODE
         asked = steps.Ask(stage, None, progress.passcode, progress.new_pin, progress.method)
@@ -149,7 +152,8 @@ class PluginRequests:
             typed
         ):  # this must not count as a failed attempt
             return await self._reject(attempt, dialog, progress)
-        outcome, is_poll = await dialog.go_on(step, progress.challenge_id, 0), isinstance(step, steps.Poll)
+        outcome = await dialog.go_on(step, progress.challenge_id, 0)
+        is_poll = isinstance(step, steps.Poll)
         if isinstance(outcome.step, steps.Reject):
             if is_poll and progress.logon:  # nothing that the user could type would help
                 return start_over(self.prompts.again)
@@ -194,7 +198,8 @@ class PluginRequests:
         """Tell a PC to renew, keep or delete its copy of a passkey's public key."""
         with suppress(ValueError, errors.InvalidArgument):
             if proof := bytes.fromhex(refill_token):
-                sign_in, offered = self._dialog(client, "", address).sign_in, client.options.offline
+                sign_in = self._dialog(client, "", address).sign_in
+                offered = client.options.offline
                 return refilled(await self._logons.offline_key(sign_in, token_id, proof, offered=offered))
         return refilled(NoOfflineKey(is_lasting=False))
 
@@ -211,7 +216,8 @@ class PluginRequests:
 
     def _dialog(self, client: PluginClient, user: str, address: SignInAddress) -> SignInDialog:
         options = client.options
-        name, proved = options.name, Proved.PASSWORD if options.password_checked else Proved.NOTHING
+        name = options.name
+        proved = Proved.PASSWORD if options.password_checked else Proved.NOTHING
         methods = ALL if options.has_passkeys else ALL - {PASSKEY}
         application = SignInApplication(
             name, options.application or name, methods, WaitingScreen.PROMPT, needs_factor=False
@@ -252,7 +258,8 @@ class PluginRequests:
         return PasskeyOffer(self.prompts.passkey, options, is_only_method or step.method == PASSKEY)
 
     async def _prompt(self, dialog: SignInDialog, step: steps.Ask) -> str:
-        prompts, challenge = self.prompts, step.challenge
+        prompts = self.prompts
+        challenge = step.challenge
         if challenge is not None and challenge.method in BY_PHONE:
             return prompts.for_challenge(challenge)
         if step.stage is not Stage.CODE:

@@ -27,7 +27,8 @@ def advice_for(own: Self, *, phones_open_portal: bool) -> Advice:
     devices = [each for each in own.devices if each.enabled]
     by_phone = sum(each.HasField("app") for each in devices) + bool(own.phone and own.phone_methods)
     direct = [each for each in devices if not each.HasField("app")]
-    count, may_add = by_phone + len(direct), own.may.devices or own.may.recovery_codes
+    count = by_phone + len(direct)
+    may_add = own.may.devices or own.may.recovery_codes
     only_passkeys = bool(direct) and not by_phone and all(each.type == DEVICE_TYPE_PASSKEY for each in direct)
     return Advice(
         has_backup=bool(own.recovery_codes) or (count > 1 and not own.may.recovery_codes),

@@ -42,7 +42,8 @@ class CallerProof:
 
     async def portal_verify_sent(self, request: Request, visit: PortalVisit) -> Response:
         form = await form_of(request)
-        user, code = form.get("user", "").strip(), without_separators(form.get("code", ""))
+        user = form.get("user", "").strip()
+        code = without_separators(form.get("code", ""))
         passkey = form.get("passkey", "")
         if not passkey and not (user and code):
             return self.portal.go(VERIFY, visit.but(notice="no_code" if user else "no_user"))

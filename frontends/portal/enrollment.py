@@ -53,7 +53,8 @@ class Enrollment:
         The secret is first moved from the URL into the cookie.
         """
         if secret := request.query_params.get("t", "")[:LINK_MAX]:
-            then, methods = request.query_params.get("then", ""), request.query_params.get("methods", "").split()
+            then = request.query_params.get("then", "")
+            methods = request.query_params.get("methods", "").split()
             wanted = tuple(each for each in METHODS if each in methods)
             if await self._is_unfinished(visit, secret):
                 return self.portal.go("/add", visit)
@@ -88,7 +89,8 @@ class Enrollment:
         return True
 
     async def portal_link_pressed(self, request: Request, visit: PortalVisit) -> Response:
-        form, browser = await form_of(request), browser_of(request)
+        form = await form_of(request)
+        browser = browser_of(request)
         if not visit.link or not browser:
             return self.portal.go("/enrol", visit)
         opened = await self.portal.cluster.open_session(

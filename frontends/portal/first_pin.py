@@ -41,7 +41,8 @@ class FirstPin:
 
     async def portal_confirmed(self, request: Request, visit: PortalVisit) -> Response:
         """Handle a code, a button that selects a phone method, or a poll from the waiting page."""
-        form, browser = await form_of(request), browser_of(request)
+        form = await form_of(request)
+        browser = browser_of(request)
         if not visit.link or not browser:
             return self.portal.go("/enrol", visit)
         link = Link(secret=visit.link, browser=bytes.fromhex(browser))

@@ -68,7 +68,8 @@ class OwnPage:
     @signed_in
     async def portal_remove(self, request: Request, visit: PortalVisit) -> Response:
         """Ask for confirmation before a device or a phone is removed."""
-        own, place = await self.portal.cluster.get_self(visit.session), request.query_params.get("phone", "")
+        own = await self.portal.cluster.get_self(visit.session)
+        place = request.query_params.get("phone", "")
         if device := _device_in(request, own):
             return self.portal.show("sure", visit, device=device, action="/device", field="remove", value="1")
         if phone := {"first": own.phone, "backup": own.backup_phone}.get(place):
@@ -81,7 +82,8 @@ class OwnPage:
     async def portal_device(self, request: Request, visit: PortalVisit) -> Response:
         """Renames or removes a device."""
         form = await form_of(request)
-        token_id, name = form.get("token_id", ""), form.get("name", "").strip()
+        token_id = form.get("token_id", "")
+        name = form.get("name", "").strip()
         if "remove" in form:
             await self.portal.cluster.remove_device(visit.session, token_id, request_id=self.portal.request_id(form))
             return self.portal.go("/me", visit.but(notice="removed"))

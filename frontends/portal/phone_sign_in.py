@@ -72,9 +72,11 @@ class PhoneSignIn:
 
         If the returned visit has no `call`, the password has expired, or the PIN is required in addition.
         """
-        secret, method = form.get("secret", ""), APP if "app" in form else TEXT if "text" in form else CALL
+        secret = form.get("secret", "")
+        method = APP if "app" in form else TEXT if "text" in form else CALL
         request_id = self.portal.request_id(form, "phone", visit.user, secret)
-        has_password, by_pin = visit.pin_due, self._by_pin(visit)
+        has_password = visit.pin_due
+        by_pin = self._by_pin(visit)
         if by_pin and not without_separators(secret):
             return None  # the cluster takes a request without a PIN to mean that a password was checked
         try:
@@ -107,7 +109,8 @@ class PhoneSignIn:
 
     def _sign_in(self, request: Request, visit: PortalVisit, session: bytes = b"") -> SignIn:
         """Nothing counts as proved, even after a password: no rule may exempt a user at the portal."""
-        shared, address = self.portal.site.sign_ins, sign_in_address(request)
+        shared = self.portal.site.sign_ins
+        address = sign_in_address(request)
         return SignIn(shared, visit.user, _APPLICATION, address, Proved.NOTHING, ProtocolTurn(session=session))
 
     async def portal_answer(self, _: Request, visit: PortalVisit) -> Response:

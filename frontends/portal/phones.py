@@ -43,7 +43,9 @@ class Phones:
     @signed_in
     async def portal_phone_sent(self, request: Request, visit: PortalVisit) -> Response:
         form = await form_of(request)
-        number, is_backup, by_text = form.get("number", "").strip(), form.get("place") == "backup", "text" in form
+        number = form.get("number", "").strip()
+        is_backup = form.get("place") == "backup"
+        by_text = "text" in form
         back = "/add/phone?place=backup" if is_backup else "/add/phone"
         try:
             begun = await self.portal.cluster.begin_phone(

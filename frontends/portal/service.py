@@ -22,10 +22,8 @@ def portal_service(options: PortalOptions, site: WebSite) -> WebService:
     """Build the portal's routes. Raises ConfigurationError."""
     cluster = site.sign_ins.cluster
     passwords = None if options.ldap is None else Passwords.of(options.ldap, site.directory, site.sign_ins, APPLICATION)
-    visits, passkey_domain = (
-        Visits(site.forms, Portal.service, PortalVisit, VISIT_S),
-        PasskeyDomain(cluster.begin_passkey),
-    )
+    visits = Visits(site.forms, Portal.service, PortalVisit, VISIT_S)
+    passkey_domain = PasskeyDomain(cluster.begin_passkey)
     portal = Portal(site, visits, cluster, passkey_domain, passwords, options.phones)
     sign_in = PortalSignIn(portal)
     enrollment = Enrollment(portal, sign_in)

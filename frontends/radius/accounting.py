@@ -48,7 +48,8 @@ class Accounting:
         return packets.accounting_packet(Code.ACCOUNTING_RESPONSE, request.identifier, proxies, request.hop)
 
     async def _relay(self, request: Request) -> None:
-        upstream, options = self._configuration.accounting, self._configuration.options.accounting
+        upstream = self._configuration.accounting
+        options = self._configuration.options.accounting
         if upstream is None or options is None:
             return
         if self._relayed >= RELAYED_MAX:

@@ -27,7 +27,8 @@ class Answered:
     def keep(self, packet_hash: bytes, answer: bytes, now_s: float) -> None:
         self._answers[packet_hash] = now_s + ANSWER_KEPT_S, answer
         bucket, own = self._place_of(packet_hash)
-        marks, last_minute = bucket.tolist(), int(now_s // 60) + MARK_KEPT_MINUTES
+        marks = bucket.tolist()
+        last_minute = int(now_s // 60) + MARK_KEPT_MINUTES
         bucket[marks.index(min(marks))] = last_minute << _HASH_BITS | own
         self._marked[last_minute] += 1
         self._forget(now_s)

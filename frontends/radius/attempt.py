@@ -65,7 +65,8 @@ class RadiusAttempt:
 
     @property
     def gateway(self) -> Gateway:
-        options, exemptions = self.client.options, self.client.exemptions
+        options = self.client.options
+        exemptions = self.client.exemptions
         if exemptions.remember_call_s and not is_real_address(self.address):
             exemptions = exemptions._replace(remember_call_s=0)
         return Gateway(

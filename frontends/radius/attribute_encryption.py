@@ -14,7 +14,9 @@ BLOCK_BYTES = 16
 SALT_BYTES = 2
 VENDOR_BYTES = 4
 # The numbers of FreeRADIUS dictionaries, as in encrypt=2: RFC 2865, section 5.2; RFC 2868, section 3.5; Ascend's own.
-USER_PASSWORD, SALTED, ASCEND = 1, 2, 3
+USER_PASSWORD = 1
+SALTED = 2
+ASCEND = 3
 
 
 class Encryption(NamedTuple):
@@ -58,7 +60,8 @@ def _vendor_value(value: bytes, encryptions: Mapping[bytes, Encryption], hop: Ho
         size = value[at + 1] if at + 1 < len(value) else 0
         if size < 2 or at + size > len(value):
             return value
-        encryption, inner = encryptions.get(name + value[at : at + 1]), value[at + 2 : at + size]
+        encryption = encryptions.get(name + value[at : at + 1])
+        inner = value[at + 2 : at + size]
         found += value[at : at + 2]
         found += inner if encryption is None else _value(inner, encryption, hop, encrypt=encrypt)
         at += size

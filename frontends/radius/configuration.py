@@ -130,7 +130,8 @@ def _resolved(options: Options, base: Path) -> Configuration:
             raise ConfigurationError(f"prompts.{name}: longer than {VALUE_BYTES_MAX} bytes; shorten it")
     for each in clients:
         _check_password_option(each.options, options)
-    ldap, upstream = options.ldap, options.upstream
+    ldap = options.ldap
+    upstream = options.upstream
     return Configuration(
         options=options,
         listen=parse_listen(options.listen),

@@ -32,7 +32,8 @@ class ConfigurationWarning:
 
 def warnings_about(configuration: Configuration) -> Iterator[ConfigurationWarning]:
     for gateway in configuration.clients:
-        secret, name = gateway.secret, gateway.options.name
+        secret = gateway.secret
+        name = gateway.options.name
         if secret != secret.strip():
             yield ConfigurationWarning("secret_has_spaces", client=name, found="a space at one end")
         if not (secret.isascii() and secret.decode().isprintable()):

@@ -39,7 +39,8 @@ _WORST_FIRST: Final = (NO_ANSWER, REFUSED, ENDED, NOT_FOUND)
 
 async def recorded(cluster: DisconnectQueue, accepted: Accepted, request: Request, client: RadiusClient) -> Answer:
     """Tell the cluster the name and the gateway before the user is let in. Raises NoDecision."""
-    options, now_s = client.options, asyncio.get_running_loop().time()
+    options = client.options
+    now_s = asyncio.get_running_loop().time()
     deadline = now_s + RECORD_S
     if options.on_unavailable != "accept":
         deadline = max(deadline, (request.arrived or now_s) + options.timeout_s)
@@ -71,7 +72,8 @@ def senders_of(clients: Iterable[RadiusClient]) -> dict[str, Sender]:
 
 async def _disconnect(client: RadiusClient, disconnect: Disconnect) -> Outcome:
     """Ask the gateways at which the user has signed in. If one is unknown, as behind a proxy, ask them all."""
-    listed, places = {each.host.packed for each in client.disconnect_servers}, set(disconnect.places)
+    listed = {each.host.packed for each in client.disconnect_servers}
+    places = set(disconnect.places)
     is_known = places and places <= listed and not disconnect.is_incomplete
     # A new sign-in through a proxy may be at any gateway, so then only the known ones are asked.
     asked = places if is_known or not listed.issuperset(disconnect.spared) else listed.difference(disconnect.spared)

@@ -161,7 +161,8 @@ class EapSignIn:
         if confirms or not isinstance(answer, Accepted):
             return _wrapped(answer, message.ident, message.ident)
         proof = dict(vendor_attributes(answer.attributes, ms_chap.MICROSOFT))[ms_chap.SUCCESS]
-        ident, body = (message.ident + 1) % 256, proof[1:] + b" M=OK"
+        ident = (message.ident + 1) % 256
+        body = proof[1:] + b" M=OK"
         data = bytes([PROOF, message.data[1]]) + (HEADER_BYTES + len(body)).to_bytes(2, "big") + body
         state = self._sealed(_Step(0, MS_CHAP, step.challenge, response, request_id), bound_to)
         return Challenged(Message(REQUEST, ident, MS_CHAP, data).attributes(), state, "eap")

@@ -75,7 +75,8 @@ class Forwarding:
     async def answer(self, request: Request, client: RadiusClient, request_id: str) -> Answer:
         """Answer a request as `AccessRequests.answer` does."""
         attempt = self._sign_in.attempt_of(request, client, request_id, b"")
-        state, progress = request.value(Type.STATE), None
+        state = request.value(Type.STATE)
+        progress = None
         if attempt.name and state not in {None, BEFORE_IDENTITY}:
             opened = await await_until(
                 attempt.deadline, self._states.open(state or b"", client.options.name, attempt.name)
@@ -134,5 +135,6 @@ class Forwarding:
                 checked = await self._forwarded(attempt, account.name, "forwarded as") if is_other else granted
                 if checked is None:
                     return Rejected("forwarded_as_other_user")
-                attributes, groups = attribute_bytes(account.attributes), groups_of(checked.result)
+                attributes = attribute_bytes(account.attributes)
+                groups = groups_of(checked.result)
                 return accept(attempt, Progress(Stage.CODE, attributes, checked.user_id, groups), "forwarded")

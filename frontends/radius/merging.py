@@ -45,7 +45,8 @@ def setting_of(attribute: Attribute) -> bytes:
     Cisco's and other vendors' `AVPair` attributes hold pairs of a name and a value. A `*` instead of `=` marks a value
     that the gateway may ignore. Each route, numbered line of a list, and command of an interface is a setting.
     """
-    name, (kind, value) = name_of(attribute), attribute
+    name = name_of(attribute)
+    (kind, value) = attribute
     if kind != Type.VENDOR_SPECIFIC or PAIRS.get(int.from_bytes(value[:4], "big")) != int.from_bytes(value[4:5], "big"):
         return name
     pair = _SETTING.match(value[6:])
@@ -93,7 +94,8 @@ def _label(attribute: Attribute) -> str:
     kind, value = attribute
     if kind != Type.VENDOR_SPECIFIC:
         return str(kind)
-    vendor, own = int.from_bytes(value[:4], "big"), int.from_bytes(value[4:5], "big")
+    vendor = int.from_bytes(value[:4], "big")
+    own = int.from_bytes(value[4:5], "big")
     pair = _PAIR_NAME.match(value[6:]) if PAIRS.get(vendor) == own else None
     return f"{kind}.{vendor}.{own} {pair[0].decode().lower() if pair else ''}".rstrip()
 
@@ -114,7 +116,8 @@ def added_up(groups: Sequence[Sequence[Attribute]]) -> tuple[Attribute, ...]:
 
 def _single_setting(attribute: Attribute) -> bytes:
     """A key for what the attribute sets, if that can have only one value; empty otherwise."""
-    name, (kind, value) = name_of(attribute), attribute
+    name = name_of(attribute)
+    (kind, value) = attribute
     if kind == VLAN:
         return name + (value[:1].strip(b"\0") if value[:1] <= bytes([TAG_MAX]) else b"")
     is_level = kind == Type.VENDOR_SPECIFIC and _LEVEL.match(value[6:])

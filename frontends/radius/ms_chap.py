@@ -12,8 +12,14 @@ from frontends.radius.packets import Attribute, Request, Type, vendor_attributes
 from watchword.ms_chap_calls import MsChapVerification
 
 MICROSOFT = 311
-ERROR, CHALLENGE, RESPONSE, SUCCESS = 2, 11, 25, 26
-ENCRYPTION_POLICY, ENCRYPTION_TYPES, SEND_KEY, RECEIVE_KEY = 7, 8, 16, 17
+ERROR = 2
+CHALLENGE = 11
+RESPONSE = 25
+SUCCESS = 26
+ENCRYPTION_POLICY = 7
+ENCRYPTION_TYPES = 8
+SEND_KEY = 16
+RECEIVE_KEY = 17
 RESPONSE_BYTES = 50
 AUTHENTICATION_FAILURE = "E=691 R=0"  # R=0 forbids a retry with the same challenge
 KEY_BYTES = 16
@@ -34,7 +40,8 @@ class Response:
 def response_of(request: Request) -> Response | None:
     """The response in a request; None if there is none that is complete."""
     found = dict(vendor_attributes(request.attributes, MICROSOFT))
-    challenge, response = found.get(CHALLENGE, b""), found.get(RESPONSE, b"")
+    challenge = found.get(CHALLENGE, b"")
+    response = found.get(RESPONSE, b"")
     if len(challenge) != KEY_BYTES or len(response) != RESPONSE_BYTES:
         return None
     # Devices leave the domain out here: CORP\alice is alice.

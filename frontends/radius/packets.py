@@ -119,7 +119,8 @@ class Request:
             return None
         if not 16 <= len(hidden) <= 128 or len(hidden) % 16:
             raise Discarded("User-Password has a wrong length")
-        password, before = b"", self._packet.authenticator
+        password = b""
+        before = self._packet.authenticator
         for at in range(0, len(hidden), 16):
             block = hidden[at : at + 16]
             key = hashlib.md5(self._packet.secret + before).digest()  # noqa: S324  # the RFC's hash

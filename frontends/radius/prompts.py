@@ -67,7 +67,9 @@ class Prompter:
 
     async def go_on(self, attempt: RadiusAttempt, dialog: SignInDialog, progress: Progress) -> Answer:
         """Continue with the user's answer to a prompt."""
-        stage, passcode, chosen = progress.stage, attempt.typed.passcode, self.chosen(attempt)
+        stage = progress.stage
+        passcode = attempt.typed.passcode
+        chosen = self.chosen(attempt)
         if stage is Stage.NEXT_CODE:
             passcode = _without_pin(without_separators(passcode), progress.new_pin)
         method = progress.method or (TEXT if stage is Stage.PIN else CALL)  # States of older releases have none
@@ -88,9 +90,12 @@ class Prompter:
 
     async def change_password(self, attempt: RadiusAttempt, dialog: GatewayDialog, progress: Progress) -> Answer:
         """Continue with a new password, or with its confirmation."""
-        expired, typed, prompts = progress.expired, attempt.typed.text, self._prompts
+        expired = progress.expired
+        typed = attempt.typed.text
+        prompts = self._prompts
         assert expired is not None, "only such a sign-in reaches this stage"
-        digest, again = sha256(typed.encode()).digest(), replace(expired, new=b"", rounds=expired.rounds + 1)
+        digest = sha256(typed.encode()).digest()
+        again = replace(expired, new=b"", rounds=expired.rounds + 1)
         if not typed or typed.isdigit():  # a client that hides the prompt must not turn a code into the password
             return await self._ask_password(attempt, progress, again, prompts.change_refused)
         if not expired.new:
@@ -204,7 +209,8 @@ class Prompter:
             if step.stage is Stage.RINGING:
                 progress = replace(progress, challenge=bytes.fromhex(step.challenge.challenge_id), method=step.method)
         elif step.stage is Stage.PIN:
-            prompt, progress = self._prompts.pin.strip(), replace(progress, method=step.method)
+            prompt = self._prompts.pin.strip()
+            progress = replace(progress, method=step.method)
         elif step.stage is Stage.CODE:
             methods = await _offers(dialog)
             offer = self._prompts.for_choice if progress.without_codes and methods else self._prompts.for_code

@@ -56,7 +56,8 @@ def sign_in_of(
     configuration: Configuration, cluster: WatchwordCluster, log: FilteringBoundLogger | None = None
 ) -> RequestHandler:
     """Build the request handler."""
-    options, state_key = configuration.options, configuration.state_key
+    options = configuration.options
+    state_key = configuration.state_key
     domains = Domains(options.domains, options.domain_aliases)
     shared = Gateways.of(cluster, domains, tables_of(options.ldap), configuration.ldap, log, options.bind_names)
     sign_in = AccessRequests(shared, state_key, options, first_factors_of(configuration, log))

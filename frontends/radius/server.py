@@ -33,7 +33,9 @@ from watchword.v1.cluster_pb2 import FrontEndLoad
 
 IN_FLIGHT_MAX = 1_024  # Status-Server and accounting. Admission limits the sign-ins.
 # Work begins only within this share of a client's `timeout_s`. A later step needs just one call.
-NEW_SHARE, BEGUN_SHARE, WAIT_S_MIN = 0.4, 0.8, 1.0
+NEW_SHARE = 0.4
+BEGUN_SHARE = 0.8
+WAIT_S_MIN = 1.0
 DRAIN_LOOK_S = 0.1
 # These acceptances are not in the cluster's audit trail, so they are logged as warnings.
 WITHOUT_CODE = frozenset({"unavailable", "unknown_user", "no_token_yet"})
@@ -175,7 +177,9 @@ class Server:
 
     async def _answer_in_turn(self, request: Request, client: RadiusClient, request_id: str) -> bytes | None:
         """Raises TurnedAway."""
-        options, admission, name = client.options, self._sign_in.admission, ""
+        options = client.options
+        admission = self._sign_in.admission
+        name = ""
         with suppress(Discarded):  # the request is rejected in its turn
             name = name_of(request.value(Type.USER_NAME) or b"", options.encoding)
         has_begun = bool(name) and self._sign_in.has_begun(request, client)

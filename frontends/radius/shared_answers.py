@@ -32,7 +32,8 @@ from watchword import errors
 PURPOSE = b"watchword radius answer 1"
 KEPT_S = 60
 STORE_S = 1.0  # to store the end of a turn, even after the deadline
-POLL_S, POLL_S_MAX = 0.1, 1.0
+POLL_S = 0.1
+POLL_S_MAX = 1.0
 TAKEN_MAX = 50_000  # more turns than one server takes while the cluster remembers them
 
 

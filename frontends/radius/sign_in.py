@@ -145,7 +145,8 @@ class AccessRequests:
         return await self._cluster.serves()
 
     async def _begin(self, attempt: RadiusAttempt) -> Answer:
-        options, typed = attempt.client.options, attempt.typed
+        options = attempt.client.options
+        typed = attempt.typed
         if options.password == "passcode":  # noqa: S105  # the option's value
             if (fields := static_challenge(typed.raw)) is not None:  # the first answer is the PIN
                 attempt = replace(attempt, typed=replace(typed, raw=fields.password + (fields.code or b"")))
@@ -184,7 +185,8 @@ class AccessRequests:
 
     def _first_progress(self, attempt: RadiusAttempt, dialog: GatewayDialog, attributes: bytes = b"") -> Progress:
         """The progress before the second factor. It stores the name in the cluster only if the typed name differs."""
-        user, without_codes = dialog.sign_in.user, dialog.choice is not None and dialog.choice.is_without_codes
+        user = dialog.sign_in.user
+        without_codes = dialog.choice is not None and dialog.choice.is_without_codes
         is_typed = user == self._shared.domains.full_name(attempt.name)
         return Progress(
             Stage.CODE, attributes, user="" if is_typed else user, without_codes=without_codes, expired=attempt.expired
@@ -201,7 +203,8 @@ class AccessRequests:
         )
 
     async def _check(self, attempt: RadiusAttempt, challenge: UpstreamChallenge | None) -> Answer:
-        dialog, by = self.dialog(attempt), attempt.client.options.password
+        dialog = self.dialog(attempt)
+        by = attempt.client.options.password
         if why := await dialog.refuse_own_account(attempt.name):
             return Rejected(why)
         exchange = partial(self._upstreams[by].check, attempt.user, attempt.typed, attempt.request, challenge)
@@ -209,7 +212,8 @@ class AccessRequests:
             case Refused() as refused:
                 return Rejected(refused.because, refused.attributes)
             case Authenticated(name, attributes):
-                named, added = RightPassword(name), attribute_bytes(attributes)
+                named = RightPassword(name)
+                added = attribute_bytes(attributes)
                 return await self._after_password(attempt, named, CheckedBy.UPSTREAM, added)
             case UpstreamChallenge() as further:  # its State is stored in this server's State
                 upstream_state = attribute_bytes(each for each in further.attributes if each[0] == Type.STATE)
@@ -219,7 +223,8 @@ class AccessRequests:
     async def _after_password(
         self, attempt: RadiusAttempt, checked: RightPassword, by: CheckedBy, attributes: bytes = b""
     ) -> Answer:
-        dialog, trial = self.dialog(attempt), accept(attempt, Progress(Stage.CODE, attributes), "")
+        dialog = self.dialog(attempt)
+        trial = accept(attempt, Progress(Stage.CODE, attributes), "")
         decided = await dialog.after_password(
             attempt.name, checked, by, trial.because if isinstance(trial, Rejected) else ""
         )

@@ -72,7 +72,8 @@ class ServerGroup:
             self._failover.failed(server, f"no answer for {SILENT_USERS} users in a row")
 
     def _log_changes(self) -> None:
-        before, self._logged = self._logged, dict(self._failover.problems)
+        before = self._logged
+        self._logged = dict(self._failover.problems)
         if self._log is None:
             return
         for server, problem in self._logged.items() - before.items():

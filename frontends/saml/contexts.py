@@ -11,7 +11,10 @@ from frontends.sign_in.questions import SignInResult
 from frontends.web.claims import amr_of
 from watchword.methods import ALL, AMR, BYPASS, PASSKEY
 
-NOTHING, PASSWORD, MULTIPLE, RESISTANT = "", "pwd", "mfa", AMR[PASSKEY]
+NOTHING = ""
+PASSWORD = "pwd"  # noqa: S105 - the name of a method
+MULTIPLE = "mfa"
+RESISTANT = AMR[PASSKEY]
 _BY_STRENGTH: Final = (NOTHING, PASSWORD, MULTIPLE, RESISTANT)
 CLASSES: Final = {  # the strongest first
     "http://schemas.openid.net/pape/policies/2007/06/phishing-resistant": RESISTANT,
@@ -39,7 +42,8 @@ def acceptable(requested: Sequence[str] | None, comparison: str) -> tuple[str, .
     known = [each for each in requested if each in CLASSES]
     if not known or (comparison == "better" and len(known) < len(requested)):
         return ()
-    weakest, strongest = min(map(_strength, known)), max(map(_strength, known))
+    weakest = min(map(_strength, known))
+    strongest = max(map(_strength, known))
     found = {
         "exact": known,
         "minimum": known + [each for each in CLASSES if _strength(each) > weakest],
@@ -55,7 +59,8 @@ def _strength(name: str) -> int:
 
 def demands_of(classes: Collection[str]) -> Demands:
     proofs = {CLASSES[each] for each in classes}
-    needs_factor, needs_passkey = proofs <= {MULTIPLE, RESISTANT}, proofs == {RESISTANT}
+    needs_factor = proofs <= {MULTIPLE, RESISTANT}
+    needs_passkey = proofs == {RESISTANT}
     methods = frozenset({PASSKEY}) if needs_passkey else ALL - {BYPASS} if needs_factor else ALL
     return Demands(methods if proofs else frozenset(), proofs == {PASSWORD}, needs_factor, needs_passkey)
 

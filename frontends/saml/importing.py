@@ -44,7 +44,8 @@ def imported(providers: Sequence[ServiceProvider], name_id: str = "", *, has_gro
     listed = [*dict.fromkeys(pair for each in providers for pair in zip(each.acs_urls, each.acs_indexes, strict=True))]
     unusable = {url for url, _ in listed if not is_return_url(url, is_posted=True)}
     usable = [(url, index) for url, index in listed if url not in unusable] or listed
-    urls, indexes = tuple(url for url, _ in usable), tuple(index for _, index in usable if index is not None)
+    urls = tuple(url for url, _ in usable)
+    indexes = tuple(index for _, index in usable if index is not None)
     distinct = tuple(dict.fromkeys(urls))
     is_indexed = len(distinct) > 1 and len({*indexes}) == len(urls)
     name_id = name_id or _name_id_for(providers)

@@ -3,9 +3,12 @@
 from typing import Final, NamedTuple
 
 SAML: Final = "urn:oasis:names:tc:SAML:2.0"
-PROTOCOL, ASSERTION, METADATA = f"{SAML}:protocol", f"{SAML}:assertion", f"{SAML}:metadata"
+PROTOCOL = f"{SAML}:protocol"
+ASSERTION = f"{SAML}:assertion"
+METADATA = f"{SAML}:metadata"
 SIGNATURE: Final = "http://www.w3.org/2000/09/xmldsig#"
-POST, REDIRECT = f"{SAML}:bindings:HTTP-POST", f"{SAML}:bindings:HTTP-Redirect"
+POST = f"{SAML}:bindings:HTTP-POST"
+REDIRECT = f"{SAML}:bindings:HTTP-Redirect"
 NAME_ID_FORMATS: Final = {
     "name": "urn:oasis:names:tc:SAML:1.1:nameid-format:unspecified",
     "email": "urn:oasis:names:tc:SAML:1.1:nameid-format:emailAddress",

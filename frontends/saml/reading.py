@@ -147,7 +147,8 @@ def _inflated(data: bytes, *, is_required: bool) -> bytes:
 def _parsed(data: bytes, bytes_max: int) -> Element:
     if len(data) > bytes_max:
         raise _too_large(bytes_max)
-    builder, parser = TreeBuilder(), expat.ParserCreate(namespace_separator="}")
+    builder = TreeBuilder()
+    parser = expat.ParserCreate(namespace_separator="}")
     parser.StartDoctypeDeclHandler = _refuse_doctype
     parser.StartNamespaceDeclHandler = _check_namespace
     parser.StartElementHandler = lambda tag, attributes: builder.start(f"{{{tag}", attributes)

@@ -66,7 +66,8 @@ class SamlRequest(msgspec.Struct, frozen=True, array_like=True):
 def saml_service(options: SamlOptions, site: WebSite) -> WebService:
     """Build the routes. Raises ConfigurationError."""
     options.check()
-    pages, paths = SamlPages(options, site), urls_of("", "{application}")
+    pages = SamlPages(options, site)
+    paths = urls_of("", "{application}")
     return WebService(
         "saml",
         (
@@ -128,7 +129,9 @@ class SamlPages:
 
     async def saml_signed_out(self, request: Request) -> Response:
         """Offer a sign-out even if the gateway sends no LogoutRequest, or one that can't be read."""
-        provider, wanted, relay_state = self._provider_of(request), None, ""
+        provider = self._provider_of(request)
+        wanted = None
+        relay_state = ""
         try:
             if request.method == "POST" or "SAMLRequest" in request.query_params:
                 wanted, relay_state = await _request_in(request)
@@ -156,7 +159,9 @@ class SamlPages:
     async def _log_out(
         self, request: Request, provider: SamlProvider, wanted: AuthnRequest | LogoutRequest | None, relay_state: str
     ) -> Response:
-        options, index, context = provider.options, "", b""
+        options = provider.options
+        index = ""
+        context = b""
         if isinstance(wanted, LogoutRequest) and wanted.issuer in options.entity_ids:
             index = wanted.session_index.removeprefix(writing.INDEX_PREFIX)
             if len(relay_state) <= STATE_CHARACTERS_MAX:
@@ -187,7 +192,8 @@ class SamlPages:
     async def _begin(
         self, request: Request, provider: SamlProvider, wanted: AuthnRequest, relay_state: str
     ) -> Response:
-        options, classes = provider.options, contexts.acceptable(wanted.classes, wanted.comparison)
+        options = provider.options
+        classes = contexts.acceptable(wanted.classes, wanted.comparison)
         if wanted.issuer not in options.entity_ids:
             return self._stop(
                 provider, "not_registered", "the issuer is not in entity_ids", UNREGISTERED, wanted.issuer
@@ -224,10 +230,8 @@ class SamlPages:
             max_age_s=0 if wanted.force_authn or demands.fresh else None,
         )
         passwordless = options.passwordless and not demands.password
-        max_age_s, hints = (
-            0 if wanted.force_authn else self._lifetime_at(options),
-            tuple(filter(None, [wanted.subject])),
-        )
+        max_age_s = 0 if wanted.force_authn else self._lifetime_at(options)
+        hints = tuple(filter(None, [wanted.subject]))
         session = SessionTerms(max_age_s, hints, wanted.is_passive, demands.fresh) if options.single_sign_on else None
         return await self._sign_in(request, NewSignIn(question, True, passwordless, session))
 
@@ -256,14 +260,17 @@ class SamlPages:
     async def _accept(
         self, exchange: PageExchange, provider: SamlProvider, asked: SamlRequest, answered: SignInResult
     ) -> Response:
-        options, proofs = provider.options, contexts.proofs_of(answered)
-        question, context_class = answered.question, contexts.earned(asked.classes, proofs)
+        options = provider.options
+        proofs = contexts.proofs_of(answered)
+        question = answered.question
+        context_class = contexts.earned(asked.classes, proofs)
         name_id = {"name": question.user, "permanent_id": question.permanent_id}.get(options.name_id)
         wanted = WantedClaims(groups=options.groups)
         if name_id is None:  # only the cluster knows the email address
             wanted.needs_email, wanted.email = True, asked.subject
         is_other = name_id is not None and asked.subject.lower() not in {"", name_id.lower()}
-        is_unsuitable, lifetime_s = context_class is None or is_other, self._lifetime_at(options)
+        is_unsuitable = context_class is None or is_other
+        lifetime_s = self._lifetime_at(options)
         terms = ApplicationTerms(methods_of(options.methods), options.passwordless, wanted, is_unsuitable, lifetime_s)
         claims = await exchange.conclude(answered, terms)
         if isinstance(claims, Response):
@@ -274,9 +281,11 @@ class SamlPages:
             return self._refuse(provider, asked, "UnknownPrincipal", "another user than the Subject signed in")
         if isinstance(claims, Unmet) or not (name_id := name_id or claims.email):
             return self._stop(provider, "no_name_id", "the user has no email address that may be sent", INCOMPLETE)
-        envelope, attributes = self._envelope(asked), _attributes(options, claims, proofs)
+        envelope = self._envelope(asked)
+        attributes = _attributes(options, claims, proofs)
         signed_in_s = claims.signed_in_s or contexts.signed_in_s(answered, asked.classes, context_class)
-        name_format, index = NAME_ID_FORMATS[options.name_id], claims.session_index
+        name_format = NAME_ID_FORMATS[options.name_id]
+        index = claims.session_index
         statement = writing.Statement(name_id, name_format, context_class, signed_in_s, attributes, index)
         try:
             return self._post(asked, await asyncio.to_thread(writing.success, provider.signer, envelope, statement))

@@ -36,8 +36,11 @@ KNOWN_MAX: Final = 1_000_000
 WAIT_S: Final = 4.0  # for a caller that may give up after five seconds
 PAGE_WAIT_S: Final = 10.0  # for a user in a browser
 # Overload is reported once sign-ins have been turned away for LASTING_S without a pause of PAUSE_S.
-LASTING_S, PAUSE_S, REPORTED_S = 30.0, 10.0, 60.0
-ASK_PAUSE_S, ASK_AGAIN_S = 0.05, 1.0
+LASTING_S = 30.0
+PAUSE_S = 10.0
+REPORTED_S = 60.0
+ASK_PAUSE_S = 0.05
+ASK_AGAIN_S = 1.0
 RECORD_PAUSE_S = 1.0
 
 
@@ -225,7 +228,8 @@ class FrontEndAdmission:
         """Names that are lost here are recorded at their first sign-in after the next restart."""
         while True:
             await asyncio.sleep(RECORD_PAUSE_S)
-            unsent, self._unrecorded = iter(self._unrecorded.items()), {}
+            unsent = iter(self._unrecorded.items())
+            self._unrecorded = {}
             with suppress(errors.WatchwordError):  # also from a node of an earlier release
                 while part := dict(islice(unsent, LOGON_NAMES_MAX)):
                     await cluster.record_logon_names(part)
@@ -235,7 +239,8 @@ class FrontEndAdmission:
         while True:
             await self._has_unasked.wait()
             self._has_unasked.clear()
-            asked, self._unasked = [*self._unasked], {}
+            asked = [*self._unasked]
+            self._unasked = {}
             parts = (asked[at : at + NAMES_MAX] for at in range(0, len(asked), NAMES_MAX))
             answered = await asyncio.gather(*(self._ask(cluster, each) for each in parts))
             await asyncio.sleep(ASK_PAUSE_S if all(answered) else ASK_AGAIN_S)
@@ -291,7 +296,8 @@ class FrontEndAdmission:
             timer.cancel()
 
     def _end_wait(self, entry: _Entry) -> None:
-        turn, entry.turn = entry.turn, None
+        turn = entry.turn
+        entry.turn = None
         if turn is None:
             return
         queue = self._queues[entry.application]
@@ -323,13 +329,15 @@ class FrontEndAdmission:
 
     def _note_overload(self, application: str, now: float) -> None:
         own = self._overloads[application]
-        own.since, own.latest = now if now - own.latest > PAUSE_S else own.since, now
+        own.since = now if now - own.latest > PAUSE_S else own.since
+        own.latest = now
         if now - own.since >= LASTING_S:
             own.reported_until = now + REPORTED_S
         own.unlogged += 1
         if self._log is not None and now - own.logged >= PAUSE_S:
             self._log.warning("turned_away", application=application, count=own.unlogged)
-            own.logged, own.unlogged = now, 0
+            own.logged = now
+            own.unlogged = 0
 
 
 def _can_be_sent(name: str) -> bool:

@@ -193,7 +193,8 @@ class Binds:
 
     async def _wait(self, attempt: BindAttempt, sign_in: SignIn, outcome: StepOutcome) -> StepOutcome:
         """Wait for the user. An abandoned challenge is canceled, or it would compete with the user's next one."""
-        begun, challenge_id = outcome.challenge, outcome.challenge.challenge_id
+        begun = outcome.challenge
+        challenge_id = outcome.challenge.challenge_id
         if begun.is_open and begun.method == TEXT:
             return outcome._replace(because="text_sent")
         if not begun.is_open and begun.advice in NOT_POSSIBLE:
@@ -217,7 +218,8 @@ class Binds:
         Each period has one record, with the time of the first bind that asked for it. A bind also asks for the previous
         period's, and thereby closes it, so that two binds on either side of the boundary agree.
         """
-        seconds, now_s = attempt.remember_s, self._now_s()
+        seconds = attempt.remember_s
+        now_s = self._now_s()
         for period in [int(now_s) // seconds + offset for offset in (-1, 0, 1)] if seconds else ():
             sign_in = self._derived(self._memory_id(attempt, period), "sign-in").hex()
             began_s = await self._first_time(sign_in, now_s, 2 * seconds)
@@ -250,7 +252,8 @@ class Binds:
     async def _remember(self, attempt: BindAttempt) -> None:
         if seconds := attempt.remember_s:
             with suppress(errors.WatchwordError):  # the user is accepted all the same
-                request_id, at = self._memory_id(attempt, int(self._now_s()) // seconds), str(self._now_s()).encode()
+                request_id = self._memory_id(attempt, int(self._now_s()) // seconds)
+                at = str(self._now_s()).encode()
                 await self._cluster.put_continuation(attempt.account.name, at, seconds=seconds, request_id=request_id)
 
     def _memory_id(self, attempt: BindAttempt, period: int) -> str:

@@ -42,7 +42,8 @@ class WebSignIns(SharedSignIns):
         offered: frozenset[str] | None = None,
     ) -> "BrowserSignIn":
         """The sign-in for one request, with that request's address. `offered` narrows the question's methods."""
-        key, methods = question.key or question.application, frozenset(question.methods) if offered is None else offered
+        key = question.key or question.application
+        methods = frozenset(question.methods) if offered is None else offered
         needs_factor = question.needs_factor or question.has_expired_password
         application = SignInApplication(key, question.application, methods, WaitingScreen.PAGE, needs_factor)
         proved = Proved.NOTHING if question.without_password else Proved.PASSWORD

@@ -61,7 +61,8 @@ async def finish(
     """
     methods = terms.methods.intersection(answered.question.methods) or terms.methods
     sign_in = shared.of(msgspec.structs.replace(answered.question, methods=tuple(sorted(methods))), address)
-    request, first = _request(answered, terms, single_sign_on), answered.question.first
+    request = _request(answered, terms, single_sign_on)
+    first = answered.question.first
     lacks_time = first is not None and first.password_ms is None and bool(request.single_sign_on.new_secret)
     if first is not None and first.directory_id and (_skips_password(answered) or first.session or lacks_time):
         account = await _account_of(sign_in, first.directory_id, directories, now_s)
@@ -86,7 +87,8 @@ async def finish(
 def _request(
     answered: SignInResult, terms: ApplicationTerms, single_sign_on: browsers.SingleSignOn | None
 ) -> browsers.FinishSignInRequest:
-    question, first = answered.question, answered.question.first
+    question = answered.question
+    first = answered.question.first
     once = (question.key, question.context, first and first.nonce, answered.at_s, answered.method, answered.visit)
     request = browsers.FinishSignInRequest(
         method=Proof.Value(f"PROOF_{answered.method or 'UNSPECIFIED'}"),
@@ -101,7 +103,8 @@ def _request(
     )
     if first is not None:
         request.first = browsers.FirstProof.Value(f"FIRST_PROOF_{first.proof.name}")
-        request.directory_id, request.passkey_id = first.directory_id, first.passkey_id
+        request.directory_id = first.directory_id
+        request.passkey_id = first.passkey_id
         if single_sign_on is not None:
             request.single_sign_on.password_ms = first.password_ms or 0
     return request
@@ -158,7 +161,8 @@ async def _as_released(
     sign_in: BrowserSignIn, answered: SignInResult, terms: ApplicationTerms, check: browsers.AccountCheck.ValueType
 ) -> browsers.FinishSignInResponse:
     """Decide as release 0.4.0 did, with its calls. Nothing records the outcome."""
-    question, wanted = answered.question, terms.claims
+    question = answered.question
+    wanted = terms.claims
     if cause := _BY_DIRECTORY.get(check) or await _refusal_as_released(sign_in, answered, terms):
         return browsers.FinishSignInResponse(cause=cause)
     if wanted is None:

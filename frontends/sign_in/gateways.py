@@ -101,7 +101,9 @@ class Outage:
     async def confirm(self, cluster: WatchwordCluster, timeout_s: float) -> bool:
         """Whether the cluster is down, as opposed to busy. No earlier result counts."""
         now = asyncio.get_running_loop().time
-        began, ticks, asking = now(), 0, asyncio.create_task(cluster.is_down(timeout_s))
+        began = now()
+        ticks = 0
+        asking = asyncio.create_task(cluster.is_down(timeout_s))
         try:
             while not asking.done():
                 await asyncio.wait([asking], timeout=TICK_S)
@@ -360,7 +362,8 @@ class GatewayDialog(SignInDialog):
         return outcome
 
     async def _exempt(self) -> StepOutcome | None:
-        in_network, remembered_s = self.gateway.is_exempt_network, self.gateway.exemptions.remember_call_s
+        in_network = self.gateway.is_exempt_network
+        remembered_s = self.gateway.exemptions.remember_call_s
         holds = self.phones is PhoneOffer.HOLD
         if not (in_network or remembered_s or holds):
             return None

@@ -34,7 +34,9 @@ async def identify(sign_in: BrowserSignIn, passkey: str, *, passwordless: bool) 
         return None
     if not found.user_id:
         return None
-    user, account, refused = found.user_id, found.directory_id, ""
+    user = found.user_id
+    account = found.directory_id
+    refused = ""
     counts = found.accepted and PASSKEY in sign_in.question.methods  # nodes check this from version 9 on
     is_enough = counts and found.sufficient and (passwordless or not account)
     if not is_enough and not account:

@@ -56,7 +56,8 @@ async def change(sign_in: SignIn, directory: PasswordCheck, proof: ChangeProof, 
 async def _change(
     sign_in: SignIn, directory: PasswordCheck, proof: ChangeProof, entered: NewPassword
 ) -> PasswordChange:
-    cluster, change_id = sign_in.shared.cluster, bytes.fromhex(entered.form_id)[:CHANGE_ID_BYTES]
+    cluster = sign_in.shared.cluster
+    change_id = bytes.fromhex(entered.form_id)[:CHANGE_ID_BYTES]
     for pause_s in _PAUSES_S:
         request_id = uuid4().hex
         finish = partial(cluster.finish_password_change, sign_in.user, request_id)

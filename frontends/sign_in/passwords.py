@@ -42,7 +42,8 @@ class PagePasswords:
         account = NO_ACCOUNT
         with suppress(AmbiguousName):
             account = await self.directories.look_up(name, sign_in.question.shown)
-        described, request_id = replace(sign_in.described, user_id=account.name or name), sign_in.turn.id_for("verify")
+        described = replace(sign_in.described, user_id=account.name or name)
+        request_id = sign_in.turn.id_for("verify")
         try:
             return await sign_in.shared.cluster.identify_by_code(
                 described, account.directory_id, passcode, request_id=request_id
@@ -82,8 +83,11 @@ class _Allowance:
     """A front end's calls for one password. They also name the account's `user`, and that user's `permanent_id`."""
 
     def __init__(self, cluster: Client, sign_in: SignIn, name: str, *, familiar: bool, logon: bool) -> None:
-        self._cluster, self._sign_in, self._name = cluster, sign_in, name
-        self._familiar, self._logon = familiar, logon
+        self._cluster = cluster
+        self._sign_in = sign_in
+        self._name = name
+        self._familiar = familiar
+        self._logon = logon
         self.user = self.permanent_id = ""
 
     async def reserve(self, account: RightPassword, request_id: str) -> str:

@@ -78,7 +78,8 @@ class Passwords:
 
     async def confirm(self, session: bytes, directory_id: str = "") -> bool:
         """Confirm a session whose user has given the correct password in another step. Returns True on success."""
-        cluster, request_id = self._shared.cluster, uuid4().hex
+        cluster = self._shared.cluster
+        request_id = uuid4().hex
         if not (
             await cluster.begin_password(session=session, directory_id=directory_id, request_id=request_id)
         ).allowed:
@@ -91,7 +92,10 @@ class _Allowance:
     """The calls of the portal and the console for one password. An accepted one also confirms the session."""
 
     def __init__(self, cluster: SelfServiceCalls, sign_in: SignIn, session: bytes) -> None:
-        self._cluster, self._user, self._session, self._sign_in = cluster, sign_in.user, session, sign_in
+        self._cluster = cluster
+        self._user = sign_in.user
+        self._session = session
+        self._sign_in = sign_in
         self._directory_id = ""
 
     async def reserve(self, account: RightPassword, request_id: str) -> str:

@@ -135,7 +135,8 @@ class SignIn:
     @property
     def described(self) -> browser_calls.SignInDescription:
         """The sign-in as the client library takes it."""
-        name, needs_factor = self.application.name, self.application.needs_factor
+        name = self.application.name
+        needs_factor = self.application.needs_factor
         return browser_calls.SignInDescription(self.user, self.access, name, self.address.recorded, needs_factor)
 
     def origin(self, purpose: Purpose) -> dict[str, Any]:

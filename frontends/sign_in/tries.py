@@ -62,7 +62,8 @@ async def try_password(
     """
     request_id = uuid4().hex  # a form that arrives twice causes two binds, and so needs two tries
     obstacle: str | None = None
-    tried, give_back = NO_ACCOUNT, partial(allowance.release, request_id, None)
+    tried = NO_ACCOUNT
+    give_back = partial(allowance.release, request_id, None)
 
     async def reserve(account: RightPassword) -> str:
         nonlocal obstacle, tried

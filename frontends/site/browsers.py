@@ -127,7 +127,8 @@ def _entrance(tables: Tables, name: str, services: tuple[str, ...], listen: tupl
     """The app and the console get the certificate options of `[web]`, unless they have any of their own."""
     address = urlsplit(console_url(tables) if name == "console" else tables[name]["address"])
     try:
-        host, port = address.hostname or "", address.port or 443
+        host = address.hostname or ""
+        port = address.port or 443
     except ValueError:
         raise SiteError(f"address: {address.geturl()} has no valid port", advice="use 1 to 65535") from None
     owner = name if tables[name].keys() & CERTIFICATE_OPTIONS else "web"

@@ -9,7 +9,8 @@ from frontends.site import reading, texts
 def clean_site_file(file: bytes) -> bytes:
     """A site file without backup recipients, whose off-site storage and syslog server are unconfirmed."""
     try:
-        before, tables = reading.parsed(file), reading.parsed(file)
+        before = reading.parsed(file)
+        tables = reading.parsed(file)
     except reading.SiteError:
         return file  # no machine runs it, and `site revert` refuses it
     if isinstance(backups := tables.get("backups"), dict):

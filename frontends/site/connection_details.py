@@ -19,7 +19,8 @@ def connection_details(
     certificates: Sequence[SamlCertificate] = (),
 ) -> dict[str, Any]:
     """What an administrator enters on the application's side. `tables` are those of the site file, as written."""
-    options, base = tables["applications"][name], tables.get("web", {}).get("address", "").removesuffix(":443")
+    options = tables["applications"][name]
+    base = tables.get("web", {}).get("address", "").removesuffix(":443")
     running = [each for each in (services_of(found) if found else ()) if each["service"] == options["kind"]]
     servers = [each["addresses"][0] for each in running if each["addresses"]]
     if port := options.get("port"):

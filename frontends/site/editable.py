@@ -101,7 +101,8 @@ def index_of(file: bytes, tables: Tables, *, extended: bool = True, keeps: bool 
     if not _can_be_edited(file, written, editable):
         return ApplicationIndex()
     fixed = {name: each for name, each in tables["applications"].items() if name not in editable}
-    offers, uses = {}, dict[str, tuple[str, ...]]()
+    offers = {}
+    uses = dict[str, tuple[str, ...]]()
     for kind in EDITABLE_KINDS if extended else KINDS_WITH_SECRET:
         if (found := _offer(kind, written, tables | {"applications": fixed}, first_factors=extended)) is not None:
             offers[kind] = found[0]
@@ -140,7 +141,8 @@ def _addresses(applications: Tables, kind: str) -> tuple[str, ...]:
 def _organization(file: bytes, written: Tables, tables: Tables) -> Organization | None:
     """None if the table can't be replaced on its own, or if the secret of a logo is also used for something else."""
     *_, start, end = next(_tables_in(file, _ORGANIZATION), ("", 0, 0, 0))
-    table, uses = written.get("organization", {}), uses_in(tables)
+    table = written.get("organization", {})
+    uses = uses_in(tables)
     logo = table.get("logo", "").removeprefix(PREFIX)
     if any(tuple(uses.get(each, LOGO_USES)) != LOGO_USES for each in (logo, LOGO)):
         return None
@@ -153,13 +155,19 @@ def _organization(file: bytes, written: Tables, tables: Tables) -> Organization 
 
 def _tables_in(file: bytes, headers: re.Pattern[bytes]) -> Iterator[tuple[str, int, int, int]]:
     """Yield what looks like a table with such a header: its name, and its places as in `Editable`."""
-    name, comments, start, end, place = "", 0, 0, 0, 0
+    name = ""
+    comments = 0
+    start = 0
+    end = 0
+    place = 0
     for line in (*file.splitlines(keepends=True), b"["):
         if line.lstrip().startswith(b"["):
             if name:
                 yield name, comments, start, end
             header = headers.match(line)
-            name, comments, start = header[1].decode() if header else "", end, place
+            name = header[1].decode() if header else ""
+            comments = end
+            start = place
         place += len(line)
         if line.strip() and not line.lstrip().startswith(b"#"):
             end = place

@@ -87,7 +87,8 @@ def configuration_of(
     for host in options.hosts:
         for address in parse_listen(host.listen):
             hosts_at.setdefault(address, []).append(host)
-    lines, limits = [_TEMPLATE], _indented(_limits(options, only_from))
+    lines = [_TEMPLATE]
+    limits = _indented(_limits(options, only_from))
     for number, (address, hosts) in enumerate(hosts_at.items()):
         lines += [f"frontend pages-{number}", *limits, *_indented(_pages(address, hosts))]
     if options.http_listen:

@@ -228,7 +228,9 @@ def services_in(tables: Tables) -> list[str]:
 
 def needs_of(tables: Tables) -> dict[str, dict[str, list[str]]]:
     """What the cluster must know of a site: each service's roles, secrets and applications, and the secrets' uses."""
-    roles, secrets, options = {}, {}, []
+    roles = {}
+    secrets = {}
+    options = []
     for service in services_in(tables):
         own = all_options_of(service, tables)
         roles[service] = roles_of(service, tables)
@@ -314,7 +316,8 @@ def _organization(tables: Tables) -> Tables:
 
 def _radius(tables: Tables, machine: MachineOptions) -> Tables:
     clients = [{"name": name, **each} for name, each in _applications(tables, "radius")]
-    own, bind_names = tables.get("radius", {}), {each.get("bind_name", "") for each in directories_in(tables).values()}
+    own = tables.get("radius", {})
+    bind_names = {each.get("bind_name", "") for each in directories_in(tables).values()}
     passes_on = {"upstream", "forward"} & own.keys() and any(bind_names)  # other servers may ask the same directory
     return {
         **own,
@@ -418,7 +421,8 @@ def _web(tables: Tables, pages: Collection[str], machine: MachineOptions) -> Tab
 
 
 def _saml(tables: Tables) -> Tables:
-    clients, checks = [], account_checks(tables)
+    clients = []
+    checks = account_checks(tables)
     for name, each in _applications(tables, "saml"):
         key = Reference(saml_key_of(name), "secret", (saml_key_of(name),))
         clients.append({"name": name, **each, "application_key": name, "signing_key": key})

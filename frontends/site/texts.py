@@ -43,14 +43,16 @@ def shown(text: str, revision: int, settings: Mapping[str, Any], rules: str = ""
     """The stored text, with its revision, and the cluster's settings and access rules."""
     head = "# Keep this line: it protects changes that others make meanwhile.\n"
     stamp = f'revision = "{revision}-{digest_of(settings)}{f"-r{rules_revision}" if rules_revision else ""}"\n'
-    listed, site = parsed(rules.encode()).get("rules"), {}
+    listed = parsed(rules.encode()).get("rules")
+    site = {}
     with suppress(SiteError):  # an operator must be able to see and correct an invalid file
         site = parsed(text.encode())
     meant = parsed(stamp.encode()) | site | {"settings": settings} | ({"rules": listed} if listed else {})
     exact_rules = "\n".join(f"[[rules]]\n{escaped(tomli_w.dumps(each))}" for each in listed or ())
     # The parts keep their comments unless that changes the whole. Rules that were written inline would belong to the
     # settings, and whether letters count as garbled depends on all of the text.
-    first, last = repaired(text), repaired(rules) if listed else ""
+    first = repaired(text)
+    last = repaired(rules) if listed else ""
     is_plain = all(as_typed(line) == line for line in last.split("\n"))
     for ending in (last, exact_rules) if is_plain else (exact_rules,):
         whole = "\n".join(filter(None, (head + stamp, first, dumped({"settings": settings}), ending)))
@@ -72,14 +74,16 @@ def repaired(text: str) -> str:
 def written(data: bytes) -> Written:
     """Split an operator's file. Raises SiteError."""
     tables = parsed(data)
-    text, settings = repaired(settings_in(data)), tables.pop("settings", {})
+    text = repaired(settings_in(data))
+    settings = tables.pop("settings", {})
     revision = tables.pop("revision", None)
     stamp = _STAMP.fullmatch(str(revision))
     if revision is not None and stamp is None:
         raise SiteError("revision: this is not what `site show` wrote", advice="restore the line, or remove it")
     if not isinstance(settings, dict):
         raise SiteError("settings: this must be a table", advice="write [settings]")
-    listed, rules_revision = tables.pop("rules", None), int(stamp[3] or 0) if stamp else 0
+    listed = tables.pop("rules", None)
+    rules_revision = int(stamp[3] or 0) if stamp else 0
     text, rules_text = _split(_REVISION.sub("", text, 1) if stamp else text, ("rules",))
     rules = ("" if rules_revision else None) if listed is None else _as_text({"rules": listed}, rules_text)
     text = _as_text(tables, _cut(text, ("settings",)))
@@ -102,7 +106,8 @@ def with_application(text: str, name: str, options: Tables) -> str:
 
 def with_tables(text: str, tables: Tables) -> str:
     """The text with the tables that are new or changed written at its end. No table may be removed."""
-    before, added = parsed(text.encode()), []
+    before = parsed(text.encode())
+    added = []
     for name, table in tables.items():
         is_named = name in {"applications", "directories"}
         for key, each in table.items() if is_named else [("", table)]:
@@ -115,7 +120,8 @@ def with_tables(text: str, tables: Tables) -> str:
 
 def with_option(text: str, option: str, values: Mapping[str, str]) -> str:
     """The text with a further option directly below the headers of applications. `values` are by application."""
-    tables, lines = parsed(text.encode()), []
+    tables = parsed(text.encode())
+    lines = []
     for name, value in values.items():
         tables["applications"][name][option] = value
     for line in text.split("\n"):

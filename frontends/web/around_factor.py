@@ -41,12 +41,14 @@ NO_LINK = said("We can’t give you a setup link right now. Try again in 15 minu
 
 
 def start(context: PageContext, question: SignInQuestion, notice: str = "") -> CheckRules:
-    now_s, has_cookies = context.now_s(), context.request.method == "GET"
+    now_s = context.now_s()
+    has_cookies = context.request.method == "GET"
     return CheckRules(question.dated(now_s), now_s + VALID_S, os.urandom(cookies.SECRET_BYTES), has_cookies, notice)
 
 
 async def check_rules(context: PageContext, step: CheckRules) -> NextStep:
-    question, request = step.question, context.request
+    question = step.question
+    request = context.request
     sign_in = await _offering(context, question)
     decided = await sign_in.start()
     if isinstance(decided, steps.Accept):
@@ -77,7 +79,8 @@ async def take(context: PageContext, step: RulesStep, button: str) -> NextStep |
 
 
 async def _set_up(context: PageContext, step: RulesStep, *, by_email: bool) -> ShowStep | Response:
-    site, question = context.site, step.question
+    site = context.site
+    question = step.question
     if not await finishing.first_factor_stands(site.sign_ins, question):
         return expired(site)
     request_id = site.forms.request_id("setup", step.secret.hex(), str(by_email))
@@ -123,7 +126,8 @@ async def report(context: PageContext, step: FactorDisowned) -> NextStep:
 
 async def after_acceptance(context: PageContext, accepted: FactorAccepted) -> NextStep | Response:
     """Offer to remember the browser if the rule allows it."""
-    result, question = accepted.result, accepted.result.question
+    result = accepted.result
+    question = accepted.result.question
     if accepted.remember_s and result.method in ALL - FALLBACKS:
         proved_ms = await finishing.recheck(context.sign_in(question), result.method, result.proved_ms)
         if proved_ms is None:
@@ -137,7 +141,8 @@ async def after_acceptance(context: PageContext, accepted: FactorAccepted) -> Ne
 
 async def _remember(context: PageContext, step: OfferToRemember, *, wanted: bool) -> SignInResult | Response:
     """End the sign-in. It succeeds even if the browser can't be remembered."""
-    question, sign_in = step.question, context.sign_in(step.question)
+    question = step.question
+    sign_in = context.sign_in(step.question)
     if wanted:
         if await finishing.recheck(sign_in, step.method, step.proved_ms) is None:
             return _ended(context, question)

@@ -34,5 +34,6 @@ def is_phone(agent: str) -> bool:
 
 def browser_name(agent: str) -> str:
     """Describe a browser for the list of remembered ones, such as "Firefox (Windows)". The result may be empty."""
-    name, system = next((name for word, name in BROWSERS.items() if word in agent), ""), system_of(agent)
+    name = next((name for word, name in BROWSERS.items() if word in agent), "")
+    system = system_of(agent)
     return f"{name} ({system})" if name and system else name or system

@@ -74,7 +74,8 @@ def with_typed_name(step: FirstFactorStep, form: Mapping[str, str]) -> FirstFact
 
 async def take(context: PageContext, step: FirstFactorStep, form: Mapping[str, str]) -> NextStep:
     """Process a form. Raises NoDecision and WatchwordError."""
-    question, button = step.question, form.get("do")
+    question = step.question
+    button = form.get("do")
     if button == "back":
         return SignInResult(False, question, step.shown_s)
     if isinstance(step, AskNewPassword):
@@ -94,7 +95,8 @@ async def take(context: PageContext, step: FirstFactorStep, form: Mapping[str, s
 
 
 async def _by_password(context: PageContext, step: FirstFactorStep, name: str, password: str) -> NextStep:
-    sign_in, by_code = context.sign_in(step.question), isinstance(step, AskPassword) and step.by_code
+    sign_in = context.sign_in(step.question)
+    by_code = isinstance(step, AskPassword) and step.by_code
     found = await context.passwords.check(sign_in, name, password, step.question.shown, familiar=by_code)
     if isinstance(found, RefusedPassword):
         wrong = WRONG if not sign_in.user else NO_TRIES if found.because == "no_tries_left" else WRONG_PASSWORD
@@ -124,7 +126,8 @@ async def _by_code(context: PageContext, step: AskName, name: str, passcode: str
 
 async def _by_passkey(context: PageContext, step: FirstFactorStep, passkey: str) -> NextStep:
     request_id = context.site.forms.request_id("identify", step.first.nonce.hex(), str(step.shown_s), passkey)
-    sign_in, now_s = context.sign_in(step.question, request_id), context.now_s()
+    sign_in = context.sign_in(step.question, request_id)
+    now_s = context.now_s()
     found = await passkeys.identify(sign_in, passkey, passwordless=step.first.passwordless)
     if found is None:
         return ShowStep(step, NOT_BY_PASSKEY)
@@ -147,7 +150,8 @@ async def _proved(
 
 
 def _accept(step: AskPassword, question: SignInQuestion) -> FactorAccepted:
-    session, visit = step.first.session, step.first.nonce
+    session = step.first.session
+    visit = step.first.nonce
     given_s = session.signed_in_s if session else 0
     return FactorAccepted(
         SignInResult(True, question, step.shown_s, step.method, given_s, visit, step.proved_ms, bool(session))
@@ -156,7 +160,9 @@ def _accept(step: AskPassword, question: SignInQuestion) -> FactorAccepted:
 
 async def ask_new_password(context: PageContext, result: SignInResult) -> ShowStep | Response:
     """Follow the second factor of a user whose password has expired."""
-    question, first, now_s = result.question, result.question.first, context.now_s()
+    question = result.question
+    first = result.question.first
+    now_s = context.now_s()
     assert first is not None, "only our own first factor finds an expired password"
     sign_in = context.sign_in(question)
     proof = await password_changes.proof_after(sign_in, first.directory_id, result.method, result.proved_ms)
@@ -166,7 +172,8 @@ async def ask_new_password(context: PageContext, result: SignInResult) -> ShowSt
 
 
 async def _change_password(context: PageContext, step: AskNewPassword, form: Mapping[str, str]) -> NextStep:
-    again, proof = replace(step, shown_s=context.now_s(), attempt=os.urandom(_NONCE_BYTES)), step.proof
+    again = replace(step, shown_s=context.now_s(), attempt=os.urandom(_NONCE_BYTES))
+    proof = step.proof
     entered = new_password.entered_in(form, partial(context.site.forms.request_id, "change", step.attempt.hex()))
     if entered is None:
         return ShowStep(again, new_password.DIFFERENT)

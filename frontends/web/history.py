@@ -65,8 +65,10 @@ class BrowserHistory:
     """One request's view of the sign-in named `tab`. `sealed` is the step of the page that has sent the request."""
 
     def __init__(self, context: PageContext, tab: str, sealed: str = "") -> None:
-        self._site, self._request = context.site, context.request
-        self._purpose, self._action = context.purpose, context.action
+        self._site = context.site
+        self._request = context.request
+        self._purpose = context.purpose
+        self._action = context.action
         self._tab = tab
         self._page = blake2b(sealed.encode(), digest_size=8).digest() if sealed else b""
         self._cookie: _TabCookie | None = None
@@ -84,7 +86,8 @@ class BrowserHistory:
         query = self._request.query_params
         is_view = self._request.method != "POST" and "view" in query
         if is_view:
-            self._tab, self._page = query["view"][:64], b""
+            self._tab = query["view"][:64]
+            self._page = b""
         cookie = self._cookie = self._opened(PREFIX + self._tab) or self._opened(FIRST)
         if is_view and "shown" in query:
             style = Response(media_type="text/css")
@@ -101,7 +104,9 @@ class BrowserHistory:
 
     def record(self, answer: Response) -> Response:
         """Complete or replace the response to a request that `intercept` has let pass."""
-        request, tab, cookie = self._request, self._tab, self._cookie
+        request = self._request
+        tab = self._tab
+        cookie = self._cookie
         is_poll = request.headers.get("sec-fetch-mode", "navigate") != "navigate" or answer.status_code == 202
         if request.method != "POST" and (is_poll or not tab):
             return answer

@@ -42,7 +42,8 @@ def messages_of(path: Path) -> dict[str, str]:
     """The texts of a `.po` file with their translations. Raises ValueError if a line is not understood."""
     found = {}
     for block in re.split(r"\n\s*\n", path.read_text(encoding="utf-8-sig")):
-        texts, part = {"msgid": "", "msgstr": ""}, ""
+        texts = {"msgid": "", "msgstr": ""}
+        part = ""
         for line in map(str.strip, block.splitlines()):
             if line.startswith("#"):
                 continue
@@ -74,7 +75,8 @@ def _catalog(path: Path, earlier: Mapping[str, str]) -> dict[str, str]:
 
 def read_added(folder: Path) -> Catalogs:
     """Read and check an operator's translations. Raises ConfigurationError."""
-    earlier, paths = messages_of(LANGUAGES / REWORDED), sorted(folder.glob(f"*/{PAGES}"))
+    earlier = messages_of(LANGUAGES / REWORDED)
+    paths = sorted(folder.glob(f"*/{PAGES}"))
     if not paths or not all(re.fullmatch("[a-z]{2,3}", each.parent.name) for each in paths):
         advice = f"name each language's folder by its code in lowercase, as in it/{PAGES}"
         raise ConfigurationError(f"translations: the folder must have files TAG/{PAGES}", advice=advice)

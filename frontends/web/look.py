@@ -24,7 +24,8 @@ HEADERS: Final = {
 
 def style_of(accent: str, selector: str = ":root") -> str:
     """Derive the shades of the accent color, each readable on all backgrounds of its color scheme."""
-    light, dark = readable(accent, LIGHT_GROUND), readable(accent, DARK_GROUND, 7)
+    light = readable(accent, LIGHT_GROUND)
+    dark = readable(accent, DARK_GROUND, 7)
     return (
         f"{selector} {{ --act: {light}; --act-over: {mixed(light, BLACK, 20)}; --tint: {mixed(light, WHITE, 95)}; }}\n"
         "@media (prefers-color-scheme: dark) {\n"

@@ -42,5 +42,6 @@ FINAL: Final = {
 
 def entered_in(form: Mapping[str, str], form_id: Callable[[str, str], str]) -> NewPassword | None:
     """None if the new password and its confirmation differ. `form_id` derives the form's ID from both passwords."""
-    old, new = form.get("old_password", ""), form.get("new_password", "")
+    old = form.get("old_password", "")
+    new = form.get("new_password", "")
     return NewPassword(old, new, form_id(old, new)) if new == form.get("new_password_again") else None

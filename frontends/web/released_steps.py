@@ -88,7 +88,9 @@ def _page_fields(step: new.PromptStep) -> tuple[object, ...]:
     if isinstance(step, new.AskPhonePin):
         phone.method, phone.pin_for = _PIN, step.method
     if isinstance(step, new.AwaitPhone):
-        phone.method, phone.challenge_id, phone.attempt = step.method, step.challenge_id, step.attempt
+        phone.method = step.method
+        phone.challenge_id = step.challenge_id
+        phone.attempt = step.attempt
         phone.where, phone.number, phone.reply = step.where, step.number, step.reply
     passcode, method = (step.passcode, step.method) if isinstance(step, new.AskNewPin) else ("", CODE)
     rest = prompt.rejected, PASSKEY in prompt.offered, method, prompt.offered, prompt.view, prompt.remember_s

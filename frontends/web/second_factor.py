@@ -66,7 +66,8 @@ WAIT_S = 8.0  # for the end of a challenge, in each poll; shorter than the timeo
 PAUSE_S = 1.0
 RINGING = 202  # tells the script that the page has not changed
 # A page shows a method, the field for a recovery code or a bypass, or the list of methods.
-FALLBACK, LIST = "FALLBACK", "LIST"
+FALLBACK = "FALLBACK"
+LIST = "LIST"
 OPTIONS = (PASSKEY, APP, CODE, CALL, TEXT, FALLBACK)
 FIRST = (CODE, PASSKEY, APP, CALL, TEXT)  # the first of these is shown if nothing else is known
 # Nodes of release 0.1.0 report no method, but put these values in place of a token id.
@@ -115,7 +116,10 @@ def options_of(step: PromptStep) -> list[str]:
 
 async def start(context: PageContext, step: StartFactor) -> NextStep:
     """Begin the second factor. A repeated request that the user has just confirmed by phone is accepted at once."""
-    now_s, offered, required, last = context.now_s(), step.choice.methods, step.choice.requirement, step.last
+    now_s = context.now_s()
+    offered = step.choice.methods
+    required = step.choice.requirement
+    last = step.last
     first = last if last in offered - FALLBACKS else next((each for each in FIRST if each in offered), FALLBACK)
     prompt = FactorPrompt(
         until_s=now_s + VALID_S,
@@ -184,7 +188,9 @@ async def _answer(context: PageContext, step: PromptStep, form: Mapping[str, str
 
 async def _verify(context: PageContext, step: PromptStep, *, code: str = "", passkey: str = "") -> NextStep:
     """Have the cluster verify a passcode or a passkey, unless the same form has been accepted before."""
-    question, prompt, expected = step.question, step.prompt, PASSKEY if passkey else CODE
+    question = step.question
+    prompt = step.prompt
+    expected = PASSKEY if passkey else CODE
     site = context.site
     request_id = site.forms.request_id("passkey" if passkey else "verify", prompt.attempt.hex(), passkey or code)
     outcome = await _earlier_outcome(site, prompt, request_id)
@@ -218,7 +224,8 @@ def _advice_for_wrong_code(step: PromptStep) -> str:
 
 def _accept(context: PageContext, step: PromptStep, method: str, proved_ms: int = 0) -> NextStep:
     """Follow the cluster's acceptance, unless the application doesn't allow the method."""
-    question, prompt = step.question, step.prompt
+    question = step.question
+    prompt = step.prompt
     if method not in question.methods:
         application = question.key or question.application
         context.site.log.warning("method_refused", application=application, method=method.lower())
@@ -276,7 +283,8 @@ async def _wait(context: PageContext, step: PromptStep, seconds: float) -> NextS
 def _go_on(context: PageContext, step: PromptStep, outcome: StepOutcome, problem: str) -> NextStep:
     """Continue according to the challenge's state. `problem` is shown if it ended without acceptance."""
     challenge = outcome.challenge
-    method, others = challenge.method if challenge.method in BY_PHONE else "", _by_phone(*challenge.others)
+    method = challenge.method if challenge.method in BY_PHONE else ""
+    others = _by_phone(*challenge.others)
     ways = _by_phone(method, *others)
     match decided := outcome.step:
         case steps.Accept():
@@ -304,7 +312,8 @@ async def _stop(context: PageContext, step: PromptStep, *methods: str) -> None:
 
 async def _change_pin(context: PageContext, step: AskNewPin, form: Mapping[str, str]) -> NextStep:
     """Change the PIN. One form answers all the questions that other protocols ask one by one."""
-    code, new_pin = without_separators(form.get("code", "")), without_separators(form.get("new_pin", ""))
+    code = without_separators(form.get("code", ""))
+    new_pin = without_separators(form.get("new_pin", ""))
     repeated = steps.UserAnswer(form.get("new_pin_again", ""))
     compared = next_step(steps.Ask(Stage.NEW_PIN_AGAIN, None, step.passcode, new_pin), repeated)
     if isinstance(compared, steps.Ask) and compared.problem is not None:

@@ -69,7 +69,8 @@ class SignInFlow:
         self, site: WebSite, purpose: str, action: str, ldap: LdapTables = None, domains: Domains | None = None
     ) -> None:
         self._passkey_domain = PasskeyDomain(site.sign_ins.passkey_options)
-        passwords, domains = PagePasswords(ldap, site.directory, site.sign_ins), domains or Domains({}, {})
+        passwords = PagePasswords(ldap, site.directory, site.sign_ins)
+        domains = domains or Domains({}, {})
         self._context = partial(PageContext, site, purpose, action, passwords, domains, self._passkey_domain)
 
     async def is_answerable(self, question: SignInQuestion) -> bool:
@@ -154,8 +155,10 @@ class PageExchange:
 
     async def conclude(self, result: SignInResult, terms: finishing.ApplicationTerms) -> Claims | Unmet | Response:
         """Have the cluster decide an accepted sign-in. No token or assertion may be issued without this."""
-        context, site = self._context, self._context.site
-        address, directories = sign_in_address(context.request), context.passwords.directories
+        context = self._context
+        site = self._context.site
+        address = sign_in_address(context.request)
+        directories = context.passwords.directories
         session = await single_sign_on.for_finish(context, result, terms) if terms.session_lifetime_s else None
         if session is None and result.question.first and result.question.first.session:
             return expired(site)  # the option was turned off during the sign-in
@@ -169,7 +172,8 @@ class PageExchange:
         return outcome_of(site, result.question, finished)
 
     async def _begin(self, new: NewSignIn) -> NextStep | Response:
-        context, question = self._context, new.question
+        context = self._context
+        question = new.question
         if context.site.sign_ins.is_upgraded:  # a server of release 0.4.0 would not know the URLs of the history
             question = replace(question, tab=new_tab())
             self._history = BrowserHistory(context, question.tab)
@@ -180,7 +184,8 @@ class PageExchange:
         return ShowStep(anew) if new.session is None else single_sign_on.start(context, anew, new.session)
 
     async def _resume(self) -> NextStep | Response:
-        context, request = self._context, self._context.request
+        context = self._context
+        request = self._context.request
         form = await form_of(request) if request.method == "POST" else request.query_params
         step, sealed = step_pages.opened(context, form)
         history = BrowserHistory(context, step.question.tab if step else "", sealed)

@@ -41,7 +41,9 @@ class SignOutPages:
         *,
         needs_response: bool = False,
     ) -> None:
-        self._site, self._action, self._go_back = site, action, go_back
+        self._site = site
+        self._action = action
+        self._go_back = go_back
         self._needs_response = needs_response
 
     async def begin(self, request: Request, asked: SignOutRequest) -> Response:

@@ -113,7 +113,8 @@ def _read(spec: str, directory: Path, option: str) -> SigningKey:
     path = private_path(spec, directory, option)
     if certificate.not_valid_after_utc < datetime.now(UTC):
         raise ConfigurationError(f"{option}: the certificate in {path} has expired; make a new file")
-    since, until = certificate.not_valid_before_utc, certificate.not_valid_after_utc
+    since = certificate.not_valid_before_utc
+    until = certificate.not_valid_after_utc
     return SigningKey(with_certificate(private, certificate), since.timestamp(), until.timestamp())
 
 

@@ -26,7 +26,8 @@ def start(context: PageContext, anew: AskName, terms: SessionTerms) -> ShowStep 
 
 async def find(context: PageContext, step: FindSession) -> NextStep:
     """Continue with what the session lacks, or with the first page. Raises WatchwordError."""
-    question, terms = step.question, step.terms
+    question = step.question
+    terms = step.terms
     anew = AskName(question, step.first, context.now_s())
     following: NextStep = ShowStep(anew)
     if (cookie := cookies.session_in(context.request)) and terms.max_age_s:
@@ -51,7 +52,8 @@ async def _with_session(
     session = UsedSession(secret, found.signed_in_ms // 1000, found.has_password, found.password_ms)
     method = Proof.Name(found.method).removeprefix("PROOF_") if found.method and not step.terms.is_fresh else ""
     first = replace(step.first, proof=FirstFactorKind.SESSION, directory_id=found.directory_id, session=session)
-    question, now_s = replace(named, first=first, permanent_id=found.permanent_id), context.now_s()
+    question = replace(named, first=first, permanent_id=found.permanent_id)
+    now_s = context.now_s()
     if found.is_first_factor and method:
         return SignInResult(True, question, now_s, method, session.signed_in_s, os.urandom(16), by_session=True)
     if step.terms.is_passive or not (found.has_password or (method and found.directory_id)):
@@ -71,7 +73,9 @@ async def for_finish(context: PageContext, result: SignInResult, terms: finishin
     Another user's session in this browser ends. Only our own page opens one: otherwise another site could post its
     owner's form, and so sign the browser in as that user everywhere.
     """
-    question, first, site = result.question, result.question.first, context.site
+    question = result.question
+    first = result.question.first
+    site = context.site
     assert first is not None, "an application with single sign-on asks for the first factor"
     if first.session is not None:
         lifetime_s = terms.session_lifetime_s

@@ -62,11 +62,13 @@ def _sealed(
 
 
 async def page_of(context: PageContext, show: ShowStep) -> Response:
-    step, question = show.step, show.step.question
+    step = show.step
+    question = show.step.question
     if isinstance(step, FirstFactorStep):
         template, values = await _first_factor(context, step, show)
     elif isinstance(step, FindSession):
-        template, values = "onward", {"fields": {"step": _sealed(context, "step", step, VALID_S)}}
+        template = "onward"
+        values = {"fields": {"step": _sealed(context, "step", step, VALID_S)}}
     else:
         template, values = _rules(context, step) if isinstance(step, RulesStep) else _prompt(context, step, show)
     return context.site.pages.answer(
@@ -82,7 +84,8 @@ async def page_of(context: PageContext, show: ShowStep) -> Response:
 
 
 async def _first_factor(context: PageContext, step: FirstFactorStep, show: ShowStep) -> tuple[str, dict[str, Any]]:
-    question, now_s = step.question, context.now_s()
+    question = step.question
+    now_s = context.now_s()
     seconds = step.shown_s + VALID_S - now_s if question.user else question.left_s(now_s)
     first = _sealed(context, "first", step, seconds)
     if isinstance(step, AskCodeFirst | AskNewPassword):
@@ -112,12 +115,17 @@ def _rules(context: PageContext, step: RulesStep) -> tuple[str, dict[str, Any]]:
 
 def _prompt(context: PageContext, step: PromptStep, show: ShowStep) -> tuple[str, dict[str, Any]]:
     page = _sealed(context, "page", step, max(1, step.prompt.until_s - context.now_s()))
-    template, view, phone = "code", step.prompt.view, dict[str, object](reply=False)
+    template = "code"
+    view = step.prompt.view
+    phone = dict[str, object](reply=False)
     match step:
         case AskPhonePin():
-            template, view, phone = "pin", "PIN", {"pin_for": step.method}
+            template = "pin"
+            view = "PIN"
+            phone = {"pin_for": step.method}
         case AwaitPhone():
-            template, view = "elsewhere" if step.method in {CALL, APP} else "code", step.method or view
+            template = "elsewhere" if step.method in {CALL, APP} else "code"
+            view = step.method or view
             phone = {"method": step.method, "where": step.where, "number": step.number, "reply": step.reply}
         case AskNewPin():
             template = "new-pin"

@@ -64,7 +64,8 @@ class Connection(HttpToolsProtocol):
             super().on_header(name, value)
 
     def on_headers_complete(self) -> None:
-        self._has_headers, self._incomplete_bytes = True, 0
+        self._has_headers = True
+        self._incomplete_bytes = 0
         hosts = sum(name == b"host" for name, _ in self.headers)
         if hosts > 1 or (not hosts and self.parser.get_http_version() == "1.1") or not self.url.isascii():
             raise InvalidRequest
@@ -123,7 +124,8 @@ class _PairedWrites:
         self._transport.close()
 
     def _flush(self) -> None:
-        data, self._held = self._held, b""
+        data = self._held
+        self._held = b""
         if data and not self._transport.is_closing():
             self._transport.write(data)
 

@@ -49,7 +49,10 @@ class Refused(Exception):
     """A request that reaches no page. `status`, `title` and `text` are for the response, `reason` is for the log."""
 
     def __init__(self, status: int, reason: str, title: str, text: str) -> None:
-        self.status, self.reason, self.title, self.text = status, reason, title, text
+        self.status = status
+        self.reason = reason
+        self.title = title
+        self.text = text
         super().__init__(reason)
 
 
@@ -91,7 +94,8 @@ class Guard:
             await self._app(scope, receive, send)
             return
         started = self._monotonic()
-        status, is_complete = 0, False
+        status = 0
+        is_complete = False
 
         async def send_with_headers(message: Message) -> None:
             nonlocal status, is_complete
@@ -109,7 +113,8 @@ class Guard:
             self._log.exception("page_failed", page=_page_of(scope))
             if not is_complete:
                 raise  # close the connection, or the browser would treat the partial response as complete
-        page, elapsed_ms = _page_of(scope), round((self._monotonic() - started) * 1000)
+        page = _page_of(scope)
+        elapsed_ms = round((self._monotonic() - started) * 1000)
         if page not in UNLOGGED or status >= 400:
             self._log.info("page_sent", page=page, status=status, elapsed_ms=elapsed_ms)
 
@@ -145,10 +150,12 @@ class Guard:
         """
         seen = [each.strip() for line in headers.getlist("x-forwarded-for") for each in line.split(",")]
         peer = "".join(seen[-1:] if self._is_behind_proxy else (scope.get("client") or ())[:1])
-        host, seen = _host_of(peer), seen[:-1] if self._is_behind_proxy else seen
+        host = _host_of(peer)
+        seen = seen[:-1] if self._is_behind_proxy else seen
         has_proxy_header = not self._is_listed(host) and any(name in headers for name in PROXY_HEADERS)
         while seen and self._is_listed(host):
-            proxy, host = host, _host_of(seen.pop())
+            proxy = host
+            host = _host_of(seen.pop())
             if host is None and self._monotonic() - self._warned_s >= WARNING_PAUSE_S:
                 self._warned_s = self._monotonic()
                 self._log.warning("forwarded_for_unreadable", proxy=str(proxy))
@@ -230,7 +237,8 @@ async def _body(receive: Receive, headers: Headers, bytes_max: int) -> bytes:
     declared = headers.get("content-length", "0")
     if not declared.isdecimal() or int(declared[:12]) > bytes_max:
         raise too_large
-    parts, size = [], 0
+    parts = []
+    size = 0
     try:
         async with asyncio.timeout(BODY_S_MAX):
             while True:

@@ -47,7 +47,8 @@ async def run(
         watchword.errors.ProfileError: the profile can't be used.
     """
     async with cluster_client(configuration.profile, prefer_leader=True) as client, AsyncExitStack() as stack:
-        site, options = site_of(configuration, client, log), configuration.options
+        site = site_of(configuration, client, log)
+        options = configuration.options
         await stack.enter_async_context(reporting(client, site.sign_ins.admission.load))
         if any((options.entra, options.oidc, options.plugins, options.saml)):  # no other role may ask about names
             await stack.enter_async_context(site.sign_ins.admission.asking(client))
@@ -119,7 +120,8 @@ def site_of(configuration: Configuration, client: Client, log: FilteringBoundLog
 def pages_of(configuration: Configuration) -> Pages:
     languages.use_added(configuration.translations)
     options = configuration.options
-    has_home, has_portal = options.app is not None, options.portal is not None or options.portal_elsewhere
+    has_home = options.app is not None
+    has_portal = options.portal is not None or options.portal_elsewhere
     return Pages(**template_values(configuration.look), pins=options.pins, has_home=has_home, has_portal=has_portal)
 
 

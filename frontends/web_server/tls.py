@@ -13,7 +13,8 @@ ADVICE = "replace the certificate and its key, then reload this server (SIGHUP)"
 
 def server_tls(configuration: Configuration) -> ssl.SSLContext | None:
     """The context for the listening sockets; None without TLS. Raises ConfigurationError."""
-    certificate, key = configuration.certificate, configuration.key
+    certificate = configuration.certificate
+    key = configuration.key
     if certificate is None or key is None:
         return None
 

@@ -65,7 +65,8 @@ def add_debian_files(root: Path, values: dict[str, str]) -> None:
     write(root / "DEBIAN/md5sums", checksums(root))
     size_kib = run("du", "--summarize", "--apparent-size", "-k", root).split()[0]
     for each in PACKAGING.glob(f"deb/{root.name}.*"):
-        file, text = root / "DEBIAN" / each.suffix[1:], each.read_text()
+        file = root / "DEBIAN" / each.suffix[1:]
+        text = each.read_text()
         write(file, text.format(size_kib=size_kib, **values) if file.name == "control" else text)
         file.chmod(0o755 if text.startswith("#!") else 0o644)
 

@@ -14,7 +14,8 @@ def make_base() -> str:
     """Make a base image from a Debian mirror, so that no registry is needed. Returns its name."""
     container = run("buildah", "from", "scratch").strip()
     try:
-        root, mirror = Path(run("buildah", "mount", container).strip()), os.environ.get("WATCHWORD_MIRROR", "").split()
+        root = Path(run("buildah", "mount", container).strip())
+        mirror = os.environ.get("WATCHWORD_MIRROR", "").split()
         run("debootstrap", "--force-check-gpg", "--variant=minbase", "trixie", root, *mirror)
         for package in root.glob("var/cache/apt/archives/*.deb"):
             package.unlink()

@@ -127,7 +127,8 @@ def add_documents(folder: Path, source: Path) -> None:
 
 
 def build_tree(scratch: Path, architecture: str, version: str | None) -> Tree:
-    root, source = scratch / "watchword", scratch / "source"
+    root = scratch / "watchword"
+    source = scratch / "source"
     copy_source(source, version)
     add_documents(root / "usr/share/doc/watchword", source)
     options = ("--quiet", "--no-build-isolation", "--no-index", "--no-deps", f"--wheel-dir={scratch}")

@@ -77,7 +77,8 @@ def colors() -> str:
 
 
 def on_page_markdown(markdown: str, page: Page, config: MkDocsConfig, **_: object) -> str:
-    name, source = page.file.src_uri, Path(str(page.file.abs_src_path))
+    name = page.file.src_uri
+    source = Path(str(page.file.abs_src_path))
     weights = (weight for prefix, weight in config.extra["search_weights"].items() if name.startswith(prefix))
     weight = next(weights, 1)
     page.meta["search"] = {"boost": weight} if weight else {"exclude": True}

@@ -184,8 +184,8 @@ RULES = (
         EXEMPTS,
         editing(
             enforcement.place_of,
-            "access.key, access.user_address",
-            "access.key, access.user_address or command.address",
+            "address = access.user_address",
+            "address = access.user_address or command.address",
         ),
         _ADDRESS,
     ),

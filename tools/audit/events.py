@@ -324,13 +324,15 @@ async def searched(client: "Client", request: "events_pb2.ReadEventsRequest", re
     from watchword import addresses
     from watchword.user_search import user_meant
 
-    found, warnings = await read(client, request), []
+    found = await read(client, request)
+    warnings = []
     if found.events:
         return found
     if addresses.network_in(request.address) and (await client.get_status()).command_version < features.EVENT_VALUES:
         warnings.append("nodes before release 0.5.0 can't search for a network")
     if request.user_id and not request.pseudonym:
-        meant, name = await user_meant(client, request.user_id), request.user_id
+        meant = await user_meant(client, request.user_id)
+        name = request.user_id
         advice = f"find the user name with: watchword user list --search {shlex.quote(name)}"
         if meant.is_ambiguous:
             raise NotFound(f"several users are called {name}", advice=advice, reason="AMBIGUOUS_USER")

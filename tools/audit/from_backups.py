@@ -62,20 +62,26 @@ class _Observer:
     """Implements `period.Observer`. `meant` gets the users whom the text of --user may stand for."""
 
     def __init__(self, request: ReadEventsRequest, progress: Progress, *, trace: bool) -> None:
-        self.selection, self.meant = Selection(request, trace=trace), set[str]()
-        self._user, self._progress = request.user_id, progress
-        self._wanted, self._first_ms, self._last_ms = Wanted(), 0, 0
+        self.selection = Selection(request, trace=trace)
+        self.meant = set[str]()
+        self._user = request.user_id
+        self._progress = progress
+        self._wanted = Wanted()
+        self._first_ms = 0
+        self._last_ms = 0
 
     def began(self, state: State, last_ms: int) -> None:
         self._wanted = filter_of(self.selection.needed, state.pseudonyms.of)  # a break-in restore changes their key
-        self._first_ms, self._last_ms = state.position.stamp_ms, last_ms
+        self._first_ms = state.position.stamp_ms
+        self._last_ms = last_ms
 
     def applied(self, state: State, stamp_ms: int, results: Sequence[Sequence[Result]]) -> None:
         self._progress.part(max(0, stamp_ms - self._first_ms), self._last_ms - self._first_ms, moment(stamp_ms))
         events = [event for group in results for result in group for event in result.events]
         if not events or stamp_ms < self._wanted.since_ms:
             return
-        ended, names = {each.user_id for each in events if each.kind in _ENDING_A_NAME}, dict[str, str]()
+        ended = {each.user_id for each in events if each.kind in _ENDING_A_NAME}
+        names = dict[str, str]()
 
         def pseudonym_of(user_id: str) -> str:
             pseudonym = state.pseudonyms.of(user_id)
@@ -84,7 +90,8 @@ class _Observer:
                 names[pseudonym] = user_id
             return pseudonym
 
-        prefix, key = client_prefix(state.identity.cluster_id), key_of(state)
+        prefix = client_prefix(state.identity.cluster_id)
+        key = key_of(state)
         for line in lines_of(state.position.index, stamp_ms, events, pseudonym_of, prefix, key_for_writing(state)):
             if record := matched(line, b"", self._wanted, key):
                 self.selection.take(event_message(record, names, node=""))

@@ -31,8 +31,12 @@ class Importer:
     """Stores the files whose parts it is given. `files` counts those that are here now, and `added` the new ones."""
 
     def __init__(self, directory: Path) -> None:
-        self._directory, self._own, self._data = directory, _latest_beginning(directory), bytearray()
-        self.files, self.added, self.warnings = 0, 0, list[str]()
+        self._directory = directory
+        self._own = _latest_beginning(directory)
+        self._data = bytearray()
+        self.files = 0
+        self.added = 0
+        self.warnings = list[str]()
 
     def take(self, part: FilePart) -> None:
         if not part.offset:
@@ -43,7 +47,8 @@ class Importer:
 
     def finish(self) -> None:
         """Store the last file. A running node may be in the middle of a line, which is left out."""
-        data, self._data = bytes(self._data[: self._data.rfind(b"\n") + 1]), bytearray()
+        data = bytes(self._data[: self._data.rfind(b"\n") + 1])
+        self._data = bytearray()
         if not data:
             return
         found = scan(lambda offset, length: data[offset : offset + length])

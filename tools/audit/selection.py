@@ -36,7 +36,8 @@ class Selection:
     def __init__(self, request: ReadEventsRequest, *, trace: bool) -> None:
         period = ReadEventsRequest(since_ms=request.since_ms, until_ms=request.until_ms, whole_history=True)
         self.needed = period if trace else request
-        self._request, self._trace = request, Trace(request.client) if trace else None
+        self._request = request
+        self._trace = Trace(request.client) if trace else None
         self._events: dict[EventKey, AuditEvent] = {}
         self._is_cut = False
         rest = copy(request)
@@ -80,7 +81,9 @@ async def traced(read: Read, client: Client, request: ReadEventsRequest) -> Foun
     if request.client.startswith(STAFF_USER):  # once a user is renamed, nodes show a pseudonym for the former name
         own = await read(client, ReadEventsRequest(client=request.client, limit=1, whole_history=True))
         request.client = next((each.client for each in own.events), request.client)
-    selection, missing, count = Selection(request, trace=True), list[Period](), 0
+    selection = Selection(request, trace=True)
+    missing = list[Period]()
+    count = 0
     with Progress("events read") as progress:
         async for part in in_parts(read, client, selection.needed):
             missing += [(0, 0)] if part.missing is None else part.missing

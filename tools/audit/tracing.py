@@ -144,7 +144,8 @@ class Trace:
 
     def _keep(self, event: AuditEvent, name: str, user: _User) -> None:
         """Store what is known about the event's user, under the name that the user has after it."""
-        former, self._renaming = self._renaming, None
+        former = self._renaming
+        self._renaming = None
         if event.kind == "user_deleted":
             self._deleted[name] = user
             return

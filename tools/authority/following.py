@@ -30,7 +30,8 @@ _NEXT: Final = {
 
 async def follow(client: Client, profile: Profile) -> GetAuthorityResponse:
     """Do what is due for the client's profile, and return the status after that."""
-    status, held = await client.get_authority(), held_by(profile)
+    status = await client.get_authority()
+    held = held_by(profile)
     if (wanted := due(status, held, now_ms())) != held:
         with handing_over(profile.certificate_file.parent):
             write_held(profile, wanted)
@@ -47,7 +48,8 @@ async def follow_command(session: Session) -> ExitCode:
     await _renew_root_profile(profile)
     async with session.client() as client:
         status = await follow(client, profile)
-    after, state = held_by(profile), state_of(status.own)
+    after = held_by(profile)
+    state = state_of(status.own)
     if status.step == DONE and state == "silent":
         state = "done"  # the profile is younger than the replacement
     # The fingerprint comes from the profile, since the cluster may hold a forged request.

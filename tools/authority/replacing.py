@@ -129,7 +129,9 @@ def _key_for(status: GetAuthorityResponse, file: Path, *, start_over: bool) -> I
 
 def signed(key: IssuingKey, holder: CertificateHolder) -> list[bytes] | None:
     """New certificates for a request. None if it has one that is unreadable or of another identity."""
-    issuing, now, chains = x509.Credential(key.certificate, key.private_key), now_ms(), []
+    issuing = x509.Credential(key.certificate, key.private_key)
+    now = now_ms()
+    chains = []
     try:
         for each in holder.certificates:
             identity, public_key = x509.identity_of(each), x509.parsed(each).public_key()
@@ -155,8 +157,11 @@ def signed(key: IssuingKey, holder: CertificateHolder) -> list[bytes] | None:
 
 class _Run:
     def __init__(self, session: Session, client: Client, key: IssuingKey, asked: Asked) -> None:
-        self._output, self._profile = session.output, session.profile()
-        self._client, self._key, self._asked = client, key, asked
+        self._output = session.output
+        self._profile = session.profile()
+        self._client = client
+        self._key = key
+        self._asked = asked
         self._root = key.root_certificate
         self._confirmed = {each.strip().lower() for each in asked.fingerprints}
         self._declined: set[str] = set()
@@ -199,7 +204,8 @@ class _Run:
 
     async def _until(self, attempt: Callable[[], Awaitable[list[CertificateHolder]]]) -> None:
         """Repeat the attempt until it returns no holder that it waits for."""
-        until, told = time.monotonic() + self._asked.wait_s, ""
+        until = time.monotonic() + self._asked.wait_s
+        told = ""
         while True:
             names = "the cluster"
             with suppress(Unavailable):
@@ -237,7 +243,8 @@ class _Run:
         return waiting
 
     def _confirms(self, holder: CertificateHolder) -> bool:
-        fingerprint, kind = request_fingerprint(holder.certificates), kind_of(holder)
+        fingerprint = request_fingerprint(holder.certificates)
+        kind = kind_of(holder)
         if fingerprint in self._confirmed:
             return True
         if fingerprint in self._declined or not is_interactive():
@@ -262,7 +269,8 @@ class _Run:
     async def _hand_over(self) -> list[CertificateHolder]:
         """Give the key to the cluster once each node has said itself that it trusts only the new root."""
         credentials = replace(load_credentials(self._profile, datetime.now(UTC)), ca=self._root)
-        nodes, retired = self._of("node"), set()
+        nodes = self._of("node")
+        retired = set()
         for node in nodes:
             async with Client(self._profile.at(node.address), credentials=credentials, timeout_s=3) as client:
                 with suppress(Unavailable):

@@ -64,7 +64,8 @@ async def create(
 
     recipients = recipient_texts(recipient)
     keys = SealingKeys(new_data_key(os.urandom), tuple(parse_recipient("the recipient", each) for each in recipients))
-    users, token = 0, ""
+    users = 0
+    token = ""
     async with session.client() as client:
         identity = await identity_of(client)
         try:
@@ -75,7 +76,8 @@ async def create(
                     while True:
                         page = await client.list_users(page_size=PAGE_SIZE, page_token=token)
                         writer.write(lines_of(page.users).encode())
-                        users, token = users + len(page.users), page.next_page_token
+                        users = users + len(page.users)
+                        token = page.next_page_token
                         shown.count(users)
                         if not token:
                             break

@@ -94,7 +94,8 @@ def _listed(files: Files, path: Path) -> Listed | None:
         identity, index = data_file_place(files, str(path))
     except DatastoreError:
         return None  # not a backup
-    name, record = parse_backup_name(path.name), read_record(files, str(path))
+    name = parse_backup_name(path.name)
+    record = read_record(files, str(path))
     changed = record is not None and record.size_bytes != stamp.size_bytes
     made_ms = name.created_ms if name is not None else stamp.modified_ns // 1_000_000
     own = None if changed else record
@@ -116,7 +117,8 @@ def plan_directory(
     files: Files, directory: Path, listed: Sequence[Listed], keep: KeepNumbers, keys: Opens | None
 ) -> Plan:
     """Plan the pruning of each cluster's files."""
-    plan, is_valid = Plan({}, [], [], []), partial(_has_valid_records, files, keys)
+    plan = Plan({}, [], [], [])
+    is_valid = partial(_has_valid_records, files, keys)
     for cluster_id in dict.fromkeys(each.identity.cluster_id for each in listed):
         inventory = Inventory(files, str(directory), cluster_id, lambda: keys or OpeningKeys(()))
         planned = plan_folder(inventory, keep, None, is_valid)

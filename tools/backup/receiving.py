@@ -155,7 +155,8 @@ class Receiving:
             raise
         except (DatastoreError, NodeError) as error:
             raise _incomplete(f"the node sent a backup that is not good: {advised(error)}") from error
-        summary, described = checked.summary, self.description
+        summary = checked.summary
+        described = self.description
         own = (summary.position.index, summary.digest, summary.identity.cluster_id)
         if own != (described.index, described.digest, described.cluster_id):
             raise _incomplete("it is not the backup that the node described")

@@ -73,7 +73,9 @@ async def add(
 
     For example: watchword api-key add onboarding --role operator --network 192.0.2.0/24
     """
-    roles, lifetime_ms, scope = roles_of(role, application), int(expires * 1000), scope_of(groups)
+    roles = roles_of(role, application)
+    lifetime_ms = int(expires * 1000)
+    scope = scope_of(groups)
     async with session.client() as client:
         await warn_of_groups(client, scope, session.output.note)
         try:

@@ -135,7 +135,8 @@ async def confirm(
     _check_list(kind, REVIEWS)
     output = session.output
     async with session.client() as client:
-        found, names = await _open(client), await _names(client, users)
+        found = await _open(client)
+        names = await _names(client, users)
         version = found.versions.get(kind, "")
         if names and version:
             return output.wrong_use(f"the list {kind} is confirmed as a whole", "leave out --user")
@@ -185,7 +186,8 @@ async def replace(
 
     For example: watchword break-in replace --group Sales --also pins
     """
-    output, words = session.output, [each.value for each in also or ()]
+    output = session.output
+    words = [each.value for each in also or ()]
     if of_group is not None and not of_group.strip():
         return output.wrong_use("--group is empty", "name a group, or leave it out for everybody")
     async with session.client() as client:

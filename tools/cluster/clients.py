@@ -145,7 +145,8 @@ async def add(
     """
     if out is not None and csr is not None:
         return session.output.wrong_use("--out and --csr cannot be combined", "choose one of them")
-    roles, scope = roles_of(role, application), scope_of(groups)
+    roles = roles_of(role, application)
+    scope = scope_of(groups)
     if csr is not None:
         return await _add_with_request(session, name, roles, scope, application or "", _read_request(csr))
     from agent.machine.client_files import making_files
@@ -154,7 +155,8 @@ async def add(
         async with session.client() as client:
             await warn_of_groups(client, scope, session.output.note)
             added = await issue(session, client, files, roles, scope=scope, application=application or "")
-    profile, until = directory / "client.toml", moment(valid_until_ms(added) or 0)
+    profile = directory / "client.toml"
+    until = moment(valid_until_ms(added) or 0)
     session.output.answer(
         client_document(added, now_ms()) | {"profile": str(profile)},
         f"added {name}, valid until {until}, with the profile {profile}",
@@ -207,7 +209,8 @@ async def _add_with_request(
         await warn_of_groups(client, scope, session.output.note)
         answer = await client.add_client(name, roles, request, scope=scope, application=application)
     document = client_document(answer.client, now_ms())
-    chain, root = answer.certificate_chain.decode(), answer.root_certificate.decode()
+    chain = answer.certificate_chain.decode()
+    root = answer.root_certificate.decode()
     session.output.answer({**document, "certificate": chain, "ca": root}, *chain.splitlines())
     return ExitCode.OK
 

@@ -43,7 +43,8 @@ def recovery_pair(
 
     key = new_recovery_key(os.urandom)
     word = recipient_text(key.recipient)
-    private, public = out / RECOVERY_KEY_FILE, out / RECIPIENT_FILE
+    private = out / RECOVERY_KEY_FILE
+    public = out / RECIPIENT_FILE
     files = RealFiles()
     try:
         if files.exists(str(public)):

@@ -43,7 +43,8 @@ def installed(root: Path = ROOT) -> Iterator[Installed]:
 
 async def renew_installed(output: Output, renew: Callable[[Path], Awaitable[str]]) -> ExitCode:
     """Renew the certificates that expire soon. A failure sets the exit code, but does not stop the other renewals."""
-    code, found = ExitCode.OK, []
+    code = ExitCode.OK
+    found = []
     for each in installed(ROOT):
         document = {"profile": str(each.profile), "unit": each.unit or None, "renewed": False}
         found.append(document)

@@ -43,7 +43,9 @@ def is_drill_due(last: datetime, now: datetime) -> bool:
 
 class Duties:
     def __init__(self, host: ContainerHost, log: FilteringBoundLogger) -> None:
-        self._host, self._layout, self._log = host, host.layout, log
+        self._host = host
+        self._layout = host.layout
+        self._log = log
         self._unlisted: list[str] = []
 
     async def run(self) -> None:
@@ -68,8 +70,10 @@ class Duties:
 
     async def _write_profile(self) -> None:
         """The profile names all peers, also those that have not joined yet. It appears when a new site is set up."""
-        layout, reported = self._layout, ""
-        new, endpoints = layout.control / "operator", () if self._host.is_trial else [*map(str, layout.peers)]
+        layout = self._layout
+        reported = ""
+        new = layout.control / "operator"
+        endpoints = () if self._host.is_trial else [*map(str, layout.peers)]
         while not layout.operator.exists():
             try:
                 shutil.rmtree(new, ignore_errors=True)

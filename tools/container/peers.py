@@ -85,7 +85,8 @@ def peer_context(secret: bytes, kek: KeyEncryptionKey, *, is_server: bool) -> ss
     derivation = HKDF(hashes.SHA256(), 32, salt=secret.strip(), info=b"watchword containers 1")
     key = Ed25519PrivateKey.from_private_bytes(derivation.derive(kek.key))
     name = x509.Name([x509.NameAttribute(NameOID.COMMON_NAME, "Watchword containers")])
-    begins, ends = datetime(2000, 1, 1, tzinfo=UTC), datetime(9999, 12, 31, tzinfo=UTC)
+    begins = datetime(2000, 1, 1, tzinfo=UTC)
+    ends = datetime(9999, 12, 31, tzinfo=UTC)
     certificate = x509.CertificateBuilder(name, name, key.public_key(), 1, begins, ends).sign(key, None)
     pem = serialization.Encoding.PEM
     key_pem = key.private_bytes(pem, serialization.PrivateFormat.PKCS8, serialization.NoEncryption())

@@ -164,7 +164,8 @@ class Container:
         return "joining" if self._is_joining or self._layout.left.exists() else "empty"
 
     async def _answer(self, line: bytes, _host: str) -> bytes:
-        joined, refusal = b"", ""
+        joined = b""
+        refusal = ""
         try:
             if (question := msgspec.json.decode(line, type=Question)).csr:
                 joined = (await self._admitting.admit(question)).SerializeToString()

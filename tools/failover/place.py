@@ -86,7 +86,8 @@ class Place:
             lock.release()
 
     def mark_complete(self, old: Identity) -> None:
-        files, name = RealFiles(), kept_name(old.incarnation_counter, old.incarnation_id)
+        files = RealFiles()
+        name = kept_name(old.incarnation_counter, old.incarnation_id)
         write_file(files, self.new_files / "kept", name.encode())
         write_file(files, self.new_files / READY, b"")
         files.sync_directory(str(self.new_files))
@@ -94,7 +95,8 @@ class Place:
 
     def replace_files(self) -> Path:
         """Put the complete new files in place. Returns the directory of the old ones."""
-        files, directory = RealFiles(), self.node.directory
+        files = RealFiles()
+        directory = self.node.directory
         kept = directory / Path((self.new_files / "kept").read_text()).name
         if (self.new_files / JOURNAL).exists():  # it is the first of the new files to move
             kept.mkdir(mode=0o700, exist_ok=True)

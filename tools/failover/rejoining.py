@@ -182,15 +182,19 @@ async def offer_revocations(
 
     If a failover on this machine has kept the state of reverted nodes, the old side is the backup folder.
     """
-    output, old, parted_ms = session.output, recovered.state, None
+    output = session.output
+    old = recovered.state
+    parted_ms = None
     async with starting.client_of(place.host) if place.host else _client(place, session) as client:
         await client.get_statuses(timeout_s=3)
         new = await _state_of(client)
         if new.identity.incarnation_id == old.identity.incarnation_id:
             raise FailedPrecondition("this node belongs to the cluster that answers", advice="see `watchword status`")
-        foreign, failover = foreign_entry(old), new.read(FAILOVER, SINGLE)
+        foreign = foreign_entry(old)
+        failover = new.read(FAILOVER, SINGLE)
         if foreign and failover and failover.first.name == place.node.options.name:
-            recovered, parted_ms = folder_side(place, recovered, foreign), foreign.parted_ms
+            recovered = folder_side(place, recovered, foreign)
+            parted_ms = foreign.parted_ms
             old = recovered.state
             output.note(f"The old side is the history in {place.node.backups}, which parted at {moment(parted_ms)}.")
         found = differences(old, new, system_wall_ms(), parted_ms)

@@ -26,7 +26,8 @@ class Outcome(NamedTuple):
 
 async def offer(client: Client, found: Sequence[Revocation], output: Output, *, yes: bool) -> Outcome:
     """Without `yes`, this asks at a terminal, and otherwise changes nothing."""
-    offers, review = list(found), ReplaceRulesResponse()
+    offers = list(found)
+    review = ReplaceRulesResponse()
     for place, each in enumerate(offers):
         if isinstance(each.repeat, Repetition):
             try:

@@ -125,7 +125,8 @@ def _resume(place: Place) -> None:
 async def _statuses(place: Place, session: Session) -> list[GetStatusResponse]:
     """What the nodes that can be reached say. A failover needs neither them nor a profile."""
     with contextlib.suppress(WatchwordError):
-        profile, fence = session.profile(), fence_files.read_fence(place.node.directory)
+        profile = session.profile()
+        fence = fence_files.read_fence(place.node.directory)
         if profile.ca_file.read_bytes() == place.node.ca_file.read_bytes():
             endpoints = tuple({*profile.endpoints, *([fence.notice.client_address] if fence else ())})
             async with Client(replace(profile, endpoints=endpoints), timeout_s=ASK_S) as client:
@@ -134,7 +135,8 @@ async def _statuses(place: Place, session: Session) -> list[GetStatusResponse]:
 
 
 def _consequences(place: Place, recovered: Recovered, others: list[GetStatusResponse]) -> Iterator[str]:
-    name, at = place.node.options.name, recovered.state.position
+    name = place.node.options.name
+    at = recovered.state.position
     replaced = sorted(each.name for each in member_reads.members(recovered.state).values() if each.name != name)
     yield (
         f"{name} becomes the only node of a new cluster. Its data ends at {moment(at.stamp_ms)},"

@@ -58,7 +58,8 @@ _REQUIRED: Final = {
 
 
 def openapi_document() -> str:
-    comments, schemas = _comments(), dict[str, Schema]()
+    comments = _comments()
+    schemas = dict[str, Schema]()
     paths = {path: {"post": _operation(method, comments, schemas)} for path, method in METHODS.items()}
     _describe_requests(schemas)
     error = {"description": "The request was refused, or the cluster is unavailable.", **_json(_link("Error"))}
@@ -98,7 +99,8 @@ def _describe_requests(schemas: dict[str, Schema]) -> None:
 
 def _with_parts(kinds: Iterable[Descriptor]) -> set[Descriptor]:
     """These messages, and all that they contain."""
-    waiting, found = set(kinds), set()
+    waiting = set(kinds)
+    found = set()
     while waiting:
         found.add(kind := waiting.pop())
         waiting |= {each.message_type for each in kind.fields if each.message_type} - found
@@ -199,6 +201,7 @@ def _places(
     for field, children in element.ListFields():
         if field.name in {"message_type", "nested_type", "enum_type", "service", "method", "field", "value"}:
             for index, child in enumerate(children):
-                place, full_name = (*path, field.number, index), f"{name}.{child.name}"
+                place = (*path, field.number, index)
+                full_name = f"{name}.{child.name}"
                 yield place, full_name
                 yield from _places(child, place, full_name)

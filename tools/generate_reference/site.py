@@ -149,7 +149,8 @@ def _section(title: str, text: str, kind: type[Struct], name: str) -> Section:
 def _rows(table: inspect.StructType, prefix: str, seen: dict[type, str]) -> Iterator[tuple[str, str, str]]:
     """`seen`: where each kind of table is listed first. Its options are not repeated."""
     for each in table.fields:
-        name, first = prefix + each.name, next(choices_of(each.type))
+        name = prefix + each.name
+        first = next(choices_of(each.type))
         inner = first.item_type if isinstance(first, inspect.CollectionType) else first
         if not isinstance(inner, inspect.StructType):
             yield f"`{name}`", _type(each.type, each.name), _default(each)

@@ -119,7 +119,8 @@ def _ca_file(draft: Draft, host: Host, table: dict[str, Any]) -> Path | None:
 
 
 async def _ask_account(dialog: Dialog, draft: Draft, host: Host, table: dict[str, Any]) -> None:
-    name, server = dialog.text("directory.account", required=True), table["servers"][0]
+    name = dialog.text("directory.account", required=True)
+    server = table["servers"][0]
     if table["kind"] == "active-directory" and not set(name) & set("@\\="):
         name = f"{name}@{domain_of(table['base'])}"
     password = dialog.secret("directory.password")
@@ -167,7 +168,8 @@ async def _previewed(configuration: Configuration) -> preview.ItemPreview:
 
 async def ask_administrator(dialog: Dialog, draft: Draft, host: Host) -> None:
     async def ask() -> None:
-        name, table = dialog.first("administrator.user"), draft.tables.get("directory")
+        name = dialog.first("administrator.user")
+        table = draft.tables.get("directory")
         # The password of a directory that is in the site already can't be read here.
         if name and table and table.get("password", "").removeprefix(PREFIX) in draft.secrets:
             name = await _find_user(draft, host, table, name)

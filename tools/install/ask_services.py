@@ -111,7 +111,8 @@ async def _ask_floating(dialog: Dialog, host: Host, name: str, present: list[str
         raise InvalidArgument(error.problem.removeprefix("web.floating_addresses: "), advice=error.advice) from error
     if len(addresses) > FLOATING_ADDRESSES_MAX:
         raise InvalidArgument(f"there can be at most {FLOATING_ADDRESSES_MAX}", advice="enter one for each subnet")
-    listed, advice = [*map(str, addresses)], "enter an unused address in the machines' subnet"
+    listed = [*map(str, addresses)]
+    advice = "enter an unused address in the machines' subnet"
     if not (near := [each for each in addresses if host.is_in_subnet(each)]) and listed != present:
         raise InvalidArgument(f"{listed[0]} is in none of this machine's subnets", advice=advice)
     for each in near:

@@ -55,7 +55,8 @@ QUESTIONS: Final = {
     "administrator.user": "Your own user name (Enter skips)",
 }
 SKIP: Final = "skip"
-_YES, _NO = {"y", "yes", "true"}, {"n", "no", "false"}
+_YES = {"y", "yes", "true"}
+_NO = {"n", "no", "false"}
 
 
 class Dialog:
@@ -64,7 +65,8 @@ class Dialog:
     def __init__(self, output: Output, file: Path | None) -> None:
         if file is None and (output.as_json or not is_interactive()):
             raise InvalidArgument("there is no terminal to ask on", advice="give the answers with --answers FILE")
-        self.output, self._file = output, file
+        self.output = output
+        self._file = file
         self._answers = None if file is None else _answers_in(file)
         self._typed: dict[str, str] = {}
         self._latest = ""

@@ -73,7 +73,8 @@ class _Draining:
 
     async def _obstacle(self) -> str:
         answers = await self.agent.get_statuses()
-        voters, statuses = voters_in(answers), current_statuses(answers).values()
+        voters = voters_in(answers)
+        statuses = current_statuses(answers).values()
         for each in answers.values() if not statuses else ():
             if isinstance(each, WatchwordError) and not isinstance(each, Unavailable):
                 raise each
@@ -119,7 +120,8 @@ async def drain(host: Host, output: Output, *, wait_s: float, for_s: float) -> E
     name = certificates.machine_name(profile)
     floating = share_of(Delivery.FromString(kept.delivery), directory.load_options(host.agent)).addresses
     async with AsyncExitStack() as stack:
-        agent, operator = await stack.enter_async_context(Client(profile)), None
+        agent = await stack.enter_async_context(Client(profile))
+        operator = None
         if host.profile.exists():
             own = replace(load_profile(host.profile), endpoints=profile.endpoints)
             operator = await stack.enter_async_context(Client(own))
@@ -136,7 +138,8 @@ async def drain(host: Host, output: Output, *, wait_s: float, for_s: float) -> E
 
 
 async def _until_spared(draining: _Draining, output: Output, wait_s: float, for_s: float) -> None:
-    deadline, said = time.monotonic() + wait_s, ""
+    deadline = time.monotonic() + wait_s
+    said = ""
     while True:
         why = "interrupted"
         try:
@@ -177,8 +180,6 @@ def _agent_of(host: Host) -> tuple[Profile, directory.Kept]:
     if not directory.profile_path(host.agent).exists():
         advice = "without an agent, check `watchword status` before you stop a machine"
         raise FailedPrecondition("this machine has no agent of a cluster", reason="NO_AGENT", advice=advice)
-    profile, kept = (
-        load_profile(directory.profile_path(host.agent)),
-        directory.load_kept(host.agent) or directory.Kept(),
-    )
+    profile = load_profile(directory.profile_path(host.agent))
+    kept = directory.load_kept(host.agent) or directory.Kept()
     return replace(profile, endpoints=kept.endpoints or profile.endpoints), kept

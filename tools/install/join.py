@@ -47,7 +47,9 @@ async def join(
             await client.get_status()
             if location:
                 await client.set_location(name, location)
-        running, count, lines = [], None, [f"{name} has joined without a node. `watchword status` on a node shows it."]
+        running = []
+        count = None
+        lines = [f"{name} has joined without a node. `watchword status` on a node shows it."]
     host.finish()
     output.answer({"name": name, "nodes": count, "services": running}, *lines)
     return ExitCode.OK

@@ -20,8 +20,12 @@ from cryptography.hazmat.primitives.kdf.hkdf import HKDF
 from watchword.errors import InvalidArgument
 
 BYTES_MAX: Final = 128 * 1024
-KEK, ROOT_KEY, RECOVERY_KEY, CA = "kek.key", "root.key", "recovery.key", "ca.pem"
-_BEGIN, _END = "-----BEGIN WATCHWORD RECOVERY KIT 1-----", "-----END WATCHWORD RECOVERY KIT-----"
+KEK = "kek.key"
+ROOT_KEY = "root.key"
+RECOVERY_KEY = "recovery.key"
+CA = "ca.pem"
+_BEGIN = "-----BEGIN WATCHWORD RECOVERY KIT 1-----"
+_END = "-----END WATCHWORD RECOVERY KIT-----"
 _NOTE: Final = """This is the recovery kit of a Watchword cluster. It is encrypted with the
 passphrase that was printed with it. Keep both, and keep them apart.
 After the loss of all machines: watchword restore --kit THIS_FILE BACKUPS

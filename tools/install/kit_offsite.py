@@ -60,12 +60,15 @@ async def new_reader(client: Client, host: Host, former: Kit | None, given: Give
         if given.account:
             raise FailedPrecondition("the site has no off-site copies", advice="add or confirm [backups.offsite] first")
         return None
-    options, before = msgspec.convert(reading.plain(table), OffsiteOptions), reader_in(former)
+    options = msgspec.convert(reading.plain(table), OffsiteOptions)
+    before = reader_in(former)
     if given.account:
         data = read_file(given.secret_file) if given.secret_file else read_secret("off-site secret").encode()
-        account, secret = given.account, secret_in(data, options)
+        account = given.account
+        secret = secret_in(data, options)
     elif before is not None and before.access.options.url == options.url:
-        account, secret = before.access.options.account, before.access.secret
+        account = before.access.options.account
+        secret = before.access.secret
     else:
         return None
     try:

@@ -74,7 +74,8 @@ def cluster_of(kit: Kit) -> str:
 
 async def create(client: Client, host: Host, former: Kit | None, reader: kit_offsite.Reader | None = None) -> Made:
     """Write a new kit, and let backups open with its recovery key. `former` has the keys that no machine has."""
-    kek_id, files = (await client.get_keys()).kek_id, {KEK: _present_key(host)}
+    kek_id = (await client.get_keys()).kek_id
+    files = {KEK: _present_key(host)}
     if parse_kek(KEK, files[KEK]).id != kek_id:
         advice = "finish the rotation as docs/keys-and-certificates.md says"
         raise FailedPrecondition("this machine's key is not the cluster's present key", advice=advice)
@@ -149,7 +150,8 @@ async def verify(client: Client, host: Host, path: Path, output: Output) -> list
     """Check a stored copy, and retire earlier kits' certificates. Returns the files removed from this machine."""
     if host.kit.exists() and path.exists() and path.samefile(host.kit):  # noqa: ASYNC240 - nothing else runs
         raise InvalidArgument("this is the kit on this machine", advice="store it elsewhere, and name that copy")
-    kit, known = read(path, output), (await client.list_machines()).kit
+    kit = read(path, output)
+    known = (await client.list_machines()).kit
     if kit.client != known.client:
         raise FailedPrecondition(
             "this is not the cluster's latest recovery kit",

@@ -123,7 +123,8 @@ async def own_last_trail(host: Host) -> LastTrail:
 
 
 async def leave(host: Host, output: Output, trail: LastTrail, *, force: bool) -> ExitCode:
-    name, is_removed = host.name(), False
+    name = host.name()
+    is_removed = False
     if host.is_trial:
         trial_machine.erase(host)
         lines = [
@@ -169,7 +170,8 @@ async def leave(host: Host, output: Output, trail: LastTrail, *, force: bool) ->
 
 async def _remove(host: Host, node: LoadedConfiguration) -> bool:
     """Remove the machine and its node from the cluster. The only node stays, since there is no cluster without it."""
-    name, answers = node.options.name, await _answers(host, node)
+    name = node.options.name
+    answers = await _answers(host, node)
     if not (view := view_of(answers)).quorum:
         raise Unavailable("the cluster does not answer, or has no quorum", advice="see `watchword status`")
     others = tuple(each["address"] for each in view.nodes if each["id"] != name)

@@ -33,7 +33,9 @@ def planned(host: Host, name: str, address: str, location: str = "") -> bootstra
 
 
 def found(host: Host, node: bootstrap.NewNode) -> None:
-    files, now_ms, kek = RealFiles(), system_wall_ms(), new_kek(os.urandom)
+    files = RealFiles()
+    now_ms = system_wall_ms()
+    kek = new_kek(os.urandom)
     cluster = bootstrap.new_cluster([node], {}, os.urandom, now_ms)
     (member_id,) = cluster.members
     making = host.node.with_name(".node.founding")
@@ -47,7 +49,8 @@ def found(host: Host, node: bootstrap.NewNode) -> None:
 
 async def join(host: Host, node: bootstrap.NewNode, token_text: str) -> None:
     """The node's private key outlasts an interruption, since the cluster may know it already."""
-    token, making = join_token.decode(token_text), host.node.with_name(".node.joining")
+    token = join_token.decode(token_text)
+    making = host.node.with_name(".node.joining")
     joining.begin_joining(making)
     answer = await joining.ask_to_join(token, node, request_of(making / bootstrap.KEY_FILE), kek_id="")
     joining.check_answer(answer, token)

@@ -89,7 +89,8 @@ async def _start(host: Host, draft: Draft, output: Output) -> None:
 
 
 async def _apply(client: Client, draft: Draft, output: Output, *, is_first: bool) -> None:
-    present, found = await client.get_site(), await client.list_machines()
+    present = await client.get_site()
+    found = await client.list_machines()
     text = present.file.decode()
     if not (is_first and present.revision):
         if GATEWAY in draft.used_secrets() and (await changes.unfinished_upgrade(client))[0] == FIRST_WITH_AGENTS:
@@ -98,7 +99,8 @@ async def _apply(client: Client, draft: Draft, output: Output, *, is_first: bool
         await changes.check_new_options(client, text)
         for name, value in draft.used_secrets().items():
             await changes.store_secret(client, name, value)
-    tables, before = services.validated(text.encode()), settings_document(await client.get_settings())
+    tables = services.validated(text.encode())
+    before = settings_document(await client.get_settings())
     wanted = interruptions.following(reading.parsed(present.file), tables, before)
     settings = changes.settings_to_change(wanted, tables, before)
     interruptions.warn_of_passkeys(tables, before | wanted, output)
@@ -200,7 +202,8 @@ async def add_topic(session: Session, host: Host, dialog: Dialog, topic: str) ->
 
 async def _is_confirmed(client: Client, text: str, draft: Draft, host: Host, dialog: Dialog) -> bool:
     """Show the change, and ask. At a terminal, a change that interrupts sign-ins needs an explicit yes."""
-    before, settings = reading.parsed(text.encode()), settings_document(await client.get_settings())
+    before = reading.parsed(text.encode())
+    settings = settings_document(await client.get_settings())
     draft.tables = reading.parsed(interruptions.with_entity_ids(before, texts.with_tables(text, draft.tables)).encode())
     settings |= interruptions.following(before, draft.tables, settings)
     found = await interruptions.find(client, before, draft.tables, settings, host)

@@ -37,7 +37,8 @@ CHARACTERS: Final = 45
 GROUP: Final = 5
 OPENING_S: Final = 3.0  # a node opens its bootstrap port a moment after a code was created
 ANSWER_S: Final = 15.0
-_RFC_4648, _CROCKFORD = "ABCDEFGHIJKLMNOPQRSTUVWXYZ234567", "0123456789ABCDEFGHJKMNPQRSTVWXYZ"
+_RFC_4648 = "ABCDEFGHIJKLMNOPQRSTUVWXYZ234567"
+_CROCKFORD = "0123456789ABCDEFGHJKMNPQRSTVWXYZ"
 _LOOKALIKES: Final = str.maketrans("OIL", "011", "-")
 
 
@@ -121,7 +122,8 @@ def decode(code: str) -> tuple[bytes, bytes]:
         raise MistypedCode(what, field="code", advice=advice)
     if set(text) <= set(_CROCKFORD):
         data = base64.b32decode(text.translate(str.maketrans(_CROCKFORD, _RFC_4648)) + "===")
-        root_hash, secret = data[:HASH_BYTES], data[HASH_BYTES : HASH_BYTES + SECRET_BYTES]
+        root_hash = data[:HASH_BYTES]
+        secret = data[HASH_BYTES : HASH_BYTES + SECRET_BYTES]
         if encode(root_hash, secret).replace("-", "") == text:
             return root_hash, secret
     raise MistypedCode("the join code has a typing mistake", field="code", advice=advice)
@@ -201,7 +203,8 @@ async def _ask(server: Address, request: Request, root: bytes = b"") -> Reply:
         if root and node_of_certificate(certificate) is None:  # the same CA also certifies web servers
             raise _other_cluster(server)
 
-    context, loop = tls_context(is_server=False, trusted_pem=root), asyncio.get_running_loop()
+    context = tls_context(is_server=False, trusted_pem=root)
+    loop = asyncio.get_running_loop()
     opened_by = loop.time() + OPENING_S
     while True:
         try:

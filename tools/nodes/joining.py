@@ -157,7 +157,8 @@ def _address(option: str, text: str) -> Address:
 
 def check_places(options: Options, given_kek: Path | None) -> None:
     """Raises InvalidArgument unless the node's directory and the key's file can be made."""
-    directory, kek_file = options.directory, options.kek_file
+    directory = options.directory
+    kek_file = options.kek_file
     if directory.exists() and (not directory.is_dir() or any(directory.iterdir())):
         raise InvalidArgument(
             f"{directory} is not empty", field="dir", advice="name a new directory with --dir NODE_DIR"
@@ -197,7 +198,9 @@ def init_command(options: Options, kek_file: Path | None, output: Output) -> int
 
 def create_first_node(options: Options, kek_file: Path | None, *, with_profile: bool = True) -> bootstrap.NewCluster:
     """Write the files of a new cluster's only node. Raises NodeError or DatastoreError."""
-    files, directory, now_ms = RealFiles(), options.directory, system_wall_ms()
+    files = RealFiles()
+    directory = options.directory
+    now_ms = system_wall_ms()
     kek = given_kek(kek_file) if kek_file else new_kek(os.urandom)
     cluster = bootstrap.new_cluster([options.node], {OPERATOR: (Role.OPERATOR, Role.FRONTEND)}, os.urandom, now_ms)
     (member_id,) = cluster.members
@@ -217,7 +220,8 @@ def create_first_node(options: Options, kek_file: Path | None, *, with_profile: 
 
 
 def _init(options: Options, kek_file: Path | None, output: Output) -> int:
-    cluster, directory = create_first_node(options, kek_file), options.directory
+    cluster = create_first_node(options, kek_file)
+    directory = options.directory
     (member_id,) = cluster.members
     document = {
         "name": options.node.name,
@@ -389,7 +393,8 @@ def write_joined(
 
 def write_member(making: Path, answer: JoinResponse, kek: KeyEncryptionKey) -> None:
     """Write the certificates, the data file and the journal of the new member to `making`."""
-    files, now_ms = RealFiles(), system_wall_ms()
+    files = RealFiles()
+    now_ms = system_wall_ms()
     write_file(files, making / bootstrap.CA_FILE, answer.root_certificate)
     write_file(files, making / bootstrap.CERTIFICATE_FILE, answer.certificate_chain)
     identity = Identity(answer.cluster_id, answer.incarnation_counter, answer.incarnation_id)

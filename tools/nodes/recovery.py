@@ -164,7 +164,8 @@ def _member_id(recovery: Recovery) -> str:
 
 async def _become_a_new_member(recovery: Recovery) -> str | None:
     """Step 1. Returns the id of the member that was removed, if there was one."""
-    configuration, session = recovery.configuration, recovery.session
+    configuration = recovery.configuration
+    session = recovery.session
     keks = load_keks(configuration, recovery.files)
     examined = examine(recovery.files, recovery.directory, KeyRing(keks[0], new_data_key(os.urandom), held=keks[1:]))
     if examined.is_good and not recovery.although_good and not older_copy(configuration):
@@ -249,7 +250,8 @@ async def _remove_old(client: Client, profile: Profile, same: list[dict[str, Any
 
 
 async def _join(recovery: Recovery, token: join_token.JoinToken, kek: KeyEncryptionKey) -> None:
-    configuration, place = recovery.configuration, recovery.place
+    configuration = recovery.configuration
+    place = recovery.place
     begin_joining(place)
     hosts = further_hosts(configuration)
     node = bootstrap.NewNode(
@@ -278,7 +280,8 @@ def further_hosts(configuration: LoadedConfiguration) -> tuple[str, ...]:
 
 def take_places(files: Files, configuration: LoadedConfiguration, aside: str) -> list[str]:
     """Perform or resume step 2. Returns the new names of the old files."""
-    directory, place = configuration.directory, configuration.directory / RECOVERING
+    directory = configuration.directory
+    place = configuration.directory / RECOVERING
     moved: list[str] = []
     if (place / DATA_FILE).exists():
         for name in _old_names(files, directory, place):

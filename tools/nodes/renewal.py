@@ -40,7 +40,8 @@ def renew_command(directory: Path, output: Output) -> int:
                 lock.release()
     except (NodeError, DatastoreError) as error:
         return print_node_error(error, output)
-    name, config = configuration.options.name, str(configuration.path)
+    name = configuration.options.name
+    config = str(configuration.path)
     start = service.start_command(configuration.kek) or command_line("serve", "--config", config)
     output.answer(
         {"name": name, "config": config, "until_ms": until_ms},
@@ -52,7 +53,8 @@ def renew_command(directory: Path, output: Output) -> int:
 
 def _renew(configuration: LoadedConfiguration, now_ms: int) -> int:
     """Replace the certificate file, and return when the new certificate expires."""
-    files, keep = RealFiles(), configuration.options.snapshots.generations
+    files = RealFiles()
+    keep = configuration.options.snapshots.generations
     keks = load_keks(configuration, files)
     opened = open_node(files, configuration.directory, keks[0], os.urandom, keep, other_keks=keks[1:])
     try:

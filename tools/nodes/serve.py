@@ -91,7 +91,9 @@ def serve_command(
     text = f"the node stopped: {message} ({where})"
     if code == EXIT_DATA_REFUSED:
         refusal = older_copy_error(configuration.path.absolute().parent)
-        text, message, where = f"the node stopped: {refusal}", refusal.problem, refusal.advice
+        text = f"the node stopped: {refusal}"
+        message = refusal.problem
+        where = refusal.advice
         _tell_container(refusal)
     _tell_systemd(text.removeprefix("the node stopped: "), number)
     output.write_error({"error": "STOPPED", "message": message, "advice": where, "exit_code": code}, text)

@@ -61,17 +61,20 @@ def changed_ms(state: State) -> int:
 
 def old_access(old: State, new: State, now_ms: int) -> OldAccess | None:
     """None if both sides are alike. Applications that only one side has are left out."""
-    there, here = permitted.written(old), permitted.written(new)
+    there = permitted.written(old)
+    here = permitted.written(new)
     shared = [e for e in sorted({*there, *here}) if permitted.is_of_site(old, e) and permitted.is_of_site(new, e)]
     groups = {name: there.get(name, ()) for name in shared if there.get(name, ()) != here.get(name, ())}
     rules = _rules_of(old) if revisions.latest(old).revision else _rules_of(new)
-    known, known_here = known_groups.of(old, now_ms), known_groups.of(new, now_ms)
+    known = known_groups.of(old, now_ms)
+    known_here = known_groups.of(new, now_ms)
     latest = WAITING if old.packed(RULE_LISTS, WAITING) else ACTIVE
     named = [
         *map(known.in_rule, revisions.stored_groups(old, [latest])),
         *chain.from_iterable(permitted.groups_in(there.get(name, ())) for name in shared),
     ]
-    theirs, ours = bindings.of(known, named), bindings.of(known_here, named)
+    theirs = bindings.of(known, named)
+    ours = bindings.of(known_here, named)
     other = Bindings(
         tuple(each for each in theirs.names if each not in ours.names),
         tuple(each for each in theirs.entries if each not in ours.entries),

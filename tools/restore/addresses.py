@@ -32,7 +32,8 @@ def site_file_of(state: State) -> bytes:
 
 def changes_for(file: bytes, node: str, is_in_subnet: Callable[[IPv4Address], bool] | None = None) -> list[str]:
     """`node` is the restored node's address. `is_in_subnet` is given if this machine runs the site's services."""
-    tables, applications = tables_in(file), applications_in(file)
+    tables = tables_in(file)
+    applications = applications_in(file)
     found = []
     for kind, protocol in _SERVERS_OF.items():
         if names := sorted(name for name, each in applications.items() if each.get("kind") == kind):

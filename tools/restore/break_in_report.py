@@ -116,7 +116,8 @@ def report_of(state: State, cleaned_file: bytes, now_ms: int) -> Report:
 def _clients(state: State, now_ms: int) -> Iterator[Client]:
     """Root's profiles and the kit get new certificates by themselves."""
     for key in state.keys(ROLES):
-        client, name = state.read(ROLES, key), client_name(key.decode())
+        client = state.read(ROLES, key)
+        name = client_name(key.decode())
         if client and client.is_current(now_ms) and not client.belongs_to_node and not name.startswith(CLIENT_PREFIX):
             yield Client(name, [each.value for each in client.roles])
 

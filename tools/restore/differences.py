@@ -161,7 +161,8 @@ def differences(old: State, new: State, now_ms: int, parted: int | None = None) 
     for pair in _unequal(old, new):
         if _is_expected(pair, parted) or _is_part_of_another(pair, old, new):
             continue
-        subject, name = _subject(pair), pair.table.name
+        subject = _subject(pair)
+        name = pair.table.name
         fields = [each for each in _differing(pair) if (subject, f"{name}.{each}") not in explained]
         if "had_token" in fields and has_enrolled(old, pair.key) == has_enrolled(new, pair.key):
             fields.remove("had_token")  # it is set only when needed
@@ -259,7 +260,8 @@ def _differing(pair: _Pair) -> list[str]:
 def _relevant(table: Table[Any], record: Any) -> dict[str, object]:
     if not isinstance(record, Struct):
         return {_VALUE: record}
-    values, ignored = asdict(record), IRRELEVANT_FIELDS.get(table.name, "").split()
+    values = asdict(record)
+    ignored = IRRELEVANT_FIELDS.get(table.name, "").split()
     if table is DELETED_USERS:
         values["devices"] = [each.token_id for each in values["devices"]]
     return {name: bool(value) if name in _FLAGS else value for name, value in values.items() if name not in ignored}

@@ -29,7 +29,8 @@ FIRST_COUNTER = 0
 
 def node_credentials(state: State, now_ms: int) -> Credentials:
     """Issue a certificate for the restored cluster's node."""
-    issuing, node = client_reads.issuing_key(state), node_identity(state.identity.cluster_id, min(members(state)))
+    issuing = client_reads.issuing_key(state)
+    node = node_identity(state.identity.cluster_id, min(members(state)))
     own = issue_node(Credential(issuing.certificate, issuing.private_key), node, ("localhost",), now_ms)
     return Credentials(issuing.root_certificate, own.chain_pem, own.key_pem)
 

@@ -104,7 +104,8 @@ class IsolatedNode:
 
     def stop(self) -> None:
         """Stop the node. Raises RestoreDiffers if it had to be killed, or exited with an error."""
-        process, self._process = self._process, None
+        process = self._process
+        self._process = None
         if process is None:
             return
         process.terminate()

@@ -63,16 +63,14 @@ from watchword.v1.cluster_pb2 import GetStatusResponse
 from watchword.v1.site_pb2 import Drill as DrillResult
 
 RECORD_S = 10.0
-BACKUP, VERIFY, RESTORE, COMPARE, START, SIGN_IN, SITE, TEAR_DOWN = (
-    "backup",
-    "verify",
-    "restore",
-    "compare",
-    "start",
-    "sign_in",
-    "site",
-    "tear_down",
-)
+BACKUP = "backup"
+VERIFY = "verify"
+RESTORE = "restore"
+COMPARE = "compare"
+START = "start"
+SIGN_IN = "sign_in"
+SITE = "site"
+TEAR_DOWN = "tear_down"
 
 
 _DESCRIPTIONS = {
@@ -226,7 +224,8 @@ class Drill:
 
     def _find_stored(self) -> drill_stored.Stored | None:
         """None if the site has no folder for backups."""
-        asked, output = self._asked, self._session.output
+        asked = self._asked
+        output = self._session.output
 
         async def ask() -> tuple[Path | None, bool, list[GetStatusResponse]]:
             async with self._session.client(endpoint=asked.endpoint) as client:
@@ -258,13 +257,15 @@ class Drill:
 
     def verify(self, began_ms: int) -> int:
         """Returns the time of the data."""
-        request, stored = Request(self._backup, self._asked.keys), self._stored
+        request = Request(self._backup, self._asked.keys)
+        stored = self._stored
         if stored is not None:
             request = Request(stored.folder, self._asked.keys, Wanted(choice=drill_stored.running(stored.incarnation)))
         self._recovered = drill_stored.read_for_drill(
             request, self._session.output, began_ms, stored.index if stored else 0
         )
-        state, summary = self._recovered.state, self._recovered.summary
+        state = self._recovered.state
+        summary = self._recovered.summary
         if stored is not None:
             drill_stored.check_not_stopped(stored, state.position)
         if summary is None:
@@ -283,7 +284,8 @@ class Drill:
         assert self._recovered is not None, "it was verified"
         self._isolated = IsolatedNode(self._place / "node", new_node(), self._place / "output")
         with Progress("data") as progress:
-            plan, now_ms = self._isolated.plan, system_wall_ms()
+            plan = self._isolated.plan
+            now_ms = system_wall_ms()
             self._restored = restore(RealFiles(), self._recovered, plan, os.urandom, now_ms, progress.part).state
         return has_site(self._restored)
 
@@ -295,7 +297,9 @@ class Drill:
         assert self._isolated is not None, "it was restored"
         assert self._recovered is not None, "it was verified"
         assert self._restored is not None, "it was restored"
-        source, restored, plan = self._recovered.state, self._restored, self._isolated.plan
+        source = self._recovered.state
+        restored = self._restored
+        plan = self._isolated.plan
         self._recovered = self._restored = None
         # An archive is compared with its digests while it is read.
         if self._verified is not None and self._verified != (source.position, state_digest(source.records())):
@@ -343,7 +347,8 @@ def _check_data_file(path: str, keys: OpeningKeys, source: Position, restored: S
 
     The sum of the records' hashes doesn't depend on their order, so the state is not sorted a second time.
     """
-    identity, snapshot = restored.identity, restored.snapshot()
+    identity = restored.identity
+    snapshot = restored.snapshot()
     running = digest.reincarnated(source.running_digest, identity.incarnation_counter, identity.incarnation_id)
     with read_data_file(RealFiles(), path, keys, None) as reader:
         found = reader.position

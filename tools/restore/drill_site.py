@@ -42,7 +42,8 @@ def check_site(state: Reads) -> None:
 
 
 def _secret(state: Reads, name: str) -> DeliveredSecret:
-    what, advice = f"the restored secret {name}", f"run `watchword secret set {name}`, and make a new backup"
+    what = f"the restored secret {name}"
+    advice = f"run `watchword secret set {name}`, and make a new backup"
     if (secret := state.read(SECRETS, name.encode())) is None:
         raise SiteError(f"{what} is missing", advice=advice)
     value, previous = (_content(state, parts, what, advice) for parts in (secret.parts, secret.previous))

@@ -90,7 +90,8 @@ def stored_in(given: Path, statuses: Collection[GetStatusResponse]) -> Stored:
 def check_not_stopped(stored: Stored, at: Position) -> None:
     """Raises RestoreDiffers if a node is ahead of the copies, and has had two backup intervals to store that."""
     for status in stored.statuses:
-        archive, age_ms = status.node.archive, status.wall_ms - at.stamp_ms
+        archive = status.node.archive
+        age_ms = status.wall_ms - at.stamp_ms
         limit_ms = max(SCHEDULES_MAX * archive.schedule_ms, 0 if stored.folder else UPLOAD_MS_MAX)
         is_current = at.index >= (archive.archived_index if archive.idle else status.node.applied_index)
         if not is_current and min(age_ms, archive.running_ms) > limit_ms:

@@ -97,10 +97,15 @@ class Fetching:
     """`target` becomes a folder of backups and archive files. Downloads go to `incoming`, on the same disk."""
 
     def __init__(self, store: Store, keys: OpeningKeys, wanted: Wanted, incoming: Path, target: Path) -> None:
-        self._store, self._keys, self._wanted = store, keys, wanted
-        self._incoming, self._target, self._files = incoming, target, BackupFiles()
+        self._store = store
+        self._keys = keys
+        self._wanted = wanted
+        self._incoming = incoming
+        self._target = target
+        self._files = BackupFiles()
         self._unpacked = target / "unpacked"  # two histories may have archive files of the same name
-        self._trusted, self._cluster_id = trusted_keys(keys, wanted), ""
+        self._trusted = trusted_keys(keys, wanted)
+        self._cluster_id = ""
         self._backups: dict[Stored, _Backup | None] = {}
         self._bundles: dict[Stored, list[Piece]] = {}
         self._with_other_key: set[Stored] = set()
@@ -111,7 +116,8 @@ class Fetching:
         self._cluster_id = cluster_id
         self._unpacked.mkdir()
         with tempfile.TemporaryFile(dir=self._target) as spool:
-            copies, since_ms = by_incarnation(self._list(), cluster_id, spool), self._wanted.since_ms
+            copies = by_incarnation(self._list(), cluster_id, spool)
+            since_ms = self._wanted.since_ms
             return self._fetch(copies) if since_ms is None else self._fetch_period(copies, since_ms)
 
     def _fetch_period(self, copies: dict[str, Copies], since_ms: int) -> Fetched:
@@ -154,7 +160,8 @@ class Fetching:
                 until = Until(index=backup.said.last - 1)
 
     def _fetch(self, copies: dict[str, Copies]) -> Fetched:
-        histories, wanted = self._histories(copies), self._wanted
+        histories = self._histories(copies)
+        wanted = self._wanted
         self._result.highest = max((each.counter for each in histories if each.pieces), default=0)
         try:
             for chosen, origin in in_order(histories, wanted.choice, wanted.until) if self._result.highest else ():
@@ -166,9 +173,11 @@ class Fetching:
                     return replace(self._result, histories=histories)
         except Undecided as error:
             raise DataRefusedError(str(error)) from error
-        target, others = ("" if wanted.until == EVERYTHING else " for this target"), ""
+        target = "" if wanted.until == EVERYTHING else " for this target"
+        others = ""
         if wanted.until == EVERYTHING and (opened := ", ".join(each.name for each in histories if each.pieces)):
-            target, others = " in the newest incarnation", f", or choose one of {opened} with --from-incarnation"
+            target = " in the newest incarnation"
+            others = f", or choose one of {opened} with --from-incarnation"
         raise self._no_backup(target, others)
 
     def _no_backup(self, target: str = "", others: str = "") -> DataRefusedError:
@@ -183,7 +192,8 @@ class Fetching:
 
     def _histories(self, copies: dict[str, Copies]) -> list[History]:
         """The histories to choose from. An incarnation that had ended before a usable one began is not downloaded."""
-        choice, until = self._wanted.choice, self._wanted.until
+        choice = self._wanted.choice
+        until = self._wanted.until
         found: list[History] = []
         usable: list[History] = []
         for own in sorted(copies.values(), key=lambda each: each.last_ms, reverse=True):
@@ -288,7 +298,8 @@ class Fetching:
 
     def _unpack(self, stored: Stored, path: Path, identity: Identity, pieces: list[Piece]) -> bool:
         """Add the authentic archive files of a bundle to `pieces`. Returns whether it had nothing else."""
-        unpacked, room = self._unpacked / "member", stored.size
+        unpacked = self._unpacked / "member"
+        room = stored.size
         with suppress(tarfile.TarError, ValueError, RecursionError), tarfile.open(path, "r:") as bundle:
             for member in bundle:
                 room -= member.size

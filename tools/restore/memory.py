@@ -98,7 +98,8 @@ def check(size_bytes: int, output: Output, *, writes_node: bool = True) -> None:
     if writes_node and (layout := this_host().container):
         folder = Path(tempfile.gettempdir())
         is_nodes_volume = layout.home.exists() and layout.home.stat().st_dev == folder.stat().st_dev
-        needed, free = DISK_RESERVE_BYTES * is_nodes_volume + 3 * size_bytes, shutil.disk_usage(folder).free
+        needed = DISK_RESERVE_BYTES * is_nodes_volume + 3 * size_bytes
+        free = shutil.disk_usage(folder).free
         if needed > free:
             problem = f"it needs about {needed // MIB:,} MiB of disk space, but only {free // MIB:,} MiB are free"
             raise FailedPrecondition(problem, reason=NO_DISK, advice=f"enlarge the volume of {folder}")
@@ -111,7 +112,8 @@ def check(size_bytes: int, output: Output, *, writes_node: bool = True) -> None:
 
 def backup_bytes(source: Path, choice: Choice, until: Until = EVERYTHING) -> int:
     """The size of the largest file that a restore may begin with; 0 if there is none, which the restore reports."""
-    files, paths = BackupFiles(source), [str(source)]
+    files = BackupFiles(source)
+    paths = [str(source)]
     with suppress(DatastoreError):
         if is_folder(source):
             paths = [str(source / DATA_FILE)]

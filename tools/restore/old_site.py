@@ -73,7 +73,8 @@ class Checked:
 
 def check_stopped(keys: Keys, prepared: Prepared, source: Path | None, host: Host) -> Checked:
     """Raises FailedPrecondition if the old site runs."""
-    recovered, ends = prepared.recovered, [each for each in prepared.later.ends if each.is_proven]
+    recovered = prepared.recovered
+    ends = [each for each in prepared.later.ends if each.is_proven]
     folder = ends[-1].folder if ends else folder_of(recovered.state)
     folder = source if source is not None and recovered.kind == ARCHIVE else folder
     cluster_id = recovered.identity.cluster_id
@@ -86,7 +87,8 @@ def check_stopped(keys: Keys, prepared: Prepared, source: Path | None, host: Hos
         members = [each.client_address for each in member_reads.members(recovered.state).values()]
         members += (address for each in ends for address in each.addresses)
         addresses = tuple(sorted({*(profile.endpoints if profile else ()), *members}))
-        answered, watch = list[str](), _Watch(folder, cluster_id)
+        answered = list[str]()
+        watch = _Watch(folder, cluster_id)
         tries = (partial(_try_node, each, _tls_of(keys, profile), cluster_id, answered.append) for each in addresses)
         _run_for(LOOK_S, [watch.run, *tries], until=lambda: bool(answered or watch.added))
         if answered:
@@ -103,7 +105,9 @@ def _check_offsite(keys: Keys, host: Host) -> str:
     """Raises FailedPrecondition if a file of the cluster arrives. It waits only if the last one is recent."""
     if (reader := kit_offsite.reader_in(keys.kit)) is None:
         return "The off-site storage was not checked, because only a kit with an account can read it."
-    url, wait_s, last = reader.access.options.url, reader.access.options.interval_s + 2 * LOOK_S, list[int]()
+    url = reader.access.options.url
+    wait_s = reader.access.options.interval_s + 2 * LOOK_S
+    last = list[int]()
 
     def find_last() -> int:
         named = ((each.stored_s, described_by(each.name)) for each in store.versions())
@@ -185,8 +189,10 @@ class _Watch:
     """Watches a folder for LOOK_S. `added` becomes the path of a new file of the cluster."""
 
     def __init__(self, folder: Path | None, cluster_id: str) -> None:
-        self._folder, self._cluster_id = folder, cluster_id
-        self.added, self.is_listed = "", False
+        self._folder = folder
+        self._cluster_id = cluster_id
+        self.added = ""
+        self.is_listed = False
 
     def run(self) -> None:
         if self._folder is None:
@@ -197,7 +203,8 @@ class _Watch:
             while time.monotonic() < deadline and not self.added:
                 time.sleep(POLL_S)
                 new = (str(self._folder / each) for each in BackupFiles().list(str(self._folder)) if each not in known)
-                self.added, self.is_listed = next(filter(self._is_own, new), ""), True
+                self.added = next(filter(self._is_own, new), "")
+                self.is_listed = True
 
     def _is_own(self, path: str) -> bool:
         with suppress(DatastoreError):

@@ -63,7 +63,8 @@ class Prepared:
 
 def prepare(request: Request, purpose: Purpose, output: Output, now_ms: int) -> Prepared:
     """Read the source and judge it. Changes nothing. Raises NodeError, DatastoreError and WatchwordError."""
-    until, choice = request.wanted.until, replace(request.wanted.choice, now_ms=now_ms)
+    until = request.wanted.until
+    choice = replace(request.wanted.choice, now_ms=now_ms)
     dated = replace(request, wanted=replace(request.wanted, choice=choice))
     with open_source(dated, output) as source, exiting_if_stalled(output):
         if purpose in {Purpose.DRY_RUN, Purpose.DRILL}:  # these run beside a node
@@ -136,7 +137,8 @@ def open_source(request: Request, output: Output) -> Iterator[Source]:
 def read(source: Source, request: Request) -> Recovered:
     """The state at the request's target, which is that of the keys' cluster."""
     with Progress("data") as progress:
-        files, until = source.files, request.wanted.until
+        files = source.files
+        until = request.wanted.until
         recovered = recover_source(files, source.path, source.keys, until, progress.part, source.choice)
     if source.fetched is not None:
         recovered = _with_fetched(recovered, source.fetched)
@@ -159,10 +161,12 @@ def read_period(
 
     if not is_folder(source.path):
         raise DirectoryError(f"{source.path}: is not a folder; name the folder with the backups and the archive")
-    since_ms, last_ms = request.wanted.since_ms or 0, request.wanted.until.stamp_ms or END_MS
+    since_ms = request.wanted.since_ms or 0
+    last_ms = request.wanted.until.stamp_ms or END_MS
     memory.check(memory.backup_bytes(source.path, source.choice, Until(stamp_ms=last_ms)), output, writes_node=False)
     output.note(f"Replaying the archive in {request.source or 'the copies'}.")
-    files, folder = source.files, str(source.path)
+    files = source.files
+    folder = str(source.path)
     done = PeriodReplay(files, folder, source.keys, source.choice, since_ms, last_ms, check, new_observer).run()
     warnings = recovery_key_files.warnings_about(done.used, source.keys, files)
     if problems := (*dict.fromkeys(done.problems), *(_skipped(source.fetched) if source.fetched else ())):
@@ -173,7 +177,8 @@ def read_period(
 
 
 def _check_authority(state: State, file: str, keys: Keys) -> None:
-    root, roots = client_reads.issuing_key(state).root_certificate, keys.roots
+    root = client_reads.issuing_key(state).root_certificate
+    roots = keys.roots
     if roots is not None and not (_certificates(root) and _certificates(root) <= _certificates(roots)):
         origin = origins_of(state).get(state.identity.incarnation_counter)
         former = origin and incarnation_name(origin.from_counter, origin.from_incarnation)
@@ -213,7 +218,8 @@ def _check_age(recovered: Recovered, wanted: Wanted, now_ms: int, *, was_off: bo
 
     Without --at, an operator who has named a file, an entry or a time of storage expects old data.
     """
-    at_ms, is_limited = wanted.until.stamp_ms, wanted.stored_before_ms is not None or recovered.kind == BACKUP
+    at_ms = wanted.until.stamp_ms
+    is_limited = wanted.stored_before_ms is not None or recovered.kind == BACKUP
     if wanted.until.index is not None or (at_ms is None and is_limited):
         return
     named = site_folder.backups_table(site_file_of(recovered.state)).get("schedule_s")

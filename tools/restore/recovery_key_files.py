@@ -24,7 +24,8 @@ class SkippingFiles(BackupFiles):
 
     def __init__(self, named: str | None, keys: OpeningKeys) -> None:
         super().__init__(named)
-        self._keys, self.skipped = keys, set[str]()
+        self._keys = keys
+        self.skipped = set[str]()
 
     def list(self, directory: str) -> list[str]:
         names = super().list(directory)

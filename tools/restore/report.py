@@ -29,7 +29,8 @@ def document_of(
     recovered: Recovered, plan: Plan, made: Restoration, now_ms: int, ends: Sequence[HistoryEnd] = ()
 ) -> dict[str, Any]:
     """The report for --json, which docs/backup-reference.md describes."""
-    closed, at = made.closed, recovered.state.position
+    closed = made.closed
+    at = recovered.state.position
     lost_s = max(0, now_ms - at.stamp_ms) // 1000
     return {
         "cluster_id": made.identity.cluster_id,

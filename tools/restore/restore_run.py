@@ -144,7 +144,8 @@ def _restore(session: Session, asked: RestoreArguments) -> int:
     prepared = steps.read_source(
         asked, Keys(keys.opening), asked.directory and directory, session.output, system_wall_ms()
     )
-    recovered, now_ms = prepared.recovered, system_wall_ms()
+    recovered = prepared.recovered
+    now_ms = system_wall_ms()
     if asked.directory is None and not asked.name:  # for a dry run, any former node will do
         asked = replace(asked, name=min(each.name for each in member_reads.members(recovered.state).values()))
     node = replace(_node(asked, directory, layout, recovered), location=asked.location)
@@ -242,7 +243,8 @@ def _node(
         planned = next((node for node in layout.all_nodes() if node.name == name), None)
         if planned is not None:
             return replace(planned, further_hosts=checked_hosts(asked.hosts)) if asked.hosts else planned
-    address, peer = asked.address, asked.peer_address or (here.peer_address if here else None)
+    address = asked.address
+    peer = asked.peer_address or (here.peer_address if here else None)
     if address is None:
         former = next((each for each in former_nodes if each.name == name), None)
         if former is None:
@@ -252,7 +254,8 @@ def _node(
                 field="address",
                 advice=f"add --address HOST:PORT, or --name with one of these: {known}",
             )
-        address, peer = former.client_address, peer or former.peer_address
+        address = former.client_address
+        peer = peer or former.peer_address
     return options_of(directory, address, name, peer, asked.metrics_address, asked.hosts).node
 
 

@@ -67,7 +67,8 @@ class _Sides:
 
 def parted_ms(old: State, new: State) -> int:
     """The last moment that both sides have in common, as far as their failovers or the restore say."""
-    ours, theirs = new.read(FAILOVER, SINGLE), old.read(FAILOVER, SINGLE)
+    ours = new.read(FAILOVER, SINGLE)
+    theirs = old.read(FAILOVER, SINGLE)
     if ours is None:
         restored = origins_of(new).get(new.identity.incarnation_counter)
         return restored.last_ms if restored else old.position.stamp_ms
@@ -82,9 +83,12 @@ def revocations(old: State, new: State, now_ms: int, parted: int | None = None) 
 
 
 def _users(sides: _Sides) -> Iterator[Revocation]:
-    old, new = sides.old, sides.new
+    old = sides.old
+    new = sides.new
     for key in new.keys(USERS):
-        user, there, name = new.read(USERS, key), old.read(USERS, key), key.decode()
+        user = new.read(USERS, key)
+        there = old.read(USERS, key)
+        name = key.decode()
         if user is None or not user.enabled or (there is None and user.created_ms > sides.parted_ms):
             continue
         disable = partial(Client.disable_user, user_id=name)
@@ -93,7 +97,8 @@ def _users(sides: _Sides) -> Iterator[Revocation]:
             continue
         if not there.enabled:
             yield Revocation("user_disabled", name, f"the user {name} was disabled", disable)
-        block, own = old.read(BLOCKS, key), new.read(BLOCKS, key)
+        block = old.read(BLOCKS, key)
+        own = new.read(BLOCKS, key)
         if block and block.until_ms > max(sides.now_ms, own.until_ms if own else 0):
             seconds = max(BLOCK_S_MIN, -(-(block.until_ms - sides.now_ms) // 1000))
             repeat = partial(Client.block_user, user_id=name, reason=block.reason, seconds=seconds)
@@ -114,11 +119,9 @@ def _groups(sides: _Sides, key: bytes) -> Iterator[Revocation]:
 
 
 def _compare_phones(sides: _Sides, key: bytes, token_ids: tuple[str, ...]) -> Iterator[Revocation]:
-    there, here, name = (
-        sides.old.read(USER_DETAILS, key) or NOBODY,
-        sides.new.read(USER_DETAILS, key) or NOBODY,
-        key.decode(),
-    )
+    there = sides.old.read(USER_DETAILS, key) or NOBODY
+    here = sides.new.read(USER_DETAILS, key) or NOBODY
+    name = key.decode()
     end_ms = sides.old.position.stamp_ms
     numbers = {"phone": here.phone, "backup_phone": here.backup_phone}
     usable = {field: number for field, number in numbers.items() if number and not here.is_barred(number)}
@@ -136,7 +139,9 @@ def _tokens(sides: _Sides) -> Iterator[Revocation]:
     deleted = (sides.old.read(DELETED_USERS, key) for key in sides.old.keys(DELETED_USERS))
     restorable = {device.token_id for each in deleted if each for device in each.devices}
     for key in sides.new.keys(TOKENS):
-        token, there, token_id = sides.new.read(TOKENS, key), sides.old.read(TOKENS, key), key.decode()
+        token = sides.new.read(TOKENS, key)
+        there = sides.old.read(TOKENS, key)
+        token_id = key.decode()
         if token is None or not token.user_id or token.status is TokenStatus.DISABLED:
             continue
         what = f"the device {token_id} of {token.user_id}"
@@ -175,7 +180,9 @@ def _restorable_tokens(sides: _Sides) -> Iterator[Revocation]:
 def _staff(sides: _Sides) -> Iterator[Revocation]:
     """Roles in the console, with their scopes."""
     for key in sides.new.keys(STAFF):
-        staff, there, name = sides.new.read(STAFF, key), sides.old.read(STAFF, key), key.decode()
+        staff = sides.new.read(STAFF, key)
+        there = sides.old.read(STAFF, key)
+        name = key.decode()
         if staff is None or staff.since_ms > sides.parted_ms:
             continue
         role = Role.Value(f"ROLE_{there.role.name if there else 'UNSPECIFIED'}")
@@ -191,7 +198,8 @@ def _staff(sides: _Sides) -> Iterator[Revocation]:
 
 
 def _protected_groups(sides: _Sides) -> Iterator[Revocation]:
-    here, there = protected_groups(sides.new), protected_groups(sides.old)
+    here = protected_groups(sides.new)
+    there = protected_groups(sides.old)
     if missing := "; ".join(str(each) for each in there if each not in here):
         both = Settings(protected_groups="; ".join(filter(None, (sides.new.settings.protected_groups, missing))))
         text = f"these groups are protected only on the old side: {missing}"
@@ -200,14 +208,19 @@ def _protected_groups(sides: _Sides) -> Iterator[Revocation]:
 
 def _clients(sides: _Sides) -> Iterator[Revocation]:
     """Certificates and API keys. Their roles and scopes change only by revoking them."""
-    old, new = sides.old, sides.new
+    old = sides.old
+    new = sides.new
     for key in new.keys(ROLES):
-        client, known, name = new.read(ROLES, key), old.read(ROLES, key), client_name(key.decode())
+        client = new.read(ROLES, key)
+        known = old.read(ROLES, key)
+        name = client_name(key.decode())
         if client and known and known.revoked_ms and not client.revoked_ms and known.created_ms == client.created_ms:
             repeat = partial(Client.revoke_client, name=name)
             yield Revocation("client_revoked", name, f"the certificate {name} was revoked", repeat)
     for key in new.keys(API_KEYS):
-        api_key, same, name = new.read(API_KEYS, key), old.read(API_KEYS, key), key.decode()
+        api_key = new.read(API_KEYS, key)
+        same = old.read(API_KEYS, key)
+        name = key.decode()
         is_shared = api_key is not None and api_key.is_valid(sides.now_ms) and api_key.created_ms <= sides.parted_ms
         if api_key and same and is_shared and (same.revoked_ms or same.digest != api_key.digest):
             repeat = partial(Client.revoke_api_key, name=name)
@@ -218,7 +231,9 @@ def _machines(sides: _Sides) -> Iterator[Revocation]:
     """A machine may have taken over a service since the failover, and repeating must never stop that service."""
     is_changed_here, is_changed_there = (head_of(each).changed_ms > sides.parted_ms for each in (sides.new, sides.old))
     for key in sides.new.keys(MACHINES):
-        machine, there, name = sides.new.read(MACHINES, key), sides.old.read(MACHINES, key), key.decode()
+        machine = sides.new.read(MACHINES, key)
+        there = sides.old.read(MACHINES, key)
+        name = key.decode()
         if machine is None:
             continue
         # Enrolling a machine again ends its earlier certificates, as removing it does.
@@ -236,7 +251,9 @@ def _machines(sides: _Sides) -> Iterator[Revocation]:
 
 def _secrets(sides: _Sides) -> Iterator[Revocation]:
     for key in sides.new.keys(SECRETS):
-        secret, there, name = sides.new.read(SECRETS, key), sides.old.read(SECRETS, key), key.decode()
+        secret = sides.new.read(SECRETS, key)
+        there = sides.old.read(SECRETS, key)
+        name = key.decode()
         if secret is None or there is None or there.parts == secret.parts:
             continue
         if secret.set_ms <= sides.parted_ms:
@@ -249,9 +266,11 @@ def _secrets(sides: _Sides) -> Iterator[Revocation]:
 
 def _access(sides: _Sides) -> Iterator[Revocation]:
     """The rules, the permitted groups and their bindings. The rest of the site file may have lost an application."""
-    old, new = sides.old, sides.new
+    old = sides.old
+    new = sides.new
     is_changed_there, is_changed_here = (access.changed_ms(each) > sides.parted_ms for each in (old, new))
-    found, site = access.old_access(old, new, sides.now_ms), site_file(new)
+    found = access.old_access(old, new, sides.now_ms)
+    site = site_file(new)
     if found and (is_changed_there or not is_changed_here):
         repeat = None if is_changed_here else access.repetition_of(found, new)
         site = repeat.site if repeat and repeat.site else site
@@ -260,7 +279,8 @@ def _access(sides: _Sides) -> Iterator[Revocation]:
             yield Revocation("groups_changed", "permitted_groups", text, repeat)
         else:
             yield Revocation("rules_changed", "rules", text, repeat, ("rules.toml", found.rules))
-    ours, theirs = _site_of(new), _site_of(old)
+    ours = _site_of(new)
+    theirs = _site_of(old)
     if ours and theirs and not theirs.at_ms <= sides.parted_ms < ours.at_ms and _differ(site, site_file(old)):
         yield Revocation("site_changed", "site", "the site file was changed", None, ("site.toml", site_file(old)))
 

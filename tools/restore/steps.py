@@ -29,7 +29,8 @@ from tools.restore.site_folder import folder_of
 def read_source(
     asked: RestoreArguments, keys: Keys, node_directory: Path | None, output: Output, now_ms: int
 ) -> Prepared:
-    until, choice = Until(index=asked.index, stamp_ms=asked.at_ms), Choice(asked.from_incarnation)
+    until = Until(index=asked.index, stamp_ms=asked.at_ms)
+    choice = Choice(asked.from_incarnation)
     wanted = Wanted(until, asked.stored_before_ms, choice, asked.recovery_key_files)
     purpose = Purpose.DRY_RUN if asked.dry_run else Purpose.REHEARSAL if asked.trial else Purpose.RESTORE
     request = Request(asked.source, keys, wanted, asked.after_break_in, node_directory, asked.keep_one_time_codes)
@@ -77,7 +78,8 @@ def check_result(prepared: Prepared, plan: Plan, made: Restoration) -> Iterator[
             "these time-based tokens were used at a time that this machine's clock has not reached, and accept no code"
             f" until then: {', '.join(ahead)}; check the clock, and if it is right, replace them"
         )
-    folder, last = folder_of(made.state), max(prepared.later.ends, key=lambda each: each.stamp_ms, default=None)
+    folder = folder_of(made.state)
+    last = max(prepared.later.ends, key=lambda each: each.stamp_ms, default=None)
     if last and last.is_proven and last.folder not in {None, folder} and plan.options.trial is None:
         yield (
             f"the site last wrote its backups to {last.folder}, but the restored site file names"

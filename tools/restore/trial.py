@@ -44,13 +44,16 @@ NETWORKS_MAX: Final = 16  # they become one line of HAProxy's configuration
 
 def rehearse(session: Session, asked: RestoreArguments) -> int:
     """Raises NodeError and DatastoreError as `restore` does."""
-    host, output, networks = hosts.this_host(), session.output, networks_in(asked.allowed)
+    host = hosts.this_host()
+    output = session.output
+    networks = networks_in(asked.allowed)
     with host.changing():
         host.check_free_for(hosts.REHEARSING)
         keys = of_restore(host, asked, session)
         if host.is_trial:  # an interrupted trial starts over, so that its record is complete
             machine.erase(host)
-        trial, began_s = Trial(system_wall_ms(), networks), time.monotonic()
+        trial = Trial(system_wall_ms(), networks)
+        began_s = time.monotonic()
         node = _plan_node(host, asked)
         prepared = steps.read_source(asked, keys, host.node, output, trial.began_ms)
         # With a key of its own, the rehearsal's disk opens none of the live site's files.

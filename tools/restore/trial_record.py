@@ -91,7 +91,8 @@ def describe_result(record: dict[str, Any]) -> str:
 
 def lines_of(record: dict[str, Any], loss: str) -> Iterator[str]:
     """`loss` says what was not recovered."""
-    counts, age = record["counts"], duration(1000 * record["recovery_point_seconds"])
+    counts = record["counts"]
+    age = duration(1000 * record["recovery_point_seconds"])
     yield "Record of the rehearsal:"
     for name, value in (
         ("Date", moment(record["began"])),

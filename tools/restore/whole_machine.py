@@ -81,7 +81,8 @@ class _Started:
 
 def restore_machine(session: Session, asked: RestoreArguments) -> int:
     """Raises NodeError and DatastoreError as `restore` does."""
-    host, output = hosts.this_host(), session.output
+    host = hosts.this_host()
+    output = session.output
     if asked.dry_run:
         _, prepared, plan = _plan_restore(host, asked, session)
         _, document = steps.build_incarnation(prepared, plan, output, system_wall_ms())
@@ -147,12 +148,15 @@ def _continued(host: Host, asked: RestoreArguments, output: Output) -> _Begun:
 
 
 def _plan_restore(host: Host, asked: RestoreArguments, session: Session) -> tuple[Keys, Prepared, Plan]:
-    keys, output = of_restore(host, asked, session), session.output
-    name, address = asked.name or host.name(), asked.address or str(Address(host.address(), host.port))
+    keys = of_restore(host, asked, session)
+    output = session.output
+    name = asked.name or host.name()
+    address = asked.address or str(Address(host.address(), host.port))
     if not (asked.address or asked.dry_run):  # during a dry run, the former node may still have the ports
         nodes.planned(host, name, host.address())
     node = options_of(host.node, address, name, asked.peer_address, asked.metrics_address, asked.hosts).node
-    prepared, kek = steps.read_source(asked, keys, host.node, output, system_wall_ms()), keys.opening.keks[0]
+    prepared = steps.read_source(asked, keys, host.node, output, system_wall_ms())
+    kek = keys.opening.keks[0]
     if host.container:
         kek = in_container.sealing_key(host.container, asked, keys, prepared)
     elif asked.after_break_in or not prepared.later.keys.is_current(kek.id):
@@ -161,7 +165,8 @@ def _plan_restore(host: Host, asked: RestoreArguments, session: Session) -> tupl
             prepared = replace(prepared, warnings=(*prepared.warnings, NEW_KEY))
     if keys.opening.keks[0].id in prepared.later.keys.retired and not asked.after_break_in:
         prepared = replace(prepared, warnings=(*prepared.warnings, MAY_BE_STOLEN))
-    node, options = replace(node, location=asked.location), steps.options_in(asked)
+    node = replace(node, location=asked.location)
+    options = steps.options_in(asked)
     plan = Plan(
         host.node,
         node,
@@ -178,7 +183,9 @@ def _plan_restore(host: Host, asked: RestoreArguments, session: Session) -> tupl
 
 def _restore(host: Host, asked: RestoreArguments, session: Session) -> _Begun:
     keys, prepared, plan = _plan_restore(host, asked, session)
-    recovered, output, checked = prepared.recovered, session.output, None
+    recovered = prepared.recovered
+    output = session.output
+    checked = None
     if not asked.although_running:
         output.note("Checking that the old site has stopped.")
         checked = old_site.check_stopped(keys, prepared, asked.source, host)

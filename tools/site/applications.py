@@ -213,7 +213,8 @@ async def _report_added(
     try:
         found = await changes.taken(client, session.output)
     except WatchwordError as error:  # the secret must be shown all the same
-        failure, found = error, None
+        failure = error
+        found = None
     document = await _details(client, name, reading.parsed(text.encode()), found, secret)
     if warnings := [each.removeprefix("warning: ") for each in notes if each.startswith("warning: ")]:
         document["warnings"] = warnings

@@ -98,7 +98,8 @@ async def activate(client: Client, text: str, replaces: int, kept: KeptWithRevis
         except FailedPrecondition as error:
             if error.reason != "SECRET_CHANGED":  # another operator has generated it
                 raise
-    needs, reverts = await needs_for(client, text, tables), kept.revision if kept else 0
+    needs = await needs_for(client, text, tables)
+    reverts = kept.revision if kept else 0
     return await client.activate_site(text.encode(), needs, replaces, restore_kept=kept is not None, reverts=reverts)
 
 
@@ -121,7 +122,8 @@ async def proposed(
     """For a review: what `activate` would do with a site file, followed by new rules. None stands for no change."""
     if text is None:
         return ProposedChange(rules)
-    text, present = texts.repaired(text) if kept is None else text, await client.get_site()
+    text = texts.repaired(text) if kept is None else text
+    present = await client.get_site()
     # Secrets decide nobody's access, and some are generated only by the real change.
     needs = await _needs(client, services.validated(text.encode())) | {"secrets": {}, "uses": {}}
     site = ProposedSite(
@@ -137,13 +139,15 @@ def other_permitted_groups(before: bytes, after: str) -> dict[str, tuple[str, ..
         old = permitted_in(parsed(before))
     except SiteError:
         old = {}
-    new, names = permitted_in(tables), (*tables.get("applications", {}), *tables.keys() & {"portal"})
+    new = permitted_in(tables)
+    names = (*tables.get("applications", {}), *tables.keys() & {"portal"})
     return {name: new.get(name, ()) for name in names if new.get(name) != old.get(name)}
 
 
 async def groups_read(client: Client, output: Output, *, with_rules: bool = False) -> bool:
     """Wait a while until the permitted groups are in effect, perhaps also the rules, and warn if they aren't."""
-    deadline, kinds = time.monotonic() + GROUPS_S, {"permitted_groups_wait", *["waits"] * with_rules}
+    deadline = time.monotonic() + GROUPS_S
+    kinds = {"permitted_groups_wait", *["waits"] * with_rules}
     while waiting := [each for each in (await client.get_rules()).warnings if each.kind in kinds]:
         if time.monotonic() > deadline:
             break

@@ -15,7 +15,8 @@ FIELDS: Final = ("program", "kind", "server", "state", "detail")
 
 async def checked(client: Client) -> list[dict[str, str]]:
     """One row for each machine and connection."""
-    asked_ms, deadline = await client.request_site_check(), time.monotonic() + WAIT_S
+    asked_ms = await client.request_site_check()
+    deadline = time.monotonic() + WAIT_S
     while True:
         machines = [each for each in (await client.list_machines()).machines if each.services]
         waiting = any(each.report.checked_ms < asked_ms and not is_silent(each) for each in machines)
@@ -28,7 +29,8 @@ def rows_of(machine: Machine, asked_ms: int) -> list[dict[str, str]]:
     """Results of an earlier check are never shown, and a machine that can't give all results has failed."""
     report = machine.report
     if report.checked_ms < asked_ms:
-        found, problem = [], "it is offline" if is_silent(machine) else "it has not answered in time"
+        found = []
+        problem = "it is offline" if is_silent(machine) else "it has not answered in time"
     else:
         found = sorted(report.connections, key=lambda each: (each.program, each.kind, each.server))
         problem = report.problem and f"the latest change has failed, and was not checked: {report.problem}"

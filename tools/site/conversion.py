@@ -223,7 +223,8 @@ class _Site:
         self, name: str, new: Tables, prefix: str = "", renamed: Mapping[str, str] = {}, only: Collection[str] = ()
     ) -> None:
         """Merge options into a table. `prefix` and `renamed` give their names in the file. `only`: compare these."""
-        place, is_new = f"[{name}]", name not in self.tables
+        place = f"[{name}]"
+        is_new = name not in self.tables
         table = self.tables.setdefault(name, {})
         have = {} if is_new else self._inherit_proxy(essential(table, schema.TABLES[name], proxy=self._proxy))
         # A file means the default where it is silent. So does the present site, for the names that its users type.
@@ -248,7 +249,8 @@ class _Site:
             self._put("organization", given, renamed={"name": "organisation"})
 
     def _application(self, kind: str, former: str, options: Tables) -> None:
-        applications, table = self.tables.setdefault("applications", {}), {"kind": kind, **options}
+        applications = self.tables.setdefault("applications", {})
+        table = {"kind": kind, **options}
         if kind in {"radius", "plugin"} and (former != former.lower() or former in applications):
             table.setdefault("application", former)  # the name in the audit trail
         if name := self._applications.get((kind, former)):  # from the file of another server
@@ -271,7 +273,8 @@ class _Site:
             self.notes.append(f"{self._file}: the site has another state key, so sign-ins in progress must start again")
 
     def _signing_keys(self, service: str, keys: list[Content]) -> None:
-        name, option = SIGNING_KEYS[service], f"{service}.signing_keys"
+        name = SIGNING_KEYS[service]
+        option = f"{service}.signing_keys"
         try:
             keys = sorted({*keys}, key=lambda each: x509.load_pem_x509_certificate(each.data).not_valid_before_utc)
         except ValueError:
@@ -297,10 +300,12 @@ class _Site:
 
     def _web(self, options: Tables) -> None:
         self._organization(options)
-        listen, keys = options.pop("listen"), options.pop("state_keys")
+        listen = options.pop("listen")
+        keys = options.pop("state_keys")
         if options.pop("mailbox", None):
             self.notes.append(f"{self._file}: [mailbox] is left out, since it is only for development")
-        pages, app = _take(options, services.PAGES), options.pop("app", None)
+        pages = _take(options, services.PAGES)
+        app = options.pop("app", None)
         options = {"address": options.pop("base"), **options}
         if pages:
             self._for_agent("web_listen", listen)
@@ -346,7 +351,8 @@ class _Site:
         """An application keeps its name and its key, since gateways know both."""
         self._password_checks(table.pop("ldap", []), "saml.ldap")
         for each in table.pop("clients"):
-            name, key = each.pop("application_key"), each.pop("signing_key")
+            name = each.pop("application_key")
+            key = each.pop("signing_key")
             self._application("saml", name, each)
             if self._applications["saml", name] != name or self.keys.setdefault(saml_key_of(name), [key]) != [key]:
                 advice = "give it another application_key in lowercase, and enter its new URLs at the gateway"

@@ -35,7 +35,8 @@ def edited(
     text = asyncio.run(get())
     with tempfile.NamedTemporaryFile("w", encoding="utf-8", prefix=f"{noun}-", suffix=".toml", delete=False) as file:
         file.write(text)
-    path, editor = Path(file.name), os.environ.get("VISUAL") or os.environ.get("EDITOR") or "vi"
+    path = Path(file.name)
+    editor = os.environ.get("VISUAL") or os.environ.get("EDITOR") or "vi"
     try:
         failed = subprocess.run([*shlex.split(editor), str(path)], check=False).returncode  # noqa: S603 - the user's own
     except (OSError, ValueError):

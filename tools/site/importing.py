@@ -17,9 +17,11 @@ from watchword.errors import FailedPrecondition
 async def import_files(
     session: Session, files: Sequence[Path], credentials: Path, *, yes: bool, dry_run: bool
 ) -> ExitCode:
-    sources, output = [read_source(each, credentials) for each in files], session.output
+    sources = [read_source(each, credentials) for each in files]
+    output = session.output
     async with session.client() as client:
-        present, stored = await client.get_site(), {each.name for each in await client.list_secrets()}
+        present = await client.get_site()
+        stored = {each.name for each in await client.list_secrets()}
     text = present.file.decode(errors="replace")
     imported = converted(text, stored, sources)
     diff = texts.difference(text, imported.text)

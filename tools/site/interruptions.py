@@ -92,7 +92,9 @@ def following(before: Tables, after: Tables, settings: Mapping[str, Any]) -> dic
 
     The former origin stays, since machines serve it until they have taken the change. Links use the first one.
     """
-    old, new, domain = _origin(before), _origin(after), settings["passkey_domain"]
+    old = _origin(before)
+    new = _origin(after)
+    domain = settings["passkey_domain"]
     origins = passkey_origins(domain, str(settings["passkey_origins"]))
     if old == new or old not in origins or not new or not is_in_domain(new, domain):
         return {}
@@ -132,7 +134,8 @@ def _passkey_problem(tables: Tables, settings: Mapping[str, Any]) -> str:
 
 
 def _of_applications(before: Tables, after: Tables) -> Iterator[Interruption]:
-    old, new = _origin(before), _origin(after)
+    old = _origin(before)
+    new = _origin(after)
     keeps_ldap = after.get("ldap", {}).get("certificate_file") or urlsplit(old).hostname == urlsplit(new).hostname
     for kind, text in NEEDS.items() if old and old != new else ():
         names = sorted(_of_kind(before, kind).keys() & _of_kind(after, kind).keys())
@@ -156,7 +159,8 @@ def _of_certificate_names(before: Tables, after: Tables) -> Iterator[Interruptio
 def _of_floating_addresses(before: Tables, after: Tables, host: Host) -> list[Interruption]:
     """Machines give up the old addresses before they check the new ones. It blocks while it asks the neighbors."""
     old, new = (tables.get("web", {}).get("floating_addresses", ()) for tables in (before, after))
-    found, listed = [], parse_addresses(new)
+    found = []
+    listed = parse_addresses(new)
     added = [each for each in listed if str(each) not in old]
     if removed := [each for each in old if each not in new]:
         text = "Browsers can't sign in while DNS still points to these floating addresses, which are given up:"

@@ -34,7 +34,8 @@ async def options_file(session: Session, given: Path | None, service: str, progr
     from watchword.client import Client
 
     agent = _agent_directory(session, service)
-    machine, kept = directory.load_options(agent), directory.load_kept(agent) or directory.Kept()
+    machine = directory.load_options(agent)
+    kept = directory.load_kept(agent) or directory.Kept()
     profile = load_profile(directory.profile_path(agent))
     async with Client(replace(profile, endpoints=kept.endpoints or profile.endpoints)) as client:
         delivery = await client.deliver_site()

@@ -249,7 +249,8 @@ async def set_(
 
     if services is None and location is None:
         raise InvalidArgument("there is nothing to set", advice="add --services LIST or --location NAME")
-    allowed, lines = None if services is None else services_in(services), []
+    allowed = None if services is None else services_in(services)
+    lines = []
     async with session.client() as client:
         if location is not None:
             await client.set_location(name, location)
@@ -280,7 +281,8 @@ async def tighten(
     from watchword.v1.settings_pb2 import Settings
 
     async with session.client() as client:
-        settings, found = await client.get_settings(), await client.list_machines()
+        settings = await client.get_settings()
+        found = await client.list_machines()
         if not settings.HasField("pages_without_console"):
             advice = "upgrade all nodes first"
             raise FailedPrecondition("a node runs an earlier release", reason="CLUSTER_VERSION", advice=advice)

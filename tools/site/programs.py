@@ -27,7 +27,8 @@ async def add(
     session: Session, client: Client, name: str, adding: Adding, out: Path | None, *, api_key: bool
 ) -> ExitCode:
     """Add a program with its first credential. No machine runs anything for it, so there is nothing to wait for."""
-    own, output = await _free_name(client, name), session.output
+    own = await _free_name(client, name)
+    output = session.output
     document = {"name": name, "kind": "program", "secret": None, "credential": own}
     if api_key:
         text = await adding()
@@ -76,7 +77,8 @@ async def shown_credentials(client: Client, name: str) -> tuple[list[dict[str, A
 
 def warn_of_credentials(before: Tables, after: Tables, output: Output) -> None:
     """A revert or a site file can bring a program back, but never its credentials."""
-    old, new = _names_in(before), _names_in(after)
+    old = _names_in(before)
+    new = _names_in(after)
     for name in sorted(old - new):
         output.note(f"warning: removing {name} revokes its certificates and API keys, and no revert brings them back")
     for name in sorted(new - old):

@@ -140,7 +140,8 @@ async def _apply(
         text = settings_in(data).replace("\r\n", "\n")
     except UnusableFile as error:
         raise InvalidArgument(f"the rule file can't be read: {error}", advice=error.advice) from error
-    stamp, present = _REVISION.search(text), await client.get_rules()
+    stamp = _REVISION.search(text)
+    present = await client.get_rules()
     text = repaired(_REVISION.sub("", text, 1))
     checked = await reviews.tried(client, ProposedChange(text.encode(), at_once=at_once), affected)
     diff = difference(present.file.decode(errors="replace"), text)
@@ -152,7 +153,8 @@ async def _apply(
     if not output.as_json:
         output.answer({}, *(f" {line}" for line in diff))
     reviews.show(checked, output)
-    revision, in_effect = present.revision, present.active_revision == present.revision
+    revision = present.revision
+    in_effect = present.active_revision == present.revision
     has_old_offsets = any(each.kind == "time_zone_changed" for each in present.warnings)
     changes = not dry_run and (bool(diff) or has_old_offsets or (at_once and not in_effect))
     if changes:
@@ -327,12 +329,14 @@ def _permitted(found: "ExplainRulesResponse") -> list[str]:
 
 
 def _matches(found: "ExplainRulesResponse") -> list[str]:
-    lines, is_decided = [], found.not_permitted
+    lines = []
+    is_decided = found.not_permitted
     is_combined = any(each.applies and (each.continues or (each.unknown and not each.missed)) for each in found.matches)
     for each in found.matches:
         why = "report only" if each.report_only and not is_decided else "not reached"
         if each.applies or each.rule == found.rule:
-            why, is_decided = "must be satisfied" if is_combined else "decides", not (each.unknown or each.continues)
+            why = "must be satisfied" if is_combined else "decides"
+            is_decided = not (each.unknown or each.continues)
             suffix = ", and continues" if each.continues else ""
             why = "an earlier rule overrides its skip" if each.overridden else why + suffix
         notes = [", ".join(each.missed) or why, *(_UNKNOWN.get(name, name) for name in each.unknown)]

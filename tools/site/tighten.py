@@ -47,13 +47,15 @@ async def tighten(
     """
     from cluster.state.settings.declarations import DECLARATIONS
 
-    output, risky = session.output, [name for name, each in DECLARATIONS.items() if each.risk]
+    output = session.output
+    risky = [name for name, each in DECLARATIONS.items() if each.risk]
     if unknown := [name for name in names or () if name not in risky]:
         advice = "`watchword tighten --dry-run` lists the unsafe settings"
         raise InvalidArgument(f"{unknown[0]} is not a setting with a safer value", advice=advice)
     wanted = {name: DECLARATIONS[name] for name in names or risky}
     async with session.client() as client:
-        settings, version = await client.get_settings(), (await client.get_status()).command_version
+        settings = await client.get_settings()
+        version = (await client.get_status()).command_version
         waiting = [name for name, each in wanted.items() if each.since > version]
         unsafe = [
             name for name, each in wanted.items() if name not in waiting and getattr(settings, name) == each.default

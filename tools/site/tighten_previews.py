@@ -164,7 +164,8 @@ async def _changing_groups(client: Client) -> list[Affected]:
             " users of its domain are possible members, and `watchword status` says so:"
         ),
     }
-    request, found = ListGroupsRequest(page_size=1_000), list[GroupSummary]()
+    request = ListGroupsRequest(page_size=1_000)
+    found = list[GroupSummary]()
     while True:
         page = await client.list_groups(request)
         found += [each for each in page.groups if each.after_tighten]

@@ -53,7 +53,8 @@ async def collected(session: Session, host: Host, logs: Sequence[Path]) -> tuple
         **{f"log-{number}.log": asyncio.to_thread(_end_of, path) for number, path in enumerate(logs, 1)},
     }
     secrets = await asyncio.to_thread(_secrets, host, kept)
-    files, missing = {}, {}
+    files = {}
+    missing = {}
     for name, result in zip(parts, await asyncio.gather(*parts.values(), return_exceptions=True), strict=True):
         if isinstance(result, str):
             files[name] = redacted(result, secrets)

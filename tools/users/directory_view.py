@@ -257,7 +257,8 @@ def print_explanation(session: Session, explained: "Explanation") -> ExitCode:
 
 
 def _account_document(account: "Account") -> dict[str, Any]:
-    known, state = account.known, "missing"
+    known = account.known
+    state = "missing"
     if known is not None:
         state = "enabled" if known.person.enabled else "departed" if known.left_ms else "disabled"
     return {

@@ -110,7 +110,8 @@ async def lost(
         await client.report_lost(user, keep=kept)
         after = await client.get_user(user)
     left = {each.token_id for each in after.tokens}
-    deleted, barred = [each for each in found.tokens if each.token_id not in left], list(after.user.barred_phones)
+    deleted = [each for each in found.tokens if each.token_id not in left]
+    barred = list(after.user.barred_phones)
     session.output.answer(
         {"user_id": user, "lost": True, "deleted_tokens": [each.token_id for each in deleted], "barred_phones": barred},
         f"revoked the sessions, links, recovery codes and bypass of {user}",

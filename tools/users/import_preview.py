@@ -44,7 +44,8 @@ class Preview:
         if self._waiting:
             self._dialog.clear()
             self._dialog.output.table(self._columns, self._waiting, self._core, has_heading=not self._is_begun)
-            self._waiting, self._is_begun = [], True
+            self._waiting = []
+            self._is_begun = True
 
 
 class UserPreview(Preview):

@@ -242,7 +242,8 @@ async def allow(
     For example: watchword phones allow DE --home
     """
     if not countries:
-        countries, home = await known_countries(session), True
+        countries = await known_countries(session)
+        home = True
         if not confirmed(f"Open {' '.join(countries)} as home countries?", yes=False):
             return ExitCode.REJECTED
 

@@ -86,7 +86,8 @@ async def report(
         while not pages or pages[-1].next_page_token:
             request.page_token = pages[-1].next_page_token if pages else ""
             pages.append(await client.get_report(request))
-    columns, rows = tuple(pages[0].columns), [tuple(row.cells) for page in pages for row in page.rows]
+    columns = tuple(pages[0].columns)
+    rows = [tuple(row.cells) for page in pages for row in page.rows]
     complete_ms = max(page.complete_since_ms for page in pages)
     missing = joined((gap.since_ms, gap.until_ms) for page in pages for gap in page.coverage.gaps)
     if not missing and complete_ms > request.since_ms:  # from a node before release 0.5.0

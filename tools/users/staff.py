@@ -47,7 +47,8 @@ async def role(
     """
     from watchword.v1.administration_pb2 import Role
 
-    is_staff, scope = wanted is not StaffRole.NONE, scope_of(groups)
+    is_staff = wanted is not StaffRole.NONE
+    scope = scope_of(groups)
     async with session.client() as client:
         await warn_of_groups(client, scope, session.output.note)
         await client.set_user_role(user, Role.Value(f"ROLE_{wanted.name if is_staff else 'UNSPECIFIED'}"), scope=scope)

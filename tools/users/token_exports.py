@@ -55,7 +55,8 @@ async def export(
             field="with_secrets",
             advice="add --with-secrets to confirm; `watchword export create` exports users without secrets",
         )
-    recipients, files = recipient_texts(recipient), RealFiles()
+    recipients = recipient_texts(recipient)
+    files = RealFiles()
     try:
         async with session.client() as client:
             written = files.create(str(file))

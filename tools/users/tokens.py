@@ -98,7 +98,8 @@ async def add(
     from watchword.v1 import administration_pb2 as administration
 
     check_options(type_, digits, period, counter)
-    raw, doubts = None, list[str]()
+    raw = None
+    doubts = list[str]()
     if secret is not None:
         text = secret_argument(secret, "secret")
         raw, doubts = typed_secret(text, is_sha1=algorithm is Algorithm.SHA1, is_one_line=secret == STANDARD_INPUT)

@@ -36,9 +36,12 @@ def typed_secret(text: str, *, is_sha1: bool = True, is_one_line: bool = False) 
     letters = written.rstrip("=").upper()
     as_hex = ENCODED["hex"](written)
     if as_hex and not _LETTERS.fullmatch(letters) and len(as_hex) in USUAL_SECRET_BYTES - {10}:  # half of 20 bytes
-        secret, notes, is_whole = as_hex, ["the secret is taken as hexadecimal digits"], True
+        secret = as_hex
+        notes = ["the secret is taken as hexadecimal digits"]
+        is_whole = True
     else:
-        secret, notes = _base32(letters, written), []
+        secret = _base32(letters, written)
+        notes = []
         is_whole = len(secret) in USUAL_SECRET_BYTES
     if not is_whole:
         notes.append(f"the secret has {len(letters)} characters, and most have 32; is a part missing, or too much?")

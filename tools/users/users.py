@@ -254,7 +254,8 @@ async def _problem_lines(client: "Client", user: str) -> list[str]:
         return []
     problems = explained.hindrances
     now = datetime.now(UTC).astimezone()
-    clock, commands = Clock(now.tzinfo or UTC, now), {REMEDY_UNLOCK: "unlock", REMEDY_UNBLOCK: "unblock"}
+    clock = Clock(now.tzinfo or UTC, now)
+    commands = {REMEDY_UNLOCK: "unlock", REMEDY_UNBLOCK: "unblock"}
     lines = [] if problems else ["No sign-in problems found."]
     for each in problems:
         title, text = (say(each, clock, "a device").striptags() for say in (title_of, text_of))
@@ -352,7 +353,8 @@ async def _search(client: "Client", text: str, limit: int, page: str) -> tuple[l
     """Return one page of the console's search, and the token of the next."""
     from watchword.v1.console_pb2 import FindPeopleRequest
 
-    answer, found = await client.find_people(FindPeopleRequest(text=text, page_size=limit, page_token=page)), []
+    answer = await client.find_people(FindPeopleRequest(text=text, page_size=limit, page_token=page))
+    found = []
     for each in answer.people:
         with suppress(NotFound):  # deleted in the meantime
             found.append((await client.get_user(each.user_id)).user)

@@ -43,7 +43,10 @@ For example: watchword web entra
 With --json: {"values", "checks": [{"what", "is_fine", "advice"}]}
 """
 COLUMNS = ("USER", "ACCOUNT", "STATE")
-NO_ACCOUNT, NOT_REGISTERED, REGISTERED, REFUSED = "no account", "not registered", "registered", "refused"
+NO_ACCOUNT = "no account"
+NOT_REGISTERED = "not registered"
+REGISTERED = "registered"
+REFUSED = "refused"
 UNKNOWN = "unknown"
 
 entra = typer.Typer(name="entra", help=paragraphs(HELP), add_completion=False, rich_markup_mode=None, cls=Group)

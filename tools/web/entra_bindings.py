@@ -40,7 +40,8 @@ async def store_in_site(session: Session, tenant: str, found: Accounts) -> None:
         if used:
             async with options_file(session, None, "entra") as file:
                 path = file.parent / json.loads(file.read_bytes())["entra"]["people_file"]
-                before, after = path.read_bytes(), _merged(path, tenant, found)
+                before = path.read_bytes()
+                after = _merged(path, tenant, found)
             if after != before:
                 await client.set_secret(used[0].name, after, used[0].version)
                 await changes.taken(client, session.output)

@@ -67,7 +67,8 @@ def missing_pages(folder: Path) -> dict[str, list[str]]:
         added = read_added(folder)
     except ConfigurationError as error:
         raise InvalidArgument(error.problem, advice=error.advice) from error
-    pages, complete = messages_of(LANGUAGES / "pages.pot"), {ENGLISH, *catalogues()}
+    pages = messages_of(LANGUAGES / "pages.pot")
+    complete = {ENGLISH, *catalogues()}
     return {
         tag: [f"{PAGES}: {text}" for text in pages if tag not in complete and not own.get(text)]
         for tag, own in added.items()

@@ -87,9 +87,14 @@ class Archiver:
         log: FilteringBoundLogger,
         pause: Pause = no_pause,
     ) -> None:
-        self._directory, self._applied = directory, applied
-        self._work, self._problems, self._sleep = work, problems, pause
-        self._interval_s, self._monotonic, self._log = interval_s, monotonic, log
+        self._directory = directory
+        self._applied = applied
+        self._work = work
+        self._problems = problems
+        self._sleep = pause
+        self._interval_s = interval_s
+        self._monotonic = monotonic
+        self._log = log
         self.seen: DirectoryContents | None = None
         self._begun: int | None = None  # this node has started the archive over after this entry
         self._began_at = math.inf  # the time of the first listing
@@ -189,10 +194,8 @@ class Archiver:
     def _record(self, foreign: Point, now: float) -> None:
         """Tell the cluster about the entry. Until all nodes know that command, only this node reports it."""
         if self._parted_ms is None:
-            entries, own_ms = (
-                self._applied.applied_after(self._applied.base_index),
-                self._applied.state.position.stamp_ms,
-            )
+            entries = self._applied.applied_after(self._applied.base_index)
+            own_ms = self._applied.state.position.stamp_ms
 
             def found(common_ms: int | None) -> None:
                 self._parted_ms = common_ms or min(own_ms, foreign.stamp_ms or own_ms)
@@ -233,7 +236,8 @@ class Archiver:
     # Listing
 
     def _list(self, now: float) -> None:
-        base_index, applied_index = self._applied.base_index, self._applied.applied_index
+        base_index = self._applied.base_index
+        applied_index = self._applied.applied_index
         self._listed_at = now
         self._work.begin(
             lambda: self._directory.read_contents(base_index, applied_index, self._pause),
@@ -243,7 +247,9 @@ class Archiver:
 
     def _listed(self, seen: DirectoryContents, applied_index: int, began_at: float) -> None:
         """Process a directory listing. `applied_index` is this node's applied index when the listing began."""
-        before, self.seen, self._seen_at = self.seen, seen, began_at
+        before = self.seen
+        self.seen = seen
+        self._seen_at = began_at
         self._continuity.take(seen.ends)
         self._report_other_writers(seen.other_writers)
         is_current = self.through(seen.tip) >= applied_index
@@ -259,7 +265,8 @@ class Archiver:
         if before is not None and max(seen.tip, seen.oldest or 0) < before.tip:
             self._log.warning("archive_shorter", was=before.tip, is_now=seen.tip, directory=self._directory.path)
         if before is not None and seen.tip > before.tip:  # another node is archiving
-            self._still_since, self._took_over = None, False
+            self._still_since = None
+            self._took_over = False
         if not self._took_over:
             if is_current:
                 self._still_since = None

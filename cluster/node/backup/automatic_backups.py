@@ -119,7 +119,8 @@ class NodeLog:
         return None
 
     def point_from(self, index: int) -> Point:
-        at, journal = self.state.position, self._consensus.journal
+        at = self.state.position
+        journal = self._consensus.journal
         index = max(index, journal.base_index + 1)
         if index >= at.index:
             return Point(at.index, at.term, at.stamp_ms, at.running_digest)
@@ -158,7 +159,8 @@ class AutomaticBackups:
         self.options = options
         self._consensus = consensus
         self._node_log = NodeLog(consensus, options.recipients)
-        self._wall_ms, self._monotonic = consensus.clock.wall_ms, consensus.clock.monotonic
+        self._wall_ms = consensus.clock.wall_ms
+        self._monotonic = consensus.clock.monotonic
 
         def keys() -> KeyRing:
             return replace(consensus.keys, recipients=self._node_log.recipients)
@@ -216,7 +218,8 @@ class AutomaticBackups:
     def _period_watch(
         self, directory: BackupDirectory, keys: Callable[[], KeyRing], log: FilteringBoundLogger
     ) -> PeriodWatch:
-        work, opened = SingleTaskWorker(self._workers[3], self._monotonic), self._consensus.opened
+        work = SingleTaskWorker(self._workers[3], self._monotonic)
+        opened = self._consensus.opened
 
         def pause() -> None:
             self._consensus.pace.pause()
@@ -267,7 +270,9 @@ class AutomaticBackups:
             self._archive_problems.clear(BEHIND)
 
     def status(self) -> BackupStatus:
-        seen, log, now_ms = self._archiver.seen, self._node_log, self._wall_ms()
+        seen = self._archiver.seen
+        log = self._node_log
+        now_ms = self._wall_ms()
         is_stopped = self._archiver.is_stopped
         # A file beyond the log is normal for a moment on a follower, but a leader has all entries.
         is_own = not is_stopped and (not log.leads or self._archiver.is_own_since(-math.inf))

@@ -33,7 +33,8 @@ class Continuity:
     """Judges where the folder's files end. `foreign` is the first end that is not the log's. Event loop only."""
 
     def __init__(self, log: OwnLog, monotonic: Callable[[], float]) -> None:
-        self._log, self._monotonic = log, monotonic
+        self._log = log
+        self._monotonic = monotonic
         self._known: frozenset[Point] = frozenset()
         self._beyond: set[Point] = set()
         self._barrier_at = math.inf
@@ -46,7 +47,8 @@ class Continuity:
 
     def take(self, ends: frozenset[Point]) -> None:
         """Judge the files of a new listing."""
-        self._beyond, self._known = (self._beyond & ends) | (ends - self._known), ends
+        self._beyond = (self._beyond & ends) | (ends - self._known)
+        self._known = ends
         self.tick()
 
     def tick(self) -> None:

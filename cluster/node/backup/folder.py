@@ -111,9 +111,14 @@ class BackupDirectory:
         wall_ms: Callable[[], int],
         pause: Callable[[], None] = lambda: None,
     ) -> None:
-        self.path, self.member_id = path, member_id
-        self._files, self._identity = files, identity
-        self._keys, self._random, self._wall_ms, self._pause = keys, random, wall_ms, pause
+        self.path = path
+        self.member_id = member_id
+        self._files = files
+        self._identity = identity
+        self._keys = keys
+        self._random = random
+        self._wall_ms = wall_ms
+        self._pause = pause
         self._removed_temporary = False
         self._places = Readings[tuple[Identity, int]](files)  # the cluster and the log index of backups
         self._ends = Readings[Point](files)
@@ -132,7 +137,8 @@ class BackupDirectory:
         self._files.check_directory(self.path)
         if not self._removed_temporary:
             self._remove_own_temporary()
-        names, ends = frozenset(self._files.list(self.path)), dict[str, Point]()
+        names = frozenset(self._files.list(self.path))
+        ends = dict[str, Point]()
         backups = [each for each in self.backups() if each.path not in self.damaged]
         for backup in backups:
             with suppress(NotFound, *UNREADABLE):
@@ -180,7 +186,8 @@ class BackupDirectory:
 
         Without this check, a misnamed file would keep this node from archiving the entries that its name claims.
         """
-        good, suspect = [], []
+        good = []
+        suspect = []
         for archive in list_archives(self._files, self.path, self._identity):
             try:
                 if archive.last_index > read_after:
@@ -203,7 +210,9 @@ class BackupDirectory:
         A new name alone proves nothing: all names are new when a share is mounted again. An earlier incarnation's files
         are expected, so the first that this node sees only say where its archive ends.
         """
-        now_ms, wrote_ms, known = self._wall_ms(), dict(self._others_wrote_ms), dict(self._tips)
+        now_ms = self._wall_ms()
+        wrote_ms = dict(self._others_wrote_ms)
+        known = dict(self._tips)
         for name in names - (self._names or frozenset()):
             if (parsed := parse_archive_name(name)) is None:
                 continue
@@ -293,7 +302,8 @@ class BackupDirectory:
         """Writes these entries to a new archive file."""
         path = os.path.join(self.path, archive_name(self._identity, entries[0].index, entries[-1].index))
         temporary = self._temporary(path)
-        keys, created_ms = self._keys(), self._wall_ms()
+        keys = self._keys()
+        created_ms = self._wall_ms()
         written = write_archive(
             self._files, temporary, self._identity, keys, self._random, created_ms, entries, running_digest, pause
         )
@@ -316,7 +326,8 @@ class BackupDirectory:
             self._files, temporary, self._identity, keys, self._random, snapshot, created_ms, self._pause
         )
         self._take_name(temporary, path)
-        size, sha256 = size_of(self._files, path), sha256_of(self._files, path, self._pause)
+        size = size_of(self._files, path)
+        sha256 = sha256_of(self._files, path, self._pause)
         record = VerificationRecord(
             written.digest.hex(),
             sha256,
@@ -396,7 +407,8 @@ class BackupDirectory:
 
         before = run[0].first_index - 1
         entries = list(paced(read_entries(self._files, run, self._keys(), self._identity, before, ended), self._pause))
-        first, last = entries[0].index, entries[-1].index
+        first = entries[0].index
+        last = entries[-1].index
         self.write_entries(entries, digests[last], self._pause)
         for archive in run:
             if (archive.first_index, archive.last_index) != (first, last):
@@ -406,7 +418,8 @@ class BackupDirectory:
     def _small_runs(self, archives: Sequence[ArchiveFile]) -> Iterator[list[ArchiveFile]]:
         """Runs of at least MERGED_FILES_MIN small files without a gap, with MERGED_BYTES_MAX together at most."""
         run: list[ArchiveFile] = []
-        run_bytes, reached = 0, 0
+        run_bytes = 0
+        reached = 0
         for archive in archives:
             if (stamp := self._files.stamp(archive.path)) is None:
                 continue
@@ -414,7 +427,8 @@ class BackupDirectory:
             if size > SMALL_BYTES or archive.first_index > reached + 1 or run_bytes + size > MERGED_BYTES_MAX:
                 if len(run) >= MERGED_FILES_MIN:
                     yield run
-                run, run_bytes = [], 0
+                run = []
+                run_bytes = 0
             reached = archive.last_index if not run else max(reached, archive.last_index)
             if size <= SMALL_BYTES:
                 run.append(archive)

@@ -17,7 +17,8 @@ class IdleEntries:
     """`stamp_after` is that of `archiver.AppliedLog`. All times are those of the log."""
 
     def __init__(self, state: Callable[[], State], stamp_after: Callable[[int], int | None]) -> None:
-        self._state, self._stamp_after = state, stamp_after
+        self._state = state
+        self._stamp_after = stamp_after
         self._changed_index = self._last_index = 0  # the entries after the first, up to the last, may wait
 
     def note(self, archived_index: int) -> None:

@@ -59,8 +59,13 @@ class Inventory:
         pause: Pause = no_pause,
         verdicts: Readings[Intact | None] | None = None,
     ) -> None:
-        self.files, self.path, self.cluster_id, self._keys, self._pause = files, path, cluster_id, keys, pause
-        self._verdicts, self._ends = verdicts or Readings[Intact | None](files), Readings[int | None](files)
+        self.files = files
+        self.path = path
+        self.cluster_id = cluster_id
+        self._keys = keys
+        self._pause = pause
+        self._verdicts = verdicts or Readings[Intact | None](files)
+        self._ends = Readings[int | None](files)
 
     @reads_again_if_stale
     def take(self, incarnations: Collection[str] | None, again: str = "") -> CheckedFiles:
@@ -93,7 +98,8 @@ class Inventory:
                 yield backup.path, partial(self._backup, holding, backup, name.created_ms + NAME_PRECISION_MS)
 
     def _archive(self, holding: IncarnationFiles, archive: ArchiveFile) -> Intact | None:
-        (header, is_checked), place = self.check(archive.path), (archive.first_index, archive.last_index)
+        (header, is_checked) = self.check(archive.path)
+        place = (archive.first_index, archive.last_index)
         if (
             header
             and holding.is_of(header.identity)

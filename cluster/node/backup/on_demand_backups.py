@@ -165,7 +165,8 @@ class OnDemandBackups:
         on_progress: OnProgress = no_progress,
     ) -> FinishedBackup:
         """Runs in a worker thread. `on_step` is called after each slice of work, and may raise an error."""
-        ring, at = self._keys(), snapshot.position
+        ring = self._keys()
+        at = snapshot.position
         keys = replace(ring, active=new_data_key(self._random, ring.active.number), recipients=recipients)
         path = self._generations.temporary_path(f"backup-{self._random(NAME_BYTES).hex()}")
         created_ms = self._wall_ms()
@@ -180,7 +181,8 @@ class OnDemandBackups:
             self._files, path, self._identity, keys, self._random, snapshot, created_ms, pause, on_progress
         )
         try:
-            sha256, key_ids = bytes.fromhex(sha256_of(self._files, path, pause)), header_of(self._files, path).kek_ids
+            sha256 = bytes.fromhex(sha256_of(self._files, path, pause))
+            key_ids = header_of(self._files, path).kek_ids
             file = self._files.open(path, writable=False)
         finally:
             self._files.remove(path)  # the open handle stays readable

@@ -68,11 +68,19 @@ class PeriodWatch:
         wall_ms: Callable[[], int],
         log: FilteringBoundLogger,
     ) -> None:
-        self._directory, self._inventory, self._applied, self._work = directory, inventory, applied, work
-        self._member_id, self._keep, self._keys = member_id, keep, keys
-        self._monotonic, self._wall_ms, self._log = monotonic, wall_ms, log
+        self._directory = directory
+        self._inventory = inventory
+        self._applied = applied
+        self._work = work
+        self._member_id = member_id
+        self._keep = keep
+        self._keys = keys
+        self._monotonic = monotonic
+        self._wall_ms = wall_ms
+        self._log = log
         self._path = directory.path[-PATH_CHARACTERS_MAX:]
-        self._folder, self._next_at = Folder.UNKNOWN, -math.inf
+        self._folder = Folder.UNKNOWN
+        self._next_at = -math.inf
         self._newest: DatedBackup | None = None
         self._spans: list[Span] | None = None  # of the last look; None if it has failed
         self._opens_from_ms: int | None = 0
@@ -85,7 +93,8 @@ class PeriodWatch:
         """`newest` is the archiver's latest backup. A new one is a reason to look at once."""
         self._folder = folder
         if folder in {Folder.UNKNOWN, Folder.UNMOUNTED} or self._work.hangs:
-            self._spans, self._is_suspicious = None, False
+            self._spans = None
+            self._is_suspicious = False
         elif not self._work.busy and (
             self._monotonic() >= self._next_at or (newest != self._newest and not self._is_suspicious)
         ):
@@ -99,7 +108,8 @@ class PeriodWatch:
             self._work.begin(look, lambda found: self._looked(*found), self._failed)
 
     def _present_keys(self) -> list[str]:
-        ring, kit = self._keys(), self._applied.state.read(KIT, SINGLE)
+        ring = self._keys()
+        kit = self._applied.state.read(KIT, SINGLE)
         with suppress(UnusableKey):
             if kit is not None:
                 return [ring.kek.id, parse_recipient("the kit", kit.recipient).id]
@@ -112,7 +122,8 @@ class PeriodWatch:
         """
         if self._spans is None:
             return None
-        spans, own = [*self._spans[-SPANS_MAX:]], self._applied.state.identity.incarnation_counter
+        spans = [*self._spans[-SPANS_MAX:]]
+        own = self._applied.state.identity.incarnation_counter
         if spans and spans[-1].incarnation == own and point_ms is not None:
             spans = periods.with_waiting_entries(spans, max(self._tip, self._applied.base_index), archived_index)
             newest = self._newest  # the archiver's recovery point rests on it
@@ -132,12 +143,14 @@ class PeriodWatch:
         """The archiver reports a folder that fails."""
         self._next_at = self._monotonic() + CONFIRM_S
         if not isinstance(error, NotFound) or error.path == self._directory.path:
-            self._spans, self._is_suspicious = None, False
+            self._spans = None
+            self._is_suspicious = False
         if defect(error):
             self._log.error("archive_failing", reason=describe(error), exc_info=error)
 
     def _looked(self, stock: CheckedFiles, opens_from_ms: int | None) -> None:
-        self._next_at, self._opens_from_ms = self._monotonic() + LOOK_S, opens_from_ms
+        self._next_at = self._monotonic() + LOOK_S
+        self._opens_from_ms = opens_from_ms
         self._directory.damaged, state = stock.damaged, self._applied.state
         self._backups_ms = sorted(each.backup_ms for each in stock.intact if each.backup_ms)[-BACKUPS_LISTED_MAX:]
         self._tip = stock.tips.get(state.identity.incarnation_counter, 0)
@@ -148,7 +161,8 @@ class PeriodWatch:
             self._is_suspicious = False
             return
         if known is None or self._is_accepted(known):
-            lost, new = [], []
+            lost = []
+            new = []
         else:
             lost = [*periods.missing(known.lost, spans)]
             new = periods.lost(known.spans, spans, self._pruned_until_ms(spans))

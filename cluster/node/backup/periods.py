@@ -29,7 +29,8 @@ class Intact:
 
 def spans_of(files: Iterable[Intact], end_ms: Callable[[Intact], int | None]) -> list[Span]:
     """The spans in the order of the log. `end_ms` gives the time of an archive file's last entry, if it is known."""
-    ordered, spans = sorted(files), list[Span]()
+    ordered = sorted(files)
+    spans = list[Span]()
     for backup in ordered:
         if (at_ms := backup.backup_ms) is None:
             continue

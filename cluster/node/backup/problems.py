@@ -36,7 +36,9 @@ class WorkProblems:
     """The problems of one kind of work, by name. Event loop only."""
 
     def __init__(self, problems: NamedProblems, log: FilteringBoundLogger, monotonic: Callable[[], float]) -> None:
-        self._problems, self._log, self._monotonic = problems, log, monotonic
+        self._problems = problems
+        self._log = log
+        self._monotonic = monotonic
         self._logged_at: dict[str, float] = {}
         self._closed = False
 

@@ -92,14 +92,18 @@ def _plan_each_live(
     holdings: Sequence[IncarnationFiles], keep: KeepNumbers, evidence: Evidence, is_valid: Callable[[str], bool]
 ) -> tuple[dict[str, Reason], list[DatedBackup]]:
     """Each incarnation that may be live keeps its own retention. The others' files stay if any of them needs that."""
-    live, intact = find_possibly_live(holdings, evidence.intact), {*evidence.intact}
-    plans, own, verified = [], dict[str, Reason](), list[DatedBackup]()
+    live = find_possibly_live(holdings, evidence.intact)
+    intact = {*evidence.intact}
+    plans = []
+    own = dict[str, Reason]()
+    verified = list[DatedBackup]()
     for holding in live:
         backups = list_checked_backups(holding, intact)
         while backups and not is_valid(backups[-1].path):
             intact.remove(backups.pop().path)
         verified += backups[-1:]
-        newest, running = backups[-1].path if backups else None, {each.name for each in live}
+        newest = backups[-1].path if backups else None
+        running = {each.name for each in live}
         plans.append(plan_pruning(holdings, keep, replace(evidence, verified=newest, intact=intact, running=running)))
         own |= {each.path: plans[-1][each.path] for each in holding.backups + holding.archives}
     plans = plans or [plan_pruning(holdings, keep, evidence)]

@@ -101,13 +101,20 @@ class BackupSchedule:
         done: Callable[[DatedBackup | None], None],
         log: FilteringBoundLogger,
     ) -> None:
-        self._directory, self._source = directory, source
-        self._work, self._problems = work, problems
-        self._every_s, self._keep = every_s, keep
-        self._monotonic, self._wall_ms, self._done, self._log = monotonic, wall_ms, done, log
+        self._directory = directory
+        self._source = source
+        self._work = work
+        self._problems = problems
+        self._every_s = every_s
+        self._keep = keep
+        self._monotonic = monotonic
+        self._wall_ms = wall_ms
+        self._done = done
+        self._log = log
         self._asked_at = self._not_before = self._not_due_before = self._prunes_until = -math.inf
         self._leased_ms = 0
-        self._asking, self._is_own_since = False, is_own_since
+        self._asking = False
+        self._is_own_since = is_own_since
         self._due_at: float | None = None  # set while a backup waits for a new listing
         self._seen: DirectoryContents | None = None
         self._seen_at_failure: DirectoryContents | None = None  # None unless the last attempt has failed
@@ -160,7 +167,8 @@ class BackupSchedule:
         return (due_ms - at_ms) / 1000 + grace_s
 
     def _open_request(self) -> BackupRequest | None:
-        request, newest = self._source.state.read(BACKUP_REQUEST, SINGLE), self._seen and self._seen.newest
+        request = self._source.state.read(BACKUP_REQUEST, SINGLE)
+        newest = self._seen and self._seen.newest
         return request if request and newest and newest.index < request.index else None
 
     def _check_overdue(self, seen: DirectoryContents) -> None:
@@ -195,14 +203,19 @@ class BackupSchedule:
         self._source.hold_lease(LEASE, LEASE_MS, answered)
 
     def _begin(self) -> None:
-        snapshot, self._due_at = self._source.freeze(), None
+        snapshot = self._source.freeze()
+        self._due_at = None
         self._log.info("backup_begun", index=snapshot.position.index)
-        state, directory, leased_ms = self._source.state, self._directory, self._leased_ms
+        state = self._source.state
+        directory = self._directory
+        leased_ms = self._leased_ms
         takeovers = [Takeover(each.from_counter, counter, each.at_ms) for counter, each in origins_of(state).items()]
-        is_requested, recorded = self._open_request() is not None, folders_of(state).get(directory.member_id)
+        is_requested = self._open_request() is not None
+        recorded = folders_of(state).get(directory.member_id)
         losses = (each for key, each in open_losses(state).items() if each.is_shared or key == directory.member_id)
         loss_ms = max((each.lost_ms for each in losses), default=None)
-        lineage, newest = list_lineage(state), self._seen.newest if self._seen else None
+        lineage = list_lineage(state)
+        newest = self._seen.newest if self._seen else None
 
         def prune(backup: DatedBackup) -> Pruned:
             facts = NodeFacts(backup, lineage, loss_ms, recorded.spans if recorded else ())

@@ -104,12 +104,15 @@ class Sharing:
     """Keeps `folder` up to date."""
 
     def __init__(self, consensus: Consensus, path: str, worker: Offload) -> None:
-        self._consensus, self._path, self._worker = consensus, path, worker
+        self._consensus = consensus
+        self._path = path
+        self._worker = worker
         self.folder = Folder.UNKNOWN
         self.was_shared = False  # when it could last be written
 
     async def watch(self) -> None:
-        consensus, own = self._consensus, self._consensus.opened.member_id
+        consensus = self._consensus
+        own = self._consensus.opened.member_id
         while not consensus.failed:
             others = member_reads.members(consensus.state).keys() - {own}
             # Without a quorum the others may all be off, and can't renew their marks.

@@ -36,8 +36,10 @@ def check_own(chain_pem: bytes, key_pem: bytes, expected: CertificateIdentity, n
         CertificateError: says what is wrong with `path`, and what to do.
     """
     try:
-        certificate, key = parsed(chain_pem), private_key(key_pem)
-        identity, fits = identity_of(chain_pem), certificate.public_key() == key.public_key()
+        certificate = parsed(chain_pem)
+        key = private_key(key_pem)
+        identity = identity_of(chain_pem)
+        fits = certificate.public_key() == key.public_key()
         ends = certificate.not_valid_after_utc
     except UNREADABLE as error:
         raise CertificateError(
@@ -86,7 +88,9 @@ def check_authority(certificate_pem: bytes, key_pem: bytes, root_pem: bytes) -> 
         CertificateError: one of them is not true.
     """
     try:
-        certificate, key, root = parsed(certificate_pem), private_key(key_pem), parsed(root_pem)
+        certificate = parsed(certificate_pem)
+        key = private_key(key_pem)
+        root = parsed(root_pem)
         certificate.verify_directly_issued_by(root)
         fits = certificate.public_key() == key.public_key()
     except (InvalidSignature, *UNREADABLE):

@@ -29,7 +29,9 @@ class PresentedCertificates:
         self._kept: dict[str, dict[int, int]] = {}  # by identity and expiry: when the certificate is forgotten
 
     def note(self, identity: str, certificate: bytes) -> None:
-        until_ms, now_ms, own = _valid_until_ms(certificate), self._wall_ms(), self._kept.get(identity, {})
+        until_ms = _valid_until_ms(certificate)
+        now_ms = self._wall_ms()
+        own = self._kept.get(identity, {})
         for older_ms in own:
             if older_ms < until_ms:
                 own[older_ms] = min(own[older_ms], now_ms + SUCCEEDED_MS)
@@ -46,7 +48,8 @@ class PresentedCertificates:
             if (left := {until_ms: kept_ms for until_ms, kept_ms in own.items() if now_ms < kept_ms})
         }
         for identity, own in sorted(self._kept.items()):
-            client, until_ms = get_client(state, identity), min(own)
+            client = get_client(state, identity)
+            until_ms = min(own)
             if client is None or client.revoked_ms:
                 continue
             if any(each.valid_until_ms >= until_ms + 1000 for each in client.certificates):  # X.509 has whole seconds

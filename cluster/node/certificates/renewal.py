@@ -160,7 +160,9 @@ class NodeCertificate:
 
     async def _change_names(self, names: Sequence[str]) -> str | None:
         """Sign the certificate again, with these names. Returns why that is not possible."""
-        key, path, now_ms = self._issuing(), self._configuration.certificate_file, self._clock.wall_ms()
+        key = self._issuing()
+        path = self._configuration.certificate_file
+        now_ms = self._clock.wall_ms()
         if self._refused:
             return "because its files were refused: fix that first"
         if not is_under(self.tls.chain_pem, key.root_certificate) or await run_in(self._worker, path.is_symlink):
@@ -206,7 +208,9 @@ class NodeCertificate:
 
     async def _seal(self) -> None:
         """Encrypt the private key with the current key-encryption key."""
-        tls, kek, path = self.tls, self._keys().kek, self._configuration.key_file
+        tls = self.tls
+        kek = self._keys().kek
+        path = self._configuration.key_file
 
         def seal() -> bool:
             """False if the path is a symbolic link: then another program manages the key."""
@@ -230,7 +234,8 @@ class NodeCertificate:
             return
         if not sealed:
             return
-        self.tls, self._seal_at_ms = replace(tls, kek_id=kek.id), 0
+        self.tls = replace(tls, kek_id=kek.id)
+        self._seal_at_ms = 0
         self._problems.clear(KEY_BEHIND)
         self._log.info("node_key_sealed", file=str(path), kek=kek.id)
 
@@ -265,7 +270,8 @@ class NodeCertificate:
             return
         self._refused = ""
         self._problems.clear(REFUSED)
-        self.tls, self._seal_at_ms = tls, 0
+        self.tls = tls
+        self._seal_at_ms = 0
         if contexts is None:
             return
         self._renew_at_ms = 0

@@ -39,7 +39,8 @@ def due(status: messages.GetAuthorityResponse, held: Held, now_ms: int) -> Held:
     """
     if not _trusts_replaced(status, held):
         return held
-    root, is_node = status.root_certificate, status.own.holder.startswith("node/")
+    root = status.root_certificate
+    is_node = status.own.holder.startswith("node/")
     chains = held.chains
     if status.step >= SWITCH or not is_node:  # clients need the new root before nodes show new certificates
         chains = tuple(_new_chain(status, each, now_ms) or each for each in chains)
@@ -53,7 +54,8 @@ def due(status: messages.GetAuthorityResponse, held: Held, now_ms: int) -> Held:
 
 def report(status: messages.GetAuthorityResponse, in_use: Held, now_ms: int) -> messages.ReportHolderRequest | None:
     """What a holder has to tell the cluster, if anything."""
-    root, own = status.root_certificate, status.own
+    root = status.root_certificate
+    own = status.own
     if not status.step or (status.step == DONE and own.step != SWITCH):
         return None
     if own.holder.startswith("node/") and not roots_in(root) <= roots_in(in_use.roots):

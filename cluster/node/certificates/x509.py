@@ -78,7 +78,8 @@ def make_root(cluster_id: str, now_ms: int) -> Credential:
 
 def make_issuing(root: Credential, cluster_id: str, now_ms: int) -> Credential:
     """Create the issuing CA, with which every node signs certificates. It is kept in the replicated state."""
-    issuer, issuer_key = _certificate(root.chain_pem), private_key(root.key_pem)
+    issuer = _certificate(root.chain_pem)
+    issuer_key = private_key(root.key_pem)
     key = ec.generate_private_key(ec.SECP256R1())
     name = _name(f"Watchword issuing {cluster_id[:8]}")
     certificate = _authority(
@@ -273,7 +274,8 @@ def _sign_node(
 
 
 def _sign_again(issuing: Credential, chain_pem: bytes, site_names: Sequence[str], validity: Validity) -> bytes:
-    identity, (own, _) = identity_of(chain_pem), _alternatives_of(chain_pem)
+    identity = identity_of(chain_pem)
+    (own, _) = _alternatives_of(chain_pem)
     assert identity is not None, "the node's certificate was checked when it was read"
     return _sign_node(issuing, _certificate(chain_pem).public_key(), identity.uri, own, site_names, validity)
 
@@ -302,7 +304,8 @@ def _sign(
     validity: Validity,
     serial: int | None = None,
 ) -> bytes:
-    issuer, issuer_key = _certificate(issuing.chain_pem), private_key(issuing.key_pem)
+    issuer = _certificate(issuing.chain_pem)
+    issuer_key = private_key(issuing.key_pem)
     certificate = (
         _builder(subject, issuer.subject, public_key, validity, serial)
         .add_extension(x509.BasicConstraints(ca=False, path_length=None), critical=True)

@@ -130,10 +130,12 @@ def places_of(paths: Iterable[Path]) -> dict[str, set[str]]:
     """The directories to watch for these files, each with its names of interest, including the targets of links."""
     places: dict[str, set[str]] = {}
     for path in paths:
-        step, links = path.absolute(), 0
+        step = path.absolute()
+        links = 0
         while links < LINKS_MAX:
             places.setdefault(str(step.parent), set()).add(str(step))
             if not step.is_symlink():
                 break
-            step, links = step.parent / step.readlink(), links + 1
+            step = step.parent / step.readlink()
+            links = links + 1
     return places

@@ -367,7 +367,8 @@ def _resolve(options: NodeConfiguration, path: Path) -> LoadedConfiguration:
 
     if NODE_NAME.fullmatch(options.name) is None:
         raise wrong("name must be 1 to 64 letters, digits or any of . _ : -, the first a letter or a digit")
-    client, peer = address("client_address", options.client_address), address("peer_address", options.peer_address)
+    client = address("client_address", options.client_address)
+    peer = address("peer_address", options.peer_address)
     metrics = address("metrics_address", options.metrics_address) if options.metrics_address else None
     if client == peer or metrics in (client, peer):
         raise wrong("client_address, peer_address and metrics_address must differ; choose another port")

@@ -36,7 +36,8 @@ def changed_options(before: NodeConfiguration, after: NodeConfiguration) -> tupl
     """The dotted names of the options that differ, in the order of their definitions."""
     found = []
     for field in msgspec.structs.fields(NodeConfiguration):
-        old, new = getattr(before, field.name), getattr(after, field.name)
+        old = getattr(before, field.name)
+        new = getattr(after, field.name)
         if isinstance(old, msgspec.Struct) and isinstance(new, msgspec.Struct):
             names = (inner.name for inner in msgspec.structs.fields(type(old)))
             found += [f"{field.name}.{name}" for name in names if getattr(old, name) != getattr(new, name)]

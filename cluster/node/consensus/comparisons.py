@@ -58,9 +58,12 @@ class Comparisons:
         monotonic: Callable[[], float],
         log: FilteringBoundLogger,
     ) -> None:
-        self._member_id, self._node_commands = member_id, node_commands
-        self._state, self._status = state, status
-        self._wall_ms, self._monotonic = wall_ms, monotonic
+        self._member_id = member_id
+        self._node_commands = node_commands
+        self._state = state
+        self._status = status
+        self._wall_ms = wall_ms
+        self._monotonic = monotonic
         self._worker = SingleTaskWorker(worker, monotonic)
         self._log = log
         self._next_at = -math.inf
@@ -84,12 +87,14 @@ class Comparisons:
         if now < self._next_at or self._worker.busy:
             return
         self._next_at = now + INTERVAL_S
-        state, status = self._state(), self._status()
+        state = self._state()
+        status = self._status()
         if not status.quorum or not status.caught_up or state.identity.command_version < BeginComparison.SINCE:
             return
         own = comparisons.findings(state).get(self._member_id)
         is_awaited = own is not None and not own.records_hash
-        snapshot, self._snapshot = self._snapshot, None
+        snapshot = self._snapshot
+        self._snapshot = None
         if is_awaited and snapshot is not None:
             hashed = partial(self._hashed, self._begun_ms, snapshot.position.index)
             self._worker.begin(partial(hash_of, snapshot), hashed, self._failed)

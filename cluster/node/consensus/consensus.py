@@ -89,15 +89,18 @@ class Consensus:
     ) -> None:
         self._loop = asyncio.get_running_loop()
         self.options = options
-        self._on_failure, self._log = on_failure, log
+        self._on_failure = on_failure
+        self._log = log
         self.observation = observation
         self.opened = opened
         self.clock = clock
         self.journal = opened.journal
         self.failed = self._turn_due = self._more_to_forget = False
         self._timer: asyncio.TimerHandle | None = None
-        self._sync_worker, self._file_worker = WorkerThread("sync"), WorkerThread("files")
-        self._hash_worker, self._transfer_worker = WorkerThread("records"), WorkerThread("transfers")
+        self._sync_worker = WorkerThread("sync")
+        self._file_worker = WorkerThread("files")
+        self._hash_worker = WorkerThread("records")
+        self._transfer_worker = WorkerThread("transfers")
         self.pace = Pace(clock.monotonic)
         self.proposer: Proposer[Result] = Proposer(
             limits=ProposerLimits(),
@@ -182,7 +185,8 @@ class Consensus:
         )
 
     def _make_engine(self, random: SystemRandom) -> Engine:
-        at, raft = self.opened.state.position, self.options.raft
+        at = self.opened.state.position
+        raft = self.options.raft
         voters, learners = member_reads.configuration(self.opened.state)
         engine = Engine(
             member_id=self.opened.member_id,
@@ -416,7 +420,8 @@ class Consensus:
         While the audit trail can't be written, no data file is: the journal must keep the entries whose events are
         missing.
         """
-        state, events = self.state, self.observation.events
+        state = self.state
+        events = self.observation.events
         moved = state.position.index > self.data_files.current.position.index
         if self.failed or events.trouble or not (moved or again or aside):
             return False
@@ -437,7 +442,8 @@ class Consensus:
     def _compact(self) -> None:
         """Remove log entries from memory that the data file includes; see `compaction`."""
         archive = self.archiving.needed_index if self.archiving else None
-        written_index, tail_bytes = self.data_files.current.position.index, self.options.snapshots.tail_bytes
+        written_index = self.data_files.current.position.index
+        tail_bytes = self.options.snapshots.tail_bytes
         self._more_to_forget = forget(self.journal, written_index, tail_bytes, (self.engine.needed_index, archive))
 
     async def hand_leadership_over(self, within_s: float) -> None:

@@ -89,7 +89,8 @@ class FileKeys:
 
     def report(self) -> MemberReport:
         """This node's report to the cluster: its version, the keys that it holds, and the rotation it has reached."""
-        state, number = self._state(), self._reached
+        state = self._state()
+        number = self._reached
         if number is None:  # the first tick after a start is still to come
             known = state.read(MEMBER_REPORTS, self._member_id.encode())
             number = known.data_key_number if known else 0
@@ -103,7 +104,8 @@ class FileKeys:
         self._next_at = -math.inf
 
     def tick(self) -> None:
-        now, state = self._monotonic(), self._state()
+        now = self._monotonic()
+        state = self._state()
         if now < self._next_at or not state.position.index:
             return
         self._next_at = now + INTERVAL_S
@@ -170,7 +172,9 @@ class FileKeys:
         if self._sealing:
             return
         self._sealing = True
-        ring, segments, skipped = self.ring, self._journal.hold_segments(), frozenset(self._skipped)
+        ring = self.ring
+        segments = self._journal.hold_segments()
+        skipped = frozenset(self._skipped)
 
         def sealed(path: str | None) -> None:
             self._sealing = False

@@ -46,7 +46,8 @@ class JournalSyncing:
 
     def problem(self) -> str | None:
         """The text for `status`, if syncs have been slow for a while."""
-        now, advice = self._monotonic(), "check its storage, or move the node to a faster disk"
+        now = self._monotonic()
+        advice = "check its storage, or move the node to a faster disk"
         if self.running and now - self._began >= STAYS_SLOW_S:
             return f"a write to its disk has been hanging for {now - self._began:.0f} s: {advice}"
         if self._slow and self._slow[1] - self._slow[0] >= STAYS_SLOW_S and now - self._ended_at < FORGOTTEN_S:

@@ -137,7 +137,8 @@ class Members:
     def preferred_successors(self) -> list[str]:
         """The voters at the preferred location that could take over from this leader, and would not give up at once."""
         state = self._state()
-        preferred, members = locations.preferred(state), member_reads.members(state)
+        preferred = locations.preferred(state)
+        members = member_reads.members(state)
         there = {key for key, each in locations.of_voters(state).items() if each == preferred and members[key].settled}
         return [
             peer.member_id

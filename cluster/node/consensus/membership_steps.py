@@ -119,7 +119,8 @@ class MembershipDriver:
         leaving = next((member_id for member_id in sorted(members) if members[member_id].leaving), None)
         now = self._monotonic()
         if leaving is None or leaving != self._leaving:
-            self._leaving, self._leaving_since = leaving, now
+            self._leaving = leaving
+            self._leaving_since = now
             return False
         if now - self._leaving_since < GIVE_UP_S:
             return False

@@ -90,7 +90,8 @@ def trail_limits(options: EventOptions) -> TrailLimits:
 
 def follow_trail_limits(limits: TrailLimits, options: EventOptions) -> None:
     """Change the limits in place: the trail's thread reads them before each line and each new file."""
-    limits.file_bytes, limits.keep_files = options.file_bytes, options.keep_files
+    limits.file_bytes = options.file_bytes
+    limits.keep_files = options.keep_files
     limits.file_age_ms = options.file_age_s * 1000
 
 

@@ -321,7 +321,8 @@ class Proposer(Generic[R]):
         self._held_bytes -= sum(len(command.data) for command in group.commands)
 
     def _answer(self, command: _Command[R], outcome: R | Unavailable) -> None:
-        resolve, command.resolve = command.resolve, None
+        resolve = command.resolve
+        command.resolve = None
         if resolve is None:
             return
         self._unanswered -= 1

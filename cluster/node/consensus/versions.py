@@ -88,7 +88,8 @@ class Versions:
         if self._waiting or now < self._next_at:
             return
         self._next_at = now + INTERVAL_S
-        state, status = self._state(), self._status()
+        state = self._state()
+        status = self._status()
         if not status.quorum or not status.caught_up:
             return
         report = report_due(state, self._member_id, self._own())

@@ -120,11 +120,14 @@ class History:
         limit: int,
         within_s: float,
     ) -> EventPage:
-        first, until_s = before.earlier if before else "", time.monotonic() + within_s
+        first = before.earlier if before else ""
+        until_s = time.monotonic() + within_s
         newest = self._latest(self.directory).newest_index if first else 0
         if first not in trails:  # the previous page came from another node
             return EventPage([], None, newest, [Missing(0, 0, 0)])
-        names, events, missing = [*trails][[*trails].index(first) :], list[EventRecord](), list[Missing]()
+        names = [*trails][[*trails].index(first) :]
+        events = list[EventRecord]()
+        missing = list[Missing]()
         for name, previous in zip(names, [*names[1:], None], strict=True):
             known_until_ms = self._known_until_ms(previous, trails[previous][0]) if previous else 0
             searching = partial(self._search, trails[name][0], known_until_ms)

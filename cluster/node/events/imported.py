@@ -54,7 +54,8 @@ def filled_page(
     gaps = [each for each in page.missing if not (each.to_index == WHOLE and is_long_enough)]
     if not gaps or len(trails) == 1:
         return replace(page, missing=gaps)
-    pages, missing = [page], list[Missing]()
+    pages = [page]
+    missing = list[Missing]()
     for gap in gaps:
         within = replace(wanted, after_index=max(wanted.after_index, search.entry_before(gap)))
         end = EventPlace(gap.to_index + 1, 0)
@@ -73,6 +74,7 @@ def filled_page(
 
 
 def _common(one: Missing, other: Missing) -> Missing:
-    since_ms, ends = max(one.since_ms, other.since_ms), filter(None, (one.until_ms, other.until_ms))
+    since_ms = max(one.since_ms, other.since_ms)
+    ends = filter(None, (one.until_ms, other.until_ms))
     until_ms = min(ends, default=0)
     return Missing(since_ms, until_ms and max(since_ms, until_ms), min(one.to_index, other.to_index))

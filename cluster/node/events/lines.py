@@ -116,7 +116,8 @@ def unchained(data: bytes, previous: bytes | None) -> Chained:
     """
     if len(data) > LINE_BYTES_MAX:
         raise DamagedLine("is longer than a line may be")
-    body, tail = data[:-_TAIL_BYTES], data[-_TAIL_BYTES:]
+    body = data[:-_TAIL_BYTES]
+    tail = data[-_TAIL_BYTES:]
     if len(tail) < _TAIL_BYTES or not tail.startswith(_OPENING) or not tail.endswith(_CLOSING):
         raise DamagedLine("does not end with its chain")
     try:
@@ -183,7 +184,8 @@ def lines_of(
     `prefix`: how this cluster's identities begin. Without `key`, source addresses are left out. `methods` are the
     result of `methods_of`.
     """
-    time, found = timestamp(stamp_ms), with_changes(events, pseudonym)
+    time = timestamp(stamp_ms)
+    found = with_changes(events, pseudonym)
     return [
         Line(
             index=index,

@@ -62,7 +62,8 @@ class Search:
         self._before = before
         self._known_until_ms = known_until_ms
         self._reading = reading or Reading()
-        self._hashes, self._needles = hashes_of(wanted), _needles(wanted)
+        self._hashes = hashes_of(wanted)
+        self._needles = _needles(wanted)
         self._gaps = _Gaps(is_current=is_current)
         self._found: list[EventRecord] = []
         self._newest = 0
@@ -138,7 +139,8 @@ class Search:
 
     def _up_to(self, last: EventRecord | None) -> EventPage:
         """Return the page that ends with this event, or the last page."""
-        wanted, before = self._wanted, self._before
+        wanted = self._wanted
+        before = self._before
         older = None if last is None else EventPlace(last.index, last.number)
         missing = [
             gap

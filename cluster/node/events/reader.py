@@ -114,7 +114,8 @@ class TrailReader:
             cursor.abandoned = True
             self._readers -= 1
             if not self._readers:
-                self._names, self._named_at = {}, float("-inf")
+                self._names = {}
+                self._named_at = float("-inf")
 
     async def page(self, wanted: Wanted, before: EventPlace | None, limit: int, within_s: float) -> EventPage:
         return await asyncio.to_thread(self._history().page, wanted, before, limit, within_s)
@@ -206,7 +207,8 @@ class TrailReader:
         records = self._scan(wanted, cursor)
         # The next file begins only when this one is complete, but lines may have been added since it was read.
         if later and not records and self._is_read(cursor):
-            cursor.number, cursor.offset = later[0], 0
+            cursor.number = later[0]
+            cursor.offset = 0
             records = self._scan(wanted, cursor)
         return _parts(records)
 

@@ -57,7 +57,8 @@ class Scan:
 
 def raw_lines(read_at: ReadAt, offset: int = 0) -> Iterator[RawLine]:
     """The lines from `offset` on. Only the beginning of a line is kept if it is too long."""
-    rest, at = b"", offset
+    rest = b""
+    at = offset
     end = offset
     while chunk := read_at(at, CHUNK_BYTES):
         at += len(chunk)
@@ -85,7 +86,8 @@ def scan(read_at: ReadAt, on_chain: Callable[[bytes], None] = lambda _chain: Non
             found.problem = error.what
             return found
         found.begin = found.begin or read.line
-        found.last, found.chain = read.line, read.chain
+        found.last = read.line
+        found.chain = read.chain
         found.oldest = max(found.oldest, read.line.oldest)
         on_chain(read.chain)
         found.lines += 1

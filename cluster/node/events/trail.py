@@ -186,7 +186,8 @@ class Trail:
         """Append lines that come after `place`. They are durable after `sync`."""
         if not lines:
             return
-        chain, packed = self.chain, []
+        chain = self.chain
+        packed = []
         for line in lines:
             data, chain = chained(line, chain)
             packed.append(data)
@@ -257,7 +258,8 @@ class Trail:
         number = (self._numbers[-1] if self._numbers else 0) + 1
         self._file = self._files.create(self._path(number))
         self._numbers.append(number)
-        self.number, self._size = number, 0
+        self.number = number
+        self._size = 0
         if self._limits.keep_files:
             self._oldest = max(self._oldest, number - self._limits.keep_files + 1)
         self._begun_ms = self._wall_ms()

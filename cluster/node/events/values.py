@@ -76,7 +76,8 @@ def _add_applications(found: list[Found], position: int, event: ValuesEvent) -> 
         for place, (_, each, _) in enumerate(found)
         if each.kind in _IN_CONSOLE and (each.client, each.request_id) == (event.client, event.request_id)
     }
-    old, new = applications_in(event.before), applications_in(event.after)
+    old = applications_in(event.before)
+    new = applications_in(event.after)
     for name in sorted(old.keys() | new.keys())[: 2 * APPLICATIONS_MAX]:
         changes = _changes(old.get(name, {}), new.get(name, {}))
         if name in earlier:
@@ -141,7 +142,8 @@ def _sorted(value: object) -> object:
 
 
 def _change(field: str, old: object, new: object, share_bytes: int) -> Change:
-    before, after = _entries(field, old), _entries(field, new)
+    before = _entries(field, old)
+    after = _entries(field, new)
     staying = before.keys() & after.keys() if max(len(before), len(after)) > WHOLE_MAX or isinstance(new, dict) else ()
     sides = [[text for key, text in side.items() if key not in staying] for side in (before, after)]
     removed, added = (_fitting(side, share_bytes) for side in sides)

@@ -112,7 +112,8 @@ class EventWriter:
         self._logged_at = float("-inf")
         self._durable = self._trail.place
         self._durable_changed = threading.Condition()
-        self._wake, self._closing = threading.Event(), threading.Event()
+        self._wake = threading.Event()
+        self._closing = threading.Event()
         self._taken = 0
         self._settled = 0
         self.lines_written = 0
@@ -211,7 +212,8 @@ class EventWriter:
                 self._trail.close()
 
     def _is_sync_due(self) -> bool:
-        wanted, self._sync_wanted = self._sync_wanted, False
+        wanted = self._sync_wanted
+        self._sync_wanted = False
         return wanted or self._monotonic() - self._synced_at >= SYNC_S
 
     def write_out(self, *, sync: bool) -> bool:
@@ -294,7 +296,8 @@ class EventWriter:
     def _failed(self, error: DatastoreError) -> None:
         if self._trail is not None:
             self._trail.close()
-        self._trail, self._cursor = None, 0
+        self._trail = None
+        self._cursor = 0
         self._retry_s = min(2 * self._retry_s, RETRY_S_MAX)
         self.trouble = str(error)
         if self._monotonic() - self._logged_at >= LOGGED_AGAIN_S:

@@ -172,7 +172,8 @@ class Exposition(Collector):
 
 def current(sources: Sources) -> Iterator[Metric]:
     """The metrics of the node's state at this moment."""
-    consensus, status = sources.consensus, sources.views.cluster_status()
+    consensus = sources.consensus
+    status = sources.views.cluster_status()
     engine = consensus.engine.status()
     yield gauge("serving", sources.views.serving, "1 if this node answers sign-ins.")
     yield gauge("fenced", 0, "1 if a failover has replaced this node's cluster.")  # see `cluster.node.fencing`

@@ -27,7 +27,8 @@ def metrics_responder(sources: Sources, monotonic: Callable[[], float] = time.mo
     """The HTTP server of the three pages, not started."""
     measures = sources.consensus.observation.measures
     exposition = Exposition(sources)
-    made_at, page = float("-inf"), b""
+    made_at = float("-inf")
+    page = b""
 
     def metrics() -> Page:
         nonlocal made_at, page

@@ -91,7 +91,8 @@ def _from_chosen(
     # The newest backup that another key or a retry might open: its incarnation, log index and problem.
     unread = (0, 0, "")
     for history, origin in in_order([*holdings], choice, until) if holdings else ():
-        holding, passed_over = holdings[history], ""
+        holding = holdings[history]
+        passed_over = ""
         target = until_origin(until, origin)
         if not holding.backups:
             problems.append(f"{_first_file(holding)} is of incarnation {history.counter}, which has no backup")
@@ -151,7 +152,8 @@ def histories_in(
 
 def _may_belong(path: str, histories: Collection[History]) -> bool:
     """Whether a backup without a readable header may be one of this cluster."""
-    name, clusters = parse_backup_name(os.path.basename(path)), {each.cluster_id[:8] for each in histories} - {""}
+    name = parse_backup_name(os.path.basename(path))
+    clusters = {each.cluster_id[:8] for each in histories} - {""}
     return name is None or not clusters or name.cluster_prefix in clusters
 
 
@@ -181,7 +183,8 @@ def _build_recovered(
 
 def applied_archives(holding: IncarnationFiles, copy: StateCopy) -> tuple[str, ...]:
     """The paths of the archive files that have entries between the copy's backup and its present state."""
-    after, last = copy.summary.position.index, copy.state.position.index
+    after = copy.summary.position.index
+    last = copy.state.position.index
     return tuple(
         each.path for each in holding.archives if max(each.first_index, after + 1) <= min(each.last_index, last)
     )
@@ -195,7 +198,8 @@ def no_good_backup(
             f"{directory}: is neither a node's directory nor one with backups; specify a backup file, a stopped node's"
             " directory, or the directory of the archive"
         )
-    which, advice = "", "add one"
+    which = ""
+    advice = "add one"
     if until != EVERYTHING:
         which = " from before the recovery target"
         advice = "add one, or choose a later target; `watchword backup list` shows the backups' times"
@@ -261,11 +265,13 @@ def apply_archives(
     A damaged file is skipped if others have its entries, as they do once a node has noticed it. Returns their problems.
     `on_mismatch` is told which file has another digest or may be forged, before that is refused.
     """
-    proven, has_mismatch = copy.state.position, False
+    proven = copy.state.position
+    has_mismatch = False
 
     def check(reader: ArchiveReader) -> None:
         nonlocal proven, has_mismatch
-        summary, at = reader.summary, copy.state.position
+        summary = reader.summary
+        at = copy.state.position
         if at.index != summary.last_index:
             return
         if has_mismatch := at.running_digest != summary.running_digest:
@@ -329,7 +335,8 @@ def _apply_readable(
     on_entry: OnEntry | None,
     check: Callable[[ArchiveReader], None],
 ) -> list[str]:
-    archives, skipped = holding.archives, dict[ArchiveFile, DatastoreError]()
+    archives = holding.archives
+    skipped = dict[ArchiveFile, DatastoreError]()
     while True:
         entries = read_entries(files, archives, keys, copy.identity, copy.state.position.index, check)
         failure: DatastoreError | None = None

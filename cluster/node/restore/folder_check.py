@@ -141,14 +141,18 @@ class _Incarnation:
     def __init__(
         self, files: Files, directory: str, keys: Opens, holding: IncarnationFiles, count: Callable[[], None]
     ) -> None:
-        self._files, self._directory, self._keys = files, directory, keys
-        self._holding, self._count = holding, count
+        self._files = files
+        self._directory = directory
+        self._keys = keys
+        self._holding = holding
+        self._count = count
         self._problems: list[str] = []
         self._locked: dict[str, WrongKey] = {}
 
     def check(self, *, is_latest: bool) -> CheckedIncarnation:
         holding = self._holding
-        archives, backups = holding.archives, holding.backups
+        archives = holding.archives
+        backups = holding.backups
         newest = self._check_backups()
         self._check_archives()
         after = newest.summary.position.index if newest is not None else -1

@@ -179,7 +179,8 @@ def in_order(
     that was restored, with the origin at which it must stop. A target index refers to the history in use last.
     """
     at_ms = until.stamp_ms if until.index is None else None
-    left, live = [each for each in histories if _had_begun(each, at_ms)], None
+    left = [each for each in histories if _had_begun(each, at_ms)]
+    live = None
     if choice.incarnation:
         chosen = named(histories, choice)
         if _had_begun(chosen, at_ms):

@@ -105,7 +105,8 @@ class PeriodReplay(Generic[ObserverT]):
 
     def _history(self, history: History, holding: IncarnationFiles, found: Replayed[ObserverT]) -> bool:
         """Replay one history. Returns whether it has a usable backup."""
-        origin, is_used = history.origins.get(history.counter), False
+        origin = history.origins.get(history.counter)
+        is_used = False
         index, at_ms = (origin.index, origin.at_ms) if origin else (GENESIS_INDEX, 0)
         for backup in self._in_order(history, holding):
             if at_ms > self.last_ms:
@@ -121,7 +122,9 @@ class PeriodReplay(Generic[ObserverT]):
             found.observer.ended(copy.state)
             end_ms = max(copy.state.position.stamp_ms, self.last_ms + 1 if has_passed else at_ms)
             found.covered.append((at_ms, end_ms))
-            index, at_ms, is_used = copy.state.position.index, end_ms, True
+            index = copy.state.position.index
+            at_ms = end_ms
+            is_used = True
             del copy  # so that only one state is in memory at a time
         return is_used
 
@@ -143,7 +146,9 @@ class PeriodReplay(Generic[ObserverT]):
 
     def _follow(self, history: History, holding: IncarnationFiles, copy: StateCopy, found: Replayed[ObserverT]) -> bool:
         """Apply the archive as far as it can be read. Returns whether it has reached the end of the period."""
-        until, archives, on_entry = Until(stamp_ms=self.last_ms), holding.archives, found.observer.applied
+        until = Until(stamp_ms=self.last_ms)
+        archives = holding.archives
+        on_entry = found.observer.applied
         while True:
             holding = replace(holding, archives=tuple(each for each in archives if each.path not in self._foreign))
             try:

@@ -49,7 +49,8 @@ def hiding(
     files: Files, directory: str, holding: IncarnationFiles, recovered: Recovered, until: Until, choice: Choice
 ) -> Iterator[str]:
     """The unrecognized files with changes between the recovery point and the target. `holding` was restored."""
-    counter, index = recovered.identity.incarnation_counter, recovered.state.position.index
+    counter = recovered.identity.incarnation_counter
+    index = recovered.state.position.index
     if index == until.index or holding.reach(index) > index:
         return  # the target was reached
     for name in recovered.unrecognized:

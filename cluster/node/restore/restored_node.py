@@ -112,7 +112,8 @@ def write_restored(
 ) -> None:
     """The second half of `restore`."""
     check_free(files, plan.directory)
-    issuing, keys = client_reads.issuing_key(made.state), KeyRing.generate(plan.kek, random)
+    issuing = client_reads.issuing_key(made.state)
+    keys = KeyRing.generate(plan.kek, random)
     temporary = plan.directory.with_name(f".{plan.directory.name}.restoring")
     lock = _new_directory(files, temporary)
     try:

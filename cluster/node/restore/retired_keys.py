@@ -40,7 +40,8 @@ class SiteKeys:
 
     @property
     def retired(self) -> set[str]:
-        earlier, replaced = set[str](), set[str]()
+        earlier = set[str]()
+        replaced = set[str]()
         for _, files in groupby(sorted(self._sealed, key=lambda each: each[0]), key=lambda each: each[0]):
             newer = [ids for _, ids in files if ids - replaced]
             replaced.update(*(earlier - ids for ids in newer))

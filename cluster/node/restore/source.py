@@ -38,7 +38,8 @@ from datastore.folder_owner import is_folder
 from datastore.journal_recovery import RecoveredLog, read_log
 from datastore.wrapping import Opens
 
-NODE, BACKUP = "node", "backup"
+NODE = "node"
+BACKUP = "backup"
 
 
 @reads_again_if_stale
@@ -207,7 +208,8 @@ def data_files_of(files: Files, directory: Path) -> list[str]:
 
 def _gap_between(copy: StateCopy, log: RecoveredLog) -> str | None:
     """The problem if the journal does not continue the data file; None if it does."""
-    at, (last_index, _) = copy.state.position, log.last
+    at = copy.state.position
+    (last_index, _) = log.last
     if not log.base_index <= at.index <= last_index:
         return f"{copy.path} ends at entry {at.index}, the journal holds entries {log.base_index + 1} to {last_index}"
     held = at.index - log.base_index

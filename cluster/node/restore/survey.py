@@ -49,7 +49,8 @@ class _Incarnation:
     has_other_key: bool = False
 
     def histories(self, choice: Choice) -> dict[History, IncarnationFiles]:
-        holding, identity = self.holding, self._identity()
+        holding = self.holding
+        identity = self._identity()
         backups = self._read(partial(backup_piece, self.files, it.path, self.keys, identity) for it in holding.backups)
         from_index = min((each.end.index for each in backups[-2:]), default=0)
         pieces = backups + self._archives(_telling(holding.archives, from_index), identity)
@@ -108,7 +109,8 @@ def _telling(archives: Sequence[ArchiveFile], from_index: int) -> list[ArchiveFi
     These are the files with entries from `from_index` on, and all files that have an entry number in common with
     another one. `archives` must be sorted.
     """
-    found, furthest = set(), None
+    found = set()
+    furthest = None
     for each in archives:
         if furthest is not None and each.first_index <= furthest.last_index:
             found |= {furthest, each}

@@ -90,7 +90,8 @@ class FileRepair:
 
     async def _journal(self, aside: str) -> bool:
         """Starts the journal over after the current data file. False: not possible now."""
-        consensus, journal = self._consensus, self._consensus.journal
+        consensus = self._consensus
+        journal = self._consensus.journal
         for _ in range(TRIES):
             if not await self._settle():
                 return False
@@ -109,7 +110,8 @@ class FileRepair:
         return await self._until(lambda: journal.synced >= wanted)
 
     def _bytes_after_data_file(self) -> int:
-        journal, first = self._consensus.journal, self._consensus.data_files.current.position.index + 1
+        journal = self._consensus.journal
+        first = self._consensus.data_files.current.position.index + 1
         if first > journal.last_index or first <= journal.base_index:
             return 0
         return sum(len(entry.data) for entry in journal.entries(first, 2 * REBUILT_BYTES_MAX))

@@ -109,7 +109,8 @@ class DataFiles:
         self._identity = opened.identity
         self._keys = opened.keys
         self._vocabulary = opened.state.vocabulary
-        self._worker, self._transfers = worker, transfers
+        self._worker = worker
+        self._transfers = transfers
         self._written = written
         self._random = random
         self._wall_ms = wall_ms
@@ -117,7 +118,8 @@ class DataFiles:
         self._on_published = on_published
         self._on_failure = on_failure
         self._log = log
-        self._pace, self._progress = pause, progress
+        self._pace = pause
+        self._progress = progress
         self._is_awaited = self._is_abandoned = False
         self._may_publish = may_publish
         self._download: _Download | None = None
@@ -189,7 +191,8 @@ class DataFiles:
             return False
         self.busy = True
         path = self.kept.generations.temporary_path(self._new_name())
-        created_ms, keys = self._wall_ms(), self._keys
+        created_ms = self._wall_ms()
+        keys = self._keys
 
         def work() -> _Published | None:
             try:
@@ -214,7 +217,8 @@ class DataFiles:
     def _write(
         self, snapshot: Snapshot, path: str, created_ms: int, keys: KeyRing, aside: str | None
     ) -> _Published | None:
-        at, report = snapshot.position, self._report_if_awaited
+        at = snapshot.position
+        report = self._report_if_awaited
         write_snapshot(self._files, path, self._identity, keys, self._random, snapshot, created_ms, self._pause, report)
         size = size_of(self._files, path)
         if not self._may_publish(at.index):
@@ -305,7 +309,8 @@ class DataFiles:
 
     def install(self, meta: SnapshotMeta, done: Callable[[VerifiedSnapshot | None], None]) -> None:
         """Verifies the whole received file and makes it durable beside the current one. None: it can't be used."""
-        download, self._download = self._download, None
+        download = self._download
+        self._download = None
         if download is None or download.meta != meta or self._installed is not None:
             done(None)
             return
@@ -356,7 +361,8 @@ class DataFiles:
 
     def journal_synced(self, synced: int) -> None:
         """Record that the journal's first `synced` changes are on disk, and publish a waiting snapshot."""
-        verified, self._synced = self._installed, synced
+        verified = self._installed
+        self._synced = synced
         if verified is None or self.busy or synced < self._publish_at:
             return
         self.busy = self._is_awaited = True
@@ -368,7 +374,8 @@ class DataFiles:
             return self._publish(received_path(self._directory), verified.data_file)
 
         def published(current: _Published) -> None:
-            self._installed, self._is_awaited = None, False
+            self._installed = None
+            self._is_awaited = False
             self._published(current)
 
         self._worker(work, published, self._on_failure)

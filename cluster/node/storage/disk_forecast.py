@@ -67,7 +67,8 @@ class DiskForecast:
     """Keeps the samples in the node's directory, so that they outlast a restart. Without that file, it begins anew."""
 
     def __init__(self, directory: Path, monotonic: Callable[[], float]) -> None:
-        self._directory, self._monotonic = directory, monotonic
+        self._directory = directory
+        self._monotonic = monotonic
         self._sampled_s = monotonic()
         self._samples: list[int] | None = None
         self._problem: str | None = None

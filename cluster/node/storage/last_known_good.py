@@ -73,7 +73,8 @@ def examine(files: Files, directory: Path, keys: Opens) -> Examined:
     problems = [each for each in (read[first],) if isinstance(each, str)]
     copies.sort(key=lambda copy: -copy.index)
     log = _log(files, directory, keys, copies, problems)
-    is_alone, last_index = False, 0
+    is_alone = False
+    last_index = 0
     if log is not None:
         last_index = log.base_index + len(log.entries)
         copies = [_with_log(copy, log) for copy in copies]
@@ -139,7 +140,8 @@ def recovery_options(examined: Examined, configuration: Path, now_ms: int, *, is
     restore = partial(_restore, examined.directory, is_service=is_service)
     if not examined.copies:
         return [_from_others(configuration), f"if no other node is left: {restore(None)}"]
-    directory, newest = examined.directory, examined.copies[0]
+    directory = examined.directory
+    newest = examined.copies[0]
     current = directory / DATA_FILE
     options: list[str] = []
     # If the journal ends before the newest copy, it is an older one, and lacks acknowledged entries.

@@ -95,7 +95,8 @@ def last_stamp_ms(opened: OpenedNode) -> int:
     Raises:
         DataRefusedError: this version can't read an entry of the journal.
     """
-    journal, at = opened.journal, opened.state.position
+    journal = opened.journal
+    at = opened.state.position
     for index in range(journal.last_index, max(at.index, journal.base_index), -1):
         entry = journal.entry(index)
         assert entry is not None, "entries above the base are held"

@@ -51,7 +51,8 @@ def write_snapshot(
     """
     at = snapshot.position
     position = datafile.Position(at.index, at.term, at.stamp_ms, at.running_digest)
-    written, total = itertools.count(0, datafile.RECORDS_PER_PAUSE), snapshot.count
+    written = itertools.count(0, datafile.RECORDS_PER_PAUSE)
+    total = snapshot.count
 
     def next_records() -> None:
         pause()

@@ -65,7 +65,8 @@ class ApiKeysService(api_keys_pb2_grpc.ApiKeysServicer):
 
     def identity_of(self, key: str, address: str) -> str:
         """Return the identity of a key that is used from this IP address. Raises CallError."""
-        state, name = self._gateway.state, api_keys.name_in(key)
+        state = self._gateway.state
+        name = api_keys.name_in(key)
         found = state.read(API_KEYS, name.encode())
         if found is None or not compare_digest(found.digest, api_keys.digest_of(key)):
             raise CallError(ErrorKind.API_KEY_UNKNOWN)

@@ -80,7 +80,8 @@ class AppService(app_pb2_grpc.AppServicer):
         return messages.BeginActivationResponse(passkey_options=options)
 
     async def Activate(self, request: messages.ActivateRequest, context: Context) -> messages.ActivateResponse:
-        name, origin = device_name(request.name), origin_of(request.request_id, context)
+        name = device_name(request.name)
+        origin = origin_of(request.request_id, context)
         digest, activation = await self.activation(request.code, context)
         if activation is None:
             return messages.ActivateResponse(outcome=messages.ActivateResponse.OUTCOME_CODE)
@@ -154,8 +155,10 @@ class AppService(app_pb2_grpc.AppServicer):
     async def GetQuestions(
         self, request: messages.GetQuestionsRequest, context: Context
     ) -> messages.GetQuestionsResponse:
-        visit, known = visit_of(request.visit), set(request.known)
-        loop, caller = asyncio.get_running_loop(), current_caller()
+        visit = visit_of(request.visit)
+        known = set(request.known)
+        loop = asyncio.get_running_loop()
+        caller = current_caller()
         until_s = loop.time() + await_s(context.time_remaining)
         while True:
             token, device = await self._device(visit, context)
@@ -168,7 +171,8 @@ class AppService(app_pb2_grpc.AppServicer):
             caller.authorize()
 
     def _questions(self, token_id: str, token: Token, device: AppDevice) -> messages.GetQuestionsResponse:
-        state, user_id = self._gateway.state, token.user_id
+        state = self._gateway.state
+        user_id = token.user_id
         now_ms = max(self._wall_ms(), state.position.stamp_ms)
         block = challenge_reads.get_block(state, user_id, now_ms)
         answer = messages.GetQuestionsResponse(
@@ -199,8 +203,11 @@ class AppService(app_pb2_grpc.AppServicer):
     async def Answer(self, request: messages.AnswerRequest, context: Context) -> messages.AnswerResponse:
         if request.answer not in set(map(int, Answer)):
             raise invalid("answer", "must be one of the values defined in watchword.v1")
-        visit, key = visit_of(request.visit), challenge_id(request.question_id)
-        answer, number, facts = Answer(request.answer), "", b""
+        visit = visit_of(request.visit)
+        key = challenge_id(request.question_id)
+        answer = Answer(request.answer)
+        number = ""
+        facts = b""
         if answer is Answer.APPROVE:
             number = "".join(fields.bounded("number", request.number, limits.APP_NUMBER_BYTES_MAX).split())
             token, _device = await self._device(visit, context)

@@ -79,7 +79,8 @@ class StoreAppService(store_app_pb2_grpc.StoreAppServicer):
             return messages.EnrolPhoneResponse(outcome=ActivateResponse.OUTCOME_CODE)
         has_key = self._gateway.state.read(STORE_APP_KEY, SINGLE) is not None
         own = b"" if has_key else await self._run(_new_key, context)
-        command, client = EnrollStoreApp(digest, request.public_key), current_caller().identity
+        command = EnrollStoreApp(digest, request.public_key)
+        client = current_caller().identity
         result = await self._gateway.answer(command, request.request_id, client, budget_s(context.time_remaining), own)
         if (result.code, result.field) == (Code.FAILED_PRECONDITION, "tokens_per_user"):
             return messages.EnrolPhoneResponse(outcome=ActivateResponse.OUTCOME_FULL)
@@ -167,7 +168,8 @@ def _challenge_id(nonce: str) -> bytes:
 
 def choices(challenge_id: bytes, right: str) -> list[str]:
     """Return the correct number and some decoys, sorted. Every poll for a challenge gets the same list."""
-    found, place = {right}, 0
+    found = {right}
+    place = 0
     while len(found) < CHOICES:
         drawn = blake2b(challenge_id + place.to_bytes(2, "big"), person=b"store app").digest()
         found.add(f"{int.from_bytes(drawn, 'big') % 10 ** len(right):0{len(right)}}")

@@ -213,7 +213,8 @@ def choice(field: str, choices: Any, value: int, prefix: str) -> str:
 
 
 def event_message(event: EventRecord, names: dict[str, str], node: str) -> events_pb2.AuditEvent:
-    decisions, reasons = authentication_pb2.Decision, authentication_pb2.Reason
+    decisions = authentication_pb2.Decision
+    reasons = authentication_pb2.Reason
     return events_pb2.AuditEvent(
         index=event.index,
         at_ms=event.at_ms,

@@ -111,7 +111,8 @@ class SiteWithBreakIn(SiteService):
 
     async def _group(self, text: str, request_id: str, context: Context) -> SourcedGroup:
         """The one group that has this name. The directories are asked for it if nothing uses it yet."""
-        state, group = self._gateway.state, SourcedGroup.of(fields.shown_text("group", text, _TEXT_BYTES_MAX))
+        state = self._gateway.state
+        group = SourcedGroup.of(fields.shown_text("group", text, _TEXT_BYTES_MAX))
         known = known_groups.of(state, state.position.stamp_ms)
         if unread := group_reading.pending(state, known.followed_for(group)):
             await group_reading.read(self._gateway, unread, request_id, context)
@@ -129,7 +130,8 @@ class SiteWithBreakIn(SiteService):
     def _plan(
         self, after: bytes, group: SourcedGroup | None, also: tuple[Also, ...], applications: Mapping[str, Application]
     ) -> Generator[None, None, messages.ReplaceExposedResponse]:
-        answer, until_s = messages.ReplaceExposedResponse(), monotonic() + PAGE_S
+        answer = messages.ReplaceExposedResponse()
+        until_s = monotonic() + PAGE_S
         for owner in remaining.owners_after(self._gateway.state, after):
             answer.next_after, member = owner, self._membership(owner, group)
             if member is not Membership.NO and (change := self._change_for(owner, also, applications)):
@@ -154,7 +156,8 @@ class SiteWithBreakIn(SiteService):
         self, owner: bytes, also: tuple[Also, ...], applications: Mapping[str, Application]
     ) -> _Change | None:
         """Returns None if the owner has no exposed secret."""
-        state, letter = self._gateway.state, owner[:1]
+        state = self._gateway.state
+        letter = owner[:1]
         break_in = exposure.open_break_in(state)
         user_id, items = remaining.list_owner_items(state, break_in, owner) if break_in else ("", [])
         if not (secrets := replacing.chosen(items, tuple(Also))):

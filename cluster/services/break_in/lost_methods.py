@@ -40,7 +40,9 @@ def find_unusable_applications(
     """
     if all(each.kind is Kind.PINS for each in retired):
         return []
-    key, now_ms, draft = user_id.encode(), state.position.stamp_ms, state.draft()
+    key = user_id.encode()
+    now_ms = state.position.stamp_ms
+    draft = state.draft()
     left = remaining.list_user_items(state, key)
     for each in left:
         draft.delete(TOKENS, each.name.encode())
@@ -70,7 +72,8 @@ def find_unusable_applications(
 
 def _rules(state: State, application: str, user_id: str) -> Iterator[Rule | None]:
     """The rules that may decide a sign-in of this user. None stands for a sign-in that no rule matches."""
-    index, now_ms = state.access_rules, state.position.stamp_ms
+    index = state.access_rules
+    now_ms = state.position.stamp_ms
     yield enforcement.verdict_at(state, index, AccessContext(application), user_id, now_ms).rule
     facts = enforcement.facts_of(state, index, user_id, now_ms)
     possible = index.for_application(application) & facts.possible & index.for_time(now_ms) & ~index.reporting

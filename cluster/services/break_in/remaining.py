@@ -26,7 +26,9 @@ from cluster.state.users.records import DELETED_USERS, NOBODY, USER_DETAILS, USE
 from watchword.v1.administration_pb2 import User
 from watchword.v1.break_in_pb2 import BreakInItem
 
-USER, DELETED, STOCK = b"a", b"b", b"c"
+USER = b"a"
+DELETED = b"b"
+STOCK = b"c"
 OWNERS: Final[Mapping[bytes, Table[Any]]] = {USER: USERS, DELETED: DELETED_USERS, STOCK: SERIAL_NUMBERS}
 PAGE: Final = 250  # owners
 _SHOWN_BY: Final = {
@@ -50,7 +52,8 @@ def owners_after(state: State, after: bytes) -> list[bytes]:
 
 def list_owner_items(state: State, break_in: BreakIn, owner: bytes) -> tuple[str, list[Item]]:
     """The owner's user name, and what is left to do there."""
-    letter, key = owner[:1], owner[1:]
+    letter = owner[:1]
+    key = owner[1:]
     if letter == USER and state.packed(USERS, key) is not None:
         return key.decode(), list_user_items(state, key)
     if letter == DELETED and (deleted := state.read(DELETED_USERS, key)):
@@ -136,7 +139,8 @@ def _site(_state: State, _break_in: BreakIn, kind: Kind) -> Iterator[BreakInItem
 
 
 def _secrets(state: State, break_in: BreakIn, kind: Kind) -> Iterator[BreakInItem]:
-    signing, used = set(signing_keys(state)), revisions.services_using(state)
+    signing = set(signing_keys(state))
+    used = revisions.services_using(state)
     applications = {saml_key_of(each): each for each in saml_keys.applications(state)}
     for name in [key.decode() for key in state.keys(SECRETS)]:
         secret = state.read(SECRETS, name.encode()) if (name in signing) == (kind is Kind.SIGNING_KEYS) else None
@@ -179,7 +183,8 @@ def of_site(state: State, break_in: BreakIn) -> Generator[None, None, list[Break
 def counted(state: State, break_in: BreakIn) -> Generator[None, None, Counter[str]]:
     """The number of items of each kind."""
     items = yield from of_site(state, break_in)
-    counts, owners = Counter(each.kind for each in items), [b""]
+    counts = Counter(each.kind for each in items)
+    owners = [b""]
     while owners := owners_after(state, owners[-1]):
         for owner in owners:
             counts.update(each.kind for each in list_owner_items(state, break_in, owner)[1])

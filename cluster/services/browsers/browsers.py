@@ -69,12 +69,11 @@ class BrowserCalls(challenges_pb2_grpc.ChallengesServicer):
 
     async def _may_have_sessions(self, command: FinishWithSession | UseWebSession, access: AccessContext) -> bool:
         """Apply checks the caller's right again, but only a node can read the option in the site file."""
-        state, client = self._gateway.state, current_caller().identity
+        state = self._gateway.state
+        client = current_caller().identity
         application = enforcement.place_of(command, access).key
-        service, short = (
-            enforcement.service_of(state, application),
-            client.removeprefix(client_prefix(state.identity.cluster_id)),
-        )
+        service = enforcement.service_of(state, application)
+        short = client.removeprefix(client_prefix(state.identity.cluster_id))
         if session_right(state, short, state.roles_of(client), service) is SessionRight.NONE:
             return False
         if not service:
@@ -89,7 +88,8 @@ class BrowserCalls(challenges_pb2_grpc.ChallengesServicer):
         self, request: messages.RememberBrowserRequest, context: Context
     ) -> messages.RememberBrowserResponse:
         name = _browser_name("name", request.name)
-        user_id, method = fields.user_id(request.user_id), next(iter(_methods([request.method])), Proof.NONE)
+        user_id = fields.user_id(request.user_id)
+        method = next(iter(_methods([request.method])), Proof.NONE)
         command = RememberBrowser(
             user_id, _digest(request.secret), method, name, *client_info(request.client), request.needs_factor
         )
@@ -126,7 +126,8 @@ class BrowserCalls(challenges_pb2_grpc.ChallengesServicer):
     ) -> messages.RecheckSignInResponse:
         if not request.method or request.method not in set(map(int, Proof)):
             raise invalid("method", "must be the method with which the user was accepted")
-        user_id, method = fields.user_id(request.user_id), Proof(request.method)
+        user_id = fields.user_id(request.user_id)
+        method = Proof(request.method)
         command = RecheckSignIn(user_id, method, request.proved_ms, *client_info(request.client), request.needs_factor)
         result = await self._gateway.change(command, request.request_id, context, access=access_of(request.client))
         stands = result.reason is Reason.ACCEPTED
@@ -137,11 +138,14 @@ class BrowserCalls(challenges_pb2_grpc.ChallengesServicer):
     ) -> messages.FinishSignInResponse:
         """The claims are read after the command, since results are remembered. A later entry may have changed them."""
         command = _finish_command(request, self._gateway.state.identity.command_version)
-        access, is_refused = access_of(request.client), False
+        access = access_of(request.client)
+        is_refused = False
         if isinstance(command, FinishWithSession) and not await self._may_have_sessions(command, access):
-            command, is_refused = replace(command, session=b"", opens=b""), True
+            command = replace(command, session=b"", opens=b"")
+            is_refused = True
         result = await self._gateway.change(command, request.request_id, context, access=access)
-        state, cause = self._gateway.state, command.ANSWER.of(result)
+        state = self._gateway.state
+        cause = command.ANSWER.of(result)
         response = messages.FinishSignInResponse(accepted=result.reason is Reason.ACCEPTED, cause=cause)
         response.sessions_refused = is_refused
         if not cause:
@@ -171,14 +175,16 @@ class BrowserCalls(challenges_pb2_grpc.ChallengesServicer):
         if len(request.hints) > HINTS_MAX:
             raise invalid("hints", f"must be at most {HINTS_MAX}")
         hints = tuple(fields.bounded("hints", each, limits.USER_TEXT_BYTES_MAX) for each in request.hints)
-        user_id, access = fields.user_id(request.user_id), access_of(request.client)
+        user_id = fields.user_id(request.user_id)
+        access = access_of(request.client)
         command = UseWebSession(user_id, _digest(request.secret), hints, *client_info(request.client))
         if not await self._may_have_sessions(command, access):
             return messages.UseWebSessionResponse()
         result = self._gateway.trial(command, access=access)
         if result.code is not Code.OK or not result.value:
             result = await self._gateway.change(command, request.request_id, context, access=access)
-        state, method = self._gateway.state, command.ANSWER.of(result)
+        state = self._gateway.state
+        method = command.ANSWER.of(result)
         session = web_sessions.find(state, user_id, command.digest, state.position.stamp_ms)
         if method is None or session is None:
             return messages.UseWebSessionResponse()
@@ -199,7 +205,8 @@ class BrowserCalls(challenges_pb2_grpc.ChallengesServicer):
         if not request.cause or request.cause not in set(map(int, EndCause)):
             raise invalid("cause", "must be a value of EndCause")
         index = fields.bounded("index", request.index, _INDEX_BYTES_MAX) if request.HasField("index") else None
-        user_id, cause = fields.user_id(request.user_id), EndCause(request.cause)
+        user_id = fields.user_id(request.user_id)
+        cause = EndCause(request.cause)
         command = EndWebSession(user_id, _digest(request.secret), cause, index, *client_info(request.client))
         result = await self._gateway.change(command, request.request_id, context, access=access_of(request.client))
         return messages.EndWebSessionResponse(is_open=bool(command.ANSWER.of(result)))
@@ -209,7 +216,8 @@ class BrowserCalls(challenges_pb2_grpc.ChallengesServicer):
     ) -> messages.RequestSetupLinkResponse:
         caller = current_caller()
         confine(self._gateway.state, caller.identity, request)
-        user_id, access = fields.user_id(request.user_id), access_of(request.client)
+        user_id = fields.user_id(request.user_id)
+        access = access_of(request.client)
         only_emails = caller.is_api_key or Role.PROGRAM in self._gateway.state.roles_of(caller.identity)
         kind = EmailSetupLink if only_emails else RequestSetupLink
         command = kind(user_id, request.by_email, *client_info(request.client), request.needs_factor)
@@ -217,7 +225,8 @@ class BrowserCalls(challenges_pb2_grpc.ChallengesServicer):
         key = command.ANSWER.of(result)
         if not key:
             return messages.RequestSetupLinkResponse(granted=key is not None)
-        state, place = self._gateway.state, enforcement.place_of(command, access)
+        state = self._gateway.state
+        place = enforcement.place_of(command, access)
         rule = enforcement.verdict_at(state, state.access_rules, place, user_id, state.position.stamp_ms).rule
         drawn = links.drawn_for(state, caller.identity, request.request_id, user_id)
         return messages.RequestSetupLinkResponse(

@@ -145,8 +145,10 @@ class ChallengesService(BrowserCalls, DisconnectCalls):
         if is_portal(state.roles_of(current_caller().identity), command.application):
             return await self._begin_at_portal(command, request, context)
         place = place_of(command, access_of(request.client))
-        key, rule = command.user_id.encode(), self._rule(command.user_id, place)
-        screen, now_ms = Screen(command.shows_number, request.passkeys), state.position.stamp_ms
+        key = command.user_id.encode()
+        rule = self._rule(command.user_id, place)
+        screen = Screen(command.shows_number, request.passkeys)
+        now_ms = state.position.stamp_ms
         method = command.method or first_method(state, key, rule, place, screen, now_ms) or Method.OATH_TOKEN
         if method in {Method.OATH_TOKEN, Method.PASSKEY}:
             return messages.Challenge(
@@ -181,7 +183,8 @@ class ChallengesService(BrowserCalls, DisconnectCalls):
         return self._rejection(reason, "", command.method)
 
     async def _begin(self, command: BeginChallenge, request: messages.BeginRequest, context: Context) -> Result:
-        pin, origin = normalise(request.pin), origin_of(request.request_id, context, access_of(request.client))
+        pin = normalise(request.pin)
+        origin = origin_of(request.request_id, context, access_of(request.client))
         numbers = partial(self.numbers_of, command.user_id)
         return await self._beginner.begin(command, origin, numbers, command.user_id, pin)
 
@@ -230,7 +233,8 @@ class ChallengesService(BrowserCalls, DisconnectCalls):
         )
 
     async def Exempt(self, request: messages.ExemptRequest, context: Context) -> messages.Challenge:
-        command, access = exempt_command(request), access_of(request.client)
+        command = exempt_command(request)
+        access = access_of(request.client)
         state = self._gateway.state
         result = self._gateway.trial(command, access=access)
         check(result)
@@ -317,7 +321,8 @@ class ChallengesService(BrowserCalls, DisconnectCalls):
     def _others(self, user_id: str, but: Method, rule: Rule | None) -> list[people_pb2.Method.ValueType]:
         if not user_id:
             return []
-        state, key = self._gateway.state, user_id.encode()
+        state = self._gateway.state
+        key = user_id.encode()
         first = working_factors.asked_first(state, key, get_details(state, user_id))
         found = working_factors.choices(state, key, state.position.stamp_ms)
         allowed = (method for method in found if rule is None or rule.allows(PROOF_OF[method]))

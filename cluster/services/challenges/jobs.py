@@ -175,7 +175,8 @@ class ErrandsService(errands_pb2_grpc.ErrandsServicer):
             answer, pin = _split_reply(digits, challenge)
         else:
             length = len(challenge.answer)
-            answer, pin = digits[:length], digits[length:]
+            answer = digits[:length]
+            pin = digits[length:]
         is_right = compare_digest(answer.encode(), challenge.answer.encode())
         if not challenge.pin:
             return ReportFacts(is_right and not pin)

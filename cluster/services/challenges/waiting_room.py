@@ -37,8 +37,10 @@ class Watch:
                 async with asyncio.timeout(wait_s):
                     await self._wake.wait()
         self._wake.clear()
-        changed, self._changed = self._changed, set()
-        is_all, self._all = self._all, False
+        changed = self._changed
+        self._changed = set()
+        is_all = self._all
+        self._all = False
         return None if is_all else changed
 
 

@@ -84,7 +84,8 @@ class StatusWithReports:
             raise invalid("servers", f"must have at most {SERVERS_OF_A_CLIENT_MAX} entries")
         reported = [(*_checked(client, reporter, each), each.outage) for each in request.servers]
         self._report_load(client, reporter, _checked_load(request.load))
-        before, now_ms = self._current(), self._wall_ms()
+        before = self._current()
+        now_ms = self._wall_ms()
         kept = {key: each for key, each in before.items() if (key.client, key.reporter) != (client, reporter)}
         free = min(SERVERS_MAX - len(kept), SERVERS_OF_A_CLIENT_MAX - sum(key.client == client for key in kept))
         for key, problem, is_outage in reported[:free]:

@@ -38,7 +38,8 @@ class AuthorityAdministration(cluster_pb2_grpc.ClusterServicer):
     async def GetAuthority(
         self, request: messages.GetAuthorityRequest, context: Context
     ) -> messages.GetAuthorityResponse:
-        state, caller = await self._gateway.fresh(context), current_caller().identity
+        state = await self._gateway.fresh(context)
+        caller = current_caller().identity
         response = authority_message(state, caller.split("/", 3)[-1])
         if not request.with_holders:
             return response

@@ -130,7 +130,8 @@ class _CallStream(Stream[CallBatch, CallResult]):
         self._answer(result)
 
     def _message(self, answers: list[CallResult]) -> tuple[CallResults, int]:
-        message, size = CallResults(), 0
+        message = CallResults()
+        size = 0
         for result in answers:
             message.results.append(result)
             size += result.ByteSize()

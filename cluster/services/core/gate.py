@@ -206,7 +206,8 @@ class Gate(aio.ServerInterceptor):
         """Wrap `behaviour` so that its answer in a console session has only what that staff member may see."""
 
         async def answer(request: object, context: Context) -> object:
-            response, caller = await behaviour(request, context), current_caller()
+            response = await behaviour(request, context)
+            caller = current_caller()
             if caller.session and self._sessions is not None:
                 await self._sessions.limit(caller.identity, response)
             return response
@@ -215,7 +216,8 @@ class Gate(aio.ServerInterceptor):
 
     def _guard_unary(self, method: str, behaviour: Callable[..., Any]) -> Callable[..., Any]:
         async def answer(request: object, context: Context) -> object:
-            started, status = self._monotonic(), grpc.StatusCode.CANCELLED
+            started = self._monotonic()
+            status = grpc.StatusCode.CANCELLED
             context.set_trailing_metadata(self._metadata)
             try:
                 with self._admitted(method, request, context):
@@ -343,7 +345,8 @@ class Gate(aio.ServerInterceptor):
             raise not_allowed(identity.uri, roles, method) if self._is_current() else CallError(ErrorKind.NOT_FILLED)
 
     async def _end(self, method: str, request: object, context: Context, error: Exception) -> NoReturn:
-        request_id, raised = _request_id(request), error.__traceback__
+        request_id = _request_id(request)
+        raised = error.__traceback__
         error.__traceback__ = None  # see without_cycle
         if isinstance(error, CallError):
             if error.code in _LOGGED:

@@ -60,7 +60,8 @@ class Health(health_pb2_grpc.HealthServicer):
         self, request: health_pb2.HealthCheckRequest, context: Context
     ) -> None:
         """Stream the status and its changes. An unknown service stays SERVICE_UNKNOWN, as the protocol requires."""
-        caller, sent = current_caller(), None
+        caller = current_caller()
+        sent = None
         while True:
             changed = self._changed
             status = self._status_of(request.service)

@@ -45,8 +45,12 @@ class Takers:
     ) -> None:
         self.tasks: list[asyncio.Task[None]] = []
         self.taken = 0
-        self._server, self._handlers, self._interceptors, self._counts = server, handlers, interceptors, counts
-        self._start_server, server.start = server.start, self._start
+        self._server = server
+        self._handlers = handlers
+        self._interceptors = interceptors
+        self._counts = counts
+        self._start_server = server.start
+        server.start = self._start
 
     async def _start(self) -> None:
         await self._start_server()
@@ -54,9 +58,13 @@ class Takers:
         self.tasks = [asyncio.create_task(self._take(method)) for method in methods]
 
     async def _take(self, method: str) -> None:
-        private, core, loop = _private(), self._server._server, asyncio.get_running_loop()
+        private = _private()
+        core = self._server._server
+        loop = asyncio.get_running_loop()
         resolver = private._MethodResolver([], {method: self._handlers[method]})
-        handle, schedule, stopped = private._handle_rpc, private._schedule_rpc_coro, private._RequestCallError
+        handle = private._handle_rpc
+        schedule = private._schedule_rpc_coro
+        stopped = private._RequestCallError
         while core.is_running():
             try:
                 call = await core._request_registered_call(method.encode())
@@ -97,7 +105,8 @@ async def _unguarded(_request: object, _context: object) -> bytes:
 
 async def _probe() -> None:
     handler: Any = grpc.unary_unary_rpc_method_handler(_unguarded)
-    guards, address = (_Guard(),), f"unix-abstract:watchword-probe-{secrets.token_hex(8)}"
+    guards = (_Guard(),)
+    address = f"unix-abstract:watchword-probe-{secrets.token_hex(8)}"
     server: Any = aio.server(interceptors=guards)
     server.add_registered_method_handlers("watchword.Probe", {"Call": handler})
     takers = Takers(server, {_PROBE: handler}, guards, {_PROBE: _PROBES})

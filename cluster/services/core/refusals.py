@@ -72,7 +72,8 @@ _NO_ANSWER: Final[Mapping[Cause, ErrorKind]] = {
 
 def refusal(result: Result, about: str = "") -> CallError | None:
     """Return the error for a result, or None if it is OK. `about` is the command's subject (`subject_of`)."""
-    code, field = result.code, result.field
+    code = result.code
+    field = result.field
     if code is Code.OK:
         return None
     if code is Code.INVALID_ARGUMENT:

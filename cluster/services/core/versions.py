@@ -12,7 +12,8 @@ def refuse_newer(state: State, needed: int) -> None:
 
 
 def _newer(state: State, needed: int) -> CallError:
-    reports, old = member_reads.member_reports(state), []
+    reports = member_reads.member_reports(state)
+    old = []
     for member_id, member in member_reads.members(state).items():
         report = reports.get(member_id)
         if not member.leaving and (report is None or report.command_version < needed):

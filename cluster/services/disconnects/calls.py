@@ -62,12 +62,14 @@ class DisconnectCalls(challenges_pb2_grpc.ChallengesServicer):
         asked = {folded(each): each for each in request.applications}
         finished = tuple((each.disconnect_id, self._progress_of(each)) for each in request.finished)
         command = TakeDisconnects(tuple(asked), finished)
-        state, now_ms = self._gateway.state, self._wall_ms()
+        state = self._gateway.state
+        now_ms = self._wall_ms()
         has_work = (state.packed(SWEEPS, e.encode()) is not None or queue.due(state, e, now_ms, 1) for e in asked)
         if not (finished or any(has_work) or departures.complete_holds(state, asked, now_ms)):
             return messages.TakeDisconnectsResponse()
         result = await self._gateway.change(command, request.request_id, context)
-        state, answer = self._gateway.state, messages.TakeDisconnectsResponse(more=bool(command.ANSWER.of(result)))
+        state = self._gateway.state
+        answer = messages.TakeDisconnectsResponse(more=bool(command.ANSWER.of(result)))
         for key in state.find(DISCONNECTS, taken_term(request.request_id)):
             if (each := state.read(DISCONNECTS, key)) is not None and each.application in asked:
                 answer.disconnects.add(

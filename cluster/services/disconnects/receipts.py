@@ -70,7 +70,8 @@ def of_user(state: State, user_id: str, now_ms: int) -> list[DisconnectReceipt]:
             results.setdefault(name, [(unrecorded, 0)])
     receipts: dict[tuple[bool, int, bool, str], DisconnectReceipt] = {}
     for name, found in sorted(results.items()):
-        (result, at_ms), options = _combined(found), applications.get(name, {})
+        (result, at_ms) = _combined(found)
+        options = applications.get(name, {})
         new = DisconnectReceipt(result=result, at_ms=at_ms, is_unused=name not in used and not may_be_dropped)
         new.is_unsupported = (
             result == messages.DISCONNECT_RESULT_UNREACHABLE and options.get("kind") not in DISCONNECTING

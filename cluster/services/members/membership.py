@@ -78,7 +78,8 @@ class MemberAdministration(cluster_pb2_grpc.ClusterServicer):
         new_id = self._hosting.random_bytes(INVITATION_ID_BYTES)
         generated = new_id + sha256(self._secret(request.request_id, new_id)).digest()
         result = await self._gateway.change(Invite(lifetime_ms), request.request_id, context, generated)
-        invitation_id, state = Invite.ANSWER.of(result), self._gateway.state
+        invitation_id = Invite.ANSWER.of(result)
+        state = self._gateway.state
         invitation = member_reads.invitation(state, invitation_id)
         secret = self._secret(request.request_id, bytes.fromhex(invitation_id))
         if invitation is None or sha256(secret).digest() != invitation.secret_digest:
@@ -130,8 +131,10 @@ class MemberAdministration(cluster_pb2_grpc.ClusterServicer):
     ) -> messages.AddNodeOperatorResponse:
         if not self._gateway.state.position.index:
             raise CallError(ErrorKind.NOT_FILLED)
-        authority, node = self._hosting.authority, current_caller().identity
-        key, issuing = requested_key(authority, request.csr), client_reads.issuing_key(self._gateway.state)
+        authority = self._hosting.authority
+        node = current_caller().identity
+        key = requested_key(authority, request.csr)
+        issuing = client_reads.issuing_key(self._gateway.state)
         check_may_issue(self._gateway.state)
         command = AddNodeOperator(sha256(key).digest(), limits.CLIENT_LIFETIME_MS, authority.valid_until_ms(issuing))
         await self._gateway.change(command, request.request_id, context)
@@ -171,7 +174,8 @@ class MemberAdministration(cluster_pb2_grpc.ClusterServicer):
         generated = self._hosting.random_bytes(MEMBER_ID_BYTES)
         result = await self._change(command, request.request_id, context, generated)
         site_names = await asyncio.to_thread(site_names_in, file_with_names(self._gateway.state))
-        state, member_id = self._gateway.state, Join.ANSWER.of(result)
+        state = self._gateway.state
+        member_id = Join.ANSWER.of(result)
         is_guarded = request.wants_kek and state.identity.command_version >= features.HANDED_OUT_KEYS
         if member_id not in member_reads.members(state) or (is_guarded and not may_hand_out_kek(state)):
             raise CallError(ErrorKind.INVITATION_SPENT)
@@ -219,7 +223,8 @@ class MemberAdministration(cluster_pb2_grpc.ClusterServicer):
 
     async def AcceptClock(self, request: messages.AcceptClockRequest, context: Context) -> messages.AcceptClockResponse:
         """Accept the clock first and record it afterward, because a node that distrusts its clock proposes nothing."""
-        own, state = self._hosting.membership.member_id(), self._gateway.state
+        own = self._hosting.membership.member_id()
+        state = self._gateway.state
         request_id = fields.request_id(request.request_id)
         if find_node(state, request.node) != own:
             raise invalid("node", "must be the node that receives this call")
@@ -280,7 +285,8 @@ class MemberAdministration(cluster_pb2_grpc.ClusterServicer):
 
 def token_of(state: State, hosting: Hosting, invitation_id: str, secret: bytes, expires_ms: int, now_ms: int) -> str:
     """The join token for an invitation."""
-    issuing, cluster_id = client_reads.issuing_key(state), state.identity.cluster_id
+    issuing = client_reads.issuing_key(state)
+    cluster_id = state.identity.cluster_id
     identity = f"watchword://{cluster_id}/join/{invitation_id}"
     chain, key = hosting.authority.issue_joiner(
         issuing, identity, expires_ms + limits.INVITATION_CERTIFICATE_MS, now_ms

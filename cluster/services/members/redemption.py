@@ -93,13 +93,15 @@ class Redemption:
     async def _token(self, command: RedeemJoinCode, code_secret: bytes, expires_ms: int) -> str:
         """The invitation is derived from the code and the name, so a repeated request gets the same one at any node."""
         derived = sha256(b"watchword join code invitation " + code_secret + command.name.encode()).digest()
-        invitation_id, secret = derived[:INVITATION_ID_BYTES], derived[-INVITATION_SECRET_BYTES:]
+        invitation_id = derived[:INVITATION_ID_BYTES]
+        secret = derived[-INVITATION_SECRET_BYTES:]
         await self._redeem(command, invitation_id + sha256(secret).digest())
         return token_of(self._gateway.state, self._hosting, invitation_id.hex(), secret, expires_ms, self._wall_ms())
 
     async def _certificate(self, command: RedeemJoinCode, key: bytes) -> Reply:
         enrolled_ms = await self._redeem(command)
-        state, authority = self._gateway.state, self._hosting.authority
+        state = self._gateway.state
+        authority = self._hosting.authority
         identity = CertificateIdentity(state.identity.cluster_id, "machine", f"{command.name}/{enrolled_ms}")
         signed = machine_certificate(state, authority, identity.uri, key, "")
         endpoints = sorted(member.client_address for member in member_reads.members(state).values())

@@ -30,7 +30,8 @@ class BreakInProblem:
     """Counting reads every user, so it runs in the background, and then pauses for a second for each 1,000 users."""
 
     def __init__(self, state: Callable[[], State], wall_ms: Callable[[], int]) -> None:
-        self._state, self._wall_ms = state, wall_ms
+        self._state = state
+        self._wall_ms = wall_ms
         self._counted: BreakIn | None = None
         self._counts = Counter[str]()
         self._index = self._at_ms = 0

@@ -46,7 +46,8 @@ class SiteWithProblems(SiteWithBreakIn):
         self._file: Parts = ()
         self._of_file: list[messages.SiteProblem] = []
         self._own_accounts: list[own_accounts.OwnAccount] = []
-        self._web, self._holders = WebFacts(), floating.Holders()
+        self._web = WebFacts()
+        self._holders = floating.Holders()
         self._front_ends = front_ends.FrontEnds()
         self._break_in = BreakInProblem(lambda: gateway.state, wall_ms)
 
@@ -75,7 +76,9 @@ class SiteWithProblems(SiteWithBreakIn):
             each.name: self._reported.get(each.name, []) for each in found.machines if not is_silent(each)
         }
         reported = [each for report in self._reported.values() for each in report]
-        status, state, of_file = self._source.cluster_status(), self._gateway.state, [*self._of_file]
+        status = self._source.cluster_status()
+        state = self._gateway.state
+        of_file = [*self._of_file]
         of_file += host_name.problems(self._web.address, state.settings, found)
         with suppress(ValueError):  # a node that joins has no certificate of the CA yet
             of_file += nodes.find_authority_problems(

@@ -23,7 +23,8 @@ def problems(state: State, now_ms: int) -> Iterator[SiteProblem]:
 
 
 def _of_name(state: State, known: KnownGroups, group: SourcedGroup, uses: Sequence[Use]) -> Iterator[SiteProblem]:
-    found, subject = known.state_of(state, group), str(group)
+    found = known.state_of(state, group)
+    subject = str(group)
     named = f'the group "{group}" in {" and ".join(USES[each].place for each in uses)}'
     is_of_directory = group.source not in ("", LOCAL)
     is_unread = found is GroupState.UNREAD or (found is GroupState.MISSING and is_of_directory)

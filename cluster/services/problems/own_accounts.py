@@ -22,7 +22,8 @@ class OwnAccount(NamedTuple):
 
 def own_accounts_in(file: bytes) -> list[OwnAccount]:
     """This may take long for a large file. The file is not validated here, so values of other types are skipped."""
-    tables, found = tables_in(file), []
+    tables = tables_in(file)
+    found = []
     further = tables["directories"] if isinstance(tables.get("directories"), dict) else {}
     directories = {"directory": tables.get("directory")} | {f"directory-{name}": each for name, each in further.items()}
     listed = {

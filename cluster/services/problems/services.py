@@ -169,9 +169,11 @@ def _find_waiting_disconnects(state: State, lease: str, otherwise: str) -> Itera
 
 def _find_directory_problems(state: State) -> Iterator[SiteProblem]:
     for key in state.keys(CONNECTORS):
-        connector, name = state.read(CONNECTORS, key), key.decode()
+        connector = state.read(CONNECTORS, key)
+        name = key.decode()
         memory = _memory_of(state, name)
-        run, directory = memory.waiting, "the directory" if name == DIRECTORY else f"the directory {name}"
+        run = memory.waiting
+        directory = "the directory" if name == DIRECTORY else f"the directory {name}"
         if connector is not None and run is not None and run.run and run.run != connector.approved:
             text = f"{counted(run.departures, 'user')} left {directory}: approve the change, or fix the directory"
             yield warning("run_waits", text, subject=name, run=run.run, count=run.departures, since_ms=memory.begun_ms)

@@ -37,7 +37,8 @@ def of_site(found: ListMachinesResponse, *, in_container: bool = False) -> Itera
 
 
 def _of_machine(machine: Machine, *, in_container: bool) -> Iterator[SiteProblem]:
-    name, report = machine.name, machine.report
+    name = machine.name
+    report = machine.report
     if is_silent(machine):
         if in_container:
             advice = "see that container's log; after a restore, restart it (on Kubernetes, delete its pod)"
@@ -125,7 +126,8 @@ def of_drill(
     found: ListMachinesResponse, created_ms: int, now_ms: int, *, in_container: bool = False
 ) -> Iterator[SiteProblem]:
     """`created_ms` is when the cluster was created."""
-    drill, log = found.last_drill, "the first container's log" if in_container else "`journalctl -u watchword-drill`"
+    drill = found.last_drill
+    log = "the first container's log" if in_container else "`journalctl -u watchword-drill`"
     if drill.failed_step == DRILL_LACKS_MEMORY:
         text = (
             "the restore drill was not started, because its machine has too little memory or disk space: add what"
@@ -155,7 +157,8 @@ def of_offsite_drill(found: ListMachinesResponse, folders: Collection[str], now_
     Machines can't read the off-site copies, so the nightly drill says nothing about them. Where no other copy would
     survive, an administrator must test them with the kit.
     """
-    drill, url = found.last_offsite_drill, offsite_url(found)
+    drill = found.last_offsite_drill
+    url = offsite_url(found)
     if not url:
         return
     is_tested = drill.offsite_url == url

@@ -46,7 +46,8 @@ class Application(NamedTuple):
 
 def application_of(state: State, name: str, options: Options) -> Application:
     """An application that the site lacks has no options, and may be of any kind."""
-    asks, has_password = requirements.assumed_front_end(state, name), checks_password(options)
+    asks = requirements.assumed_front_end(state, name)
+    has_password = checks_password(options)
     methods = tuple(METHODS[each] for each in map(standard_name, texts_of(options, "methods")) if each in METHODS)
     return Application(
         asks._replace(
@@ -82,7 +83,8 @@ def offer_of(asks: FrontEnd, options: Options, settings: Settings) -> Offer:
     """What an application with these options can take. `tests/sign_in/test_review.py` checks it by real sign-ins."""
     if asks.application == CONSOLE:
         return Offer(frozenset({Proof.PASSKEY, Proof.CODE}))
-    kind, has_password = options.get("kind"), checks_password(options)
+    kind = options.get("kind")
+    has_password = checks_password(options)
     typed = _TYPED if asks.without_passkeys else _TYPED | {Proof.PASSKEY}
     if options.get("phones") in ("none", False) or not (has_password or kind == "radius"):
         return Offer(typed)

@@ -73,10 +73,13 @@ async def assess_sign_in(
     is_recorded = found is not None and (not request.after_failure or found[0] in {Outcome.ACCEPT, Outcome.FORWARD})
     if is_recorded or requirements.corrects_typo(gateway.state, command, access, gateway.state.position.stamp_ms):
         result = await gateway.change(command, request.request_id, context, access=access)
-    state, client = gateway.state, current_caller().identity
-    who, named = requirements.identity_of(state, command), command.user_id
+    state = gateway.state
+    client = current_caller().identity
+    who = requirements.identity_of(state, command)
+    named = command.user_id
     command = replace(command, user_id=who.user_id)
-    place, now_ms = enforcement.place_of(command, access), state.position.stamp_ms
+    place = enforcement.place_of(command, access)
+    now_ms = state.position.stamp_ms
     verdict = enforcement.verdict_at(state, state.access_rules, place, command.user_id, now_ms)
     short = client.removeprefix(client_prefix(state.identity.cluster_id))
     asks = requirements.front_end_of(state, command, place, short)
@@ -111,7 +114,8 @@ def with_long_lock(
     refused = refused_methods(state, key, now_ms)
     if required is ANY_FACTOR or not refused or required.outcome not in {Outcome.SECOND_FACTOR, Outcome.LOCKED}:
         return required
-    left, until_ms = required.methods - refused, long_locks.streak_of(state, key).locked_until_ms
+    left = required.methods - refused
+    until_ms = long_locks.streak_of(state, key).locked_until_ms
     required = required._replace(locked_until_ms=max(until_ms, required.locked_until_ms))
     if left - {Proof.RECOVERY_CODE, Proof.BYPASS}:
         return required._replace(methods=left)

@@ -27,7 +27,8 @@ STRANGER: Final = "\0stranger"  # stands for the accounts about which the cluste
 
 def exemptions_in(options: Mapping[str, Any]) -> GatewayExemptions:
     """Read an application's table, which is unchecked and may hold anything."""
-    networks, remember_s = [], options.get(REMEMBER_CALL_S)
+    networks = []
+    remember_s = options.get(REMEMBER_CALL_S)
     for text in texts_of(options, EXEMPT_NETWORKS):
         with suppress(ValueError):
             networks.append(network_in(text))

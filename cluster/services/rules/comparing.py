@@ -28,7 +28,8 @@ from cluster.state.sessions.records import Proof
 from watchword.gateway_exemptions import NO_EXEMPTIONS, REMEMBER_CALL_S, REQUIRE_USER_MATCH
 
 UNKNOWN: Final = b""  # as an address
-_BEFORE, _AFTER = 0, 1
+_BEFORE = 0
+_AFTER = 1
 
 
 class Grant(IntFlag):
@@ -111,7 +112,8 @@ def differences(before: Grant, after: Grant) -> tuple[Grant, Grant]:
         return _NOTHING, before & Grant.ACCESS
     if Grant.ACCESS not in before:
         return after & (Grant.ACCESS | Grant.EXEMPTION | Grant.ENROLL), _NOTHING
-    gained, lost = after & ~before, before & ~after
+    gained = after & ~before
+    lost = before & ~after
     if Grant.EXEMPTION in after:
         return gained & Grant.EXEMPTION, _NOTHING
     return gained, lost & ~Grant.REMEMBER if Grant.METHOD in lost else lost
@@ -134,10 +136,14 @@ class Comparison:
     """Compares two policies at one application. `unread` are the new one's bits whose groups have not been read yet."""
 
     def __init__(self, users: Population, name: str, applications: Applications, unread: int, now_ms: int):
-        self._users, self._name, self._applications = users, name, applications
-        self._before, self._after = users.before.index, users.after.index
+        self._users = users
+        self._name = name
+        self._applications = applications
+        self._before = users.before.index
+        self._after = users.after.index
         self._overlaps = Overlaps(self._before, self._after, applications[_AFTER])
-        self._unread, self._now_ms = unread, now_ms
+        self._unread = unread
+        self._now_ms = now_ms
         self._sides = users.before, users.after
         self._exemptions = [each.exemptions if each else NO_EXEMPTIONS for each in applications]
         self._lenient = [enforcement.is_lenient(each.state) for each in self._sides]
@@ -157,7 +163,8 @@ class Comparison:
         for kind, users in kinds.items():
             if (rules := population.without_devices(kind)) not in decided:
                 decided[rules] = yield from self._decided(rules, situations)
-            (cases, overlaps), devices = decided[rules], population.devices_of(kind)
+            (cases, overlaps) = decided[rules]
+            devices = population.devices_of(kind)
             if (cases, devices) not in known:
                 known[cases, devices] = [*self._changes(cases, devices), *self._strandings(cases, devices)]
             for each in (*known[cases, devices], *overlaps):
@@ -175,7 +182,8 @@ class Comparison:
 
     def _strangers(self) -> Generator[None, None, set[int]]:
         """The kinds of the accounts that are no user's."""
-        kinds, mask = set[int](), self._users.mask(self._name)
+        kinds = set[int]()
+        mask = self._users.mask(self._name)
         for name in (yield from at_gateways.strangers(self._users.before.state, self._before, self._after)):
             kinds.add(sum(side.bits_of(name.encode()) for side in self._sides) & mask)
             yield
@@ -191,8 +199,10 @@ class Comparison:
 
     def _situations(self) -> Generator[None, None, list[_Situation]]:
         """One of each set of situations that neither policy can tell apart."""
-        before, after = self._before, self._after
-        own_before, own_after = before.for_application(self._name), after.for_application(self._name)
+        before = self._before
+        after = self._after
+        own_before = before.for_application(self._name)
+        own_after = after.for_application(self._name)
         edges = edges_of([*self._own, *map(at_gateways.as_rule, self._exemptions)])
         has_address = any(one and one.has_address for one in self._applications)
         addresses: dict[Hashable, tuple[bytes, tuple[bool, ...]]] = {}
@@ -203,7 +213,8 @@ class Comparison:
             yield
         if not addresses or any(rule.networks for rule in self._own):
             addresses[UNKNOWN] = UNKNOWN, (False, False)
-        schedules, hours = {rule.schedule for rule in self._own if rule.schedule}, set[tuple[int, int]]()
+        schedules = {rule.schedule for rule in self._own if rule.schedule}
+        hours = set[tuple[int, int]]()
         for each_ms in {self._now_ms, *(edge for each in schedules for edge in each.edges_after(self._now_ms))}:
             hours.add((before.for_hours(each_ms) & own_before, after.for_hours(each_ms) & own_after))
             yield
@@ -212,8 +223,10 @@ class Comparison:
     def _decided(
         self, kind: int, situations: list[_Situation]
     ) -> Generator[None, None, tuple[frozenset[_Case], list[Overlap]]]:
-        before, supposed = self._users.before.facts(kind), self._supposed(self._users.after.facts(kind))
-        cases, overlaps = set[_Case](), [set[Overlap]() for _ in supposed]
+        before = self._users.before.facts(kind)
+        supposed = self._supposed(self._users.after.facts(kind))
+        cases = set[_Case]()
+        overlaps = [set[Overlap]() for _ in supposed]
         for (supposition, user), each in product(enumerate(supposed), situations):
             rules = []
             for at_ms in self._moments:
@@ -241,7 +254,8 @@ class Comparison:
         return address if (application := self._applications[number]) and application.has_address else UNKNOWN
 
     def _verdict(self, number: int, user: UserFacts, address: bytes, at_ms: int, hours: int) -> Verdict:
-        side, address = self._sides[number], self._seen(number, address)
+        side = self._sides[number]
+        address = self._seen(number, address)
         if self._applications[number] is None or side.limit(self._name) & ~user.groups:
             return Verdict(permitted.NO_MEMBER)
         lenient = self._lenient[number] and not address
@@ -257,8 +271,10 @@ class Comparison:
     def _terms_of(self, side: int, case: _Case, moment: int, devices: int) -> _Terms:
         key = side, case.rules[moment][side], devices, case.are_exempt[side]
         if (found := self._terms.get(key)) is None:
-            state, application = self._sides[side].state, self._applications[side]
-            rule, user_id = self._rules[key[1]], self._users.typical[devices]
+            state = self._sides[side].state
+            application = self._applications[side]
+            rule = self._rules[key[1]]
+            user_id = self._users.typical[devices]
             found = _Terms()
             if application is not None:
                 grant = compute_grant(state, application, rule, user_id, self._now_ms, is_exempt=case.are_exempt[side])
@@ -272,7 +288,8 @@ class Comparison:
 
     def _changes(self, cases: frozenset[_Case], devices: int) -> Iterator[Change]:
         """Each gain and loss, and each weaker method, once: from the first moment at which it occurs."""
-        seen, seen_methods = set[tuple[Grant, bool]](), set[Proof]()
+        seen = set[tuple[Grant, bool]]()
+        seen_methods = set[Proof]()
         for moment, at_ms in enumerate(self._moments):
             found: dict[int, list[_Difference]] = defaultdict(list)
             for each in cases:
@@ -287,7 +304,8 @@ class Comparison:
                 occurs = [[grant in (one.gained if is_gain else one.lost) for one in own] for own in found.values()]
                 if any(map(any, occurs)) and (grant, is_gain) not in seen:
                     seen.add((grant, is_gain))
-                    is_partial, is_unconfirmed = not all(map(all, filter(any, occurs))), not all(map(any, occurs))
+                    is_partial = not all(map(all, filter(any, occurs)))
+                    is_unconfirmed = not all(map(any, occurs))
                     methods = tuple(filter(weaker.__contains__, _BY_STRENGTH)) if grant is Grant.WEAKER_METHODS else ()
                     yield Change(at_ms if moment else 0, grant, is_gain, is_partial, is_unconfirmed, methods)
 

@@ -77,7 +77,9 @@ def try_change(
 ) -> Generator[None, None, DryRun]:
     """Work for `in_slices`. Only new rules get warnings. `waits`: they wait until their groups have been read."""
     before, after = sides
-    state, index, keeps_rules = after.state, after.index, after.index is before.index
+    state = after.state
+    index = after.index
+    keeps_rules = after.index is before.index
     warnings = [] if keeps_rules else (yield from review.of_list(state, index, after.applications, now_ms))
     awaited, unread = _awaited(sides, now_ms, waits=waits and not keeps_rules)
     warnings += review.warn_of_awaited_groups(awaited)
@@ -85,7 +87,9 @@ def try_change(
     users = yield from population.sorted_into_kinds(sides, samples if names else ())
     counts = yield from _by_application(users, names, unread, now_ms)
     first = yield from _overlapping(index, counts)
-    rows, tightened, stranded = list[Row](), list[RuleWarning](), list[RuleWarning]()
+    rows = list[Row]()
+    tightened = list[RuleWarning]()
+    stranded = list[RuleWarning]()
     for name, each in counts.items():
         options = after.applications.get(name) or before.applications.get(name, {})
         changed = loosened(before.applications.get(name, {}), after.applications.get(name, {}))
@@ -117,13 +121,17 @@ def _option_rows(name: str, options: Options, changed: list[str], findings: Mapp
         beginnings.setdefault(option, from_ms)
     for option, from_ms in beginnings.items():
         change = AccessChange(application=name, display_name=display_name_of(name, options), gain=True)
-        change.kind, change.option, change.from_ms = "option", option, from_ms
+        change.kind = "option"
+        change.option = option
+        change.from_ms = from_ms
         yield Row(change, [])
 
 
 def _disconnected(users: Population, name: str, options: Options, unread: int) -> Generator[None, None, list[Row]]:
     """The row of the users who have signed in to the application, and are outside of its new permitted groups."""
-    state, limit, found = users.before.state, users.after.limit(name), list[bytes]()
+    state = users.before.state
+    limit = users.after.limit(name)
+    found = list[bytes]()
     for kind, own in (yield from users.at(name)).items():
         facts = users.after.facts(kind)
         if limit & ~facts.groups & (unread | ~facts.unknown_groups):
@@ -163,7 +171,8 @@ def with_interim(final: DryRun, interim: DryRun) -> Generator[None, None, DryRun
 
 def listed_in_full(found: DryRun, keys: Sequence[bytes]) -> Generator[None, None, AccessReview]:
     """All changes, each with its `members` among `keys`, which are the only users that the dry run has examined."""
-    places, page = {key: place for place, key in enumerate(keys)}, AccessReview(is_page=True)
+    places = {key: place for place, key in enumerate(keys)}
+    page = AccessReview(is_page=True)
     page.user_ids.extend(map(bytes.decode, keys))
     for change, users in found.rows:
         members = bytearray((len(keys) + 7) // 8)
@@ -178,7 +187,9 @@ def listed_in_full(found: DryRun, keys: Sequence[bytes]) -> Generator[None, None
 def _examined(sides: Sides) -> list[str]:
     """The applications at which something may change. The empty name stands for all that nothing names."""
     before, after = sides
-    names, old, new = before.of_site | after.of_site, before.policy, after.policy
+    names = before.of_site | after.of_site
+    old = before.policy
+    new = after.policy
     is_alike = old.index is new.index and old.known is new.known and old.services.keys() == new.services.keys()
     if not is_alike or after.state.supposed_keys(MEMBERSHIPS):
         return [*sorted({*names, *before.index.applications.named, *after.index.applications.named}), ""]
@@ -193,10 +204,12 @@ def _awaited(sides: Sides, now_ms: int, *, waits: bool) -> tuple[list[str], int]
     unread = after.index.for_groups(names)
     for name, groups in after.permitted.items():
         if own := permitted.awaited(after.state, Permission(groups, before.permitted.get(name, ())), now_ms):
-            names, unread = [*names, *map(str, own)], unread | after.limit(name)
+            names = [*names, *map(str, own)]
+            unread = unread | after.limit(name)
     if (old := before.policy.known) is not (new := after.policy.known):  # a name may stand for another group now
         rebound = {each for each in before.groups() & after.groups() if new.is_awaited(each) > old.is_awaited(each)}
-        names, unread = [*names, *sorted(map(str, rebound))], unread | after.naming(rebound)
+        names = [*names, *sorted(map(str, rebound))]
+        unread = unread | after.naming(rebound)
     return list(dict.fromkeys(names)), unread
 
 
@@ -204,9 +217,12 @@ def _by_application(
     users: Population, names: Sequence[str], unread: int, now_ms: int
 ) -> Generator[None, None, dict[str, _Counts]]:
     """Applications that are alike, and have the same rules and permitted groups, are examined once."""
-    before, after = users.before, users.after
-    state, lenient = after.state, enforcement.is_lenient(after.state)
-    found, known = dict[str, _Counts](), dict[Hashable, _Counts]()
+    before = users.before
+    after = users.after
+    state = after.state
+    lenient = enforcement.is_lenient(after.state)
+    found = dict[str, _Counts]()
+    known = dict[Hashable, _Counts]()
     for name in names:
         applications = _application(before, after, name), _application(after, before, name)
         if (alike := (applications, users.mask(name))) not in known:

@@ -86,7 +86,8 @@ def _remembers_calls(case: Case) -> bool:
 
 
 def _takes_a_code_alone(case: Case) -> bool:
-    settings, options = case.state.settings, case.options
+    settings = case.state.settings
+    options = case.options
     own = {PORTAL: settings.self_code_alone, CONSOLE: settings.console_code_alone}
     is_unchecked = not checks_password(options) and options.get("first_factor") != "application"
     is_alone = own.get(case.application.asks.application, is_unchecked) and settings.oath_pin != OathPin.REQUIRED

@@ -70,7 +70,8 @@ def by_application(
 ) -> Generator[None, None, dict[str, dict[Way, Reach]]]:
     """Both sides are the policy in effect. The empty name stands for all applications that nothing names."""
     users = yield from population.sorted_into_kinds(sides, samples)
-    side, radius = users.before, tables_in(users.before.policy.site_file).get("radius")
+    side = users.before
+    radius = tables_in(users.before.policy.site_file).get("radius")
     forwards = isinstance(radius, dict) and "forward" in radius
     found = {}
     for name in (*sorted({*side.of_site, *side.index.applications.named}), ""):
@@ -109,8 +110,12 @@ class _Examination:
     """Examines one application. `forwards`: it has a previous RADIUS server, or the site file doesn't tell."""
 
     def __init__(self, users: Population, name: str, options: Options, now_ms: int, *, forwards: bool) -> None:
-        self._users, self._name, self._options, self._now_ms = users, name, options, now_ms
-        self._index, self._limit = users.before.index, users.before.limit(name)
+        self._users = users
+        self._name = name
+        self._options = options
+        self._now_ms = now_ms
+        self._index = users.before.index
+        self._limit = users.before.limit(name)
         draft = users.before.state.draft()
         draft.write(USERS, _NEWCOMER.encode(), User(True, now_ms))
         self._state = users.before.state.supposing(draft)
@@ -124,14 +129,17 @@ class _Examination:
         self._causes: dict[tuple[Hashable, str], dict[str, int]] = {}
 
     def ways(self) -> Generator[None, None, dict[Way, Reach]]:
-        situations, kinds = (yield from self._situations()), (yield from self._users.at(self._name))
+        situations = yield from self._situations()
+        kinds = yield from self._users.at(self._name)
         subjects = [
             (self._users.typical[population.devices_of(kind)], self._users.before.facts(kind), keys)
             for kind, keys in kinds.items()
         ]
-        anyone, found = self._anyone(), dict[Way, Reach]()
+        anyone = self._anyone()
+        found = dict[Way, Reach]()
         for user_id, facts, keys in (*subjects, (_NEWCOMER, anyone, []), (STRANGER, anyone, [])):
-            own, count = set[Way](), population.count(keys)
+            own = set[Way]()
+            count = population.count(keys)
             for supposed in self._memberships(facts):
                 for key, decision in (yield from self._decided(supposed, situations)):
                     for cause, until_ms in self._causes_of(key, decision, user_id).items():
@@ -166,14 +174,17 @@ class _Examination:
 
     def _situations(self) -> Generator[None, None, list[_Situation]]:
         """One of each set of situations that the application can't tell apart."""
-        index, exemptions = self._index, self._application.exemptions
+        index = self._index
+        exemptions = self._application.exemptions
         rules = list(index.rules_of(self._own))
         places: dict[Hashable, tuple[bytes, bool]] = {UNKNOWN: (UNKNOWN, False)}
         for each in filter(any, edges_of([*rules, as_rule(exemptions)])):
-            seen, is_exempt = each if self._application.has_address else UNKNOWN, exemptions.covers(each)
+            seen = each if self._application.has_address else UNKNOWN
+            is_exempt = exemptions.covers(each)
             places.setdefault((index.for_address(seen) & self._own, is_exempt), (seen, is_exempt))
             yield
-        hours, schedules = set[int](), {rule.schedule for rule in rules if rule.schedule}
+        hours = set[int]()
+        schedules = {rule.schedule for rule in rules if rule.schedule}
         for at_ms in {self._now_ms, *(edge for each in schedules for edge in each.edges_after(self._now_ms))}:
             hours.add(index.for_hours(at_ms) & self._own)
             yield
@@ -216,7 +227,8 @@ class _Examination:
 
 def _decision_of(index: RuleIndex, verdict: Verdict, *, in_exempt_network: bool) -> _Decision:
     """Of rules that are combined for an unknown fact, only the last one is certain to match, and so can grant."""
-    rule, last = verdict.rule, index.rules[verdict.applied.bit_length() - 1].name if verdict.applied else ""
+    rule = verdict.rule
+    last = index.rules[verdict.applied.bit_length() - 1].name if verdict.applied else ""
     sources = (rule.remember_from, rule.unenrolled_from) if isinstance(rule, CombinedRule) else (last, last)
     return _Decision(rule, last, *sources, in_exempt_network)
 

@@ -114,7 +114,9 @@ def _foreign(known: KnownGroups, lease: str) -> Iterator[messages.BoundGroup]:
         name = foreign_name(group)
         if each.foreign and group.source != lease and len(name) <= GROUP_CHARACTERS_MAX:
             message = messages.BoundGroup(name=name, foreign=each.foreign)
-            count, names, size = count + 1, names + len(name.encode()), size + message.ByteSize()
+            count = count + 1
+            names = names + len(name.encode())
+            size = size + message.ByteSize()
             if count > FOREIGN_GROUPS_MAX or names > FOREIGN_NAMES_BYTES_MAX or size > FOREIGN_BYTES_MAX:
                 return
             yield message

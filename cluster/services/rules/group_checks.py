@@ -33,7 +33,8 @@ def checked(state: State, use: Use, texts: Iterable[str]) -> list[Finding]:
 
     Raises CallError: `GROUP_AMBIGUOUS` in a tightened cluster, or `CLUSTER_VERSION` for a bare name outside the rules.
     """
-    known, texts = known_groups.of(state, state.position.stamp_ms), list(texts)
+    known = known_groups.of(state, state.position.stamp_ms)
+    texts = list(texts)
     if use is not Use.RULES and not all(SourcedGroup.of(each).source for each in texts):
         refuse_newer(state, features.GROUP_IDENTITIES)
         if use is Use.CLAIMS and not upgrades.takes_options_of_0_5(state):
@@ -60,7 +61,8 @@ def findings(state: State, uses: Collection[Use], texts: Iterable[str]) -> list[
 
 
 def _about(state: State, known: KnownGroups, group: SourcedGroup, typed: str, *, is_new: bool) -> Iterator[Finding]:
-    found, spellings = known.state_of(state, group), spellings_of(state, known, group, typed.strip())
+    found = known.state_of(state, group)
+    spellings = spellings_of(state, known, group, typed.strip())
     is_ambiguous = found is GroupState.AMBIGUOUS or (is_new and len(spellings) > 1)
     if is_ambiguous and known.command_version >= features.GROUP_IDENTITIES:
         text = f'several groups have the name "{group}"; write {_either(spellings)}'
@@ -77,7 +79,8 @@ def hint_about(group: SourcedGroup) -> str:
 
 def spellings_of(state: State, known: KnownGroups, group: SourcedGroup, typed: str = "") -> list[str]:
     """The groups that a name is bound to, or that are known to have it. Applications see the case that was `typed`."""
-    found, name = [], typed if folded(typed) == group.name else group.name
+    found = []
+    name = typed if folded(typed) == group.name else group.name
     bound = {each.source for each in known.meant_by(group)} if not group.source else set()
     for source in [group.source] if group.source else [LOCAL, *known.directories]:
         own = SourcedGroup(source, group.name)

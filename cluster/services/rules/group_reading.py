@@ -26,7 +26,8 @@ def unread(sides: Sides) -> list[SourcedGroup]:
     A name that a revert binds to its former entry is left out, since the connector would find the present namesake.
     """
     before, after = sides
-    state, known = before.state, after.policy.known
+    state = before.state
+    known = after.policy.known
     if state.identity.command_version < ReadGroups.SINCE:
         return []
     added = {each for group in after.groups() - before.groups() for each in known.followed_for(group)}

@@ -38,7 +38,9 @@ class MembershipParts:
         try:
             await in_slices(self._follow(pieces))
         except asyncio.CancelledError:  # the parts belong to neither state, so the next call begins anew
-            self._parts, self._digests, self._seen = [{} for _ in range(LIST_PARTS)], {}, ()
+            self._parts = [{} for _ in range(LIST_PARTS)]
+            self._digests = {}
+            self._seen = ()
             raise
         self._seen = pieces
 

@@ -48,7 +48,9 @@ class Overlaps:
     """Examines verdicts of the list `after` at one application."""
 
     def __init__(self, before: RuleIndex, after: RuleIndex, application: Application | None) -> None:
-        self._before, self._after, self._application = before, after, application
+        self._before = before
+        self._after = after
+        self._application = application
 
     def find(self, verdict: Verdict, watched: int) -> Iterator[Overlap]:
         """`watched` are the new rules whose groups hold for the user."""
@@ -69,12 +71,14 @@ class Overlaps:
 
     def _of_results(self, place: int, combined: CombinedRule, places: dict[str, int]) -> Iterator[Overlap]:
         """The results that a contributing rule doesn't decide."""
-        rule, default = self._after.rules[place], Rule("")
+        rule = self._after.rules[place]
+        default = Rule("")
         for result, name, source, field in (
             (UNENROLLED, "unenrolled", combined.unenrolled_from, "unenrolled"),
             (REMEMBER, "remember", combined.remember_from, "remember_ms"),
         ):
-            other, own = places.get(source, place), getattr(rule, field)
+            other = places.get(source, place)
+            own = getattr(rule, field)
             is_stated = rule.states(result) if rule.continues else own != getattr(default, field)
             if other < place and is_stated and own != getattr(combined, field):
                 yield Overlap(place, other, "preempted", name)
@@ -98,7 +102,8 @@ class Overlaps:
 
     def _is_intended(self, denial_place: int, earlier_place: int) -> bool:
         """Whether the two rules come together, and say "these users, and nobody else"."""
-        denial, earlier = self._after.rules[denial_place], self._after.rules[earlier_place]
+        denial = self._after.rules[denial_place]
+        earlier = self._after.rules[earlier_place]
         is_for_the_rest = not (denial.groups or denial.users or denial.networks or denial.schedule)
         is_exception = bool(earlier.applications) or not denial.applications
         return is_for_the_rest and is_exception and all(each.name != earlier.name for each in self._before.rules)
@@ -112,7 +117,8 @@ def _places(bits: int) -> Iterator[int]:
 
 def warning_about(index: RuleIndex, overlap: Overlap, users: int, applications: Sequence[str]) -> RuleWarning:
     """It names the application if there is only one."""
-    other, subject = index.rules[overlap.other].name, "" if applications[1:] else applications[0]
+    other = index.rules[overlap.other].name
+    subject = "" if applications[1:] else applications[0]
     is_uncounted = overlap.kind == "overruled" and overlap.is_unconfirmed
     variant = "unconfirmed" if is_uncounted else overlap.variant
     text = _TEXTS[overlap.kind, variant].format(
@@ -121,5 +127,6 @@ def warning_about(index: RuleIndex, overlap: Overlap, users: int, applications: 
         other=f'"{other}"',
     )
     found = review.about(index.rules[overlap.new], overlap.kind, text, subject, variant, other)
-    found.users, found.unconfirmed = 0 if is_uncounted else users, overlap.is_unconfirmed
+    found.users = 0 if is_uncounted else users
+    found.unconfirmed = overlap.is_unconfirmed
     return found

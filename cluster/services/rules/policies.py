@@ -46,7 +46,8 @@ def is_settled(policy: Policy, now_ms: int) -> bool:
 
 def coming(before: State, after: State, now_ms: int) -> Policy:
     """The policy of `after` once its new rules and groups no longer wait. What has already waited before stays out."""
-    waiting, written = after.read(RULE_LISTS, WAITING), permitted.written(before)
+    waiting = after.read(RULE_LISTS, WAITING)
+    written = permitted.written(before)
     is_new = waiting is not None and waiting != before.read(RULE_LISTS, WAITING)
     groups = {name: each for name, each in permitted.written(after).items() if each != written.get(name)}
     return in_effect(after, now_ms).proposing(revisions.index_of(after, waiting) if is_new else None, groups)

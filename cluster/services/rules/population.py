@@ -42,15 +42,18 @@ class Side:
     """
 
     def __init__(self, policy: Policy, shift: int, watched: int = 0) -> None:
-        self.policy, self.state = policy, policy.state
+        self.policy = policy
+        self.state = policy.state
         self.applications = applications_with_portal(policy.site_file) | applications_in(policy.other_tables)
         own = (PORTAL, CONSOLE)
         self.of_site = {*self.applications, *chain(*policy.services.values()), *policy.services.keys() & own}
         self.index = index = policy.index
-        self.permitted, self.watched = policy.permitted, watched
+        self.permitted = policy.permitted
+        self.watched = watched
         self.lists = list(dict.fromkeys(filter(None, policy.permitted.values())))
         self._limits = {each: 1 << place for place, each in enumerate(self.lists, len(index.rules))}
-        self._shift, self.width = shift, len(index.rules) + len(self.lists)
+        self._shift = shift
+        self.width = len(index.rules) + len(self.lists)
         self._all, self._of_lists = (1 << self.width) - 1, sum(self._limits.values())
         self.end = shift + 2 * self.width
         self._always = watched | self._of_lists | index.for_application(PORTAL) | index.for_application(CONSOLE)
@@ -97,7 +100,8 @@ class Side:
         return (own | own << self.width) << self._shift
 
     def facts(self, kind: int) -> UserFacts:
-        certain, unknown = kind >> self._shift & self._all, kind >> self._shift + self.width & self._all
+        certain = kind >> self._shift & self._all
+        unknown = kind >> self._shift + self.width & self._all
         return UserFacts(certain | unknown, certain, unknown)
 
 
@@ -108,7 +112,8 @@ class Sides(NamedTuple):
 
 def sides_of(before: Policy, after: Policy) -> Sides:
     """Prepare a comparison. It reads no state, and may take long for large lists."""
-    present, index = set(before.index.rules), after.index
+    present = set(before.index.rules)
+    index = after.index
     new = sum((rule not in present) << place for place, rule in enumerate(index.rules))
     old = Side(before, _DEVICE_BITS)
     return Sides(old, Side(after, old.end, watched=new & ~index.reporting))
@@ -133,7 +138,8 @@ class Population(NamedTuple):
 
     def at(self, application: str) -> Generator[None, None, dict[int, Users]]:
         """The kinds that differ at one application, with their users. Only staff use the console."""
-        mask, found = self.mask(application), defaultdict[int, Users](list)
+        mask = self.mask(application)
+        found = defaultdict[int, Users](list)
         kinds = iter(self.kinds.items())
         for _ in range(0, len(self.kinds), _KINDS_A_STEP):
             for kind, keys in islice(kinds, _KINDS_A_STEP):
@@ -163,13 +169,15 @@ class _Groups:
     """
 
     def __init__(self, sides: Sides) -> None:
-        self._state, self._sides = sides.before.state, sides
+        self._state = sides.before.state
+        self._sides = sides
         self._local: dict[Hashable, int] = {}
         self._stored: dict[Hashable, int] = {}
         self._single: dict[Hashable, int] = {}
 
     def of(self, alike: traits.Traits, key: bytes) -> int:
-        local, stored = self._local.get(alike.local_groups), self._stored.get(alike.directory_groups)
+        local = self._local.get(alike.local_groups)
+        stored = self._stored.get(alike.directory_groups)
         if local is not None and stored is not None:
             return local | stored
         account = known_groups.account_of(self._state, key)
@@ -195,7 +203,9 @@ class _Groups:
 def sorted_into_kinds(sides: Sides, samples: traits.Samples) -> Generator[None, None, Population]:
     """The users and their devices are those of the first side."""
     found = Population(*sides, defaultdict(list), [], set())
-    (before, after), groups, kinds = sides, _Groups(sides), found.kinds
+    (before, after) = sides
+    groups = _Groups(sides)
+    kinds = found.kinds
     moved = after.state.supposed_keys(MEMBERSHIPS)
     numbers: dict[Hashable, int | None] = {}
     known: dict[int, int] = {}  # the bits of the users whom no rule names, by their groups
@@ -224,7 +234,9 @@ def _numbered(state: State, population: Population, key: bytes) -> tuple[int | N
 
     A user with a namesake, or with an operator's name, gets less while unenrolled.
     """
-    user, name, number = state.read(USERS, key), key.decode(), len(population.typical)
+    user = state.read(USERS, key)
+    name = key.decode()
+    number = len(population.typical)
     if user is None or not user.enabled:
         return None, user is not None
     population.typical.append(name)

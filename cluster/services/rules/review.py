@@ -57,7 +57,8 @@ def problems(state: State, now_ms: int) -> Iterator[RuleWarning]:
             )
             yield RuleWarning(kind="permitted_groups_wait", subject=name, text=text)
     if (waiting := state.read(RULE_LISTS, WAITING)) is not None:
-        index, begin = revisions.index_of(state, waiting), f"revision {waiting.revision} of the rules is not in effect"
+        index = revisions.index_of(state, waiting)
+        begin = f"revision {waiting.revision} of the rules is not in effect"
         if awaited := revisions.awaited_groups(state, index, now_ms):
             text = f'{begin} until the group "{awaited[0]}" is synchronized; check that the directory connector runs'
             yield RuleWarning(kind="waits", subject=awaited[0], text=text)
@@ -102,11 +103,14 @@ def of_application(state: State, index: RuleIndex, name: str, options: Options, 
     rules = index.with_networks & index.for_application(name) & index.for_time(now_ms)
     for rule in () if has_address(options) else index.rules_of(rules):
         if rule.action is Action.DENY:
-            variant, effect = "deny", "denies sign-ins from all networks"
+            variant = "deny"
+            effect = "denies sign-ins from all networks"
         elif rule.action is Action.SKIP or enforcement.is_lenient(state):
-            variant, effect = "never", "exempts no one" if rule.action is Action.SKIP else "never matches"
+            variant = "never"
+            effect = "exempts no one" if rule.action is Action.SKIP else "never matches"
         else:
-            variant, effect = "all", "and the rules after it must be satisfied from all networks"
+            variant = "all"
+            effect = "and the rules after it must be satisfied from all networks"
         text = f'{effect} in "{name}", where IP addresses are unknown; list the others in `applications`'
         yield about(rule, "unknown_address", text, name, variant)
 
@@ -258,8 +262,10 @@ def listed(names: Sequence[str]) -> str:
 
 def refusing_bypass(state: State, user_id: str) -> list[str]:
     """The applications in which a rule's `methods` leave out this user's bypass, from at least one network."""
-    index, now_ms = state.access_rules, state.position.stamp_ms
-    user, found = enforcement.facts_of(state, index, user_id, now_ms), set()
+    index = state.access_rules
+    now_ms = state.position.stamp_ms
+    user = enforcement.facts_of(state, index, user_id, now_ms)
+    found = set()
     for rule in index.rules_of(user.possible):
         if rule.methods and not rule.allows(Proof.BYPASS):
             address = rule.networks[0][0] if rule.networks else _UNKNOWN

@@ -34,7 +34,9 @@ class Reviews:
     def __init__(
         self, gateway: StateGateway, pool: HashPool, samples: Callable[[set[bytes]], Awaitable[traits.Samples]]
     ) -> None:
-        self._gateway, self._pool, self._samples = gateway, pool, samples
+        self._gateway = gateway
+        self._pool = pool
+        self._samples = samples
 
     async def answer(
         self,
@@ -45,10 +47,12 @@ class Reviews:
         after: State | None = None,
     ) -> ReplaceRulesResponse:
         """Add the results to the answer. `index` has the request's rules, unless it keeps them or `after` has them."""
-        groups, after = _groups_in(self._gateway.state, request), after or await self._after(request)
+        groups = _groups_in(self._gateway.state, request)
+        after = after or await self._after(request)
         state = self._gateway.state
         now_ms = state.position.stamp_ms
-        old, new = policies.in_effect(state, now_ms), policies.coming(state, after, now_ms).proposing(index, groups)
+        old = policies.in_effect(state, now_ms)
+        new = policies.coming(state, after, now_ms).proposing(index, groups)
         new = replace(new, other_tables=request.application_tables)
         stages = [await self._pool.run(lambda: population.sides_of(old, new), 1)]
         if request.read_groups and (unread := group_reading.unread(stages[0])):
@@ -98,7 +102,8 @@ async def _page(
 ) -> AccessReview:
     """One page of the full lists. It has fewer users if there are very many changes."""
     start = fields.bounded("list_after", after, limits.USER_ID_BYTES_MAX).encode()
-    keys, size = list(islice(traits.users_after(state, start), PAGE_USERS + 1)), PAGE_USERS
+    keys = list(islice(traits.users_after(state, start), PAGE_USERS + 1))
+    size = PAGE_USERS
     while True:
         page = await in_slices(dry_run.listed_in_full(await tried(keys[:size]), keys[:size]))
         if page.ByteSize() <= _PAGE_BYTES_MAX or size == 1:

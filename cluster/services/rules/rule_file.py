@@ -213,7 +213,8 @@ def _until_ms(value: object) -> int:
 
 def _schedule(table: Mapping[str, Any]) -> Schedule:
     weekdays = sorted({day for days in _list(table, "weekdays", _weekdays) for day in days})
-    periods, zone = _list(table, "hours", _period), table.get("time_zone")
+    periods = _list(table, "hours", _period)
+    zone = table.get("time_zone")
     if not weekdays and not periods:
         raise _Wrong("time_zone: this has no effect without weekdays or hours", "add one of them, or remove it")
     if len(periods) > PERIODS_MAX:
@@ -230,7 +231,8 @@ def _weekdays(text: str) -> tuple[int, ...]:
         raise _Wrong(
             f"weekdays: {_shown(text)} is not a weekday or a range of them", 'write it like "sat" or "mon-fri"'
         )
-    first, last = _WEEKDAYS[words[0]], _WEEKDAYS[words[-1]]
+    first = _WEEKDAYS[words[0]]
+    last = _WEEKDAYS[words[-1]]
     return tuple((first + each) % 7 for each in range((last - first) % 7 + 1))
 
 

@@ -90,7 +90,8 @@ class RulesService(group_calls.GroupCalls):
             problems = review.problems(self._gateway.state, self._wall_ms())
             return messages.GetRulesResponse(warnings=islice(problems, review.WARNINGS_MAX))
         state = await self._gateway.fresh(context)
-        latest, now_ms = revisions.latest(state), state.position.stamp_ms
+        latest = revisions.latest(state)
+        now_ms = state.position.stamp_ms
         reports = revisions.directories(state, now_ms)
         answer = messages.GetRulesResponse(
             revision=latest.revision,
@@ -125,7 +126,8 @@ class RulesService(group_calls.GroupCalls):
         replaces = fields.within("replaces", request.replaces, 0, _REVISION_MAX)
         state = await self._gateway.fresh(context)
         refuse_newer(state, features.ACCESS_RULES)
-        repeats, is_partial = request.HasField("bindings"), request.keeps_rules or request.HasField("site")
+        repeats = request.HasField("bindings")
+        is_partial = request.keeps_rules or request.HasField("site")
         if not request.dry_run and (request.permitted_groups or (is_partial and not repeats)):
             raise invalid("dry_run", "must be set with permitted_groups, keeps_rules and site")
         if request.keeps_rules and repeats:
@@ -167,7 +169,8 @@ class RulesService(group_calls.GroupCalls):
         self, request: messages.ReplaceRulesRequest, contents: tuple[bytes, ...], context: Context
     ) -> messages.ReplaceRulesResponse:
         """`contents` are the rule file and its packed rules, or nothing if the rules stay."""
-        gateway, digests = self._gateway, [tuple(sha256(part).digest() for part in split(each)) for each in contents]
+        gateway = self._gateway
+        digests = [tuple(sha256(part).digest() for part in split(each)) for each in contents]
         rules = ReplaceRules(request.replaces, digests[0], digests[1]) if contents else None
         if request.dry_run:
             state = self._reviews.with_parts(request, (part for each in contents for part in split(each)))
@@ -221,7 +224,8 @@ class RulesService(group_calls.GroupCalls):
         self, request: messages.GetWantedGroupsRequest, context: Context
     ) -> messages.GetWantedGroupsResponse:
         """Connectors ask every few seconds, so this needs no log entry."""
-        state, lease = self._gateway.state, fields.lease_name(request.lease)
+        state = self._gateway.state
+        lease = fields.lease_name(request.lease)
         refuse_newer(state, features.ACCESS_RULES)
         report = state.read(DIRECTORY_REPORTS, lease.encode())
         answer = group_calls.wanted(state, lease, with_digests=request.with_digests)
@@ -231,8 +235,10 @@ class RulesService(group_calls.GroupCalls):
     async def ListMemberships(
         self, request: messages.ListMembershipsRequest, context: Context
     ) -> messages.ListMembershipsResponse:
-        lease, state = fields.lease_name(request.lease), await self._gateway.fresh(context)
-        answer, size = messages.ListMembershipsResponse(), 0
+        lease = fields.lease_name(request.lease)
+        state = await self._gateway.fresh(context)
+        answer = messages.ListMembershipsResponse()
+        size = 0
         if request.only_digests:
             return messages.ListMembershipsResponse(digests=await self._parts.digests(state, lease))
         first = _after(request.after)
@@ -276,14 +282,18 @@ def explain_sign_in(
     state: State, user_id: str, place: AccessContext, options: Options
 ) -> messages.ExplainRulesResponse:
     """Explain a sign-in with the functions that decide it."""
-    index, now_ms, key = state.access_rules, state.position.stamp_ms, user_id.encode()
+    index = state.access_rules
+    now_ms = state.position.stamp_ms
+    key = user_id.encode()
     verdict = enforcement.verdict_at(state, index, place, user_id, now_ms)
-    application, is_own = application_of(state, place.key, options), place.key in OWN_APPLICATIONS
+    application = application_of(state, place.key, options)
+    is_own = place.key in OWN_APPLICATIONS
     required = with_long_lock(state, predict(state, application, verdict.rule, user_id, now_ms), key, now_ms)
     if refused := refused_methods(state, key, now_ms):
         required = required._replace(methods=required.methods - refused)
     action = verdict.rule.action if verdict.rule else Action.REQUIRE
-    user, is_excluded = state.read(USERS, key), isinstance(verdict.rule, permitted.Exclusion)
+    user = state.read(USERS, key)
+    is_excluded = isinstance(verdict.rule, permitted.Exclusion)
     unknown = {
         "groups": enforcement.facts_of(state, index, user_id, now_ms).unknown_groups,
         "networks": 0 if place.user_address else index.with_networks,
@@ -329,7 +339,8 @@ def explain_sign_in(
 
 def _groups_of(state: State, key: bytes) -> list[str]:
     """The names of the groups in which the user is for certain."""
-    known, account = known_groups.of(state, state.position.stamp_ms), known_groups.account_of(state, key)
+    known = known_groups.of(state, state.position.stamp_ms)
+    account = known_groups.account_of(state, key)
     listed = memberships.with_sources(state, key, state.read(USER_DETAILS, key) or NOBODY)
     groups = (SourcedGroup(source, folded(name)) for source, name in listed)
     return sorted({each.name for each in groups if known.membership(each, account) is known_groups.Membership.YES})

@@ -16,14 +16,17 @@ def count_without_method(
     state: State, users: Population, application: str, kinds: dict[int, Users], now_ms: int, *, lenient: bool
 ) -> Generator[None, None, dict[int, int]]:
     """Count the users who need a second factor and have none that is allowed: now, and after each `until`."""
-    index, place = users.after.index, application_of(state, application, users.after.applications.get(application, {}))
-    own, hours = index.for_application(application), index.for_hours(now_ms)
+    index = users.after.index
+    place = application_of(state, application, users.after.applications.get(application, {}))
+    own = index.for_application(application)
+    hours = index.for_hours(now_ms)
     ends = {rule.until_ms for rule in index.rules_of(own) if rule.until_ms > now_ms}
     found = dict.fromkeys((now_ms, *sorted(ends)) if own else (), 0)
     lacks: dict[tuple[object, int], bool] = {}
     for at_ms in found:
         for kind, keys in kinds.items():
-            user, devices = _certain(users, kind), population.devices_of(kind)
+            user = _certain(users, kind)
+            devices = population.devices_of(kind)
             if users.after.limit(application) & ~user.groups:
                 continue
             rule = decide(index, application, user, UNKNOWN, at_ms, lenient=lenient, hours=hours).rule
@@ -39,7 +42,9 @@ def tightened(
     users: Population, application: str, kinds: dict[int, Users], now_ms: int
 ) -> Generator[None, None, tuple[int, int]]:
     """Count the users who must satisfy further rules without `lenient_unknown_address`. Also returns these rules."""
-    index, count, rules = users.after.index, 0, 0
+    index = users.after.index
+    count = 0
+    rules = 0
     # Rules with networks are taken to be within their hours, and rules that could hide them to be outside of theirs.
     hours = sum(bool(rule.networks or not rule.schedule) << place for place, rule in enumerate(index.rules))
     for kind, keys in kinds.items() if index.with_networks & index.for_application(application) else ():
@@ -48,7 +53,8 @@ def tightened(
             for each in (True, False)
         )
         if results_of(before.rule) != results_of(after.rule) or (before.rule is None) != (after.rule is None):
-            count, rules = count + population.count(keys), rules | (after.applied & ~before.applied)
+            count = count + population.count(keys)
+            rules = rules | (after.applied & ~before.applied)
         yield
     return count, rules
 

@@ -48,7 +48,8 @@ def read_traits(state: State, key: bytes, user: User, details: UserDetails) -> T
         for each in map(str.encode, user.token_ids)
         if (record := state.packed(TOKENS, each)) is not None
     )
-    before, after = bool(details.phones_at(0)), bool(details.phones_at(_NEVER_MS))
+    before = bool(details.phones_at(0))
+    after = bool(details.phones_at(_NEVER_MS))
     devices = (
         *(user.enabled, user.had_token, user.returned, tokens, state.packed(RECOVERY_CODES, key) is not None),
         *(methods_of(state, details), bool(details.phones), after, before != after and details.phones_changed_ms),

@@ -192,7 +192,8 @@ class SelfService(self_service_pb2_grpc.SelfServiceServicer):
         if request.method not in _BY_LINK:
             raise invalid("method", "must be METHOD_PHONE_CALL, METHOD_TEXT_MESSAGE or METHOD_APP")
         key, browser = link_of(request.link)
-        found, method = (await self._gateway.fresh(context)).read(LINKS, key), Method(request.method)
+        found = (await self._gateway.fresh(context)).read(LINKS, key)
+        method = Method(request.method)
         if found is None:
             return self._challenges.begun(Result(Code.OK, Reason.EXPIRED), "", method)
         application, address = client_info(request.client)
@@ -309,7 +310,8 @@ class SelfService(self_service_pb2_grpc.SelfServiceServicer):
     async def ConfirmDevice(
         self, request: messages.ConfirmDeviceRequest, context: Context
     ) -> messages.ConfirmDeviceResponse:
-        key, name = session_key(request.session), device_name(request.name)
+        key = session_key(request.session)
+        name = device_name(request.name)
         if request.passkey:
             made = await self._passkeys.check_new(request.passkey, key, origin_of(request.request_id, context))
             if made is None:
@@ -320,7 +322,8 @@ class SelfService(self_service_pb2_grpc.SelfServiceServicer):
             )
         else:
             code = fields.passcode("code", request.code)
-            command, facts = ConfirmOwnApp(key, fields.token_id(request.token_id), code, name), b""
+            command = ConfirmOwnApp(key, fields.token_id(request.token_id), code, name)
+            facts = b""
         result = await self._gateway.change(command, request.request_id, context, facts)
         outcome = _CONFIRMED.get(result.reason, messages.ConfirmDeviceResponse.OUTCOME_WRONG)
         return messages.ConfirmDeviceResponse(outcome=outcome, token_id=result.token_id)
@@ -328,7 +331,8 @@ class SelfService(self_service_pb2_grpc.SelfServiceServicer):
     async def RenameDevice(
         self, request: messages.RenameDeviceRequest, context: Context
     ) -> messages.RenameDeviceResponse:
-        token_id, name = fields.token_id(request.token_id), device_name(request.name)
+        token_id = fields.token_id(request.token_id)
+        name = device_name(request.name)
         command = RenameDevice(session_key(request.session), token_id, name)
         await self._gateway.change(command, request.request_id, context)
         return messages.RenameDeviceResponse()
@@ -354,7 +358,8 @@ class SelfService(self_service_pb2_grpc.SelfServiceServicer):
     async def IssueOwnRecoveryCodes(
         self, request: messages.IssueOwnRecoveryCodesRequest, context: Context
     ) -> messages.IssueOwnRecoveryCodesResponse:
-        key, state = session_key(request.session), self._gateway.state
+        key = session_key(request.session)
+        state = self._gateway.state
         found = state.read(SESSIONS, key)
         user_id = found.user_id if found else ""
         salt = self._random_bytes(recovery.SALT_BYTES)
@@ -387,7 +392,8 @@ class SelfService(self_service_pb2_grpc.SelfServiceServicer):
         number = number_of(typed, homes)
         if not number:
             raise invalid("number", "must be a phone number, such as +493012345678")
-        key, method = session_key(request.session), Method(request.method)
+        key = session_key(request.session)
+        method = Method(request.method)
         command = TryOwnPhone(key, number, _PLACES[request.place], method, language(request.language))
         result = await self._beginner.begin(command, origin_of(request.request_id, context), lambda: (number,))
         return self._challenges.begun(result, "", method)

@@ -29,7 +29,8 @@ from watchword.v1 import self_service_pb2 as messages
 
 
 def self_message(state: State, session: Session) -> messages.Self:
-    now_ms, key = state.position.stamp_ms, session.user_id.encode()
+    now_ms = state.position.stamp_ms
+    key = session.user_id.encode()
     user = user_reads.get_user(state, session.user_id, now_ms)
     assert user is not None, "a session belongs to a user"
     details = user.person or NOBODY
@@ -37,7 +38,8 @@ def self_message(state: State, session: Session) -> messages.Self:
         each for each in token_reads.list_tokens(state, session.user_id) or () if each.status is not TokenStatus.PENDING
     ]
     pin_required = bool(state.settings.oath_pin)
-    rules, second_proofs = OwnRules.from_settings(state.settings), second_proof.available(state, session.user_id)
+    rules = OwnRules.from_settings(state.settings)
+    second_proofs = second_proof.available(state, session.user_id)
     limiting = enforcement.rules_for(state, state.access_rules, session.user_id, now_ms)
     return messages.Self(
         user_id=session.user_id,

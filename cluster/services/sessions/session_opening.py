@@ -51,7 +51,8 @@ class SessionOpening:
         origin = origin_of(request.request_id, context, access_of(request.client))
         match request.WhichOneof("proof"):
             case "passcode":
-                user_id, passcode = self._user_of(request), fields.passcode("passcode", request.passcode)
+                user_id = self._user_of(request)
+                passcode = fields.passcode("passcode", request.passcode)
                 return await self._sign_ins.verify(self._by_code(user_id, passcode, "", application, address), origin)
             case "passkey":
                 answer = await self._passkeys.check(request.passkey, origin, self._role)
@@ -61,7 +62,8 @@ class SessionOpening:
 
     def _user_of(self, request: Request) -> str:
         """A user's own name comes first, so that no directory account can take it away."""
-        typed, state = fields.user_id(request.user_id), self._gateway.state
+        typed = fields.user_id(request.user_id)
+        state = self._gateway.state
         if not request.account_name or state.packed(USERS, typed.encode()):
             return typed
         directory_id = fields.bounded("directory_id", request.directory_id, limits.SOURCE_ID_CHARACTERS_MAX)

@@ -164,7 +164,8 @@ class AuthenticationService(IdentityAuthentication, FirstFactorCalls):
     async def CheckOfflineKey(
         self, request: messages.CheckOfflineKeyRequest, context: Context
     ) -> messages.CheckOfflineKeyResponse:
-        client, access = client_info(request.client), access_of(request.client)
+        client = client_info(request.client)
+        access = access_of(request.client)
         return await offline_keys.checked(self._gateway, request, client, access, context)
 
     async def PutContinuation(
@@ -181,10 +182,13 @@ class AuthenticationService(IdentityAuthentication, FirstFactorCalls):
         self, request: messages.GetContinuationRequest, context: Context
     ) -> messages.GetContinuationResponse:
         state = await self._gateway.fresh(context)
-        client, continuation_id = current_caller().identity, request.continuation_id
+        client = current_caller().identity
+        continuation_id = request.continuation_id
         if not continuation_id:
-            user_id, request_id = fields.user_id(request.user_id), fields.request_id(request.put_request_id)
-            order, now_ms = state.keys(CONTINUATIONS), state.position.stamp_ms
+            user_id = fields.user_id(request.user_id)
+            request_id = fields.request_id(request.put_request_id)
+            order = state.keys(CONTINUATIONS)
+            now_ms = state.position.stamp_ms
             continuation_id = find_continuation(order, client, user_id, request_id, now_ms)
         contents = continuation_of(state, client, continuation_id)
         return messages.GetContinuationResponse(contents=contents or b"")
@@ -210,7 +214,8 @@ class AuthenticationService(IdentityAuthentication, FirstFactorCalls):
     ) -> None:
         """Start one request of a stream. `answer` gets its outcome."""
         confine(self._gateway.state, identity, request)
-        command, access = verify_command(request), access_of(request.client)
+        command = verify_command(request)
+        access = access_of(request.client)
         if not self._sign_ins.pin_required and without_pin(command) is command:
             self._gateway.begin(command, request.request_id, identity, timeout_s, answer, access)
             return
@@ -258,7 +263,9 @@ def client_info(client: messages.ClientInfo) -> tuple[str, str]:
 
 def access_of(client: messages.ClientInfo) -> AccessContext:
     """Validate and return what access rules match. Raises CallError (INVALID_ARGUMENT)."""
-    key, address, password = client.application_key, client.user_address, client.password_checked
+    key = client.application_key
+    address = client.user_address
+    password = client.password_checked
     if not (key or address or password or client.page_methods):
         return NO_ACCESS
     key = fields.bounded("client.application_key", key, limits.APPLICATION_BYTES_MAX)

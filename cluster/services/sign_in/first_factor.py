@@ -112,7 +112,8 @@ class FirstFactorCalls(authentication_pb2_grpc.AuthenticationServicer):
     async def RecheckFirstFactor(
         self, request: messages.RecheckFirstFactorRequest, context: Context
     ) -> messages.RecheckFirstFactorResponse:
-        user_id, state = fields.user_id(request.user_id), await self._gateway.fresh(context)
+        user_id = fields.user_id(request.user_id)
+        state = await self._gateway.fresh(context)
         stands = deciding.stands(state, user_id, request.permanent_id, request.directory_id, by_pin=request.by_pin)
         return messages.RecheckFirstFactorResponse(stands=stands)
 
@@ -141,7 +142,8 @@ def identified(state: State, result: Result, token_id: str) -> messages.Identify
 
 def identified_by_code(state: State, result: Result, user_id: str) -> IdentifyByCodeResponse:
     """The time is that of the recorded attempt, because the result may be the remembered one of a repeated request."""
-    attempts, decided = state.read(ATTEMPTS, user_id.encode()) or (), (result.reason, result.token_id)
+    attempts = state.read(ATTEMPTS, user_id.encode()) or ()
+    decided = (result.reason, result.token_id)
     proved_ms = max((each.at_ms for each in attempts if (each.reason, each.token_id) == decided), default=0)
     if not proved_ms or result.reason not in ACCEPTANCES | enforcement.REFUSALS:
         return IdentifyByCodeResponse()

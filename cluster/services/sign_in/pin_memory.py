@@ -23,7 +23,8 @@ class PinMemory:
     """The PIN cache of one event loop. When it is full, it evicts the oldest entry."""
 
     def __init__(self, key: bytes, users_max: int = USERS_MAX) -> None:
-        self._key, self._users_max = key, users_max
+        self._key = key
+        self._users_max = users_max
         self._digests: dict[str, tuple[bytes, bytes]] = {}  # the stored hash, and the digest
 
     def __len__(self) -> int:

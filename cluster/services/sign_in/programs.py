@@ -21,7 +21,8 @@ def confine(
     """Rewrite the request if the client is a program. Returns whether it is one that has checked no password."""
     if Role.PROGRAM not in state.roles_of(client):
         return False
-    said, has_password = request.client, not (isinstance(request, VerifyRequest) and request.without_password)
+    said = request.client
+    has_password = not (isinstance(request, VerifyRequest) and request.without_password)
     access = programs.access_of(state, client, AccessContext("", said.user_address, has_password))
     if access is None:
         raise CallError(ErrorKind.NOT_THIS_APPLICATION)

@@ -220,7 +220,8 @@ class SignIns:
         kind = _WITH_PIN[type(command)]
         split = loggable_splits(pin_splits, findings_of(self._gateway.state, pin_splits, checked))
         made = kind(command.user_id, split, command.token_id, command.application, command.address)
-        state, generated = self._gateway.state, PinGenerated(version(current))
+        state = self._gateway.state
+        generated = PinGenerated(version(current))
         generated = add_passcode_facts(state, generated, checked.whole, command.user_id, pin_splits[0].code)
         return await self._answer(made, origin, generated)
 
@@ -232,7 +233,8 @@ class SignIns:
 
     async def _without_pin(self, command: Verify, origin: Origin) -> Result:
         """Decide without a PIN. A passcode that is too long to log is identified by its slow hash."""
-        state, loggable = self._gateway.state, without_pin(command)
+        state = self._gateway.state
+        loggable = without_pin(command)
         if loggable is command or state.identity.command_version < features.REPEATED_PASSCODES:
             return await self._answer(loggable, origin)
         salt = passcode_salt(state, command.user_id)

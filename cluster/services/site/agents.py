@@ -127,7 +127,8 @@ class AgentCalls(site_pb2_grpc.SiteServicer):
         if not self._gateway.state.position.index:
             raise CallError(ErrorKind.NOT_FILLED)
         identity = fields.visible_ascii("identity", request.identity, _IDENTITY_MAX)
-        key, issuing = requested_key(self._authority, request.csr), client_reads.issuing_key(self._gateway.state)
+        key = requested_key(self._authority, request.csr)
+        issuing = client_reads.issuing_key(self._gateway.state)
         check_may_issue(self._gateway.state, identity)
         lifetime = limits.CLIENT_LIFETIME_MS, self._authority.valid_until_ms(issuing)
         command = RenewExpired(identity, request.expired_ms, sha256(key).digest(), *lifetime)
@@ -152,7 +153,8 @@ class AgentCalls(site_pb2_grpc.SiteServicer):
         self._presence.note(name, held)
         if request.HasField("offsite") and OFFSITE in machines.services_of(self._gateway.state, name):
             self._offsite.note(request.offsite)
-        progress, check_ms = _progress(self._gateway.state, name), revisions.head_of(self._gateway.state).check_ms
+        progress = _progress(self._gateway.state, name)
+        check_ms = revisions.head_of(self._gateway.state).check_ms
         if self._wall_ms() < check_ms + CHECK_MS:
             progress.check_ms = check_ms
         progress.web_machines = _web_machines(self._gateway.state)
@@ -160,7 +162,8 @@ class AgentCalls(site_pb2_grpc.SiteServicer):
 
     async def Deliver(self, request: messages.DeliverRequest, context: Context) -> messages.Delivery:
         await self._gateway.change(DeliverSecrets(), request.request_id, context)
-        name, state = self._machine(), self._gateway.state
+        name = self._machine()
+        state = self._gateway.state
         revision = revisions.head_of(state).revision
         page = messages.Delivery(
             progress=_progress(state, name),
@@ -177,9 +180,11 @@ class AgentCalls(site_pb2_grpc.SiteServicer):
             if size > PAGE_BYTES:
                 page.next_after = last
                 break
-            value, previous = content_of(state, secret.parts), content_of(state, secret.previous)
+            value = content_of(state, secret.parts)
+            previous = content_of(state, secret.previous)
             page.secrets.add(name=each, value=value, previous=previous)
-            size, last = size + len(value) + len(previous), each
+            size = size + len(value) + len(previous)
+            last = each
         return page
 
     async def StoreCertificate(

@@ -17,7 +17,8 @@ def details_in(given: messages.ApplicationDetails, certified_groups: tuple[str, 
 
     An application sees groups without their sources, so one with the same name would get what the other one grants.
     """
-    sources, certified = _sources(tuple(given.groups)), _sources(certified_groups)
+    sources = _sources(tuple(given.groups))
+    certified = _sources(certified_groups)
     if len(sources) < len(given.groups) or any(certified.get(name, own) != own for name, own in sources.items()):
         raise invalid("groups", "must not have the name of another group that this application lists")
     return Details(

@@ -46,7 +46,8 @@ _PRIVATE: Final = re.compile(r"(?<=//)[^/?#]*@|\?.*")  # the parts of a URL that
 def facts_of(before: bytes, after: bytes) -> FileFacts:
     """The facts of the file `after`, which replaces the file `before`."""
     tables = tables_in(after)
-    old, new = set(_destinations(tables_in(before))), set(_destinations(tables))
+    old = set(_destinations(tables_in(before)))
+    new = set(_destinations(tables))
     url = web.get("console_url", "") if isinstance(web := tables.get("web"), dict) else ""
     added, removed = (tuple(_shown(*each) for each in sorted(changed)) for changed in (new - old, old - new))
     return FileFacts(str(url).removesuffix(":443"), added, removed, tuple(sorted(set(_groups(tables)))))

@@ -24,7 +24,8 @@ def check(file: bytes) -> None:
     try:
         certificate_names.names_in(tables_in(file))
     except WrongOption:
-        most, place = certificate_names.NAMES_MAX, certificate_names.PLACE
+        most = certificate_names.NAMES_MAX
+        place = certificate_names.PLACE
         raise invalid("file", f"must list at most {most} DNS names and IP addresses of hosts in {place}") from None
 
 

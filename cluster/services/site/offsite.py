@@ -16,7 +16,8 @@ OVERDUE_MS: Final = 60_000
 
 class OffsiteCopies:
     def __init__(self, wall_ms: Callable[[], int], monotonic: Callable[[], float] = time.monotonic) -> None:
-        self._wall_ms, self._monotonic = wall_ms, monotonic
+        self._wall_ms = wall_ms
+        self._monotonic = monotonic
         self._started_s = monotonic()
         self._as_of_s: float | None = None
         self._weakness = ""
@@ -26,12 +27,14 @@ class OffsiteCopies:
         as_of_s = self._monotonic() - fields.within("offsite.age_ms", copy.age_ms, 0, 1 << 53) / 1000
         weakness = fields.shown_text("offsite.weakness", copy.weakness, PROBLEM_BYTES_MAX)
         if self._as_of_s is None or as_of_s > self._as_of_s:
-            self._as_of_s, self._weakness = as_of_s, weakness
+            self._as_of_s = as_of_s
+            self._weakness = weakness
 
     def newest(self, state: Reads) -> OffsiteCopy | None:
         """None if the site has no off-site copies."""
         if state.packed(NEEDS, SERVICE.encode()) is None:
-            self._as_of_s, self._weakness = None, ""
+            self._as_of_s = None
+            self._weakness = ""
             return None
         age_ms = round(1000 * (self._monotonic() - (self._started_s if self._as_of_s is None else self._as_of_s)))
         if self._as_of_s is None:

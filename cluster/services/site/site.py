@@ -157,7 +157,8 @@ class SiteService(AgentCalls):
     async def ChangeApplication(
         self, request: messages.ChangeApplicationRequest, context: Context
     ) -> messages.ChangeApplicationResponse:
-        given, name = request.application, _secret_name(request.name)
+        given = request.application
+        name = _secret_name(request.name)
         wanted = Application(given.kind, tuple(given.peers), given.checks_passwords)
         replaces = fields.within("replaces", request.replaces, 0, _VERSION_MAX)
         command = ChangeApplication(
@@ -236,7 +237,8 @@ class SiteService(AgentCalls):
             raise invalid("other_names", f"must be at most {OTHER_NAMES_MAX} names")
         others = [fields.bounded("other_names", each, limits.USER_ID_BYTES_MAX) for each in request.other_names]
         directory_id = fields.bounded("directory_id", request.directory_id, limits.SOURCE_ID_CHARACTERS_MAX)
-        user_id, state = fields.user_id(request.user_id), await self._gateway.fresh(context)
+        user_id = fields.user_id(request.user_id)
+        state = await self._gateway.fresh(context)
         is_user = resolver.may_be_user(state, user_id, directory_id, [*map(normalised_name, others)])
         return messages.CheckServiceAccountResponse(is_no_user=not is_user)
 
@@ -334,8 +336,10 @@ class SiteService(AgentCalls):
 
     def machine_list(self) -> messages.ListMachinesResponse:
         state = self._gateway.state
-        head, kit = revisions.head_of(state), state.read(KIT, SINGLE)
-        drill, offsite_drill = state.read(LAST_DRILL, SINGLE), state.read(LAST_OFFSITE_DRILL, SINGLE)
+        head = revisions.head_of(state)
+        kit = state.read(KIT, SINGLE)
+        drill = state.read(LAST_DRILL, SINGLE)
+        offsite_drill = state.read(LAST_OFFSITE_DRILL, SINGLE)
         return messages.ListMachinesResponse(
             last_drill=messages.Drill(**asdict(drill)) if drill else None,
             last_offsite_drill=messages.Drill(**asdict(offsite_drill)) if offsite_drill else None,
@@ -375,7 +379,8 @@ async def activation_of(
 
 def _activation(request: messages.ActivateSiteRequest) -> ActivateSite:
     replaces = fields.within("replaces", request.replaces, 0, _VERSION_MAX)
-    file, needs = _parts("file", request.file), _parts("needs", request.needs)
+    file = _parts("file", request.file)
+    needs = _parts("needs", request.needs)
     if request.reverts:
         return RevertToRevision(replaces, file, needs, fields.within("reverts", request.reverts, 1, replaces))
     return (RevertSite if request.restore_kept else ActivateSite)(replaces, file, needs)
@@ -390,7 +395,8 @@ async def _packed_facts(state: State, command: ActivateSite, *, is_bound: bool) 
         REVISIONS, revisions.key_of(revisions.head_of(state).revision if is_revert else command.replaces)
     )
     try:
-        before, after = content_of(state, present.parts if present else ()), content_of(state, command.file)
+        before = content_of(state, present.parts if present else ())
+        after = content_of(state, command.file)
     except Refused as refused:
         raise refusal(refused.result) or CallError(ErrorKind.INTERNAL) from None
     try:
@@ -451,7 +457,8 @@ def _returning(
 
 
 async def _kept_with(state: State, revision: int) -> messages.KeptWithRevision | None:
-    names, rules = [key.decode() for key in state.keys(KEPT_SECRETS)], state.read(RULE_LISTS, kept.RULES)
+    names = [key.decode() for key in state.keys(KEPT_SECRETS)]
+    rules = state.read(RULE_LISTS, kept.RULES)
     if kept.revision_of(state)[0] != revisions.key_of(revision) or not (names or rules):
         return None
     found = messages.KeptWithRevision(secrets=names)
@@ -463,7 +470,8 @@ async def _kept_with(state: State, revision: int) -> messages.KeptWithRevision |
 
 def _secret_set_with(state: State, name: str, revision: int, version: int) -> str:
     """Return the secret that this revision has generated. A repeated request must not get one that was set later."""
-    secret, made = state.read(SECRETS, name.encode()), state.read(REVISIONS, revisions.key_of(revision))
+    secret = state.read(SECRETS, name.encode())
+    made = state.read(REVISIONS, revisions.key_of(revision))
     if (
         secret is None
         or made is None

@@ -132,7 +132,8 @@ class ConsoleService(ConsoleReads):
         source, _, name = decode_page_token(request.page_token, 2 * groups.GROUP_NAME_BYTES_MAX).partition(":")
         after = SourcedGroup(source, folded(name))
         await self._refresh()
-        state, now_ms = self._gateway.state, self._wall_ms()
+        state = self._gateway.state
+        now_ms = self._wall_ms()
         counts = await in_slices(self._index.count_groups(state, now_ms))
         found = await in_slices(groups.page_of(state, counts, request, after, limit + 1, now_ms))
         page = found[:limit]
@@ -143,7 +144,8 @@ class ConsoleService(ConsoleReads):
     async def ExplainPerson(
         self, request: messages.ExplainPersonRequest, _context: Context
     ) -> messages.ExplainPersonResponse:
-        has_quorum, user_id = self._source.cluster_status().quorum, fields.user_id(request.user_id)
+        has_quorum = self._source.cluster_status().quorum
+        user_id = fields.user_id(request.user_id)
         answer = explained(self._gateway, user_id, self._wall_ms(), has_quorum=has_quorum)
         if answer.HasField("user"):
             await self._add_sign_ins(answer)
@@ -165,7 +167,8 @@ class ConsoleService(ConsoleReads):
         return await self._trail.page(search, None, limit, HISTORY_S)
 
     async def _add_sign_ins(self, answer: messages.ExplainPersonResponse) -> None:
-        state, page = self._gateway.state, await self._events_of(answer.user, history.SIGN_INS, ATTEMPTS_KEPT)
+        state = self._gateway.state
+        page = await self._events_of(answer.user, history.SIGN_INS, ATTEMPTS_KEPT)
         events = await in_slices(history.sign_ins_among(state, page.events, ""))
         rows = await in_slices(history.sign_in_rows(state, events, {}))
         user_history.complete(answer, rows, client_prefix(state.identity.cluster_id), self._wall_ms())
@@ -188,7 +191,8 @@ class ConsoleService(ConsoleReads):
     async def _with_same_mail(self, user: administration.User) -> list[messages.Hindrance]:
         """Find another account with the same email address. The application or the user may be using the wrong one."""
         await self._refresh()
-        state, mail = self._gateway.state, fold(user.person.mail)
+        state = self._gateway.state
+        mail = fold(user.person.mail)
         search = self._index.find(state, wanted(mail, "", ()), "", SAME_MAIL_MAX, self._wall_ms())
         found = (await in_slices(search)).user_ids
         others = [each for each in found if each != user.user_id and fold(get_details(state, each).mail) == mail]
@@ -196,7 +200,8 @@ class ConsoleService(ConsoleReads):
 
     async def _name_in_vain(self, user: administration.User) -> str:
         """Find another form of the user's name that was recently used to sign in, but that no user has."""
-        state, mail = self._gateway.state, fold(user.person.mail)
+        state = self._gateway.state
+        mail = fold(user.person.mail)
         local, _, domain = mail.partition("@")
         forms = (mail, local, f"{user.user_id.partition('@')[0]}@{domain}") if mail else ()
         sought = {state.pseudonyms.of(name): name for name in forms if state.packed(USERS, name.encode()) is None}

@@ -121,7 +121,8 @@ class ConsoleReads(console_pb2_grpc.ConsoleServicer):
         limit = _page_size(request.page_size, 50)
         after = decode_page_token(request.page_token)
         await self._refresh()
-        state, now_ms = self._gateway.state, self._wall_ms()
+        state = self._gateway.state
+        now_ms = self._wall_ms()
         found = await in_slices(self._index.find(state, search, after, limit, now_ms))
         if not found.total and not group and not request.states:
             token = token_reads.find_token(state, "".join(text.split()))
@@ -153,7 +154,8 @@ class ConsoleReads(console_pb2_grpc.ConsoleServicer):
 
     async def GetOverview(self, request: messages.GetOverviewRequest, context: Context) -> messages.GetOverviewResponse:
         """Return the overview. Just after a node starts, it may lack the counts of users, which take seconds."""
-        known, applications = messages.GetOverviewResponse(), history.applications_in(request.applications)
+        known = messages.GetOverviewResponse()
+        applications = history.applications_in(request.applications)
         with suppress(TimeoutError):
             await asyncio.wait_for(self._refresh(), COUNTED_WITHIN_S)
             known = await self._count()
@@ -186,7 +188,8 @@ class ConsoleReads(console_pb2_grpc.ConsoleServicer):
         is_own = own_users.of(self._gateway.state, current_caller().identity)
         if is_own and request.user_id and not is_own(fields.user_id(request.user_id)):
             raise CallError(ErrorKind.OUTSIDE_SCOPE)
-        limit, before = _page_size(request.page_size, 100), _place(request.page_token)
+        limit = _page_size(request.page_size, 100)
+        before = _place(request.page_token)
         within_s = min(FOLLOW_S, budget_s(context.time_remaining)) if request.after_index else 0.0
         until = monotonic() + within_s
         page = await self._sign_ins(search, before, limit, is_own)
@@ -205,7 +208,10 @@ class ConsoleReads(console_pb2_grpc.ConsoleServicer):
     async def _sign_ins(
         self, search: Wanted, before: EventPlace | None, limit: int, is_own: own_users.IsOwn | None
     ) -> EventPage:
-        until, events, missing, newest = monotonic() + SEARCH_S, list[EventRecord](), list[Missing](), 0
+        until = monotonic() + SEARCH_S
+        events = list[EventRecord]()
+        missing = list[Missing]()
+        newest = 0
         while True:
             page = await self._trail.page(search, before, limit, max(0.0, until - monotonic()))
             found = await in_slices(history.sign_ins_among(self._gateway.state, page.events, search.method))
@@ -213,7 +219,8 @@ class ConsoleReads(console_pb2_grpc.ConsoleServicer):
                 await in_slices(history.of_own_users(found, await self._names(found), is_own)) if is_own else found
             )
             missing += page.missing
-            before, newest = page.older, newest or page.newest_index
+            before = page.older
+            newest = newest or page.newest_index
             if len(events) > limit:
                 last = events[limit - 1]
                 return EventPage(events[:limit], last.place, newest, missing, last.at_ms)
@@ -225,7 +232,8 @@ class ConsoleReads(console_pb2_grpc.ConsoleServicer):
         page = await self._trail.page(search, _place(request.page_token), _page_size(request.page_size, 100), SEARCH_S)
         rows = await in_slices(history.change_rows(page.events, await self._names(page.events)))
         if (count := fitting(rows)) < len(rows):
-            last, rows = page.events[count - 1], rows[:count]
+            last = page.events[count - 1]
+            rows = rows[:count]
             page = replace(page, older=last.place, older_ms=last.at_ms)
         return messages.ListChangesResponse(
             changes=rows,
@@ -246,11 +254,13 @@ class ConsoleReads(console_pb2_grpc.ConsoleServicer):
 
     async def _of_users(self, report: reports.OfUsers, after: bytes, limit: int, now_ms: int) -> reports.Page:
         state = self._gateway.state
-        keys, most = traits.users_after(state, after), reports.SCANNED_MAX
+        keys = traits.users_after(state, after)
+        most = reports.SCANNED_MAX
         if (selects := report.selects) is not None and has_console(state):
             await self._refresh()
             found = await in_slices(self._index.first_with(lambda key: selects(state, key, now_ms), after, limit))
-            keys, most = iter(found), limit
+            keys = iter(found)
+            most = limit
         return await in_slices(reports.of_users(state, report, keys, limit, now_ms, most))
 
     async def _ways_in(
@@ -265,8 +275,10 @@ class ConsoleReads(console_pb2_grpc.ConsoleServicer):
         self, request: messages.GetReportRequest, limit: int, context: Context
     ) -> messages.GetReportResponse:
         """The page token is the last row, so that a change between two pages skips nobody."""
-        token, one = decode_page_token(request.page_token, ROW_TOKEN_CHARACTERS_MAX), request.exemption
-        after, columns = tuple(token.split("\0")) if token else (), exemption_report.USER_COLUMNS
+        token = decode_page_token(request.page_token, ROW_TOKEN_CHARACTERS_MAX)
+        one = request.exemption
+        after = tuple(token.split("\0")) if token else ()
+        columns = exemption_report.USER_COLUMNS
         if after and (len(after) != len(columns) or after[0] not in RISKS):
             raise invalid("page_token", "must be the next_page_token of the previous response")
         _, found = await self._ways_in(state := await self._gateway.fresh(context))
@@ -300,7 +312,9 @@ class ConsoleReads(console_pb2_grpc.ConsoleServicer):
         return page
 
     async def GetReport(self, request: messages.GetReportRequest, context: Context) -> messages.GetReportResponse:
-        limit, state, now_ms = _page_size(request.page_size, 100), self._gateway.state, self._wall_ms()
+        limit = _page_size(request.page_size, 100)
+        state = self._gateway.state
+        now_ms = self._wall_ms()
         if request.since_ms < 0 or request.until_ms < 0:
             raise invalid("since_ms" if request.since_ms < 0 else "until_ms", "must not be negative")
         if request.kind == messages.REPORT_KIND_STAFF:

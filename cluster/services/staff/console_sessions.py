@@ -37,7 +37,8 @@ class ConsoleSessions:
             CallError: FAILED_PRECONDITION, the session has ended, or the user has given only a code.
         """
         state = self._gateway.state
-        key, now_ms = expiring.key_of(secret), max(self._wall_ms(), state.position.stamp_ms)
+        key = expiring.key_of(secret)
+        now_ms = max(self._wall_ms(), state.position.stamp_ms)
         try:
             session = staff_console.session_of(state, key, now_ms)
         except Refused as refused:
@@ -56,7 +57,8 @@ class ConsoleSessions:
 
         If that fails, the next call retries.
         """
-        key, session = entered.key, entered.session
+        key = entered.key
+        session = entered.session
         if not staff_console.is_use_due(session, self._wall_ms()) or self._noted.get(key) == session.used_ms:
             return
         if len(self._noted) >= NOTED_MAX:

@@ -55,9 +55,12 @@ def _cause_of(event: EventRecord) -> str | None:
 
 async def uses_in(trail: PagedEvents, since_ms: int, until_ms: int, within_s: float) -> Uses:
     """Count from the newest event on. If the time runs out, the page's `older_ms` says how far that got."""
-    counts, total, began = Counter[tuple[str, Way]](), EventPage((), None), monotonic()
+    counts = Counter[tuple[str, Way]]()
+    total = EventPage((), None)
+    began = monotonic()
     for number, search in enumerate(_SEARCHES, 1):
-        wanted, before = replace(search, since_ms=since_ms, until_ms=until_ms), None
+        wanted = replace(search, since_ms=since_ms, until_ms=until_ms)
+        before = None
         until = began + within_s * number / len(_SEARCHES)
         while True:
             page = await trail.page(wanted, before, _EVENTS_AT_ONCE, max(0.0, until - monotonic()))
@@ -74,7 +77,8 @@ async def uses_in(trail: PagedEvents, since_ms: int, until_ms: int, within_s: fl
 
 def rows_of(side: Side, found: Mapping[str, Mapping[Way, Reach]], uses: Uses) -> Iterator[Cells]:
     """A way that was used in the period has a row even if nobody has it anymore."""
-    rules, order = {each.name: each for each in side.index.rules}, list(CAUSES)
+    rules = {each.name: each for each in side.index.rules}
+    order = list(CAUSES)
     counted = _by_application(side, found, uses)
     for name, ways in found.items():
         for way in sorted({*ways, *counted[name]}, key=lambda each: (order.index(each.cause), each.rule)):

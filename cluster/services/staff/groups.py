@@ -39,7 +39,9 @@ def page_of(
         if source != LOCAL or is_name(name):  # otherwise it is a list, and each part is counted too
             found.setdefault(SourcedGroup.of(text), []).append(_Count(members, name, counts.unenrolled[text]))
         yield
-    known, uses, rules = known_groups.of(state, now_ms), dict[SourcedGroup, set[Use]](), dict[SourcedGroup, int]()
+    known = known_groups.of(state, now_ms)
+    uses = dict[SourcedGroup, set[Use]]()
+    rules = dict[SourcedGroup, int]()
     for written, places in group_uses.in_use(state, now_ms).items():
         for group in _shown_for(state, known, written):
             uses.setdefault(group, set()).update(places)
@@ -56,7 +58,8 @@ def page_of(
         if group not in found:
             page.append(GroupSummary(source=group.source, name=spelling, state=messages.GROUP_STATE_UNUSED))
             continue
-        summary, bits = _summary(state, known, group, found[group]), rules.get(group, 0)
+        summary = _summary(state, known, group, found[group])
+        bits = rules.get(group, 0)
         summary.rule_count = bits.bit_count()
         summary.rules.extend(each.name for each in state.access_rules.rules_of(bits if request.name else 0))
         summary.is_protected = Use.PROTECTION in uses.get(group, ())
@@ -82,7 +85,8 @@ def _first(
 ) -> Generator[None, None, list[tuple[SourcedGroup, str]]]:
     """The first wanted groups in order, each with its spelling in its directory's list, if it has one."""
     first: dict[tuple[str, str], str] = {}  # by name and source
-    start, end = (after.name, after.source), None
+    start = (after.name, after.source)
+    end = None
     for source, names in _batches(state, found, request):
         for name in names:
             if (key := (folded(name), source)) > start and (end is None or key <= end):
@@ -98,7 +102,8 @@ def _batches(
     state: State, found: dict[SourcedGroup, list[_Count]], request: ListGroupsRequest
 ) -> Iterator[tuple[str, list[str]]]:
     """Yield sources with some of their wanted names."""
-    name, text = folded(request.name), fold(request.text)
+    name = folded(request.name)
+    text = fold(request.text)
     for group in found:
         is_wanted = request.source in ("", group.source) and name in ("", group.name) and text in fold(group.name)
         yield group.source, [group.name] * is_wanted
@@ -112,7 +117,9 @@ def _batches(
 
 def _summary(state: State, known: KnownGroups, group: SourcedGroup, counts: list[_Count]) -> GroupSummary:
     """A local group is shown in the spelling that most of its members have."""
-    report, bound, found = known.reports.get(group), known.bound.get(group), known.state_of(state, group)
+    report = known.reports.get(group)
+    bound = known.bound.get(group)
+    found = known.state_of(state, group)
     listed = [each for each in directory_lists.named(state, *group) or () if folded(each) == group.name]
     summary = GroupSummary(
         source=group.source,

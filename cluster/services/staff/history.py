@@ -34,7 +34,8 @@ _REASONS: Final = {name.removeprefix(REASON_PREFIX): value for name, value in au
 
 def sign_ins_wanted(state: State, request: messages.ListSignInsRequest) -> Wanted:
     """Raises CallError (INVALID_ARGUMENT)."""
-    decision, method = choice("decision", authentication.Decision, request.decision, DECISION_PREFIX), ""
+    decision = choice("decision", authentication.Decision, request.decision, DECISION_PREFIX)
+    method = ""
     if request.HasField("method"):
         method = choice("method", authentication.Proof, request.method, "PROOF_") or Proof.NONE.name
     return replace(

@@ -25,7 +25,8 @@ def fraud_reports(
     state: State, now_ms: int, is_own: IsOwn | None
 ) -> Generator[None, None, tuple[list[messages.FraudReport], int]]:
     """Return some of the reports that wait for a review, the latest of them first, and the number of all."""
-    keys, count = list(islice(state.keys_from(FRAUD_REPORTS, b""), FRAUD_REPORTS_MAX)), state.count(FRAUD_REPORTS)
+    keys = list(islice(state.keys_from(FRAUD_REPORTS, b""), FRAUD_REPORTS_MAX))
+    count = state.count(FRAUD_REPORTS)
     if is_own:
         keys = []
         for key in tuple(state.keys_from(FRAUD_REPORTS, b"")):
@@ -69,7 +70,8 @@ class Hours:
 
     def refresh(self, state: State, now_ms: int) -> Generator[None, None, dict[int, _Hour]]:
         """Return the counts by hour, oldest first."""
-        found, stamp_ms = {}, state.position.stamp_ms
+        found = {}
+        stamp_ms = state.position.stamp_ms
         for hour_ms in tallies.hours_kept(max(now_ms, stamp_ms)):
             found[hour_ms] = self._past.get(hour_ms) or self._counted(state, hour_ms)
             yield
@@ -86,7 +88,8 @@ class Hours:
         self, state: State, since_ms: int, now_ms: int, applications: Collection[str] = ()
     ) -> Generator[None, None, messages.GetOverviewResponse]:
         """Return the overview's figures of sign-ins, as GetOverviewRequest describes them."""
-        hours, names = list((yield from self.refresh(state, now_ms)).items()), {*map(str.casefold, applications)}
+        hours = list((yield from self.refresh(state, now_ms)).items())
+        names = {*map(str.casefold, applications)}
         answer = messages.GetOverviewResponse(now_ms=now_ms, counted_since_ms=tallies.counted_since_ms(state, now_ms))
         total = Counter[_Key]()
         for hour_ms, whole in hours if since_ms else hours[-tallies.RECENT_HOURS :]:
@@ -105,14 +108,16 @@ class Hours:
 
 
 def _in_detail(hour_ms: int, counts: Mapping[_Key, int], applications_max: int) -> messages.HourOfSignIns:
-    reasons, proofs = Counter[int](), Counter[int]()
+    reasons = Counter[int]()
+    proofs = Counter[int]()
     applications: dict[str, list[int]] = defaultdict(lambda: [0, 0])
     for (reason, proof, application), number in counts.items():
         accepted = reason in ACCEPTANCES
         (proofs if accepted else reasons)[proof if accepted else reason] += number
         applications[application][accepted] += number
     ordered = sorted(applications, key=lambda name: (not name, -sum(applications[name]), name))
-    shown, others = ordered[:applications_max], ordered[applications_max:]
+    shown = ordered[:applications_max]
+    others = ordered[applications_max:]
     rest = [sum(applications[name][place] for name in others) for place in (0, 1)]
     named = [(name, applications[name]) for name in shown] + ([("", rest)] if any(rest) else [])
     return messages.HourOfSignIns(

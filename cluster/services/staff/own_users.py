@@ -45,7 +45,8 @@ def limit(response: object, is_own: IsOwn) -> Generator[None, None, None]:
         case console.FindPeopleResponse():
             for user in response.people:
                 if not is_own(user.user_id):
-                    user.signed_in_ms, user.sign_ins_hidden = 0, True
+                    user.signed_in_ms = 0
+                    user.sign_ins_hidden = True
                 yield
         case console.ExplainPersonResponse() if not is_own(response.user.user_id):
             _limit_explanation(response)

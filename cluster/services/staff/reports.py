@@ -177,7 +177,8 @@ def of_staff(state: State, now_ms: int) -> Generator[None, None, list[Cells]]:
     """Return the rows for users with a role, then for certificates. There are at most a few thousand."""
     rows: list[Cells] = []
     for key in tuple(state.keys(STAFF)):
-        staff, user = state.read(STAFF, key), state.read(USERS, key)
+        staff = state.read(STAFF, key)
+        user = state.read(USERS, key)
         if staff is not None and user is not None:
             status = "enabled" if user.enabled else "disabled"
             name = user_reads.get_details(state, key.decode()).display_name

@@ -67,7 +67,13 @@ _BLANKS: Final = re.compile(r"[ ()/.-]")
 _UMLAUTS: Final = str.maketrans({"ä": "ae", "ö": "oe", "ü": "ue"})
 _STROKES: Final = str.maketrans("øłđı", "oldi")  # letters that Unicode does not decompose
 # The flags of a user, as bits of a byte. _BARE means that the user has no active device.
-_DISABLED, _BARE, _CALLS, _TEXTS, _SIGNED_IN, _INVITED, _WITH_PIN = 1, 2, 4, 8, 16, 32, 64
+_DISABLED = 1
+_BARE = 2
+_CALLS = 4
+_TEXTS = 8
+_SIGNED_IN = 16
+_INVITED = 32
+_WITH_PIN = 64
 _PINS_REQUIRED: Final = 128  # a flag of the cluster, used with _CALLS and _TEXTS: see _set_up
 _BY_METHOD: Final = {Method.PHONE_CALL: _CALLS, Method.TEXT_MESSAGE: _TEXTS}
 LOCKED: Final = console.PERSON_STATE_LOCKED
@@ -181,7 +187,8 @@ class _Part(NamedTuple):
             rows = self.groups.encode().lower().split(b"\n")
             places = [at for at in places if exact in rows[at]]
         elif search.group:
-            wanted_group, lines = fold(f"\t{LOCAL}:{search.group}\t"), fold(self.groups).split("\n")
+            wanted_group = fold(f"\t{LOCAL}:{search.group}\t")
+            lines = fold(self.groups).split("\n")
             places = [at for at in places if wanted_group in lines[at]]
         return tuple(map(self.keys.__getitem__, places))
 
@@ -230,7 +237,8 @@ class _Places:
         self._parts: dict[tuple[str, ...], int] = {}
 
     def add(self, number: int, texts: str) -> None:
-        parts, bit = self._parts, 1 << number
+        parts = self._parts
+        bit = 1 << number
         for three in set(zip(texts, texts[1:], texts[2:], strict=False)):
             parts[three] = parts.get(three, 0) | bit
 
@@ -286,7 +294,8 @@ class UserIndex:
                 yield
         for number, keys in changed.items():
             yield from self._read(state, number, keys)
-        self._seen, self._directories = pieces, directories
+        self._seen = pieces
+        self._directories = directories
 
     def _note_attempt(self, state: State, key: bytes) -> None:
         """Update a user after a sign-in attempt, the most frequent change. Only the first acceptance changes a flag."""
@@ -298,7 +307,8 @@ class UserIndex:
 
     def _read(self, state: State, number: int, keys: set[bytes]) -> Steps:
         """Reindex these users of a part."""
-        users, new = self._parts[number].users(), list[str]()
+        users = self._parts[number].users()
+        new = list[str]()
         for count, key in enumerate(keys):
             if count % USERS_A_STEP == 0:
                 yield
@@ -378,10 +388,13 @@ class UserIndex:
 
     def find(self, state: State, search: Wanted, after: str, limit: int, now_ms: int) -> Generator[None, None, Found]:
         """Up to `limit` users whose ids come after `after`."""
-        begin, best, total = after.encode(), list[bytes](), 0
+        begin = after.encode()
+        best = list[bytes]()
+        total = 0
         if not any(search):
             keys = (key for key in state.keys_from(USERS, begin) if key != begin)
-            best, total = list(islice(keys, limit + 1)), state.count(USERS)
+            best = list(islice(keys, limit + 1))
+            total = state.count(USERS)
         else:
             for matching in self._matching(state, search, now_ms):
                 total += len(matching)
@@ -447,7 +460,8 @@ class UserIndex:
         self, holds: Callable[[bytes], bool], after: bytes, limit: int
     ) -> Generator[None, None, list[bytes]]:
         """Return the first keys after `after` for which a condition holds. It is tested once for equal devices."""
-        verdicts, found = dict[Hashable, bool](), list[bytes]()
+        verdicts = dict[Hashable, bool]()
+        found = list[bytes]()
         for part in self._parts:
             alike = [each.devices for each in part.traits]
             for each in set(alike).difference(verdicts):

@@ -71,7 +71,8 @@ def explained(gateway: StateGateway, user_id: str, now_ms: int, *, has_quorum: b
     user = user_reads.get_user(state, user_id, now_ms)
     if user is None:
         return answer
-    tokens, tries = token_reads.list_tokens(state, user_id) or (), sign_in_reads.history(state, user_id)
+    tokens = token_reads.list_tokens(state, user_id) or ()
+    tries = sign_in_reads.history(state, user_id)
     answer.user.CopyFrom(with_block(user_message(user), state, now_ms))
     answer.tokens.extend(map(token_message, tokens))
     answer.attempts.extend(map(attempt_message, tries))
@@ -130,7 +131,8 @@ def _phones(state: State, user_id: str, tries: Sequence[AttemptView]) -> Iterato
 
 def _mails(state: State, user_id: str) -> Iterator[people_pb2.Mail]:
     for mail_id in state.read(USER_MAILS, user_id.encode()) or ():
-        waiting, failed = state.read(MAILS, mail_id), state.read(MAILS_FAILED, mail_id)
+        waiting = state.read(MAILS, mail_id)
+        failed = state.read(MAILS_FAILED, mail_id)
         if (mail := waiting or failed) is not None:
             yield mail_message(mail_id, mail, failed=failed is not None)
 
@@ -147,7 +149,8 @@ def _may(gateway: StateGateway, command: Command, generated: bytes = b"") -> Cod
 def _allowed(gateway: StateGateway, user: UserView, tokens: Sequence[TokenView]) -> list[Remedy]:
     """Return the actions that would succeed, or that lack only input such as a code. Nothing is changed."""
     may = partial(_may, gateway)
-    user_id, token_id = user.user_id, tokens[0].token_id if tokens else ""
+    user_id = user.user_id
+    token_id = tokens[0].token_id if tokens else ""
     state = gateway.state
     is_for_pin = links.needed(state, user_id.encode(), state.position.stamp_ms) is MailKind.CHOOSE_PIN
     exact = {

@@ -125,7 +125,8 @@ class Passkeys:
 
     def plugin_options(self, user_id: str, access: AccessContext) -> str:
         """Return options that list the user's passkeys for a plug-in, or an empty string if none works there."""
-        state, place = self._gateway.state, msgspec.structs.replace(access, key=folded(access.key))
+        state = self._gateway.state
+        place = msgspec.structs.replace(access, key=folded(access.key))
         if not place.password or state.packed(PLUGIN_ORIGINS, place.key.encode()) is None:
             return ""
         rule = enforcement.verdict_at(state, state.access_rules, place, user_id, state.position.stamp_ms).rule
@@ -186,7 +187,9 @@ class Passkeys:
 
         Raises INVALID_ARGUMENT if it is malformed.
         """
-        state, in_app, application = self._gateway.state, role is Role.RELAY, folded(origin.access.key)
+        state = self._gateway.state
+        in_app = role is Role.RELAY
+        application = folded(origin.access.key)
         plugin = state.read(PLUGIN_ORIGINS, application.encode()) if role is Role.FRONTEND else None
         server = self._server(in_app=in_app, in_console=role is Role.CONSOLE, plugin=plugin)
         parsed = _parsed(text)
@@ -218,7 +221,8 @@ class Passkeys:
         self, text: str, token: Token, signed: tuple[str, str, str], origin: Origin
     ) -> PasskeyFacts:
         """Check whether this device has signed an approval. `signed` has the arguments of `approval_challenge`."""
-        server, parsed = self._server(in_app=True), _parsed(text)
+        server = self._server(in_app=True)
+        parsed = _parsed(text)
 
         def work() -> PasskeyFacts:
             response = AuthenticationResponse.from_dict(parsed)
@@ -236,7 +240,8 @@ class Passkeys:
 
         `session` is the session for which the options were created, or in the app the digest of the activation code.
         """
-        server, domain = self._server(in_app=in_app), self._gateway.state.settings.passkey_domain
+        server = self._server(in_app=in_app)
+        domain = self._gateway.state.settings.passkey_domain
         parsed = _parsed(text)
 
         def work() -> NewPasskey | None:
@@ -291,7 +296,8 @@ class Passkeys:
 
     def _is_own(self, challenge: bytes, purpose: bytes) -> bool:
         """Return whether a node of this cluster created the challenge for this purpose, since the last restore."""
-        head, mac = challenge[:-_MAC_BYTES], challenge[-_MAC_BYTES:]
+        head = challenge[:-_MAC_BYTES]
+        mac = challenge[-_MAC_BYTES:]
         return len(challenge) == _CHALLENGE_BYTES and compare_digest(mac, _mac(self._gateway.state, head, purpose))
 
 

@@ -87,7 +87,8 @@ class TokenAdministration(administration_pb2_grpc.AdministrationServicer):
         return answer
 
     def _token_command(self, token: messages.AddTokenRequest) -> PutToken:
-        command, staff = put_token_command(token), client_prefix(self._gateway.state.identity.cluster_id) + STAFF_USER
+        command = put_token_command(token)
+        staff = client_prefix(self._gateway.state.identity.cluster_id) + STAFF_USER
         return ImportToken(**asdict(command)) if current_caller().identity.startswith(staff) else command
 
     def _result(self, command: PutToken, result: Result, token_id: str) -> messages.TokenResult:

@@ -44,7 +44,8 @@ class AccountAdministration(administration_pb2_grpc.AdministrationServicer):
     async def ShowLink(self, request: messages.ShowLinkRequest, context: Context) -> messages.ShowLinkResponse:
         user_id = fields.user_id(request.user_id)
         result = await self._gateway.change(ShowLink(user_id, request.for_staff), request.request_id, context)
-        state, key = self._gateway.state, ShowLink.ANSWER.of(result)
+        state = self._gateway.state
+        key = ShowLink.ANSWER.of(result)
         link = state.read(LINKS, key)
         if link is None:
             raise CallError(ErrorKind.CODES_REPLACED)
@@ -113,7 +114,8 @@ def _approvals(state: State, keys: list[bytes]) -> Generator[None, None, list[me
     found: list[messages.Approvals] = []
     for key in keys:
         rules = enforcement.rules_for(state, state.access_rules, key.decode(), state.position.stamp_ms)
-        token_ids, waiting = staff_approvals.unapproved(state, key, rules), state.read(WAITING_CHANGES, key)
+        token_ids = staff_approvals.unapproved(state, key, rules)
+        waiting = state.read(WAITING_CHANGES, key)
         if token_ids or waiting is not None:
             found.append(messages.Approvals(user_id=key.decode(), token_ids=token_ids))
         if waiting is not None:

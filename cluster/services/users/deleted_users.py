@@ -53,7 +53,8 @@ class DeletedUserAdministration(administration_pb2_grpc.AdministrationServicer):
         command = RestoreUser(fields.user_id(request.user_id), bytes.fromhex(request.permanent_id))
         result = await self._gateway.change(command, request.request_id, context)
         state = self._gateway.state
-        user, details = state.read(USERS, command.user_id.encode()), get_details(state, command.user_id)
+        user = state.read(USERS, command.user_id.encode())
+        details = get_details(state, command.user_id)
         return messages.RestoreUserResponse(
             enabled=user is not None and user.enabled,
             awaits_directory=bool(details.left_ms) and ENABLED not in details.overrides,
@@ -63,7 +64,8 @@ class DeletedUserAdministration(administration_pb2_grpc.AdministrationServicer):
 
 
 def _message(state: State, key: bytes) -> messages.DeletedUser:
-    deleted, deleted_ms = state.read(DELETED_USERS, key), deleted_users.deleted_ms(key)
+    deleted = state.read(DELETED_USERS, key)
+    deleted_ms = deleted_users.deleted_ms(key)
     assert deleted is not None, "every key has a record"
     return messages.DeletedUser(
         user_id=deleted.user_id,

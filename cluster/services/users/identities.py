@@ -94,7 +94,8 @@ class IdentityAuthentication(authentication_pb2_grpc.AuthenticationServicer):
     async def IsUserActive(
         self, request: messages.IsUserActiveRequest, context: Context
     ) -> messages.IsUserActiveResponse:
-        user_id, state = fields.user_id(request.user_id), await self._gateway.fresh(context)
+        user_id = fields.user_id(request.user_id)
+        state = await self._gateway.fresh(context)
         is_same = request.permanent_id in {"", identities.permanent_id(state, user_id).hex()}
         is_current = request.generation in {0, forgetting.generation(state, user_id)}
         return messages.IsUserActiveResponse(
@@ -123,7 +124,8 @@ class IdentityAdministration(administration_pb2_grpc.AdministrationServicer):
         if state.identity.command_version >= features.PERMANENT_IDS:
             answer.permanent_id = identities.permanent_id(state, user_id).hex()
         if (binding := state.read(BINDINGS, user_id.encode())) is not None:
-            answer.account, answer.bound_ms = binding.account, binding.bound_ms
+            answer.account = binding.account
+            answer.bound_ms = binding.bound_ms
         return answer
 
     async def ReleaseAccount(
@@ -143,10 +145,8 @@ class IdentityAdministration(administration_pb2_grpc.AdministrationServicer):
         self, request: messages.ReportAccountsRequest, context: Context
     ) -> messages.ReportAccountsResponse:
         """A connector reports all unmatched users in each run, so only those for whom something changes are logged."""
-        lease, epoch = (
-            fields.lease_name(request.lease),
-            fields.within("epoch", request.epoch, 1, limits.LEASE_EPOCH_MAX),
-        )
+        lease = fields.lease_name(request.lease)
+        epoch = fields.within("epoch", request.epoch, 1, limits.LEASE_EPOCH_MAX)
         if len(request.accounts) > ACCOUNTS_REPORTED_MAX or not set(request.accounts.values()) <= set(AccountState):
             raise invalid("accounts", f"must have at most {ACCOUNTS_REPORTED_MAX} entries, with values of AccountState")
         accounts = sorted((fields.user_id(name), AccountState(found)) for name, found in request.accounts.items())
@@ -202,7 +202,8 @@ def checked_groups(groups: Sequence[str], command_version: int) -> tuple[str, ..
 
 
 def claims_message(state: State, user_id: str, groups: Sequence[str]) -> messages.GetClaimsResponse:
-    now_ms, details = state.position.stamp_ms, get_details(state, user_id)
+    now_ms = state.position.stamp_ms
+    details = get_details(state, user_id)
     found = {each: membership(state, SourcedGroup.of(each), user_id, now_ms, Purpose.CLAIM) for each in groups}
     return messages.GetClaimsResponse(
         signed_in=True,

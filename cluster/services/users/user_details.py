@@ -401,7 +401,8 @@ def detail_values(details: messages.Person) -> tuple[tuple[str, str], ...]:
 
 def _taken_message(state: State, key: bytes, mail: Mail) -> messages.Mail:
     """Return an email with its secrets, and with what its text says about the user."""
-    message, user_key = mail_message(key, mail), mail.user_id.encode()
+    message = mail_message(key, mail)
+    user_key = mail.user_id.encode()
     details = user_reads.get_details(state, mail.user_id)
     message.pin, message.codes_alone = mail.pin, state.settings.oath_pin != OathPin.REQUIRED
     if mail.link:

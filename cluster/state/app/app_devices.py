@@ -221,7 +221,8 @@ def parts_of(secret: bytes) -> Visit:
 
 def device_of(reads: Reads, token_id: str, visit: bytes) -> tuple[Token, AppDevice]:
     """Return the device with this visit secret. FAILED_PRECONDITION: `visit_over`, also if the device is disabled."""
-    token, device = reads.read(TOKENS, token_id.encode()), reads.read(APP_DEVICES, token_id.encode())
+    token = reads.read(TOKENS, token_id.encode())
+    device = reads.read(APP_DEVICES, token_id.encode())
     if token is None or device is None or token.status is not TokenStatus.ACTIVE:
         raise Refused(Code.FAILED_PRECONDITION, "visit_over")
     if not compare_digest(device.visit, visit):
@@ -233,7 +234,8 @@ def device_of(reads: Reads, token_id: str, visit: bytes) -> tuple[Token, AppDevi
 def open_visit(transaction: Transaction, command: OpenVisit, context: Context) -> Result:
     """Give the device another visit secret. The reason is ACCEPTED, or why the passkey is refused."""
     key = command.token_id.encode()
-    token, device = transaction.read(TOKENS, key), transaction.read(APP_DEVICES, key)
+    token = transaction.read(TOKENS, key)
+    device = transaction.read(APP_DEVICES, key)
     if token is None or device is None:
         return Result(Code.OK, Reason.NO_TOKEN)
     facts = facts_of(context)

@@ -50,7 +50,8 @@ def answer_question(transaction: Transaction, command: AnswerQuestion, context: 
     if command.answer is not Answer.APPROVE:
         return take(transaction, given, token, context)
     facts = app_devices.facts_of(context)
-    signed, copied = facts.right and facts.credential == digest_of(token.secret), app_devices.is_copied(device, facts)
+    signed = facts.right and facts.credential == digest_of(token.secret)
+    copied = app_devices.is_copied(device, facts)
     if signed and facts.signatures > device.signatures:
         transaction.write(APP_DEVICES, command.token_id.encode(), replace(device, signatures=facts.signatures))
     return take(transaction, given._replace(signed=signed, copied=copied), token, context)
@@ -80,7 +81,8 @@ def take(transaction: Transaction, given: Given, token: Token, context: Context)
 
 
 def _decided(transaction: Transaction, given: Given, challenge: Challenge, token: Token, context: Context) -> Result:
-    outcome, is_right = _OUTCOMES[given.answer], _is_right(challenge, given.number)
+    outcome = _OUTCOMES[given.answer]
+    is_right = _is_right(challenge, given.number)
     event = event_of(challenge.state, outcome, right=is_right, tries=0, phones_left=False)
     state, effect = step(challenge.state, event)
     is_mistyped = given.answer is Answer.APPROVE and not is_right

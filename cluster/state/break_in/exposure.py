@@ -49,7 +49,8 @@ def is_old(break_in: BreakIn, at_ms: int) -> bool:
 
 
 def recovery_of(reads: Reads, key: bytes) -> Recovery:
-    stamp, found = stamp_of(reads), reads.read(RECOVERIES, key)
+    stamp = stamp_of(reads)
+    found = reads.read(RECOVERIES, key)
     return found if found and found.stamp == stamp else Recovery(stamp)
 
 
@@ -128,7 +129,8 @@ def is_exposed_proof(reads: Reads, key: bytes, token_id: str, now_ms: int) -> bo
 
 def trust(transaction: Transaction, key: bytes, names: Iterable[str], now_ms: int) -> None:
     """Take these items off the user's list, and forget those that the user no longer has."""
-    own, user = recovery_of(transaction, key), transaction.read(USERS, key)
+    own = recovery_of(transaction, key)
+    user = transaction.read(USERS, key)
     present = {each.name for each in _candidates(transaction, key, now_ms)}.union(user.token_ids if user else ())
     if (trusted := tuple(sorted(present & {*own.trusted, *names}))) != own.trusted:
         transaction.write(RECOVERIES, key, replace(own, trusted=trusted))

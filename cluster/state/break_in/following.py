@@ -72,7 +72,8 @@ def _trust_addresses(before: Reads, transaction: Transaction, command: Command, 
 def _trust_pins(before: Reads, transaction: Transaction, command: Command, result: Result, context: Context) -> None:
     """A PIN is not new if it was imported, or if the intruder could have chosen it with an exposed code."""
     for key in _written(transaction, PINS):
-        pin, earlier = transaction.read(PINS, key), (before.read(PINS, each) for each in _earlier_keys(command, key))
+        pin = transaction.read(PINS, key)
+        earlier = (before.read(PINS, each) for each in _earlier_keys(command, key))
         if pin is None or pin.imported or any(each and each.version == pin.version for each in earlier):
             continue
         if not (
@@ -93,9 +94,11 @@ def _follow_mail(before: Reads, transaction: Transaction, command: Command, cont
 
 def _follow_methods(before: Reads, transaction: Transaction, command: Command, context: Context) -> list[Event]:
     """A user who has got a new method needs no link anymore, and no exposed device."""
-    users, stamp = [], exposure.stamp_of(before)
+    users = []
+    stamp = exposure.stamp_of(before)
     for key in _written(transaction, TOKENS):
-        old, new = before.read(TOKENS, key), transaction.read(TOKENS, key)
+        old = before.read(TOKENS, key)
+        new = transaction.read(TOKENS, key)
         was_unusable = old is None or old.status is TokenStatus.PENDING or not old.user_id
         if was_unusable and new and new.status is TokenStatus.ACTIVE and new.created_ms > stamp:
             users.append(new.user_id)

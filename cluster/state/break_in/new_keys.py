@@ -97,13 +97,15 @@ def note_known_kek(transaction: Transaction, command: Command, result: Result, c
 
 def may_hand_out_kek(reads: Reads) -> bool:
     """Whether a node that has joined may get the key. Repeating an earlier join must not yield one that is new."""
-    break_in, kek_id = reads.read(BREAK_IN, SINGLE), key_rotation.rotation(reads).kek_id
+    break_in = reads.read(BREAK_IN, SINGLE)
+    kek_id = key_rotation.rotation(reads).kek_id
     return break_in is None or break_in.keys_ms > 0 or not kek_id or site_secrets.is_noted(reads, kek_id.encode())
 
 
 def follow(transaction: Transaction, break_in: BreakIn, result: Result, context: Context) -> None:
     """Note what a command has done to the stolen keys. FAILED_PRECONDITION: `kek_exposed`, `break_in_open`."""
-    kinds, rotation = {each.kind for each in result.events}, key_rotation.rotation(transaction)
+    kinds = {each.kind for each in result.events}
+    rotation = key_rotation.rotation(transaction)
     has_new_authority = (ISSUING_KEY.name, SINGLE) in transaction.writes
     if "kek_exchanged" in kinds and rotation.asked_ms >= break_in.recorded_ms:
         transaction.write(BREAK_IN, SINGLE, replace(break_in, has_new_kek=True))

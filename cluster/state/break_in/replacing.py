@@ -56,13 +56,15 @@ def replace_exposed(transaction: Transaction, command: ReplaceExposed, context: 
 
 
 def _of_user(transaction: Transaction, command: ReplaceExposed, context: Context) -> tuple[Outcome, list[Event]]:
-    user_id, key = command.user_id, command.user_id.encode()
+    user_id = command.user_id
+    key = command.user_id.encode()
     items = chosen(exposure.of_user(transaction, key, context.now_ms), command.also)
     if not items:
         return Outcome.NOTHING, []
     if Also.STAFF not in command.also and protection.is_protected(transaction, user_id):
         return Outcome.STAFF, []
-    names, own = [each.name for each in items], exposure.recovery_of(transaction, key)
+    names = [each.name for each in items]
+    own = exposure.recovery_of(transaction, key)
     own = replace(own, needs_link=own.needs_link or bool(context.generated))
     loses_pin = any(each.kind is Kind.PINS for each in items) and links.needs_pin(transaction, key)
     wants_link = existing_user(transaction, user_id).enabled and (own.needs_link or loses_pin)
@@ -79,7 +81,8 @@ def _of_user(transaction: Transaction, command: ReplaceExposed, context: Context
     transaction.write(RECOVERIES, key, replace(own, retiring=tuple(sorted(later))))
     events = retire(transaction, user_id, [each for each in names if each not in later], context)
     events += outbox.withhold_links(transaction, user_id, context)  # each further email would end the earlier link
-    kind, details = links.needed(transaction, key, context.now_ms), transaction.read(USER_DETAILS, key) or NOBODY
+    kind = links.needed(transaction, key, context.now_ms)
+    details = transaction.read(USER_DETAILS, key) or NOBODY
     assert kind is not None, "the user lacks a method or a PIN"
     outbox.put(transaction, kind, user_id, details.mail, details.language, context)
     return Outcome.LINK, [*events, context.event("enrolment_requested", user_id)]
@@ -87,7 +90,8 @@ def _of_user(transaction: Transaction, command: ReplaceExposed, context: Context
 
 def _obstacle(reads: Reads, key: bytes, context: Context) -> Outcome | None:
     """Why no setup link would reach the user. Without a site file, the services are run by hand and are unknown."""
-    address, services = (reads.read(USER_DETAILS, key) or NOBODY).mail, set(reads.keys(NEEDS))
+    address = (reads.read(USER_DETAILS, key) or NOBODY).mail
+    services = set(reads.keys(NEEDS))
     if not context.rules.own.enrolment or (services and not {b"mail", b"portal"} <= services):
         return Outcome.NO_LINKS
     if not address:
@@ -107,7 +111,8 @@ def _setup_emails(reads: Reads, key: bytes, table: Table[Mail]) -> list[Mail]:
 
 def retire(transaction: Transaction, user_id: str, names: Iterable[str], context: Context) -> list[Event]:
     """Delete those of the named secrets that the user still has. The events end the user's sessions."""
-    key, events = user_id.encode(), []
+    key = user_id.encode()
+    events = []
     for name in names:
         if name == RECOVERY_CODE:
             working_factors.mark_enrolled(transaction, key)  # they may have been the user's only method
@@ -130,10 +135,12 @@ def _of_deleted(
     deleted = transaction.read(DELETED_USERS, command.deleted)
     if deleted is None or not (items := chosen(exposure.of_deleted(break_in, deleted), command.also)):
         return Outcome.NOTHING, []
-    kinds, names = {each.kind for each in items}, {each.name for each in items}
+    kinds = {each.kind for each in items}
+    names = {each.name for each in items}
     user = deleted_users.record_of(deleted, USERS)
     if Kind.RECOVERY_CODES in kinds:
-        deleted, user = deleted_users.without_recovery_codes(deleted), user and replace(user, had_token=True)
+        deleted = deleted_users.without_recovery_codes(deleted)
+        user = user and replace(user, had_token=True)
     records = dict(deleted.records) | ({USERS.name: USERS.encode(user)} if user else {})
     if Kind.PINS in kinds:
         del records[PINS.name]

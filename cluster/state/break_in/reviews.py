@@ -88,7 +88,8 @@ def version_of(reads: Reads, kind: Kind) -> str:
 
 
 def _confirm(transaction: Transaction, command: ChangeBreakIn, context: Context) -> Result:
-    break_in, kind = with_new_keys(transaction), command.kind
+    break_in = with_new_keys(transaction)
+    kind = command.kind
     if kind is None or kind not in (*REVIEWED_AS_A_WHOLE, *REVIEWED_BY_USER):
         raise Refused(Code.INVALID_ARGUMENT, "kind")
     if len(command.entries) > ENTRIES_MAX:

@@ -182,8 +182,10 @@ def _record(
     transaction: Transaction, command: FinishSignIn, verdict: Verdict, application: str, context: Context
 ) -> tuple[Event, ...]:
     """A session's silent use is recorded once for each application, and displaces nothing in the user's history."""
-    key, factor = command.user_id.encode(), _accepted_factor(transaction, command, context)
-    is_silent, token_id = command.first is FirstProof.SESSION and _is_by_session(command), _token_id(command, factor)
+    key = command.user_id.encode()
+    factor = _accepted_factor(transaction, command, context)
+    is_silent = command.first is FirstProof.SESSION and _is_by_session(command)
+    token_id = _token_id(command, factor)
     finished = transaction.read(FINISHED, key) or ()
     if command.sign_in_id in finished:
         return ()

@@ -56,7 +56,8 @@ def sign_out(transaction: Transaction, user_id: str, ended: Sequence[SpentSessio
         for application in each.applications:
             queue.put_sign_out(transaction, user_id, application, bytes.fromhex(each.index_at(application)), context)
     own = sessions_of(transaction, user_id)
-    live, spent = (e for e in own.sessions if e.as_spent not in ended), (e for e in own.spent if e not in ended)
+    live = (e for e in own.sessions if e.as_spent not in ended)
+    spent = (e for e in own.spent if e not in ended)
     transaction.write(WEB_SESSIONS, user_id.encode(), replace(own, sessions=tuple(live), spent=tuple(spent)))
 
 

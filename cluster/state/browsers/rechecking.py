@@ -37,7 +37,8 @@ def recheck_sign_in(transaction: Transaction, command: RecheckSignIn, context: C
 
 def is_on_record(reads: Reads, command: RecheckSignIn, rule: Rule | None, created_ms: int, context: Context) -> bool:
     """Whether the caller's sign-in is among the user's recent attempts, and nothing was revoked after it."""
-    key, now_ms = command.user_id.encode(), context.now_ms
+    key = command.user_id.encode()
+    now_ms = context.now_ms
     earliest_ms = now_ms - RECHECK_WITHIN_MS
     # After a restore with an earlier clock, these times may lie in the future.
     revoked_ms = max(each if each <= now_ms else 0 for each in (created_ms, reads.read(REVOKED, key) or 0))

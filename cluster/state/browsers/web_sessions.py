@@ -97,7 +97,8 @@ def use_session(transaction: Transaction, command: UseWebSession, context: Conte
 
 def _names(reads: Reads, user_id: str) -> set[str]:
     """How an application may refer to this user. An email address that is also a user name means that user."""
-    email, permanent_id = claims.email_of(reads, user_id).casefold(), identities.permanent_id(reads, user_id).hex()
+    email = claims.email_of(reads, user_id).casefold()
+    permanent_id = identities.permanent_id(reads, user_id).hex()
     return {user_id.casefold(), permanent_id, *[email] * (reads.packed(USERS, email.encode()) is None)}
 
 
@@ -138,7 +139,8 @@ def _shows_password_changes(
     transaction: Transaction, command: FinishWithSession, application: str, context: Context
 ) -> bool:
     """Whether the directory shows password changes. This is also recorded for the application's and the user's page."""
-    key, is_shown = application.encode(), command.password_ms > 0
+    key = application.encode()
+    is_shown = command.password_ms > 0
     if not is_shown and transaction.count(WITHOUT_SESSIONS) < APPLICATIONS_MAX:
         transaction.write(WITHOUT_SESSIONS, key, context.now_ms)
     elif is_shown and transaction.packed(WITHOUT_SESSIONS, key) is not None:
@@ -198,7 +200,8 @@ def end_session(transaction: Transaction, command: EndWebSession, context: Conte
     """The answer is 1 if the session stays, because neither the user nor its application has asked for this."""
     own = forgetting.web_sessions(transaction, command.user_id, context.now_ms)
     session = next((each for each in own if compare_digest(each.digest, command.digest)), None)
-    user_id, ended = command.user_id, [session.as_spent] if session else []
+    user_id = command.user_id
+    ended = [session.as_spent] if session else []
     if context.command_version >= features.SPENT_SESSIONS and command.cause is EndCause.SIGNED_OUT:
         user_id, ended = _of_cookie(transaction, command)
     reachable = {each.application for each in signed_in.of(transaction, user_id.encode()).signed_in}

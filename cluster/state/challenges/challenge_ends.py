@@ -62,10 +62,8 @@ def verdict_of(reads: Reads, challenge: Challenge, context: Context) -> Verdict:
 
 def decision_event(reads: Reads, challenge: Challenge, context: Context, challenge_id: bytes) -> Event:
     """The event for the end of a challenge, with the name of the access rule that matches it."""
-    event, verdict = (
-        event_of(challenge, "challenge_ended", context, challenge_id),
-        verdict_of(reads, challenge, context),
-    )
+    event = event_of(challenge, "challenge_ended", context, challenge_id)
+    verdict = verdict_of(reads, challenge, context)
     if rule := enforcement.as_written(verdict.rule):
         event = enforcement.with_rule(event, rule, verdict.revision)
     return tallies.as_step(event) if challenge.on_page else event

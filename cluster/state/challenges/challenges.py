@@ -202,7 +202,8 @@ def verify_caller(transaction: Transaction, command: VerifyCaller, context: Cont
     The helpdesk sees the code of the text message, so that challenge belongs to no user, and `Verify` rejects the code.
     An approval request needs the number that the helpdesk reads out, and yields to the user's sign-ins.
     """
-    key, facts = command.user_id.encode(), _facts_of(context)
+    key = command.user_id.encode()
+    facts = _facts_of(context)
     if transaction.packed(USERS, key) is None:
         raise Refused(Code.NOT_FOUND, "user_id")
     details = transaction.read(USER_DETAILS, key) or NOBODY
@@ -310,7 +311,8 @@ def _place_of(command: BeginChallenge, context: Context) -> AccessContext:
 
 def objection(reads: Reads, challenge: Challenge, context: Context) -> Reason:
     """Why a confirmation no longer signs the user in, since the account or the access rules have changed; or NONE."""
-    key, rule = challenge.user_id.encode(), verdict_of(reads, challenge, context).rule
+    key = challenge.user_id.encode()
+    rule = verdict_of(reads, challenge, context).rule
     reason = barred(reads, key, challenge.application, context, after_password=challenge.place.password)
     if reason := reason or enforcement.refusal(rule, PROOF_OF[challenge.method]):
         return reason
@@ -347,7 +349,8 @@ def _check_limits(
     apart: bool,
 ) -> None:
     """Raises Rejected if the user has refused too many challenges, or a portal has begun too many."""
-    now_ms, limits = context.now_ms, context.rules.phones
+    now_ms = context.now_ms
+    limits = context.rules.phones
     if now_ms < rate_limits.paused_until_ms(own, limits):
         raise Rejected(Reason.PAUSED)
     if apart and rate_limits.is_paused_apart(transaction, command.user_id, now_ms, limits):
@@ -389,7 +392,8 @@ def _check_pin(
     If oath_pin is required, the PIN also precedes an SMS code that is typed at the screen, as it does any other code.
     """
     key = command.user_id.encode()
-    at_portal, counted = _is_of_portal(command, context), _choose_failure_table(command.application, context)
+    at_portal = _is_of_portal(command, context)
+    counted = _choose_failure_table(command.application, context)
     has_password = context.now_ms < sessions.access_of(transaction, command.user_id).password_ms + PASSWORD_MS
     after_password = has_password if at_portal else context.access.password
     is_long_locked = attempts.lock_of(
@@ -507,12 +511,14 @@ def _started(
     transaction: Transaction, wanted: _Wanted, facts: BeginFacts, context: Context, code: Challenge | None = None
 ) -> tuple[bytes, tuple[Event, ...]]:
     """Store a new challenge, and return its id and events. `code` is an earlier challenge whose SMS code is kept."""
-    now_ms, method = context.now_ms, wanted.method
+    now_ms = context.now_ms
+    method = wanted.method
     make_room(transaction, context, facts.random[: ID_BYTES - MINUTE_BYTES])
     if not has_room(transaction, context, is_minor=wanted.apart):
         raise Refused(Code.FAILED_PRECONDITION, "challenges_max")
     is_quiet = code is not None and now_ms < code.sent_ms + RESEND_MS  # the text message has just been sent
-    phones, epoch = wanted.phones, 0
+    phones = wanted.phones
+    epoch = 0
     events: tuple[Event, ...] = ()
     if not is_quiet and method is not Method.APP:
         lease = transaction.read(LEASES, LEASE_OF[method].encode())

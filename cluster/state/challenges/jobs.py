@@ -114,7 +114,8 @@ def _objection(transaction: Transaction, challenge: Challenge, context: Context)
 
 def _objection_to_guess(transaction: Transaction, challenge: Challenge, context: Context) -> Reason:
     """Return why a PIN or a code from the phone is not examined, or NONE."""
-    key, counted = challenge.user_id.encode(), _choose_failure_table(challenge)
+    key = challenge.user_id.encode()
+    counted = _choose_failure_table(challenge)
     if attempts.refuses_guesses(transaction, key, counted, context.now_ms, after_password=challenge.place.password):
         return Reason.LOCKED
     return _objection(transaction, challenge, context)
@@ -141,10 +142,8 @@ def _apply_step(
     is_code = before.state is State.TEXTED or (before.pin and not facts.pin_right)
     if Effect.FAILURE in effect and is_code:  # a wrong digit is a typing error, not a guess
         guess = Guess(is_pin=before.pin and not facts.pin_right, after_password=before.place.password)
-        counted, is_possible = (
-            _choose_failure_table(before),
-            before.state is State.TEXTED or facts.pin_right is not None,
-        )
+        counted = _choose_failure_table(before)
+        is_possible = before.state is State.TEXTED or facts.pin_right is not None
         if locked := count_failure(transaction, before.user_id, counted, guess, context, is_possible=is_possible):
             events += locked
             after = replace(after, state=State.REFUSED)
@@ -224,7 +223,8 @@ def apply_ending(
 
 def _note(challenge: Challenge) -> str:
     """Summarize the attempts for operators, for example "busy (486), then backup phone: pressed"."""
-    told, second = [], BACKUP_MARK if challenge.method is Method.PHONE_CALL else ""
+    told = []
+    second = BACKUP_MARK if challenge.method is Method.PHONE_CALL else ""
     for each in challenge.tried:
         outcome = Outcome(each.outcome).name.lower().replace("_", " ")
         told.append(f"{second if each.attempt > 1 else ''}{outcome}{f' ({each.detail})' if each.detail else ''}")

@@ -45,7 +45,10 @@ ACCEPTED_PART: Final = 10
 _COUNTRY: Final = re.compile(r"[A-Z]{2}|001")
 _HOUR_BYTES: Final = 4
 _DIGEST_BYTES: Final = 16
-_USER, _NUMBER, COUNTRY, OUTCOME = b"u", b"n", b"c", b"o"
+_USER = b"u"
+_NUMBER = b"n"
+COUNTRY = b"c"
+OUTCOME = b"o"
 
 
 def _key(now_ms: int, kind: bytes, name: str, apart: bool) -> bytes:
@@ -103,7 +106,8 @@ def refusal(
     transaction: Transaction, user_id: str, phone: Phone, method: Method, context: Context, *, apart: bool
 ) -> tuple[Reason, tuple[Event, ...]]:
     """Return why this phone may not get a call or text message now, or NONE, and any events."""
-    now_ms, limits = context.now_ms, context.rules.phones
+    now_ms = context.now_ms
+    limits = context.rules.phones
     country = transaction.read(COUNTRIES, phone.country.encode())
     if country is None or is_closed(country, method):
         return Reason.COUNTRY_CLOSED, ()

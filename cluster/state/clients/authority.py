@@ -84,7 +84,8 @@ def step_authority(transaction: Transaction, command: StepAuthority, context: Co
 
 
 def _begin(transaction: Transaction, root: bytes, context: Context) -> None:
-    before, issuing = replacement(transaction), transaction.read(ISSUING_KEY, SINGLE)
+    before = replacement(transaction)
+    issuing = transaction.read(ISSUING_KEY, SINGLE)
     assert issuing is not None, "every state has an issuing key"
     replaced = tuple(dict.fromkeys(filter(None, (issuing.root_certificate, before.root, *before.replaced))))
     if not 0 < len(root) <= CERTIFICATE_BYTES_MAX or root in replaced:
@@ -107,7 +108,8 @@ def _finish(transaction: Transaction, command: StepAuthority, context: Context) 
     if kit := transaction.read(KIT, SINGLE):  # `status` then asks for a new kit
         transaction.write(KIT, SINGLE, replace(kit, until_ms=context.now_ms))
     for key in list(transaction.keys(ROLES)):
-        client, path = transaction.read(ROLES, key), key.decode().split("/", 3)[-1]
+        client = transaction.read(ROLES, key)
+        path = key.decode().split("/", 3)[-1]
         is_cut_off = holder_of(transaction, path).step < Step.SWITCH and path != context.client_short
         if client is not None and not client.revoked_ms and is_cut_off:
             transaction.write(ROLES, key, replace(client, revoked_ms=context.now_ms, revoked_by=context.client_short))

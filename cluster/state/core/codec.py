@@ -88,7 +88,8 @@ def pack(
 ) -> bytes:
     """Pack one command. Only a Barrier needs neither request id nor client."""
     since = command.SINCE if version is None else version
-    kind, contents = int(command.KIND), _encoder.encode(command)
+    kind = int(command.KIND)
+    contents = _encoder.encode(command)
     if kind > HEAD_KIND:
         kind, contents = EXTENDED_KIND, kind.to_bytes(_KIND_BYTES, "big") + contents
     if session:

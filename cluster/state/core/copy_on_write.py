@@ -32,7 +32,8 @@ class CopyOnWriteDict:
         self._count = 0
         # The bits of a key's hash under `_mask` are the number of its piece. Pieces below `_split` were split already:
         # for their keys `_wider`, which has one bit more, gives the number.
-        self._mask, self._wider = PIECES_MIN - 1, 2 * PIECES_MIN - 1
+        self._mask = PIECES_MIN - 1
+        self._wider = 2 * PIECES_MIN - 1
         self._split = 0
 
     @classmethod

@@ -30,7 +30,8 @@ def is_over(key: bytes, now_ms: int) -> bool:
 
 def over(store: Store, table: Table[Any], now_ms: int) -> list[bytes]:
     """Return the keys of the oldest expired records, up to FORGOTTEN_MAX."""
-    order, present = store.ordered(table), (now_ms // MINUTE_MS).to_bytes(MINUTE_BYTES, "big")
+    order = store.ordered(table)
+    present = (now_ms // MINUTE_MS).to_bytes(MINUTE_BYTES, "big")
     if not order or order[0] >= present:
         return []
     return [key for key in order[:FORGOTTEN_MAX] if key < present]

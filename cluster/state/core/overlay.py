@@ -14,7 +14,8 @@ class Overlay(Store):
     __slots__ = ("_below", "_transaction")
 
     def __init__(self, below: Store, transaction: Transaction) -> None:
-        self._below, self._transaction = below, transaction
+        self._below = below
+        self._transaction = transaction
 
     def read(self, table: Table[R], key: bytes) -> R | None:
         return self._transaction.read(table, key)

@@ -44,7 +44,8 @@ def check_declaration(command: type[Command]) -> None:
     name = command.__name__
     if not {"KIND", "ACCESS"} <= vars(command).keys():
         raise TypeError(f"{name} must declare its own KIND and ACCESS")
-    access, names_users = command.ACCESS, not USER_FIELDS.isdisjoint(command.__struct_fields__)
+    access = command.ACCESS
+    names_users = not USER_FIELDS.isdisjoint(command.__struct_fields__)
     if access.effect is None:
         if names_users or access.console or access.key or Role.HELPDESK in access.roles:
             raise TypeError(f"{name} must declare what it does to users; add `effect=` to its ACCESS")

@@ -128,7 +128,8 @@ def holds_of(reads: Reads, lease: str | None = None) -> list[tuple[str, Disconne
 def settle_disconnects(transaction: Transaction, command: SettleDisconnects, context: Context) -> Result:
     """FAILED_PRECONDITION: `lease_lost`."""
     check_lease(transaction, command.lease, command.epoch, context)
-    most, events = 0, []
+    most = 0
+    events = []
     for hold, each in holds_of(transaction, command.lease):
         count = transaction.count_before(SIGNED_IN, hold_term(hold))
         most = max(most, 0 if each.is_waiting else count)
@@ -154,12 +155,14 @@ def settle(
     transaction: Transaction, hold: str, record: DisconnectHold, context: Context, allowed: int | None = None
 ) -> list[Event]:
     """Release a hold, or make it wait. A connector's own limit, `allowed`, counts only while the cluster has none."""
-    count, key = transaction.count_before(SIGNED_IN, hold_term(hold)), record.application.encode()
+    count = transaction.count_before(SIGNED_IN, hold_term(hold))
+    key = record.application.encode()
     if count and record.is_waiting:
         return []
     since_ms, released = transaction.read(RELEASED, key) or (0, 0)
     if not since_ms <= context.now_ms < since_ms + PERIOD_MS:
-        since_ms, released = context.now_ms, 0
+        since_ms = context.now_ms
+        released = 0
     if limit := _limit(transaction):
         allowed = limit - released
     if count and allowed is not None and count > allowed:
@@ -206,7 +209,8 @@ def _follow_permitted(before: Reads, transaction: Transaction, context: Context,
     """A changed list may concern all users, which are too many for one command. So they are swept in steps."""
     earlier = {each.application: (hold, each) for hold, each in holds_of(transaction, OF_SITE) if each.revision}
     for application in sorted({*permitted.by_application(before), *permitted.by_application(transaction)}):
-        old, new = permitted.of(before, application), permitted.of(transaction, application)
+        old = permitted.of(before, application)
+        new = permitted.of(transaction, application)
         if new.active != old.active:
             transaction.write(SWEEPS, application.encode(), b"")
         if new.written != old.written and application in earlier:

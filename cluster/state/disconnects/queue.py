@@ -32,7 +32,8 @@ from cluster.state.members.trials import trial_of
 
 TAKEN_MS: Final = 20_000
 TAKEN_MAX: Final = 16  # of one application, by one command
-RETRY_MS, RETRY_MS_MAX = 2_000, 300_000
+RETRY_MS = 2_000
+RETRY_MS_MAX = 300_000
 GIVEN_UP_MS: Final = 24 * 3_600_000
 ATTEMPTS_UNTIL_ALERT: Final = 6  # over a minute, so that a gateway's short outage causes none
 # A client may still be completing a connection that was accepted earlier. So each disconnect is sent once more.
@@ -58,7 +59,8 @@ def put(
 ) -> None:
     """Queue a disconnect for one of a user's names. It takes over from an earlier one for that name."""
     is_exact = context.command_version >= features.EXACT_DISCONNECTS
-    is_incomplete, has_indexes = is_exact and signed_in.is_incomplete(own, one), _has_indexes(one, context)
+    is_incomplete = is_exact and signed_in.is_incomplete(own, one)
+    has_indexes = _has_indexes(one, context)
     one = signed_in.retire_standing(transaction, key, one)
     message = Disconnect(
         one.application,
@@ -177,13 +179,15 @@ def _start(application: str, due_ms: int) -> bytes:
 
 
 def due(reads: InOrder, application: str, now_ms: int, most: int) -> list[bytes]:
-    end, keys = _start(application, now_ms + 1), reads.keys_from(DISCONNECTS, _start(application, 0))
+    end = _start(application, now_ms + 1)
+    keys = reads.keys_from(DISCONNECTS, _start(application, 0))
     return list(islice(takewhile(lambda key: key < end, keys), most))
 
 
 def take(transaction: Transaction, application: str, context: Context) -> tuple[int, list[Event]]:
     """Begin an attempt with the messages that are due. Returns their number, and the events of withheld ones."""
-    keys, events = due(transaction, application, context.now_ms, TAKEN_MAX), []
+    keys = due(transaction, application, context.now_ms, TAKEN_MAX)
+    events = []
     for key in keys:
         if (message := transaction.read(DISCONNECTS, key)) is not None:
             transaction.delete(DISCONNECTS, key)
@@ -231,10 +235,13 @@ def _records_of(transaction: Transaction, message: Disconnect) -> Iterator[tuple
 
 def _record(transaction: Transaction, message: Disconnect, answer: Progress, context: Context) -> list[Event]:
     """Write the receipt. A deleted user has only the event, and so has one whose name has passed on."""
-    user_id, before, has_ended = message.user_id, Progress.ENDED, answer in _ENDED
+    user_id = message.user_id
+    before = Progress.ENDED
+    has_ended = answer in _ENDED
     for key, one in _records_of(transaction, message):
         if one.progress in {Progress.QUEUED, *ANSWERS} and not one.is_passed_on:
-            user_id, before = key.decode(), one.progress
+            user_id = key.decode()
+            before = one.progress
             if not message.is_repetition or answer is Progress.ENDED or (has_ended and before not in _ENDED):
                 signed_in.advance(transaction, key, one, answer, context)
     if message.is_repetition:

@@ -83,7 +83,8 @@ def record_signed_in(transaction: Transaction, command: RecordSignedIn, context:
     check_application(application := command.application)
     if not 0 < len(command.name) <= NAME_BYTES_MAX or len(command.place) > PLACE_BYTES_MAX:
         raise Refused(Code.INVALID_ARGUMENT, "name")
-    key, admitted = command.user_id.encode(), Result(Code.OK, value=command.ANSWER.encode(1))
+    key = command.user_id.encode()
+    admitted = Result(Code.OK, value=command.ANSWER.encode(1))
     if not is_callers(application, context):
         return admitted
     is_user = transaction.packed(USERS, key) is not None  # an application may admit unknown names
@@ -140,7 +141,8 @@ def _take_name(transaction: Transaction, key: bytes, term: bytes) -> None:
 
 def _with_sign_in(before: SignedIn, command: RecordSignedIn, *, is_exact: bool) -> SignedIn:
     """Places whose end the application has confirmed are forgotten."""
-    places, standing = () if is_exact and before.progress is Progress.ENDED else before.places, before.standing
+    places = () if is_exact and before.progress is Progress.ENDED else before.places
+    standing = before.standing
     if isinstance(command, RecordWithoutSession):
         standing = command.place
     elif command.place and command.place not in places:
@@ -152,7 +154,8 @@ def _with_sign_in(before: SignedIn, command: RecordSignedIn, *, is_exact: bool) 
 
 def _add(transaction: Transaction, key: bytes, command: RecordSignedIn, context: Context) -> None:
     """A client that exceeds a limit gives up the record that it has used least recently. Other clients keep theirs."""
-    own, has_shares = of(transaction, key).signed_in, context.command_version >= features.OWN_SIGNED_IN
+    own = of(transaction, key).signed_in
+    has_shares = context.command_version >= features.OWN_SIGNED_IN
     is_exact = context.command_version >= features.EXACT_DISCONNECTS
     client = context.client_short if has_shares and not services_of(context.client_short) else ""
     names = [each for each in own if each.application == command.application]

@@ -77,5 +77,6 @@ def take_disconnects(transaction: Transaction, command: TakeDisconnects, context
     for each in own:
         if taken <= ALL_TAKEN_MAX:
             count, withheld = queue.take(transaction, each, context)
-            taken, events = taken + count, events + withheld
+            taken = taken + count
+            events = events + withheld
     return Result(Code.OK, value=command.ANSWER.encode(int(bool(complete or swept or taken))), events=tuple(events))

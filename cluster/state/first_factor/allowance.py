@@ -85,7 +85,8 @@ def release(transaction: Transaction, holder: str, reserved: str, context: Conte
 
     If the directory has `accepted` the password, it has reset its own count, and so the user's earlier mistakes end.
     """
-    key, request = holder.encode(), request_digest(reserved, context)
+    key = holder.encode()
+    request = request_digest(reserved, context)
     for table in (TRIES, LOGON_TRIES):
         tries = transaction.read(table, key) or ()
         if (index := next((index for index, each in enumerate(tries) if each.request == request), None)) is None:

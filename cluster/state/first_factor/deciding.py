@@ -57,7 +57,8 @@ def identify_by_passkey(transaction: Transaction, command: IdentifyByPasskey, co
     """A valid passkey earns a try even if the rules want another method."""
     asked = VerifyPasskey("", command.token_id, command.challenge, command.application, command.address)
     result = passkeys.verify_passkey(transaction, asked, context)
-    token, found = transaction.read(TOKENS, command.token_id.encode()), None
+    token = transaction.read(TOKENS, command.token_id.encode())
+    found = None
     if token is not None and result.reason is Reason.ACCEPTED:
         worth = PasskeyWorth.BOTH_FACTORS if account_links.is_enough(transaction, token) else PasskeyWorth.SECOND_FACTOR
         found = worth, token.user_id

@@ -106,10 +106,13 @@ def _is_own_account(reads: Reads, command: BeginPasswordChange) -> bool:
 @handles(FinishPasswordChange)
 def finish_password_change(transaction: Transaction, command: FinishPasswordChange, context: Context) -> Result:
     """It also succeeds if there is no such change, or it has an outcome already."""
-    user_id, key, outcome = command.user_id, command.user_id.encode(), command.outcome
+    user_id = command.user_id
+    key = command.user_id.encode()
+    outcome = command.outcome
     if not outcome.is_outcome:
         raise Refused(Code.INVALID_ARGUMENT, "outcome")
-    own, request = transaction.read(PASSWORD_CHANGES, key), allowance.request_digest(command.begun, context)
+    own = transaction.read(PASSWORD_CHANGES, key)
+    request = allowance.request_digest(command.begun, context)
     begun = next((each for each in own.latest if each.request == request), None) if own else None
     if own is None or begun is None or begun.state is not PasswordChange.PENDING:
         return RESULT_OK

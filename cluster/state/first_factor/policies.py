@@ -64,7 +64,8 @@ def has_lockout(reads: Reads, key: bytes) -> bool:
 
 def _policy_of(reads: Reads, key: bytes) -> LockoutPolicy | None:
     """A user who was added after the report may have a fine-grained policy that it doesn't list."""
-    user, details = reads.read(USERS, key), reads.read(USER_DETAILS, key) or NOBODY
+    user = reads.read(USERS, key)
+    details = reads.read(USER_DETAILS, key) or NOBODY
     policy = reads.read(LOCKOUT_POLICIES, details.source.encode())
     if policy is None or user is None or user.created_ms > policy.at_ms or details.source_id in policy.exceptions:
         return None

@@ -18,8 +18,10 @@ def notify_of_lock(transaction: Transaction, user_id: str, context: Context, *, 
     Locks without a password have a day of their own, so a stranger can't use up the warning of a stolen password.
     """
     if context.command_version >= features.LOCKOUT_NOTICES:
-        key, sent = user_id.encode(), LOCKOUT_NOTICES if after_password else LONG_LOCK_NOTICES
-        details, last_ms = transaction.read(USER_DETAILS, key) or NOBODY, transaction.read(sent, key)
+        key = user_id.encode()
+        sent = LOCKOUT_NOTICES if after_password else LONG_LOCK_NOTICES
+        details = transaction.read(USER_DETAILS, key) or NOBODY
+        last_ms = transaction.read(sent, key)
         is_due = last_ms is None or context.now_ms >= last_ms + PAUSE_MS
         if is_due and details.mail and outbox.is_set_up(transaction) and not outbox.is_full(transaction, user_id):
             cause = () if after_password else ("without_password",)

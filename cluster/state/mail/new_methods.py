@@ -77,7 +77,8 @@ def _active_owner(reads: Reads, token_key: bytes) -> str:
 
 def _has_new_phone(before: Reads, after: Reads, key: bytes, now_ms: int) -> bool:
     """A number is also new if it is no longer barred, or has only now become one of the user's methods."""
-    old, new = before.read(USER_DETAILS, key) or NOBODY, after.read(USER_DETAILS, key) or NOBODY
+    old = before.read(USER_DETAILS, key) or NOBODY
+    new = after.read(USER_DETAILS, key) or NOBODY
     became_method = working_factors.has_phone(after, new) and not working_factors.has_phone(before, old)
     return became_method or not set(new.phones_at(now_ms)) <= set(old.phones_at(now_ms))
 

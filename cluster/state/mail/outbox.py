@@ -244,7 +244,8 @@ def take_mail(transaction: Transaction, command: TakeMail, context: Context) -> 
     check_lease(transaction, command.lease, command.epoch, context)
     if not 0 < command.most <= MAILS_TAKEN_MAX:
         raise Refused(Code.INVALID_ARGUMENT, "most")
-    taken, events = 0, []
+    taken = 0
+    events = []
     for key in next_in_line(transaction, transaction.before, only_urgent=isinstance(command, TakeUrgentMail)):
         mail = transaction.read(MAILS, key)
         assert mail is not None, "every key of the table has a record"

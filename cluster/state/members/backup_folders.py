@@ -42,7 +42,9 @@ def accepted_ms(reads: Reads) -> int:
 @handles(ReportBackupFolder)
 def report_backup_folder(transaction: Transaction, command: ReportBackupFolder, context: Context) -> Result:
     """The first member that reports a shorter retention causes its event."""
-    member_id, folder, known = own_member(transaction, context), command.folder, folders_of(transaction)
+    member_id = own_member(transaction, context)
+    folder = command.folder
+    known = folders_of(transaction)
     if len(folder.path) > PATH_CHARACTERS_MAX or max(len(folder.spans), len(folder.lost)) > SPANS_MAX:
         raise Refused(Code.INVALID_ARGUMENT, "folder")
     if not all(0 <= number < TIME_MS_MAX for each in folder.lost for number in astuple(each)):

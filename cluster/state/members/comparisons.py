@@ -56,7 +56,8 @@ def findings(reads: Reads) -> dict[str, Compared]:
 
 def is_due(reads: Reads, member_id: str, now_ms: int) -> bool:
     """Whether this member may begin a comparison."""
-    own, identity = findings(reads).get(member_id), reads.read(IDENTITY, SINGLE)
+    own = findings(reads).get(member_id)
+    identity = reads.read(IDENTITY, SINGLE)
     assert identity is not None, "every state has one"
     # After a restore with an earlier clock, the cluster's creation may lie in the future.
     age_ms = abs(now_ms - (begun_ms(reads) or identity.created_ms))

@@ -15,11 +15,9 @@ PEERS_MAX: Final = 64
 
 def new_failover(before: Reads, last_ms: int, first: Member, further_peers: Sequence[str], now_ms: int) -> Failover:
     """The record for a failover from the state `before`. It also fences what an earlier failover has replaced."""
-    earlier, members, identity = (
-        before.read(FAILOVER, SINGLE),
-        members_of(before).values(),
-        before.read(IDENTITY, SINGLE),
-    )
+    earlier = before.read(FAILOVER, SINGLE)
+    members = members_of(before).values()
+    identity = before.read(IDENTITY, SINGLE)
     assert identity is not None, "every state has an identity"
     peers = (*further_peers, *(each.peer_address for each in members), *(earlier.peers if earlier else ()))
     names = tuple(sorted({*(each.name for each in members), *(earlier.names if earlier else ())}))[:PEERS_MAX]

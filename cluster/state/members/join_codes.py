@@ -92,7 +92,8 @@ def redeem_join_code(transaction: Transaction, command: RedeemJoinCode, context:
 
     NOT_FOUND: `join_code`. FAILED_PRECONDITION: `join_code_expired`, `join_code_used`. ALREADY_EXISTS: `machine`.
     """
-    code, name = transaction.read(JOIN_CODES, command.secret_digest), command.name
+    code = transaction.read(JOIN_CODES, command.secret_digest)
+    name = command.name
     if code is None:
         raise Refused(Code.NOT_FOUND, "join_code")
     if not NODE_NAME.fullmatch(name):
@@ -105,7 +106,8 @@ def redeem_join_code(transaction: Transaction, command: RedeemJoinCode, context:
     if len(others) >= code.machines:
         raise Refused(Code.FAILED_PRECONDITION, "join_code_used")
     if code.with_node:
-        answer, admitted = _invite_node(transaction, code, name, context), Admitted(name)
+        answer = _invite_node(transaction, code, name, context)
+        admitted = Admitted(name)
     else:
         admitted = _enroll_machine(transaction, code, name, context)
         answer = str(admitted.enrolled_ms)

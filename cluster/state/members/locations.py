@@ -37,11 +37,13 @@ def set_location(transaction: Transaction, command: SetLocation, context: Contex
     """NOT_FOUND: `machine`. PERMISSION_DENIED: `machine`, a node or an agent names another machine than its own."""
     if command.location and not LOCATION.fullmatch(command.location):
         raise Refused(Code.INVALID_ARGUMENT, "location")
-    key, members = command.name.encode(), members_of(transaction)
+    key = command.name.encode()
+    members = members_of(transaction)
     nodes = {each.name for each in members.values()}
     configured = record_of(transaction, command.name).configured
     if context.client_short.startswith("node/"):
-        is_allowed, configured = members[own_member(transaction, context)].name == command.name, command.location
+        is_allowed = members[own_member(transaction, context)].name == command.name
+        configured = command.location
     elif Role.OPERATOR in context.roles:
         is_allowed = True
     else:  # an agent has no say about a node, since that could move the leader
@@ -69,7 +71,8 @@ def of_voters(reads: Reads) -> dict[str, str]:
 
 def preferred(reads: Reads) -> str:
     """Where the leader should be: as the setting says, or else where the majority is. Empty if anywhere."""
-    settings, voters = reads.read(SETTINGS, SINGLE), of_voters(reads)
+    settings = reads.read(SETTINGS, SINGLE)
+    voters = of_voters(reads)
     assert settings is not None, "every state has settings"
     majorities = (location for location, count in Counter(voters.values()).items() if 2 * count > len(voters))
     return settings.preferred_location or next(majorities, "")
@@ -80,7 +83,8 @@ def losses(reads: Reads, online: Collection[str]) -> list[Loss]:
 
     A voter without a location may be anywhere, so it counts as lost with each.
     """
-    voters, found = of_voters(reads), []
+    voters = of_voters(reads)
+    found = []
     for location in sorted(set(voters.values()) - {""}):
         left = {key for key, each in voters.items() if each not in {location, ""}}
         found.append(Loss(location, 2 * len(left.intersection(online)) > len(voters), 2 * len(left) > len(voters)))

@@ -87,7 +87,8 @@ class KeysView:
 
 def key_status(state: State, own_kek_id: str) -> KeysView:
     """Return the status of key rotation. This node's `own_kek_id` is the current key if none was ever replaced."""
-    latest, late = rotation(state), set(behind(state))
+    latest = rotation(state)
+    late = set(behind(state))
     nodes = []
     for member_id, member in members(state).items():
         report = state.read(MEMBER_REPORTS, member_id.encode()) or MemberReport(0, "")

@@ -34,7 +34,8 @@ def combined(matches: Sequence[Match]) -> Rule:
         return CombinedRule(name, action=Action.DENY, parts=parts)
     written = [*matches, Match(WITHOUT_RULE, True)]
     overridden = _overridden(written)
-    remembering, enrolling = _sources(overridden, REMEMBER), _sources(overridden, UNENROLLED)
+    remembering = _sources(overridden, REMEMBER)
+    enrolling = _sources(overridden, UNENROLLED)
     return CombinedRule(
         name,
         remembering_of(_sources(written, REMEMBER)).applications,

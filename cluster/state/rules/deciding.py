@@ -108,7 +108,8 @@ class RuleIndex:
         for place, rule in enumerate(rules):
             for first, length in rule.networks:
                 rest = 8 * len(first) - length
-                prefixes, prefix = self._networks[len(first)].setdefault(rest, {}), int.from_bytes(first, "big") >> rest
+                prefixes = self._networks[len(first)].setdefault(rest, {})
+                prefix = int.from_bytes(first, "big") >> rest
                 prefixes[prefix] = prefixes.get(prefix, 0) | 1 << place
         self._ends = sorted({rule.until_ms for rule in rules} - {0})
         self._in_force = [_bits(not 0 < rule.until_ms <= end for rule in rules) for end in (0, *self._ends)]
@@ -129,7 +130,8 @@ class RuleIndex:
         """The rules that are sure to cover the address, which is empty if it is unknown."""
         if not address:
             return self._without_networks
-        found, number = self._without_networks, int.from_bytes(address, "big")
+        found = self._without_networks
+        number = int.from_bytes(address, "big")
         for rest, prefixes in self._networks[len(address)].items():
             found |= prefixes.get(number >> rest, 0)
         return found
@@ -205,9 +207,11 @@ def decide(
     `application` is folded, and `address` is packed. `lenient`: an unknown address is in the networks of rules that
     deny, and in no others. `hours` replaces `for_hours(now_ms)`, to examine another time of the week.
     """
-    networks, unknown_networks = index.for_address(address), 0 if address else index.with_networks
+    networks = index.for_address(address)
+    unknown_networks = 0 if address else index.with_networks
     if lenient:
-        networks, unknown_networks = networks | (unknown_networks & index.denying), 0
+        networks = networks | (unknown_networks & index.denying)
+        unknown_networks = 0
     holds = (
         index.for_application(application),
         user.groups | (user.unknown_groups & ~index.skipping),

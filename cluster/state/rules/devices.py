@@ -19,7 +19,8 @@ def counts(reads: Reads, rule: Rule | None, key: bytes, token_id: str) -> bool:
         return True
     if (token := reads.read(TOKENS, token_id.encode())) is not None:
         return enforcement.counts_for(rule, token)
-    proofs, written = provenance.of(reads, key, token_id), map(enforcement.as_written, enforcement.parts_of(rule))
+    proofs = provenance.of(reads, key, token_id)
+    written = map(enforcement.as_written, enforcement.parts_of(rule))
     return all(each is None or all(map(each.allows, proofs)) for each in written)
 
 
@@ -29,7 +30,8 @@ def refused_methods(reads: Reads, rule: Rule | None, key: bytes) -> set[Proof]:
         return set()
     tokens = ((each, reads.read(TOKENS, each.encode())) for each in user.token_ids)
     active = [each for each, token in tokens if token is not None and token.status is TokenStatus.ACTIVE]
-    counting, others = set[Proof](), set[Proof]()
+    counting = set[Proof]()
+    others = set[Proof]()
     for each in (*active, PHONE_CALL, TEXT_MESSAGE, RECOVERY_CODE):
         (counting if counts(reads, rule, key, each) else others).add(proof_of(reads, each))
     return others - counting

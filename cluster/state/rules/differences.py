@@ -28,7 +28,8 @@ def events_of(before: Sequence[Rule], after: Sequence[Rule], revision: int, cont
     yield from (event("rule_removed", rule) for name, rule in old.items() if name not in new)
     yield from (event("rule_added", rule) for name, rule in new.items() if name not in old)
     for name, was_here in zip(filter(old.get, new), filter(new.get, old), strict=True):
-        was, now = options_of(old[name]), options_of(new[name])
+        was = options_of(old[name])
+        now = options_of(new[name])
         changed = [each for each in now if was[each] != now[each]]
         if name != was_here:
             changed.append("order")

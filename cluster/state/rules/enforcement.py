@@ -46,9 +46,11 @@ def place_of(command: Command, access: AccessContext, *, at_portal: bool = False
     """
     if own := PORTAL if at_portal else _BY_ROLE.get(command.ACCESS.roles):
         return AccessContext(own, access.user_address, access.password)
-    application, address = access.key, access.user_address
+    application = access.key
+    address = access.user_address
     if not application:  # a program that was written before keys existed
-        application, address = getattr(command, "application", ""), address or getattr(command, "address", "")
+        application = getattr(command, "application", "")
+        address = address or getattr(command, "address", "")
     application = folded(application)
     return replace(access, key="" if application in OWN_APPLICATIONS else application, user_address=address)
 

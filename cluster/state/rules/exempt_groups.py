@@ -21,7 +21,8 @@ def follow(before: Reads, after: Transaction, result: Result, context: Context) 
     if not exempting or Role.CONNECTOR in context.roles or context.command_version < features.EXEMPT_GROUP_EVENTS:
         return result
     for key in sorted(key for table, key in after.writes if table == USER_DETAILS.name):
-        known, account = known_groups.of(after, context.now_ms, index), known_groups.account_of(after, key)
+        known = known_groups.of(after, context.now_ms, index)
+        account = known_groups.account_of(after, key)
         earlier = account._replace(local_groups=known_groups.account_of(before, key).local_groups)
         if exempting & known.rules_of(index, account)[0] & ~known.rules_of(index, earlier)[0]:
             groups = "; ".join(sorted(account.local_groups - earlier.local_groups))

@@ -118,7 +118,8 @@ def _follow_uses(transaction: Transaction, context: Context) -> None:
 
 def inherited_names(reads: Reads, now_ms: int) -> list[BoundName]:
     """Bind the names in the rules of an earlier release to the groups that they match at an upgrade or a restore."""
-    known, texts = known_groups.of(reads, now_ms), revisions.stored_groups(reads, reads.keys(RULE_LISTS))
+    known = known_groups.of(reads, now_ms)
+    texts = revisions.stored_groups(reads, reads.keys(RULE_LISTS))
     return [_bound(reads, known, SourcedGroup(BARE, each), is_inherited=True) for each in sorted(texts)]
 
 

@@ -270,7 +270,8 @@ class KnownGroups:
 
     def _as_foreigner(self, group: SourcedGroup, account: Account, purpose: Purpose) -> Membership:
         """The membership through an account or a group of another domain, which that domain's connector resolves."""
-        found, bound = Membership.NO, self.bound.get(group)
+        found = Membership.NO
+        bound = self.bound.get(group)
         for lease, directory in self.directories.items() if self.is_tightened and bound and bound.foreign else ():
             if lease != group.source and _may_have(lease, account, purpose):
                 part = SourcedGroup(lease, foreign_name(group))
@@ -302,7 +303,8 @@ class _RuleGroups:
     """
 
     def __init__(self, known: KnownGroups, index: RuleIndex) -> None:
-        self._known, self._free = known, index.groups.free
+        self._known = known
+        self._free = index.groups.free
         self._by_name: dict[str, list[tuple[SourcedGroup, int]]] = {}
         for text, rules in index.groups.named.items():
             group = known.in_rule(text)
@@ -370,7 +372,8 @@ def of(reads: Reads, now_ms: int, index: RuleIndex = NO_RULES) -> KnownGroups:
         )
         for key, packed in reports.items()
     )
-    identity, settings = reads.packed(IDENTITY, SINGLE), reads.packed(SETTINGS, SINGLE)
+    identity = reads.packed(IDENTITY, SINGLE)
+    settings = reads.packed(SETTINGS, SINGLE)
     assert identity is not None, "every state has an identity"
     assert settings is not None, "every state has settings"
     return _known_groups(directories, reads.packed(BOUND_NAMES, SINGLE), identity, settings, needs)

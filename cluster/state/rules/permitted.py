@@ -66,23 +66,27 @@ def exclusion_of(reads: Reads, application: str, user_id: str, now_ms: int) -> E
     """Why the user may not enter the application; None if the rules decide."""
     if not (groups := groups_in(of(reads, application).active)):
         return None
-    known, account = known_groups.of(reads, now_ms), known_groups.account_of(reads, user_id.encode())
+    known = known_groups.of(reads, now_ms)
+    account = known_groups.account_of(reads, user_id.encode())
     best = max(known.membership(each, account) for each in groups)
     return None if best is Membership.YES else POSSIBLE_MEMBER if best is Membership.POSSIBLY else NO_MEMBER
 
 
 def awaited(reads: Reads, permission: Permission, now_ms: int) -> list[SourcedGroup]:
     """The added groups that have not been read yet, or that are ambiguous."""
-    known, present = known_groups.of(reads, now_ms), groups_in(permission.active)
+    known = known_groups.of(reads, now_ms)
+    present = groups_in(permission.active)
     added = (each for each in groups_in(permission.written) if each not in present)
     return [each for each in added if known.is_awaited(each) or known.is_ambiguous(reads, each)]
 
 
 def store(transaction: Transaction, written: Mapping[str, tuple[str, ...]], context: Context) -> list[Event]:
     """Store the permitted groups of a new site file. Call this after the file's applications have been stored."""
-    before, waiting = by_application(transaction), transaction.read(RULE_LISTS, WAITING)
+    before = by_application(transaction)
+    waiting = transaction.read(RULE_LISTS, WAITING)
     with_rules = (waiting and waiting.together) or ()
-    after, events = {}, []
+    after = {}
+    events = []
     for name in sorted({*before, *written}):
         old = before.get(name) or Permission()
         new = replace(old, written=written.get(name, ()))

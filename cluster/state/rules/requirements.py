@@ -124,7 +124,8 @@ def front_end_of(reads: Reads, command: Assess, place: AccessContext, client: st
 
     A link to enroll is a whole credential, so only the site's own sign-in pages get one.
     """
-    service, is_managed = enforcement.service_of(reads, place.key), client.startswith(SERVICE)
+    service = enforcement.service_of(reads, place.key)
+    is_managed = client.startswith(SERVICE)
     return FrontEnd(
         place.key,
         place.password,
@@ -213,7 +214,8 @@ def _offer(reads: Reads, rule: Rule, user_id: str, asks: FrontEnd) -> Outcome:
     """How a user may get a first factor. A passkey that the user adds alone would not satisfy a rule for passkeys."""
     if rule.is_passkeys_only or staff_protection.is_protected(reads, user_id):
         return Outcome.NO_FACTOR
-    settings, services = reads.read(SETTINGS, SINGLE), reads.keys(NEEDS)
+    settings = reads.read(SETTINGS, SINGLE)
+    services = reads.keys(NEEDS)
     if settings is None or not settings.self_enrolment or (services and b"portal" not in services):
         return Outcome.NO_FACTOR
     if rule.unenrolled is Unenrolled.ENROLL and asks.can_enroll:
@@ -239,7 +241,8 @@ def _has_never_enrolled(reads: Reads, who: Identity, asks: FrontEnd, now_ms: int
 
 def _has_returned(reads: Reads, who: Identity, asks: FrontEnd, now_ms: int) -> bool:
     """Whether only an enrollment from before a deletion keeps the user from counting as unenrolled."""
-    key, others = who.user_id.encode(), [each for each in asks.other_names if each != who.user_id]
+    key = who.user_id.encode()
+    others = [each for each in asks.other_names if each != who.user_id]
     if not working_factors.lost_factors_by_deletion(reads, key) or usable_methods(reads, None, key, now_ms):
         return False
     return _are_unenrolled(reads, others, now_ms) and not is_in_doubt(reads, who, now_ms)
@@ -277,7 +280,8 @@ def _is_barred(reads: Reads, key: bytes, now_ms: int) -> bool:
 
 def usable_methods(reads: Reads, rule: Rule | None, key: bytes, now_ms: int) -> frozenset[Proof]:
     """The methods that the user has and the rule allows. A phone counts even while its connector is offline."""
-    details, bypass = reads.read(USER_DETAILS, key) or NOBODY, reads.read(BYPASSES, key)
+    details = reads.read(USER_DETAILS, key) or NOBODY
+    bypass = reads.read(BYPASSES, key)
     has = {
         Proof.CODE: working_factors.has_device(reads, key, with_codes=True),
         Proof.PASSKEY: working_factors.has_passkey(reads, key),
@@ -300,7 +304,8 @@ def assess(transaction: Transaction, command: Assess, context: Context) -> Resul
     """
     _check_fields(command)
     command = replace(command, user_id=identity_of(transaction, command).user_id)
-    key, verdict = command.user_id.encode(), enforcement.verdict_for(transaction, command, command.user_id, context)
+    key = command.user_id.encode()
+    verdict = enforcement.verdict_for(transaction, command, command.user_id, context)
     place = enforcement.place_of(command, context.access)
     asks = front_end_of(transaction, command, place, context.client_short)
     required = requirement_of(transaction, verdict.rule, command.user_id, asks, context.now_ms)

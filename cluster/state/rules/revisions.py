@@ -266,7 +266,8 @@ def edges_of(rules: Sequence[Rule]) -> Iterator[bytes]:
 def _operators(reads: Reads) -> Iterator[tuple[str, list[Token]]]:
     """Yield each enabled operator who has devices for the console, with these devices."""
     for key in reads.keys(STAFF):
-        staff, user = reads.read(STAFF, key), reads.read(USERS, key)
+        staff = reads.read(STAFF, key)
+        user = reads.read(USERS, key)
         if staff is None or staff.role is not Role.OPERATOR or user is None or not user.enabled:
             continue
         devices = [

@@ -90,7 +90,8 @@ def may_choose_pin(reads: Reads, key: bytes) -> bool:
 
 
 def needs_pin(reads: Reads, key: bytes) -> bool:
-    settings, details = reads.read(SETTINGS, SINGLE), reads.read(USER_DETAILS, key) or NOBODY
+    settings = reads.read(SETTINGS, SINGLE)
+    details = reads.read(USER_DETAILS, key) or NOBODY
     is_required = settings is not None and settings.oath_pin == OathPin.REQUIRED
     return is_required or (details.pin_mode and not methods_of(reads, details).isdisjoint(LEASE_OF))
 

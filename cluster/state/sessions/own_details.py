@@ -152,7 +152,8 @@ def confirm_own_phone(transaction: Transaction, command: ConfirmOwnPhone, contex
     is_addition = not getattr(details, own.tested_field) and challenge.phone.number not in details.phones
     is_known = is_addition and not own_rights.announces(transaction, command.session, context)
     changed = user_details.change_own(transaction, session.user_id, values, context, is_known=is_known)
-    key, number = session.user_id.encode(), challenge.phone.number
+    key = session.user_id.encode()
+    number = challenge.phone.number
     if number not in details.phones_at(context.now_ms) or number in provenance.listed(transaction, key):
         provenance.record(transaction, key, number, provenance.of_session(transaction, session))
     return replace(changed, reason=Reason.ACCEPTED)

@@ -220,7 +220,8 @@ def count_password(transaction: Transaction, command: CountPassword, context: Co
             return Result(Code.OK, Reason.LIMITED)
         is_allowed = _reserve_password(transaction, user_id, holder, session, context)
         return Result(Code.OK, Reason.ACCEPTED if is_allowed else Reason.LIMITED)
-    begun, is_right = _short(command.begun), command.step is PasswordStep.RIGHT
+    begun = _short(command.begun)
+    is_right = command.step is PasswordStep.RIGHT
     is_released = allowance.release(transaction, holder, command.begun, context, accepted=is_right)
     if not is_released and all(request != begun for _, request in own.passwords):
         raise Refused(Code.FAILED_PRECONDITION, "password_not_begun")
@@ -259,7 +260,8 @@ def _reserve_password(
         else:
             source = Source.PASSKEY if session.proof is Proof.PASSKEY else Source.FAMILIAR
         return allowance.reserve(transaction, holder, source, context)
-    own, since_ms = sessions.access_of(transaction, user_id), context.now_ms - context.rules.own.password_pause_ms
+    own = sessions.access_of(transaction, user_id)
+    since_ms = context.now_ms - context.rules.own.password_pause_ms
     tries = tuple(each for each in own.passwords if each[0] > since_ms)
     if len(tries) >= PASSWORD_TRIES:
         return False

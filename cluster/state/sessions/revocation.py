@@ -74,7 +74,8 @@ def _revokes(before: Reads, after: Reads, event: Event) -> bool:
         return before.packed(PINS, key) is not None
     if event.kind in _ALWAYS:
         return True
-    was, now = before.read(USER_DETAILS, key) or NOBODY, after.read(USER_DETAILS, key) or NOBODY
+    was = before.read(USER_DETAILS, key) or NOBODY
+    now = after.read(USER_DETAILS, key) or NOBODY
     if event.kind == "phones_confirmed":
         return not set(was.phones_before) <= set(now.phones)
     keeps_phones = set(was.phones) <= set(now.phones) and working_factors.has_phone(after, now)
@@ -133,7 +134,8 @@ def _end_challenge(transaction: Transaction, user_id: str, context: Context) -> 
     latest = transaction.read(CHALLENGES, own.latest)
     if latest is None or not latest.state.is_open:
         return ()
-    key, after_password = user_id.encode(), latest.place.password
+    key = user_id.encode()
+    after_password = latest.place.password
     reason = challenges.barred(transaction, key, latest.application, context, after_password=after_password)
     reason = reason or Reason.CANCELLED
     return (challenge_ends.end(transaction, own.latest, latest, reason, context),)

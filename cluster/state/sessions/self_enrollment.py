@@ -29,7 +29,8 @@ def request_setup_link(transaction: Transaction, command: RequestSetupLink, cont
     verdict, _, required = requirements.required_for(transaction, command, context)
     if required.outcome is not (Outcome.EMAIL_LINK if command.by_email else Outcome.ENROLL):
         return RESULT_OK
-    user_id, most = command.user_id, PHONE_TRIES if command.by_email else PHONE_TESTS
+    user_id = command.user_id
+    most = PHONE_TRIES if command.by_email else PHONE_TESTS
     if transaction.count(LINKS) >= LINKS_MAX or not sessions.count_phone(transaction, user_id, context, most):
         return RESULT_OK
     transaction.write(SELF_ENROLLED, user_id.encode(), True)

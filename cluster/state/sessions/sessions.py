@@ -179,8 +179,10 @@ def spend(transaction: Transaction, challenge: bytes, context: Context) -> bool:
 
 def forget(store: Store, now_ms: int) -> None:
     """Delete expired sessions, links, activation codes and spent challenges. Called with each log entry."""
-    sessions, links = expiring.over(store, SESSIONS, now_ms), expiring.over(store, LINKS, now_ms)
-    spent, activations = expiring.over(store, SPENT, now_ms), expiring.over(store, ACTIVATIONS, now_ms)
+    sessions = expiring.over(store, SESSIONS, now_ms)
+    links = expiring.over(store, LINKS, now_ms)
+    spent = expiring.over(store, SPENT, now_ms)
+    activations = expiring.over(store, ACTIVATIONS, now_ms)
     if not sessions and not links and not spent and not activations:
         return
     transaction = Transaction(store)

@@ -63,7 +63,8 @@ def lock_of(
     reads: Reads, key: bytes, now_ms: int, counted: Table[Failures] = MAIN_FAILURES, *, after_password: bool
 ) -> Lock:
     """Decide which locks apply to a sign-in. Those that a stranger may have caused spare it `after_password`."""
-    lockout, streak = lockout_of(reads, key, counted), long_locks.streak_of(reads, key, counted)
+    lockout = lockout_of(reads, key, counted)
+    streak = long_locks.streak_of(reads, key, counted)
     is_ordinary = is_locked(lockout, now_ms)
     if is_ordinary and after_password:
         is_ordinary = not (streak.suggests_stranger if lockout.spares_passwords is None else lockout.spares_passwords)

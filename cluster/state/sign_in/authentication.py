@@ -214,8 +214,10 @@ def _examine(
     Recovery codes and bypasses work during a long lock. A PIN before them is then examined only if the code is right,
     and within the lockout of second proofs. Otherwise the holder of such a code could guess the PIN without end.
     """
-    key, now_ms = command.user_id.encode(), context.now_ms
-    lockout, streak = attempts.lockout_of(transaction, key, counted), long_locks.streak_of(transaction, key, counted)
+    key = command.user_id.encode()
+    now_ms = context.now_ms
+    lockout = attempts.lockout_of(transaction, key, counted)
+    streak = long_locks.streak_of(transaction, key, counted)
     is_short, is_long = map(
         bool, attempts.lock_of(transaction, key, now_ms, counted, after_password=context.access.password)
     )
@@ -224,7 +226,8 @@ def _examine(
         locked = attempts.refuses_guesses(transaction, key, SECOND_PROOF_FAILURES, now_ms)
         typed = typed if typed.has_issued_code else replace(typed, lettered="")
     found = _decide_by_rule(transaction, user, command, typed, context, rule, locked=locked)
-    passcode, repeated = b"", False
+    passcode = b""
+    repeated = False
     if lockout.passcodes or streak.guesses or found.reason is not Reason.ACCEPTED:
         passcode = _fingerprint(transaction, user, command, typed.whole, context)
         repeated = is_repeated(lockout, now_ms, context.rules.lockout, passcode) or streak.has(passcode)
@@ -493,7 +496,8 @@ def _record(transaction: Transaction, key: bytes, command: Verify | WithPin, con
 def _result(
     command: Verify | WithPin, context: Context, found: _Found, verdict: RuleVerdict, more: tuple[Event, ...]
 ) -> Result:
-    reason, token_id = found.reason, found.token_id
+    reason = found.reason
+    token_id = found.token_id
     event = Event(
         "verify",
         context.client,

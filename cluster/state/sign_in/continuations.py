@@ -70,7 +70,8 @@ def limits_at(version: int) -> tuple[int, int]:
 
 def _replaced(of_client: list[range], used: int, version: int) -> Iterable[int]:
     """The places of the client's records that a new one replaces. Raises Refused if there is no room for it."""
-    own, (of_all_max, of_client_max) = sum(map(len, of_client)), limits_at(version)
+    own = sum(map(len, of_client))
+    (of_all_max, of_client_max) = limits_at(version)
     if version < features.SHARED_TABLES:
         if own >= of_client_max:
             return islice(chain(*of_client), 1)

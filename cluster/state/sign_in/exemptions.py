@@ -88,7 +88,8 @@ def _exemption(reads: Reads, command: Exempt, rule: Rule | None, context: Contex
     """Return the exemption that applies to the user, or an empty string. Changes nothing."""
     if command.network and rule is None:
         return NETWORK
-    key, now_ms = command.user_id.encode(), context.now_ms
+    key = command.user_id.encode()
+    now_ms = context.now_ms
     own = reads.read(USER_CHALLENGES, key)
     if (
         own is not None

@@ -63,7 +63,8 @@ def is_closed(transaction: Transaction, key: bytes, code: str) -> bool:
 
 def spend(transaction: Transaction, key: bytes, code: str, token_id: str) -> None:
     """Remove a code that `find` found. If it happens to be both a recovery code and the bypass, both are removed."""
-    bypass, codes = transaction.read(BYPASSES, key), transaction.read(RECOVERY_CODES, key)
+    bypass = transaction.read(BYPASSES, key)
+    codes = transaction.read(RECOVERY_CODES, key)
     if token_id == results.BYPASS:
         assert bypass is not None, "`find` found it"
         transaction.delete(BYPASSES, key)
@@ -159,7 +160,8 @@ def user_of(name: str) -> str:
 
 def issued(generated: bytes) -> tuple[bytes, tuple[bytes, ...]]:
     """Salt and fingerprints from the `generated` part of a command."""
-    salt, rest = generated[: recovery.SALT_BYTES], generated[recovery.SALT_BYTES :]
+    salt = generated[: recovery.SALT_BYTES]
+    rest = generated[recovery.SALT_BYTES :]
     width = recovery.FINGERPRINT_BYTES
     return salt, tuple(rest[at : at + width] for at in range(0, len(rest), width))
 

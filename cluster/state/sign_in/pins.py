@@ -90,7 +90,8 @@ def set_pin(transaction: Transaction, command: SetPin, context: Context) -> Resu
 
 @handles(ImportPin)
 def import_pin(transaction: Transaction, command: ImportPin, context: Context) -> Result:
-    key, hashed = command.user_id.encode(), command.hash
+    key = command.user_id.encode()
+    hashed = command.hash
     if not is_importable(hashed.salt, hashed.hash, hashed.cost):
         raise Refused(Code.INVALID_ARGUMENT, "hash")
     if transaction.packed(USERS, key) is None:
@@ -103,7 +104,8 @@ def import_pin(transaction: Transaction, command: ImportPin, context: Context) -
 
 @handles(RehashPin)
 def rehash_pin(transaction: Transaction, command: RehashPin, context: Context) -> Result:
-    key, hashed = command.user_id.encode(), _decode_generated(context).hash
+    key = command.user_id.encode()
+    hashed = _decode_generated(context).hash
     pin = transaction.read(PINS, key)
     if hashed is None or pin is None or not pin.imported or hashed.salt != pin.version:
         raise Refused(Code.STALE, "pin")

@@ -237,7 +237,8 @@ def explain(
     locked = refused_methods(state, key, now_ms)
     works = tuple(each for each in works if PROOF_OF[each] not in locked)
     long = _find_long_locks(case, is_total=not works and not _has_passkey(case))
-    tried_ms, refused = case.tries[0].at_ms if case.tries else 0, tuple(_of_refusals(case))
+    tried_ms = case.tries[0].at_ms if case.tries else 0
+    refused = tuple(_of_refusals(case))
     recent = (*(each for each in refused if each.since_ms >= tried_ms), *_recent(case), *refused)  # the latest first
     problems = tuple(
         dict.fromkeys((*offline, *barred, *long, *_of_deletion(case), *_of_allowance(case), *of_methods, *recent))
@@ -276,7 +277,9 @@ def _namesake(state: State, user_id: str) -> str:
 
 
 def _barred(case: _Case) -> Iterator[Problem]:
-    state, key, now_ms = case.state, case.key, case.now_ms
+    state = case.state
+    key = case.key
+    now_ms = case.now_ms
     if not case.user.enabled:
         yield _disabled(case)
     if blocks.is_blocked(state, key, now_ms):
@@ -321,7 +324,8 @@ def _without_pin(case: _Case) -> Iterator[Problem]:
 
 
 def _disabled(case: _Case) -> Problem:
-    details, watched = case.person, watched_accounts.of(case.state, case.key)
+    details = case.person
+    watched = watched_accounts.of(case.state, case.key)
     if watched_accounts.bars(case.state, watched):
         return Problem(Kind.DISABLED, (Remedy.CHANGE_DIRECTORY, Remedy.ENABLE), detail=watched.disabled_in[0])
     if details.left_ms:
@@ -338,7 +342,8 @@ def _of_deletion(case: _Case) -> Iterator[Problem]:
     """It comes before the offer of a setup link, because a new device rules out the restore."""
     if found := restoring.restorable(case.state, case.key.decode(), case.now_ms):
         key, deleted = found
-        since_ms, permanent_id = deleted_users.deleted_ms(key), key[deleted_users.TIME_BYTES :].hex()
+        since_ms = deleted_users.deleted_ms(key)
+        permanent_id = key[deleted_users.TIME_BYTES :].hex()
         until_ms = since_ms + deleted_users.kept_ms(case.state)
         yield Problem(
             Kind.RESTORABLE, (Remedy.RESTORE_USER,), since_ms, until_ms, len(deleted.devices), detail=permanent_id
@@ -454,7 +459,8 @@ def _of_method(case: _Case, method: Method) -> Iterator[Problem]:
     countries = [case.country_of(phone) for phone in phones]
     if all(rate_limits.is_closed(case.state.read(COUNTRIES, each.encode()), method) for each in countries):
         yield Problem(Kind.COUNTRY_CLOSED, (Remedy.OPEN_COUNTRY, Remedy.BYPASS), detail=countries[0])
-    own, limits = case.state.read(USER_CHALLENGES, case.key) or UserChallenges(), case.rules.phones
+    own = case.state.read(USER_CHALLENGES, case.key) or UserChallenges()
+    limits = case.rules.phones
     if case.now_ms < (until_ms := rate_limits.paused_until_ms(own, limits)):
         yield Problem(Kind.CALLS_PAUSED, (Remedy.UNLOCK, Remedy.TRY_AGAIN), until_ms=until_ms)
     if rate_limits.is_limited(case.state, case.key.decode(), phones[0], case.now_ms, limits):
@@ -579,7 +585,8 @@ def _of_clocks_ahead(case: _Case) -> Iterator[Problem]:
     guesses = [each for each in case.failed if each.reason in _GUESSES]
     for token_id, token in _with_codes(case) if guesses else ():
         if until_ms := used_up_until_ms(token, case.now_ms, case.rules):
-            remedies, latest = (Remedy.BYPASS, Remedy.TRY_AGAIN), guesses[0]
+            remedies = (Remedy.BYPASS, Remedy.TRY_AGAIN)
+            latest = guesses[0]
             yield Problem(
                 Kind.TOKEN_OUT_OF_STEP, remedies, latest.at_ms, until_ms, len(guesses), latest, token_id, "ahead"
             )
@@ -601,7 +608,9 @@ def _of_latest(case: _Case, failed: tuple[Attempt, ...]) -> Iterator[Problem]:
         return  # without a PIN, a wrong code says nothing about the device
     if kind is Kind.CODE_WRONG:
         if count > 1 and (out_of_step := _out_of_step(case)):
-            kind, remedies, token_id = Kind.TOKEN_OUT_OF_STEP, (Remedy.RESYNC_TOKEN, Remedy.BYPASS), out_of_step
+            kind = Kind.TOKEN_OUT_OF_STEP
+            remedies = (Remedy.RESYNC_TOKEN, Remedy.BYPASS)
+            token_id = out_of_step
         elif case.rules.pin_required:
             detail = "pin"
         elif is_after_code:
@@ -611,11 +620,14 @@ def _of_latest(case: _Case, failed: tuple[Attempt, ...]) -> Iterator[Problem]:
         elif count > 1 and (own := _only_device(case)):
             token_id, token = own
             if token.last_used_ms:
-                remedies, detail = (Remedy.RESYNC_TOKEN, Remedy.BYPASS), "again"
+                remedies = (Remedy.RESYNC_TOKEN, Remedy.BYPASS)
+                detail = "again"
             elif token.serial:
-                remedies, detail = (Remedy.ASSIGN_TOKEN, Remedy.BYPASS), "serial"
+                remedies = (Remedy.ASSIGN_TOKEN, Remedy.BYPASS)
+                detail = "serial"
             else:
-                remedies, detail = (Remedy.BYPASS, Remedy.DELETE_TOKEN), "unused"
+                remedies = (Remedy.BYPASS, Remedy.DELETE_TOKEN)
+                detail = "unused"
     if kind is Kind.CALL_NOT_REACHED and latest.token_id == TEXT_MESSAGE:
         kind = Kind.TEXT_FAILED
     if kind is Kind.CALL_NOT_REACHED and detail.startswith(_NUMBER_WORKS):

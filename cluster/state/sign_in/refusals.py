@@ -86,9 +86,12 @@ def record(
     `cause` is a word of REASON_OF; any other has the reason OTHER. An unknown name is only counted. Call this only
     from command version 9 on.
     """
-    key, hour, reason = user_id.encode(), context.now_ms // HOUR_MS, REASON_OF.get(cause, Reason.OTHER)
+    key = user_id.encode()
+    hour = context.now_ms // HOUR_MS
+    reason = REASON_OF.get(cause, Reason.OTHER)
     if transaction.packed(USERS, key) is None:
-        user_id, reason = "", Reason.UNKNOWN_USER
+        user_id = ""
+        reason = Reason.UNKNOWN_USER
     note = "" if cause == reason.name.lower() else cause
     tallies.write(transaction, Counter({(reason, Proof.NONE, application): times}), context.now_ms)
     event = CountedEvent(
@@ -153,7 +156,8 @@ def _joined(earlier: Refusal, later: Refusal) -> Refusal:
 
 def _within_limit(transaction: Transaction, event: Event, context: Context) -> tuple[Event, ...]:
     """The event, unless its reason has had too many in this hour. The last one is followed by a notice."""
-    key, hour = bytes([event.reason]), context.now_ms // HOUR_MS
+    key = bytes([event.reason])
+    hour = context.now_ms // HOUR_MS
     counted_hour, left = transaction.read(REFUSAL_EVENTS, key) or (None, 0)
     if counted_hour != hour:
         left = max(EVENTS_MAX, transaction.count(USERS) // 10)

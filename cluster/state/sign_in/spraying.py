@@ -22,7 +22,8 @@ QUIET_MS: Final = 24 * 60 * MINUTE_MS  # after an alert
 def count(transaction: Transaction, key: bytes, context: Context) -> tuple[Event, ...]:
     """Count a user's wrong password. Returns the event for the alert, if one is due."""
     clear(transaction, key)
-    before, present = transaction.read(SPRAYING, SINGLE) or Spraying(), context.now_ms // MINUTE_MS
+    before = transaction.read(SPRAYING, SINGLE) or Spraying()
+    present = context.now_ms // MINUTE_MS
     recent = Counter({minute: users for minute, users in before.minutes if 0 <= present - minute < WINDOW_MINUTES})
     recent[present] += 1
     users = recent.total()

@@ -67,7 +67,8 @@ def asked_first(reads: Reads, key: bytes, details: UserDetails) -> Method:
 
 def has_app(reads: Reads, key: bytes) -> bool:
     """Whether the user can receive approval requests. An app device needs no further permission."""
-    settings, user = reads.read(SETTINGS, SINGLE), reads.read(USERS, key)
+    settings = reads.read(SETTINGS, SINGLE)
+    user = reads.read(USERS, key)
     if settings is None or not settings.app_address or user is None:
         return False
     devices = (each.encode() for each in user.token_ids if reads.read(APP_DEVICES, each.encode()) is not None)

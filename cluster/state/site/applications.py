@@ -73,7 +73,8 @@ def index_of(reads: Reads) -> ApplicationIndex:
 @handles(AddSamlApplication)
 def add_saml_application(transaction: Transaction, command: AddSamlApplication, context: Context) -> Result:
     """As `change_detailed_application`. An existing application keeps its NameID, by which it knows its users."""
-    wanted, kinds = command.application, WEB_KINDS if isinstance(command, AddWithSessions) else ("saml",)
+    wanted = command.application
+    kinds = WEB_KINDS if isinstance(command, AddWithSessions) else ("saml",)
     if wanted is None or wanted.kind not in kinds or not command.choices.are_valid(len(wanted.peers)):
         raise Refused(Code.INVALID_ARGUMENT, "saml")
     if not upgrades.takes_options_of_0_5(transaction):
@@ -111,7 +112,9 @@ def change_detailed_application(
     transaction: Transaction, command: ChangeDetailedApplication, context: Context
 ) -> Result:
     """As `change_application`. FAILED_PRECONDITION: also `machine_outdated`, `service_account_is_user`."""
-    wanted, details, index = command.application, command.details, index_of(transaction)
+    wanted = command.application
+    details = command.details
+    index = index_of(transaction)
     if wanted is None:
         raise Refused(Code.INVALID_ARGUMENT, "kind")
     if not upgrades.takes_options_of_0_4(transaction):
@@ -140,12 +143,15 @@ def change_application(transaction: Transaction, command: ChangeApplication, con
     FAILED_PRECONDITION: `site_changed`, `application_fixed`, `application_conflict`, and as `revisions.bind_secrets`.
     PERMISSION_DENIED: `certificate_needed`.
     """
-    file, index, name = writing.present_file(transaction, command.replaces), index_of(transaction), command.name
+    file = writing.present_file(transaction, command.replaces)
+    index = index_of(transaction)
+    name = command.name
     before = index.editable.get(name)
     wanted = command.application or (before.application if before else None)
     if wanted is None or not _is_offered(wanted, before, index):
         raise Refused(Code.FAILED_PRECONDITION, "application_fixed")
-    secret, version = secret_of(name, wanted.kind), 0
+    secret = secret_of(name, wanted.kind)
+    version = 0
     former = file[before.start : before.end] if before else None
     details = command.details if isinstance(command, ChangeDetailedApplication) else None
     if details is None and _needs_details(command, index):
@@ -209,7 +215,9 @@ def _check_console(command: ChangeApplication, index: ApplicationIndex, context:
 
     Returns the index, which remembers such a removal until a certificate writes a revision.
     """
-    before, wanted, removed = index.editable.get(command.name), command.application, index.extended.removed
+    before = index.editable.get(command.name)
+    wanted = command.application
+    removed = index.extended.removed
     if before is None and command.name in {LOGO, *removed, *_names(index, command.name)}:
         raise Refused(Code.FAILED_PRECONDITION, "application_conflict")
     if before is None or before.application.kind not in KINDS_WITH_FIXED_PEERS or context.is_operator_certificate:
@@ -287,7 +295,8 @@ def _generate(transaction: Transaction, name: str, uses: tuple[str, ...], contex
 def store_secret(transaction: Transaction, name: str, value: bytes, uses: tuple[str, ...], context: Context) -> int:
     """Store a secret for these uses, and return its version."""
     before = transaction.read(SECRETS, name.encode())
-    version, parts = before.version + 1 if before else 1, contents.store(transaction, value)
+    version = before.version + 1 if before else 1
+    parts = contents.store(transaction, value)
     secret = Secret(parts, version, context.now_ms, context.client_short, uses=uses, is_fresh=False)
     transaction.write(SECRETS, name.encode(), secret)
     if transaction.count(SECRETS) > SECRETS_MAX:
@@ -340,9 +349,13 @@ def _edited(
     before = index.editable.get(name)
     if before is None:
         file = writing.with_blank_line(file)
-        comments, start, end = len(file) - 1, len(file), len(file)
+        comments = len(file) - 1
+        start = len(file)
+        end = len(file)
     else:
-        comments, start, end = before.comments, before.start if table else before.comments, before.end
+        comments = before.comments
+        start = before.start if table else before.comments
+        end = before.end
     file, index = writing.spliced(file, index, start, end, table)
     editable = {other: each for other, each in index.editable.items() if other != name}
     if application is not None:
@@ -352,7 +365,8 @@ def _edited(
 
 def _write_need(transaction: Transaction, kind: str, changed: str, index: ApplicationIndex, context: Context) -> None:
     """Give the kind's service the secrets of its applications, and what the operator's offer has for them."""
-    offer, service = index.offers[kind], EDITABLE_KINDS[kind][0]
+    offer = index.offers[kind]
+    service = EDITABLE_KINDS[kind][0]
     own = _of_kind(index, kind)
     if not own and not offer.is_needed:
         transaction.delete(NEEDS, service.encode())

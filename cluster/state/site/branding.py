@@ -43,7 +43,8 @@ _RASTER_IMAGES: Final = (b"\x89PNG\r\n\x1a\n", b"\xff\xd8\xff")
 @handles(ChangeBranding)
 def change_branding(transaction: Transaction, command: ChangeBranding, context: Context) -> Result:
     """Returns the new revision. FAILED_PRECONDITION: `site_changed`, `branding_fixed`, `machine_outdated`."""
-    file, index = writing.present_file(transaction, command.replaces), applications.index_of(transaction)
+    file = writing.present_file(transaction, command.replaces)
+    index = applications.index_of(transaction)
     before = index.extended.organization
     if before is None:
         raise Refused(Code.FAILED_PRECONDITION, "branding_fixed")

@@ -22,7 +22,8 @@ def retire_others(transaction: Transaction, leases: Collection[str], context: Co
     if context.command_version < features.RETIRED_DIRECTORIES:
         raise Refused(Code.INVALID_ARGUMENT, "needs")  # as older nodes do, which don't know the field
     for key in transaction.keys(DIRECTORY_REPORTS):
-        report, lease = transaction.read(DIRECTORY_REPORTS, key), transaction.read(LEASES, key)
+        report = transaction.read(DIRECTORY_REPORTS, key)
+        lease = transaction.read(LEASES, key)
         if report and lease and lease.holder.startswith(SERVICE) and key.decode() not in leases:
             transaction.write(DIRECTORY_REPORTS, key, replace(report, at_ms=0))
             transaction.write(LEASES, key, replace(lease, until_ms=0))  # a run in progress can't report again

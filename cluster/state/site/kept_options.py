@@ -29,7 +29,8 @@ class SamlChoices(Record, frozen=True):
     attributes: dict[str, str] = {}  # noqa: RUF012 - msgspec copies it
 
     def are_valid(self, urls: int) -> bool:
-        names, indexes = {each: each for each in ATTRIBUTES} | self.attributes, self.acs_indexes or ()
+        names = {each: each for each in ATTRIBUTES} | self.attributes
+        indexes = self.acs_indexes or ()
         return (
             self.name_id in {"name", "email", "permanent_id"}
             and len(indexes) in {0, urls}

@@ -38,7 +38,9 @@ def has_plain_peers(application: Application) -> bool:
 
 def wrong_details(kind: str, details: Details) -> list[str]:
     """The fields whose values are invalid, or don't belong to this kind of application."""
-    groups, accounts, entra_id = details.groups, details.service_accounts, details.application_id
+    groups = details.groups
+    accounts = details.service_accounts
+    entra_id = details.application_id
     valid = {
         "display_name": is_plain_text(details.display_name, DISPLAY_NAME_BYTES_MAX),
         "entity_ids": _are_entity_ids(details.entity_ids) if kind == "saml" else not details.entity_ids,

@@ -24,7 +24,8 @@ class WrongOption(Exception):
 
     def __init__(self, problem: str, advice: str) -> None:
         super().__init__(problem, advice)
-        self.problem, self.advice = problem, advice
+        self.problem = problem
+        self.advice = advice
 
 
 def groups_in(tables: Mapping[str, Any]) -> Groups:

@@ -22,7 +22,8 @@ _place: Final = msgspec.msgpack.Decoder(tuple[int, int])
 @handles(PermitGroups)
 def permit_groups(transaction: Transaction, command: PermitGroups, context: Context) -> Result:
     """Returns the new revision. FAILED_PRECONDITION: `site_changed`, `machine_outdated`, `application_fixed`."""
-    file, name = writing.present_file(transaction, command.replaces), command.name
+    file = writing.present_file(transaction, command.replaces)
+    name = command.name
     if not upgrades.takes_options_of_0_5(transaction):
         raise Refused(Code.FAILED_PRECONDITION, "machine_outdated")
     if not permitted.is_of_site(transaction, name):

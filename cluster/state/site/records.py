@@ -190,7 +190,8 @@ def display_option(kind: str) -> str:
 
 def options_of(name: str, application: Application, details: Details | None = None) -> Options:
     """The table that the cluster writes for an application."""
-    kind, given = application.kind, details or Details()
+    kind = application.kind
+    given = details or Details()
     first_factor = "directory" if application.checks_passwords else "application"
     options: Options = {
         "kind": kind,

@@ -39,7 +39,8 @@ def revert_to_revision(transaction: Transaction, command: RevertToRevision, cont
     """Returns the new revision. It has the refusals of ActivateSite, but only a certificate's change counts as one."""
     if not 0 < command.revision <= command.replaces < 2**63:
         raise Refused(Code.INVALID_ARGUMENT, "reverts")
-    key, (kept_key, _) = revisions.key_of(command.revision), kept.revision_of(transaction)
+    key = revisions.key_of(command.revision)
+    (kept_key, _) = kept.revision_of(transaction)
     if transaction.packed(REVISIONS, key) is None or kept_key > revisions.key_of(command.replaces):
         raise Refused(Code.FAILED_PRECONDITION, "site_changed")
     events = _restore_secrets(transaction, context) if key == kept_key else []

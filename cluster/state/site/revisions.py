@@ -224,7 +224,8 @@ def _write_needs(transaction: Transaction, wanted: Wanted, context: Context) -> 
         if service not in wanted.roles:
             transaction.delete(NEEDS, service.encode())
             continue
-        roles, secrets = set(wanted.roles[service]), set(wanted.secrets.get(service, ()))
+        roles = set(wanted.roles[service])
+        secrets = set(wanted.secrets.get(service, ()))
         if not roles <= most or not secrets <= wanted.uses.keys():
             raise Refused(Code.INVALID_ARGUMENT, "needs")
         applications = tuple(sorted(wanted.application_keys.get(service, ())))

@@ -63,7 +63,8 @@ def with_blank_line(file: bytes) -> bytes:
 
 def spliced(file: bytes, index: ApplicationIndex, start: int, end: int, table: bytes) -> tuple[bytes, ApplicationIndex]:
     """Replace a part of the file, and move the places of the tables behind it."""
-    shift, editable = len(table) - (end - start), dict(index.editable)
+    shift = len(table) - (end - start)
+    editable = dict(index.editable)
     for name, each in editable.items():
         if each.start >= end:
             editable[name] = Editable(each.application, each.comments + shift, each.start + shift, each.end + shift)

@@ -32,7 +32,8 @@ def check(before: Reads, after: Transaction, command: Command, context: Context)
 
     The setting is on in every cluster below command version 9.
     """
-    old, new = before.read(SETTINGS, SINGLE), after.read(SETTINGS, SINGLE)
+    old = before.read(SETTINGS, SINGLE)
+    new = after.read(SETTINGS, SINGLE)
     assert old is not None, "every state has settings"
     if context.person is None or old.access_without_passkey or _has_passkey(before, context):
         return

@@ -28,7 +28,8 @@ def unapproved(reads: Reads, key: bytes, rules: Sequence[Rule] = ()) -> list[str
 
     The id of a phone is its number. Recovery codes are not approved, but replaced.
     """
-    staff, user = reads.read(STAFF, key), reads.read(USERS, key)
+    staff = reads.read(STAFF, key)
+    user = reads.read(USERS, key)
     if user is None:
         return []
     was_refused = any(each.reason == Reason.RULE_METHOD for each in reads.read(ATTEMPTS, key) or ())

@@ -176,7 +176,8 @@ def role_of(reads: Reads, user_id: str, now_ms: int) -> Role | None:
     Failures that anyone who knows the name can cause do not count here, or an attacker could lock out the helpdesk.
     """
     key = user_id.encode()
-    staff, user = reads.read(STAFF, key), reads.read(USERS, key)
+    staff = reads.read(STAFF, key)
+    user = reads.read(USERS, key)
     if staff is None or user is None or not user.enabled or blocks.is_blocked(reads, key, now_ms):
         return None
     return None if attempts.has_ordinary_lock(reads, key, now_ms, after_password=True) else staff.role

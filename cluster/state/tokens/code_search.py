@@ -61,7 +61,8 @@ def _closed_positions(token: Token, now_ms: int, rules: Rules) -> set[int]:
     if token.type is TokenType.HOTP:
         first = token.counter - token.closed
         return set(range(first, min(token.counter, first + CLOSED_SEARCHED_MAX)))
-    now, reach = step_at(now_ms, token.period_s), rules.totp_window.around + rules.totp_window.behind
+    now = step_at(now_ms, token.period_s)
+    reach = rules.totp_window.around + rules.totp_window.behind
     near = {step for middle in (now, now + token.drift_steps) for step in range(middle - reach, middle + reach + 1)}
     return {step for step in near if token.last_step - token.closed < step <= token.last_step}
 
@@ -79,7 +80,8 @@ def codes_around(token: Token, now_ms: int, rules: Rules) -> list[str]:
     if token.type is TokenType.HOTP:
         positions = range(token.counter - 1 - rules.hotp_window.behind, token.counter + rules.hotp_window.ahead + 1)
     else:
-        now, window = step_at(now_ms, token.period_s), rules.totp_window
+        now = step_at(now_ms, token.period_s)
+        window = rules.totp_window
         first, last = sorted((now, now + token.drift_steps))
         positions = range(first - window.around - window.behind, last + window.around + 2)
     known = {*positions, token.last_step, *token.hidden}
@@ -99,7 +101,8 @@ def used(token: Token, position: int, now_ms: int) -> Token:
 
 def used_hidden(token: Token, position: int, now_ms: int) -> Token:
     """Return the token after it accepted a code hashed by MS-CHAPv2. The position is also recorded in `hidden`."""
-    earlier, later = (it for it in token.hidden if it <= position), (it for it in token.hidden if it > position)
+    earlier = (it for it in token.hidden if it <= position)
+    later = (it for it in token.hidden if it > position)
     return replace(used(token, position, now_ms), hidden=(*(*earlier, position)[-HIDDEN_KEPT:], *later))
 
 

@@ -44,15 +44,19 @@ def check_offline_key(transaction: Transaction, command: CheckOfflineKey, contex
 
     That is because a restore with new keys ends all refill tokens, and its disabled users must lose their copies too.
     """
-    token, place = transaction.read(TOKENS, command.token_id.encode()), enforcement.place_of(command, context.access)
+    token = transaction.read(TOKENS, command.token_id.encode())
+    place = enforcement.place_of(command, context.access)
     user_id = token.user_id if token else command.refill[DIGEST_BYTES:].decode(errors="replace")
     rule = enforcement.verdict_for(transaction, command, user_id, context).rule
     if cause := _lasting_cause(transaction, command, token, rule, place.key, context):
-        outcome, kind = OfflineKey.DELETE, "offline_key_deleted"
+        outcome = OfflineKey.DELETE
+        kind = "offline_key_deleted"
     elif cause := _passing_cause(token, rule):
-        outcome, kind = OfflineKey.KEEP, "offline_key_refused"
+        outcome = OfflineKey.KEEP
+        kind = "offline_key_refused"
     else:
-        outcome, kind = OfflineKey.STORE, "offline_key_renewed" if command.refill else "offline_key_stored"
+        outcome = OfflineKey.STORE
+        kind = "offline_key_renewed" if command.refill else "offline_key_stored"
     if not _is_proven(transaction, command, user_id, place.key, context):
         return Result(Code.OK, value=command.ANSWER.encode(max(outcome, OfflineKey.KEEP)))
     event = context.change(kind, cause, user_id, command.token_id)

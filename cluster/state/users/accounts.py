@@ -52,7 +52,8 @@ def enable_user(transaction: Transaction, command: EnableUser, context: Context)
         transaction.write(USER_DETAILS, command.user_id.encode(), replace(details, overrides=left))
     elif not user.enabled:
         override(transaction, command.user_id, ENABLED, context)
-    key, is_staff = command.user_id.encode(), Role.CONNECTOR not in context.roles
+    key = command.user_id.encode()
+    is_staff = Role.CONNECTOR not in context.roles
     if not user.enabled and not watched_accounts.follow_decision(transaction, key, enabled=True, overrides=is_staff):
         return RESULT_OK
     transaction.write(USERS, key, replace(user, enabled=True))

@@ -77,7 +77,8 @@ def keep(transaction: Transaction, user_id: str, user: User, context: Context, *
         return
     key = user_id.encode()
     records = ((table.name, transaction.packed(table, key)) for table in OF_A_USER if table.of_user is RESTORED)
-    details, bypass = transaction.read(USER_DETAILS, key) or NOBODY, transaction.read(BYPASSES, key)
+    details = transaction.read(USER_DETAILS, key) or NOBODY
+    bypass = transaction.read(BYPASSES, key)
     lost = [Lost.STAFF_ROLE] if transaction.packed(STAFF, key) is not None else []
     if bypass is not None and context.now_ms < bypass.expires_ms:
         lost.append(Lost.BYPASS)
@@ -97,7 +98,8 @@ def keep(transaction: Transaction, user_id: str, user: User, context: Context, *
 
 
 def _device(reads: Reads, token_id: str, context: Context) -> KeptDevice:
-    token, app = reads.read(TOKENS, token_id.encode()), reads.read(APP_DEVICES, token_id.encode())
+    token = reads.read(TOKENS, token_id.encode())
+    app = reads.read(APP_DEVICES, token_id.encode())
     assert token is not None, "a user's token is in the table of tokens"
     secret = used_codes.list_spellings(token, context.command_version)[0]
     return KeptDevice(token_id, _fingerprint(secret), None if token.serial else token, app)
@@ -157,7 +159,8 @@ def count_token(transaction: Transaction, context: Context) -> tuple[Event, ...]
 
 
 def _count(transaction: Transaction, key: bytes, kind: str, context: Context) -> tuple[Event, ...]:
-    before, now_ms = transaction.read(DELETIONS, key) or Deletions(), context.now_ms
+    before = transaction.read(DELETIONS, key) or Deletions()
+    now_ms = context.now_ms
     recent = (*(each for each in before.times_ms if 0 <= now_ms - each < HOUR_MS), now_ms)
     is_due = len(recent) > QUIET_DELETIONS_MAX and not 0 <= now_ms - before.alerted_ms < HOUR_MS
     alerted_ms = now_ms if is_due else before.alerted_ms

@@ -67,7 +67,8 @@ def put_user(transaction: Transaction, command: PutUser, context: Context) -> Re
         check_lease(transaction, command.lease, command.epoch, context)
     elif Role.OPERATOR not in context.roles:
         raise Refused(Code.INVALID_ARGUMENT, "lease")  # a connector needs one
-    user, before = transaction.read(USERS, key), transaction.read(USER_DETAILS, key) or NOBODY
+    user = transaction.read(USERS, key)
+    before = transaction.read(USER_DETAILS, key) or NOBODY
     if command.lease and before.source not in ("", command.lease):
         raise Refused(Code.FAILED_PRECONDITION, "source")
     if command.lease and before.source_id not in ("", command.source_id):
@@ -95,7 +96,8 @@ def put_user(transaction: Transaction, command: PutUser, context: Context) -> Re
         _adopt(transaction, key, context)
         events = watched_accounts.end(transaction, command.user_id, context)
         events += former_users.follow_return(transaction, command.user_id, command.source_id, context)
-        user, before = existing_user(transaction, command.user_id), transaction.read(USER_DETAILS, key) or NOBODY
+        user = existing_user(transaction, command.user_id)
+        before = transaction.read(USER_DETAILS, key) or NOBODY
     result = _changed(transaction, command, context, values, user, before)
     return replace(result, events=(*events, *result.events))
 
@@ -203,7 +205,8 @@ def _needs_pin(details: UserDetails, *, pin_required: bool) -> bool:
 def _former(transaction: Transaction, command: PutUser) -> User | None:
     """The user whose id changes to that of the command; None if there is no such user."""
     key = command.former_user_id.encode()
-    user, details = transaction.read(USERS, key), transaction.read(USER_DETAILS, key) or NOBODY
+    user = transaction.read(USERS, key)
+    details = transaction.read(USER_DETAILS, key) or NOBODY
     if user is not None and (
         not command.lease or (details.source, details.source_id) != (command.lease, command.source_id)
     ):
@@ -330,7 +333,8 @@ def change_own(
 ) -> Result:
     """Apply a user's own change from the portal. It overrides a connector as an operator's change does."""
     key = user_id.encode()
-    user, before = transaction.read(USERS, key), transaction.read(USER_DETAILS, key) or NOBODY
+    user = transaction.read(USERS, key)
+    before = transaction.read(USER_DETAILS, key) or NOBODY
     assert user is not None, "a session belongs to a user"
     command = PutUser(user_id, Presence.EXISTING)
     return _changed(transaction, command, context, values, user, before, own=True, is_known=is_known)
@@ -367,7 +371,8 @@ def _late_welcome(
 def changed_fields(source: Reads, command: PutUser) -> list[str]:
     """The fields of an existing user to which a valid command would give another value. Imports show them in a plan."""
     key = command.user_id.encode()
-    user, before = source.read(USERS, key), source.read(USER_DETAILS, key) or NOBODY
+    user = source.read(USERS, key)
+    before = source.read(USER_DETAILS, key) or NOBODY
     assert user is not None, "the user exists"
     taken_over = _taken_over(source, user, before, command)
     values = _not_overridden(_values_of(command, key, COMMAND_VERSION_MAX), command, taken_over)

@@ -22,7 +22,8 @@ def of(reads: Reads, key: bytes) -> FormerTies:
 def at_deletion(reads: Reads, user_id: str) -> FormerTies:
     """The ties of a user who is being deleted. The groups that a directory gives are left to that directory."""
     key = user_id.encode()
-    details, earlier = reads.read(USER_DETAILS, key) or NOBODY, of(reads, key)
+    details = reads.read(USER_DETAILS, key) or NOBODY
+    earlier = of(reads, key)
     given = [name for name in ("group", "further_groups") if details.source_id and name not in details.overrides]
     groups = replace(details, **dict.fromkeys(given, "")).groups
     names = (user_id,) if named_users.named_in(reads, user_id) else ()

@@ -49,8 +49,10 @@ def keep(transaction: Transaction, user_id: str, context: Context) -> None:
 
 
 def _keep_restrictions(transaction: Transaction, user_id: str, context: Context) -> None:
-    key, now_ms = user_id.encode(), context.now_ms
-    had_enrolled, block = working_factors.has_enrolled(transaction, key), transaction.read(BLOCKS, key)
+    key = user_id.encode()
+    now_ms = context.now_ms
+    had_enrolled = working_factors.has_enrolled(transaction, key)
+    block = transaction.read(BLOCKS, key)
     details = transaction.read(USER_DETAILS, key) or NOBODY
     is_by_staff = (ENABLED in details.overrides or not details.source) and not watched_accounts.is_held(
         transaction, key
@@ -58,7 +60,8 @@ def _keep_restrictions(transaction: Transaction, user_id: str, context: Context)
     is_disabled = is_by_staff and not existing_user(transaction, user_id).enabled
     former = FormerAccount(user_id, now_ms, had_enrolled, block, details.barred, is_disabled)
     if context.command_version >= features.FORMER_TIES:
-        ties, locked_until_ms = former_ties.at_deletion(transaction, user_id), _locked_until_ms(transaction, key)
+        ties = former_ties.at_deletion(transaction, user_id)
+        locked_until_ms = _locked_until_ms(transaction, key)
         former = replace(
             former,
             ties=ties,
@@ -81,7 +84,8 @@ def _key(user_id: str, account: str) -> bytes:
 
 def follow_return(transaction: Transaction, user_id: str, account: str, context: Context) -> list[Event]:
     """Give the restrictions from before a deletion to a user whom a connector has just added or adopted."""
-    key, events = user_id.encode(), []
+    key = user_id.encode()
+    events = []
     for place in (_key(user_id, account), key):
         if (former := transaction.read(FORMER_ACCOUNTS, place)) is None:
             continue
@@ -98,7 +102,8 @@ def follow_return(transaction: Transaction, user_id: str, account: str, context:
 
 def _hold_back(transaction: Transaction, key: bytes, former: FormerAccount) -> None:
     """Pass on what a restored user has in the own records. An adopted user keeps the values that an operator gave."""
-    details, ties = transaction.read(USER_DETAILS, key) or NOBODY, former.ties
+    details = transaction.read(USER_DETAILS, key) or NOBODY
+    ties = former.ties
     if details.source_id:  # the connector has just added the user
         withheld = tuple(each for each in ties.withheld if each != "method" or details.method not in former.methods)
         ties = replace(ties, withheld=withheld)

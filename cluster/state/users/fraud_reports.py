@@ -23,7 +23,9 @@ def note(transaction: Transaction, user_id: str, application: str, address: str,
 @handles(ReportFraud)
 def report_fraud(transaction: Transaction, command: ReportFraud, context: Context) -> Result:
     """Record a report. An unknown user gets the same result, since front ends must not learn who exists."""
-    key, application, address = command.user_id.encode(), command.application, command.address
+    key = command.user_id.encode()
+    application = command.application
+    address = command.address
     if len(application.encode()) > APPLICATION_BYTES_MAX or len(address.encode()) > ADDRESS_BYTES_MAX:
         raise Refused(Code.INVALID_ARGUMENT, "client")
     if transaction.packed(USERS, key) is None:

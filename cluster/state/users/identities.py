@@ -29,7 +29,8 @@ def permanent_id(reads: Reads, user_id: str) -> bytes:
     key = user_id.encode()
     if (kept := reads.read(PERMANENT_IDS, key)) is not None:
         return kept
-    user, secret = reads.read(USERS, key), reads.read(REQUEST_KEY, SINGLE)
+    user = reads.read(USERS, key)
+    secret = reads.read(REQUEST_KEY, SINGLE)
     assert secret is not None, "every state has one"
     created = (0 if user is None else user.created_ms).to_bytes(8, "big")
     return blake2b(created + key, key=secret.key, person=b"permanent id", digest_size=PERMANENT_ID_BYTES).digest()
@@ -57,7 +58,8 @@ def bind_account(transaction: Transaction, command: BindAccount, context: Contex
     """
     if not 0 < len(command.account) <= ACCOUNT_CHARACTERS_MAX:
         raise Refused(Code.INVALID_ARGUMENT, "account")
-    key, account = command.user_id.encode(), command.account.encode()
+    key = command.user_id.encode()
+    account = command.account.encode()
     if transaction.read(BOUND_USERS, account) == command.user_id:
         return Result(Code.OK)
     is_signed_in = has_just_signed_in(transaction, key, context.client_short, context.now_ms)

@@ -73,9 +73,11 @@ def list_users(state: State, after: str, limit: int, now_ms: int, wanted: UserFi
     """Up to `limit` users whose ids come after `after`; with an empty `after`, from the first user on."""
     assert limit > 0, "a page holds at least one user"
     wanted = wanted or UserFilter()
-    prefix, before = wanted.prefix.encode(), after.encode()
+    prefix = wanted.prefix.encode()
+    before = after.encode()
     found: list[UserView] = []
-    scanned, last = 0, ""
+    scanned = 0
+    last = ""
     for key in _keys_from(state, max(prefix, before), wanted):
         if key == before:
             continue
@@ -83,7 +85,8 @@ def list_users(state: State, after: str, limit: int, now_ms: int, wanted: UserFi
             break
         if len(found) == min(limit, USERS_SHOWN_MAX) or scanned == USERS_SCANNED_MAX:
             return UserPage(tuple(found), last)
-        scanned, last = scanned + 1, key.decode()
+        scanned = scanned + 1
+        last = key.decode()
         view = get_user(state, last, now_ms)
         assert view is not None, "a key of the table is in the table"
         if (
@@ -113,7 +116,9 @@ def _user_view(state: State, user_id: str, user: User, now_ms: int) -> UserView:
     now_ms = max(now_ms, state.position.stamp_ms)
     left = decayed(lockout, now_ms, Rules.from_settings(state.settings).lockout)
     key = user_id.encode()
-    pin, codes, bypass = state.read(PINS, key), state.read(RECOVERY_CODES, key), state.read(BYPASSES, key)
+    pin = state.read(PINS, key)
+    codes = state.read(RECOVERY_CODES, key)
+    bypass = state.read(BYPASSES, key)
     return UserView(
         user_id,
         user.enabled,

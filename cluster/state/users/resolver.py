@@ -83,7 +83,8 @@ def namesakes(reads: Reads, name: str) -> list[str]:
 def was_deleted(reads: Reads, name: str, other_names: Sequence[str]) -> bool:
     """Whether this may be a user who was deleted, as far as the names of such users are kept."""
     key = name.encode()
-    keys, short = [key, *map(str.encode, other_names)], split_name(key)[0]
+    keys = [key, *map(str.encode, other_names)]
+    short = split_name(key)[0]
     if command_version_of(reads) >= features.NAME_RESOLUTION:
         keys += [each for each in (short, *reads.find(FORMER_USERS, short)) if may_be_same(each, key)]
     return any(reads.packed(FORMER_USERS, each) is not None for each in keys)

@@ -42,7 +42,8 @@ from cluster.state.users.records import (
 @handles(RestoreUser)
 def restore_user(transaction: Transaction, command: RestoreUser, context: Context) -> Result:
     """NOT_FOUND: `deleted_user`. FAILED_PRECONDITION: `several_deleted_users`, `user_replaced`, `similar_user`."""
-    user_id, key = command.user_id, command.user_id.encode()
+    user_id = command.user_id
+    key = command.user_id.encode()
     namesakes = deleted_users.named(transaction, user_id, context.now_ms)
     found = [each for each in namesakes if command.permanent_id in (b"", each[deleted_users.TIME_BYTES :])]
     if len(found) > 1:
@@ -54,10 +55,12 @@ def restore_user(transaction: Transaction, command: RestoreUser, context: Contex
     resolver.check_new_name(transaction, user_id, context, deleted.account)
 
     # The directory may have added the user again. What staff have decided about that user stays in force.
-    interim, block = transaction.read(USERS, key), transaction.read(BLOCKS, key)
+    interim = transaction.read(USERS, key)
+    block = transaction.read(BLOCKS, key)
     ties = former_ties.of(transaction, key)
     interim_details = former_ties.without_withheld(transaction.read(USER_DETAILS, key) or NOBODY, ties)
-    pin, report = transaction.read(PINS, key), transaction.read(FRAUD_REPORTS, key)
+    pin = transaction.read(PINS, key)
+    report = transaction.read(FRAUD_REPORTS, key)
     signed_in = transaction.read(SIGNED_IN, key)  # what that user has open must still end with a later revocation
     withheld = accounts.erase_records(transaction, user_id, interim, context) if interim else ()
     transaction.delete(DELETED_USERS, found[0])
@@ -107,7 +110,8 @@ def restorable(reads: Reads, user_id: str, now_ms: int) -> tuple[bytes, DeletedU
 
 def _put_back(transaction: Transaction, deleted: DeletedUser, deleted_ms: int, context: Context) -> list[Lost]:
     """Move the records back into their tables. Returns what is missing."""
-    key, lost = deleted.user_id.encode(), list(deleted.lost)
+    key = deleted.user_id.encode()
+    lost = list(deleted.lost)
     for name, packed in deleted.records:
         transaction.write_packed(TABLES[name], key, packed)
     user = existing_user(transaction, deleted.user_id)
@@ -130,8 +134,10 @@ def _put_back(transaction: Transaction, deleted: DeletedUser, deleted_ms: int, c
 
 def _put_device(transaction: Transaction, user_id: str, device: KeptDevice, deleted_ms: int, context: Context) -> bool:
     """Give a device back, and return whether that was possible. One from the stock keeps its present state."""
-    key, token = device.token_id.encode(), device.token
-    present, settings = transaction.read(TOKENS, key), transaction.read(SETTINGS, SINGLE)
+    key = device.token_id.encode()
+    token = device.token
+    present = transaction.read(TOKENS, key)
+    settings = transaction.read(SETTINGS, SINGLE)
     assert settings is not None, "every state has settings"
     if token is None:
         if present is None or present.user_id:
@@ -152,7 +158,8 @@ def _await_directory(
 ) -> None:
     """Treat the user as one who has left. The connector ends that when it finds the account's permanent ID."""
     key = deleted.user_id.encode()
-    user, details = existing_user(transaction, deleted.user_id), transaction.read(USER_DETAILS, key) or NOBODY
+    user = existing_user(transaction, deleted.user_id)
+    details = transaction.read(USER_DETAILS, key) or NOBODY
     overrides = {*details.overrides, *later.overrides} - {ENABLED}
     if any(each and not each.enabled and ENABLED in own.overrides for each, own in ((user, details), (interim, later))):
         overrides.add(ENABLED)

@@ -13,6 +13,7 @@ def may_be_same(one: bytes, other: bytes) -> bool:
 
     Two DNS names are two domains, and so are two NetBIOS names. But any NetBIOS name may stand for any DNS name.
     """
-    (short, domain), (other_short, other_domain) = split_name(one), split_name(other)
+    (short, domain) = split_name(one)
+    (other_short, other_domain) = split_name(other)
     are_comparable = domain and other_domain and (b"." in domain) == (b"." in other_domain)
     return short == other_short and (domain == other_domain or not are_comparable)

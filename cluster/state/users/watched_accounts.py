@@ -63,7 +63,8 @@ def is_ignored(reads: Reads, key: bytes) -> bool:
 
 def is_leaver(reads: Reads, key: bytes) -> bool:
     """Whether the user and the account are both disabled, so that no other account with the name counts."""
-    user, watched = reads.read(USERS, key), of(reads, key)
+    user = reads.read(USERS, key)
+    watched = of(reads, key)
     if watched.hold is Hold.DISABLED:  # a namesake in a directory that was removed and has returned changes nothing
         watched = replace(watched, enabled_in=())
     is_out = user is not None and not user.enabled and bars(reads, watched)
@@ -79,11 +80,14 @@ def after_report(
     reads: Reads, user_id: str, found: AccountState, report: ReportAccounts, now_ms: int
 ) -> WatchedAccounts | None:
     """The user's record after a report. None if the report changes nothing, as for all users who are not unmatched."""
-    key, lease = user_id.encode(), report.lease
+    key = user_id.encode()
+    lease = report.lease
     user = reads.read(USERS, key)
     if user is None or resolver.bound_account(reads, user_id) or resolver.is_local(reads, key):
         return None
-    before, accounts, same_people = of(reads, key), [], False
+    before = of(reads, key)
+    accounts = []
+    same_people = False
     if isinstance(report, ReportAccountIds):
         accounts = [each for name, each in report.found if name == user_id][:ACCOUNTS_OF_NAME_MAX]
         same_people = report.same_people and found is AccountState.DISABLED
@@ -105,7 +109,8 @@ def after_report(
 
 
 def _with_finding(watched: WatchedAccounts, lease: str, found: AccountState, now_ms: int) -> WatchedAccounts:
-    enabled_in, disabled_in = {*watched.enabled_in} - {lease}, {*watched.disabled_in}
+    enabled_in = {*watched.enabled_in} - {lease}
+    disabled_in = {*watched.disabled_in}
     if found is AccountState.UNKNOWN:
         return watched
     if found is AccountState.ENABLED:
@@ -153,7 +158,8 @@ def end(transaction: Transaction, user_id: str, context: Context) -> list[Event]
 
 def _store(transaction: Transaction, user_id: str, after: WatchedAccounts, context: Context) -> list[Event]:
     """Write the record, and disable or enable the user if its hold begins or ends."""
-    key, user = user_id.encode(), existing_user(transaction, user_id)
+    key = user_id.encode()
+    user = existing_user(transaction, user_id)
     has_left = (transaction.read(USER_DETAILS, key) or NOBODY).left_ms  # an import no longer lists the user
     is_released = is_held(transaction, key) and not has_left
     enabled = after.hold is not Hold.DISABLED and (user.enabled or is_released)

@@ -45,7 +45,8 @@ class Arrivals:
 
     def complete(self, present: dict[str, State], now_s: float) -> list[str]:
         """Return the complete ones among all `present` files. `now_s` is the time on a monotonic clock."""
-        before, self._since = self._since, {}
+        before = self._since
+        self._since = {}
         for name, state in present.items():
             known = before.get(name)
             self._since[name] = known if known is not None and known[0] == state else (state, now_s)

@@ -78,7 +78,8 @@ async def _import_users(
     client: Client, configuration: Configuration, source: SourceFile, lease: HeldLease, report: Report
 ) -> None:
     users = await settle(partial(read_users, source, configuration.user_mapping), client)
-    work, is_partial = UserImport(source, users, report.add_problem), configuration.options.partial
+    work = UserImport(source, users, report.add_problem)
+    is_partial = configuration.options.partial
     cluster = str(configuration.profile)  # a folder belongs to one cluster, so this identifies it
     checkpoint = Checkpoint.beside(source.path, await asyncio.to_thread(work.identity, cluster, partial=is_partial))
     outcome = await work.run(client, checkpoint, lease, partial=is_partial)
@@ -86,7 +87,8 @@ async def _import_users(
 
 
 async def _import_tokens(client: Client, configuration: Configuration, source: SourceFile, report: Report) -> None:
-    options, mapping = configuration.options, configuration.token_mapping
+    options = configuration.options
+    mapping = configuration.token_mapping
 
     def read_assignments(answers: Answers) -> Assignments:
         if configuration.users is None:

@@ -107,7 +107,8 @@ async def _wait(changed: asyncio.Event, seconds: float) -> None:
 @contextmanager
 def _changes(path: Path) -> Iterator[asyncio.Event]:
     """An event that is set when something changes in the folder, as far as the system reports it."""
-    changed, loop = asyncio.Event(), asyncio.get_running_loop()
+    changed = asyncio.Event()
+    loop = asyncio.get_running_loop()
 
     class Handler(FileSystemEventHandler):
         def on_any_event(self, _event: FileSystemEvent) -> None:

@@ -79,9 +79,11 @@ def country_in(sample: bytes, otherwise: bytes = b"") -> str:
     from phonenumbers import COUNTRY_CODE_TO_REGION_CODE as REGIONS  # noqa: PLC0415 - most files are UTF-8
 
     votes = Counter[str]()
-    found, least = _COUNTRY.findall(sample), 0.0
+    found = _COUNTRY.findall(sample)
+    least = 0.0
     if not found:
-        found, least = _COUNTRY.findall(otherwise), VOTES_MIN * len(otherwise.splitlines()[1:])
+        found = _COUNTRY.findall(otherwise)
+        least = VOTES_MIN * len(otherwise.splitlines()[1:])
     for domain, number in found:
         if number:
             digits = bytes(filter(b"0123456789".__contains__, number))

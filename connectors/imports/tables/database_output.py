@@ -36,15 +36,20 @@ def is_database_output(head: Sequence[str]) -> bool:
 def as_csv(lines: Iterable[str]) -> Iterator[str]:
     """Convert each line to CSV with bars as separators. Raises FileRefused if a cell spans several lines."""
     header: list[str] = []
-    is_top, is_below_line, is_spaced, is_bordered = True, False, False, False
+    is_top = True
+    is_below_line = False
+    is_spaced = False
+    is_bordered = False
     plain = (line.translate(_BOX) for line in lines)
     for number, (line, following) in enumerate(pairwise(chain(plain, ("",))), 1):
         if _LINE.fullmatch(line):
-            is_top, is_below_line = is_top or is_below_line, True
+            is_top = is_top or is_below_line
+            is_below_line = True
             yield "\n"
             continue
         if "|" not in line or (header and _PROMPT.fullmatch(line)):
-            is_top, is_below_line = True, False
+            is_top = True
+            is_below_line = False
             yield "\n" if header and (_PROMPT.fullmatch(line) or ROW_COUNT.fullmatch(line)) else _quoted([line])
             continue
         if is_top and (is_below_line or _LINE.fullmatch(following)):

@@ -140,7 +140,8 @@ class RowReader:
     def _contains_rows(self, cells: Cells) -> bool:
         """Whether a cell continues on lines that look like rows. In ordinary text, a space follows each comma."""
         lines = (line for cell in cells if "\n" in cell for line in cell.splitlines()[1:])
-        separator, count = self._separator, self._width - 1
+        separator = self._separator
+        count = self._width - 1
         return bool(separator and count) and any(
             line.count(separator) - line.count(f"{separator} ") == count for line in lines
         )

@@ -200,7 +200,8 @@ class Workbook:
         """Yield the number of each row, and its cells as Excel displays them."""
         from connectors.imports.tables.workbook_cells import text_of  # noqa: PLC0415 - openpyxl is slow to load
 
-        merged, characters = self._merged(name), 0
+        merged = self._merged(name)
+        characters = 0
         shared: dict[int, tuple[int, str]] = {}  # by column: the last row, and the text of the merged cell
         with _refusing(self._file.name):
             formulas = self._cells(self._opened(data_only=False), name, skipped) if self._lacks_values else repeat(())

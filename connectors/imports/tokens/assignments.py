@@ -59,8 +59,10 @@ class Assigner:
 
     def assign(self, token: FoundToken) -> FoundToken:
         """Return the token with its user. Raises ValueError if it is lost, or if its serial number is doubtful."""
-        users, lines = self._list.users, self._list.lines
-        number, name = normalised_name(token.serial), normalised_name(token.user)
+        users = self._list.users
+        lines = self._list.lines
+        number = normalised_name(token.serial)
+        name = normalised_name(token.user)
         number = number if number in users else self._grouped.get(number, number)
         if number and comparable(number) in self._lost:
             raise ValueError("the list of users marks this token as lost or broken; use --partial to import the others")
@@ -105,7 +107,9 @@ def assignments_in(
     table = _mapped(file, _table_in(file, _sheet_of_users(file) if has_tokens and file.is_zip else layout), answers)
     if has_tokens:  # its other sheets are examined with the tokens
         table = replace(table, source=replace(table.source, other_sheets={}, hidden_sheets=()))
-    log, lost, unused = _Log(), LostTokens(table), UnusedColumns(table)
+    log = _Log()
+    lost = LostTokens(table)
+    unused = UnusedColumns(table)
     for row in table.rows():
         if isinstance(row, Problem):
             log.problems.append(row)
@@ -120,7 +124,8 @@ def assignments_in(
                 log.add(row, verdict and verdict.status)
     found = log.finish()
     if log.problems and not partial:
-        first, more = min(log.problems, key=attrgetter("line")), len(log.problems) - 1
+        first = min(log.problems, key=attrgetter("line"))
+        more = len(log.problems) - 1
         others = f", and {more:,} more lines are wrong" if more else ""
         raise FileRefused(
             f"{file.name}, line {first.line}: {first.what}{others}", advice="correct it, or use --partial to skip it"
@@ -227,7 +232,8 @@ def _mapped(file: SourceFile, table: Table, answers: Answers) -> Table:
     missing = sorted(HEADINGS.known.keys() - {*table.columns})
     if not missing:
         return table
-    found, name = ColumnMap(table, HEADINGS), missing[0]
+    found = ColumnMap(table, HEADINGS)
+    name = missing[0]
     if len(table.columns) == len(HEADINGS.known):
         places = found.places("")
     else:

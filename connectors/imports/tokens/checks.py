@@ -44,7 +44,8 @@ _contents: Final = attrgetter(*(each.name for each in fields(FoundToken) if each
 
 def check_file(file: TokenFile, mapping: TokenMapping) -> TokenFile:
     """Complete the tokens of a file, replace those that must not be imported with Problems, and add notes."""
-    notes, defaults = LineList(), mapping.defaults
+    notes = LineList()
+    defaults = mapping.defaults
     rows = _without_contradictions([*_without_repetitions(_with_periods(file.found, defaults, notes), notes)])
     file.found = rows if mapping.ignore_remarks else [*map(_unless_lost, rows)]
     tokens = valid(file.found)

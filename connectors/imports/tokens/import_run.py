@@ -27,7 +27,10 @@ from watchword.v1.cluster_pb2 import GetStatusResponse
 RUN_BYTES: Final = 12
 ADVANCING_VERSION: Final = 13  # the command version from which an import advances counters
 # The values of "change" in the JSON output.
-ADDED, ASSIGNED, ADVANCED, THERE = "added", "assigned", "counter advanced", "there already"
+ADDED = "added"
+ASSIGNED = "assigned"
+ADVANCED = "counter advanced"
+THERE = "there already"
 RESTORES: Final = worded(
     "these tokens were deleted from the cluster, and this import adds them again; check that none is lost"
 )
@@ -68,7 +71,8 @@ class TokenImport:
     ) -> None:
         self._file = file
         self._report: Report = lambda problem: report(_labeled(problem, file.labels))
-        self._domain, self._version = domain, 0
+        self._domain = domain
+        self._version = 0
         self._progress = progress
         assigner = Assigner(assignments)
         self.rows = [each if isinstance(each, Problem) else _completed(each, assigner, domain) for each in file.found]
@@ -87,7 +91,8 @@ class TokenImport:
         checked = await self.check(cluster, show)
         if (checked.wrong and not partial) or not confirm(self.plan):
             return checked
-        run, wrong = secrets.token_hex(RUN_BYTES), checked.wrong
+        run = secrets.token_hex(RUN_BYTES)
+        wrong = checked.wrong
 
         async def put(requests: Sequence[AddTokenRequest], number: int) -> Results:
             return await cluster.put_tokens(requests, request_id=f"{run}.{number}")
@@ -177,7 +182,8 @@ class TokenImport:
         batch_size: int,
     ) -> AsyncIterator[tuple[FoundToken, StoredToken | WatchwordError]]:
         """Send tokens in batches, with pauses for sign-ins, and yield each with its result."""
-        done, pace = 0, Pace(cluster)
+        done = 0
+        pace = Pace(cluster)
         for number, requests in enumerate(batches(map(_request, tokens), AddTokenRequest.ByteSize, batch_size)):
             begun_s = time.monotonic()
             results = await with_retries(partial(call, requests, number))

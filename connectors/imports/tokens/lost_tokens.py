@@ -183,7 +183,8 @@ class LostTokens:
         return found.get(Status.UNUSABLE) or found.get(Status.RETURNED)
 
     def _status(self, place: int, cells: Sequence[str]) -> Status | None:
-        cell, mark = cells[place].strip().lower(), self._marks[place]
+        cell = cells[place].strip().lower()
+        mark = self._marks[place]
         if self._unused[place] in self._enabled and cell in _NO:
             return Status.UNUSABLE
         if status := status_in(cell):
@@ -193,7 +194,8 @@ class LostTokens:
         if mark is Status.RETURNED and (_NOT_YET.match(cell) or min(_dates(cell), default=self._today) > self._today):
             return None
         if self._unused[place] == "datein" and self._date_out is not None:  # before "Date out", it is the delivery
-            came, went = _dates(cell), _dates(cells[self._date_out].strip())
+            came = _dates(cell)
+            went = _dates(cells[self._date_out].strip())
             return None if came and went and max(came) < min(went) else mark
         return mark
 

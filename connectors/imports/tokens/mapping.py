@@ -54,7 +54,8 @@ _EXCLUDED: Final = {
     "user": token_words("former", "not_holder"),
     "serial": token_words("former"),
 }
-_says_encrypted, _says_plain = token_words("encrypted"), token_words("not_encrypted")
+_says_encrypted = token_words("encrypted")
+_says_plain = token_words("not_encrypted")
 
 
 def headings_of(mapping: TokenMapping) -> Headings:

@@ -78,7 +78,9 @@ class Owners:
     def __init__(self, phones: Sequence[FoundPhone], plan: Plan, report: Report, *, create: bool) -> None:
         self.create = create
         self.failed: set[int] = set()
-        self._phones, self._plan, self._report = phones, plan, report
+        self._phones = phones
+        self._plan = plan
+        self._report = report
         self._changes: list[tuple[int, PersonChange]] = []
         self._pins: list[tuple[int, str, PinHash | str]] = []
 
@@ -109,7 +111,8 @@ class Owners:
         return wrong
 
     def _plan_user(self, owner: _Owner, user: User | None) -> None:
-        change, stored = PersonChange(user_id=owner.name), user or User()
+        change = PersonChange(user_id=owner.name)
+        stored = user or User()
         line = owner.phones[0].line if owner.phones else owner.tokens[0].line
         if user is None:
             self._plan.counts["users added"] += 1
@@ -136,7 +139,8 @@ class Owners:
         """Add the users and the phone numbers. `run` makes the request ids unique."""
         pace = Pace(cluster)
         for first in range(0, len(self._changes), CHANGED_MAX):
-            begun_s, batch = time.monotonic(), self._changes[first : first + CHANGED_MAX]
+            begun_s = time.monotonic()
+            batch = self._changes[first : first + CHANGED_MAX]
             put = partial(
                 cluster.put_people, [change for _, change in batch], request_id=f"{run}.u{first}", is_import=True
             )
@@ -183,7 +187,8 @@ async def _each(
 
     pace = Pace(cluster)
     for first in range(0, len(items), CHANGED_MAX):
-        begun_s, batch = time.monotonic(), items[first : first + CHANGED_MAX]
+        begun_s = time.monotonic()
+        batch = items[first : first + CHANGED_MAX]
         for pair in zip(batch, await asyncio.gather(*map(attempt, batch)), strict=True):
             yield pair
         await pace.pause(begun_s)

@@ -80,7 +80,8 @@ def without_duplicates(
 
     `allow_similar`: `anna` and `anna@example.org` are two users, as they are in an export of a cluster.
     """
-    names, contents = DuplicateFinder(key), DuplicateFinder(key)
+    names = DuplicateFinder(key)
+    contents = DuplicateFinder(key)
     for row in rows:
         if not isinstance(row, UserRow):
             yield row

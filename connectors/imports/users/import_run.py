@@ -139,7 +139,8 @@ class UserImport:
             WatchwordError: the cluster is unavailable, or refuses the caller.
         """
         count = wrong = 0
-        checked, rows = CheckedRows(), UserRows(self._users)
+        checked = CheckedRows()
+        rows = UserRows(self._users)
         review = Review(self._users, rows, self._key)
         pace = Pace(cluster, self._monotonic, self._sleep) if cluster else None
         for batch in _batches(checked.keep(review.watch(self._rows(rows))), CHANGES_MAX):
@@ -209,8 +210,10 @@ class UserImport:
         suffix = "a" if self.is_approved else ""
         run = f"{checkpoint.run}.{lease.epoch}" if lease is not None else checkpoint.run + suffix
         count = wrong = 0
-        store_at_s, pace = -math.inf, Pace(cluster, self._monotonic, self._sleep)
-        checked, size = self._checked, self._file.size_bytes
+        store_at_s = -math.inf
+        pace = Pace(cluster, self._monotonic, self._sleep)
+        checked = self._checked
+        size = self._file.size_bytes
         from_file = (row for row in self._rows(UserRows(self._users)) if not isinstance(row, Skipped))
         for batch in _batches(checked.read() if checked else from_file, CHANGED_MAX):
             count += len(batch.users) + len(batch.problems)

@@ -32,7 +32,8 @@ def says_left(text: str) -> bool:
 def _is_past(text: str) -> bool:
     """Raises ValueError if the answer depends on the order of day and month, or if the year is abbreviated."""
     today = datetime.now(UTC)
-    date, year = _DATE.search(text), _YEAR.search(text)
+    date = _DATE.search(text)
+    year = _YEAR.search(text)
     if year and int(year[0]) != today.year:
         return int(year[0]) < today.year
     if not year and (not date or _ANY_YEAR.search(text)):  # no date, or a placeholder such as 9999-12-31

@@ -171,7 +171,8 @@ def _find_user(found: ColumnMap, mapping: UserMapping) -> None:
 
     if "user" in mapping.columns:
         return
-    rows, known = max(map(len, found.values)), found.places("user")
+    rows = max(map(len, found.values))
+    known = found.places("user")
     others = [place for place in found.unused() if _FALLBACKS.name(found.headings[place]) == "user"]
     if not mapping.ignore_columns and not known and len(others) == 1:
         if holds_usernames(others[0]) and not holds_ids(others[0]):
@@ -219,7 +220,8 @@ def _find_contact(found: ColumnMap, name: str, fits: Callable[[int], bool]) -> N
 
 def _holds_phones(found: ColumnMap, place: int, country: str, likely: str) -> bool:
     """`country` is the operator's. In a country that is only `likely`, landlines look too much like other numbers."""
-    heading, values = found.headings[place], [*map(without_label, found.values[place])]
+    heading = found.headings[place]
+    values = [*map(without_label, found.values[place])]
     if 3 * len({*values}) < len(values):
         return False  # one number for many users, such as a switchboard's
     if (_names_field["phone"](heading) or _names_contact(heading)) and _most(_DIGITS.fullmatch, values):
@@ -249,7 +251,8 @@ def _find_status(found: ColumnMap) -> None:
             found.columns[place] = "enabled"
         return
     for place in unused:
-        heading, values = found.headings[place], found.values[place]
+        heading = found.headings[place]
+        values = found.values[place]
         if names_other_party(heading):
             continue
         if place in statuses and _names_status(heading):
@@ -262,7 +265,8 @@ def _find_status(found: ColumnMap) -> None:
 
 def _find_language(found: ColumnMap) -> None:
     for place in found.unused():
-        values, is_known = found.values[place], _FALLBACKS.name(found.headings[place]) == "language"
+        values = found.values[place]
+        is_known = _FALLBACKS.name(found.headings[place]) == "language"
         if is_known and values and all(map(_TAG.fullmatch, values)) and not found.places("language"):
             found.use("language", place)
 

@@ -91,7 +91,9 @@ class PhoneColumns:
         self._countries = [place for place, heading in unused.items() if folded(heading) in _COUNTRY_HEADINGS]
         has_countries = self._countries or any(map(_names_country_code, unused.values()))
         if headings.get("country_code") == _ISO_COUNTRY_HEADING and any(map(str.isdecimal, sample["country_code"])):
-            self._parts, self._countries, has_countries = set(), [], True
+            self._parts = set()
+            self._countries = []
+            has_countries = True
         # Why a number without a + cannot simply be read as one of `country`.
         self._obstacle = _AREA_CODE_APART if areas else _COUNTRY_UNCLEAR if has_countries else ""
         self._obstacle = "" if ignore_columns else self._obstacle
@@ -117,7 +119,8 @@ class PhoneColumns:
 
     def number(self, name: str, row: Row) -> str:
         """Return the number of the field `name` in E.164 format. Raises ValueError."""
-        cell, country = row.cells[name], self._country
+        cell = row.cells[name]
+        country = self._country
         number = whole[1] if (whole := WITH_DECIMALS.fullmatch(cell)) else without_label(cell)
         if ROUNDED.fullmatch(number):
             raise ValueError(
@@ -195,7 +198,8 @@ def _is_mobile_only_here(number: str, country: str) -> bool:
     """Whether ambiguous digits are either a national mobile number without its 0, or a landline abroad."""
     if not (country and number.isdecimal()) or e164(number, country):
         return False
-    here, abroad = e164(f"0{number}", country), e164(f"+{number}", "")
+    here = e164(f"0{number}", country)
+    abroad = e164(f"+{number}", "")
     is_here = _type_of(here) == phonenumbers.PhoneNumberType.MOBILE
     return bool(here and abroad and here[:3] != abroad[:3] and is_here and _is_landline(abroad))
 

@@ -105,7 +105,9 @@ class Review:
     ) -> None:
         """Warn of new users who share a contact with an existing one. Usually, a program has changed the name."""
         lines: set[int] = set()
-        token, pace, new = "", Pace(cluster, monotonic, sleep), self._new_contacts
+        token = ""
+        pace = Pace(cluster, monotonic, sleep)
+        new = self._new_contacts
         for _ in range(0, max(COMPARED_USERS_MIN, 2 * rows) if new else 0, PAGE_SIZE):
             begun_s = monotonic()
             page = await with_retries(partial(cluster.list_users, page_size=PAGE_SIZE, page_token=token), sleep)
@@ -118,7 +120,8 @@ class Review:
 
     def finish(self) -> None:
         """Call this after the last row. Raises FileRefused if the table has rows, but all were skipped."""
-        table, plan = self._users.table, self.plan
+        table = self._users.table
+        plan = self.plan
         if not self._last_line and (skipped := self._lines.texts()):
             raise FileRefused(
                 worded("no row has a user; %(skipped)s", skipped=skipped[0]),

@@ -52,7 +52,8 @@ class UserRows:
     """Iterating yields the rows of a table in order, and raises FileRefused if the file cannot be read."""
 
     def __init__(self, users: UserTable) -> None:
-        table, mapping = users.table, users.mapping
+        table = users.table
+        mapping = users.mapping
         self._users = users
         self._headings = mapping.headings
         self.phones = PhoneColumns(table, mapping.country, ignore_columns=mapping.ignore_columns)
@@ -73,7 +74,8 @@ class UserRows:
 
     def _read(self, row: Row, count: int, *, is_last: bool) -> UserRow | Problem | Skipped:
         """`count` is the number of rows above this one."""
-        table, name = self._users.table, row.cells["user"]
+        table = self._users.table
+        name = row.cells["user"]
         if name.casefold() in _USER_HEADINGS and self._is_header(row):
             raise another_header(row.line)
         if self._names.are_grouped and GROUPED.fullmatch(name):
@@ -172,7 +174,8 @@ class _Usernames:
     """What the usernames in the first rows have in common. It tells titles and damaged names from ordinary ones."""
 
     def __init__(self, users: UserTable) -> None:
-        table, first = users.table, users.table.first_rows()
+        table = users.table
+        first = users.table.first_rows()
         names = [row.cells["user"] for row in first]
         rows = [row for row in first if _filled(row) > 1]
         long = [name for name in names if not (name.isdecimal() and len(name) <= _GROUP_DIGITS)]

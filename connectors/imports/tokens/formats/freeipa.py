@@ -90,13 +90,15 @@ def _token(line: int, kind: TokenType.ValueType, entry: dict[str, str]) -> Found
 
 def _entries(lines: Iterable[str]) -> Iterator[tuple[int, _Entry]]:
     """Yield the first line of each entry, and its values by lowercase attribute name."""
-    first, entry = 0, _Entry()
+    first = 0
+    entry = _Entry()
     for number, text in _unfolded(lines):
         name, _, value = text.partition(":")
         if not text or name.lower() == "dn":
             if entry:
                 yield first, entry
-            first, entry = number, _Entry()
+            first = number
+            entry = _Entry()
         if text and not text.startswith("#"):
             entry.setdefault(name.lower(), []).append(_decoded(name, value))
     if entry:
@@ -118,13 +120,15 @@ def _decoded(name: str, value: str) -> str:
 
 def _unfolded(lines: Iterable[str]) -> Iterator[tuple[int, str]]:
     """Yield lines with their numbers. A line that begins with a space continues the one before."""
-    first, text = 0, ""
+    first = 0
+    text = ""
     for number, line in enumerate(lines, 1):
         if line.startswith(" "):
             text += line[1:].rstrip("\r\n")
             continue
         if first:
             yield first, text
-        first, text = number, line.strip("\ufeff\r\n")
+        first = number
+        text = line.strip("\ufeff\r\n")
     if first:
         yield first, text

@@ -11,7 +11,10 @@ from connectors.messages import worded
 from watchword.v1.administration_pb2 import TOKEN_TYPE_HOTP, TOKEN_TYPE_TOTP
 
 # Each QR code holds one protocol buffer. These are its field numbers:
-_TOKEN, _CODES, _INDEX, _EXPORT = 1, 3, 4, 5
+_TOKEN = 1
+_CODES = 3
+_INDEX = 4
+_EXPORT = 5
 _SECRET, _NAME, _ISSUER, _ALGORITHM, _DIGITS, _TYPE, _COUNTER = range(1, 8)
 _ALGORITHMS: Final = {0: ALGORITHMS["sha1"], 1: ALGORITHMS["sha1"], 2: ALGORITHMS["sha256"], 3: ALGORITHMS["sha512"]}
 _DIGIT_COUNTS: Final = {0: 6, 1: 6, 2: 8}
@@ -59,7 +62,10 @@ class Exports:
 
 
 def _exported(line: int, fields: dict[int, int | bytes], user_in: UserIn) -> FoundToken:
-    secret, name, issuer, counter = fields[_SECRET], fields[_NAME], fields.get(_ISSUER), fields.get(_COUNTER, 0)
+    secret = fields[_SECRET]
+    name = fields[_NAME]
+    issuer = fields.get(_ISSUER)
+    counter = fields.get(_COUNTER, 0)
     if not (isinstance(secret, bytes) and isinstance(name, bytes) and isinstance(counter, int)):
         raise KeyError(line)
     kind = _TYPES[fields.get(_TYPE, 0)]  # type: ignore[index]  # bytes raise KeyError, like an unknown number

@@ -102,7 +102,8 @@ def _token(line: int, user: str, credential: _Credential) -> FoundToken | Proble
     except (msgspec.MsgspecError, ValueError, RecursionError):
         return Problem(line, worded("its secretData or credentialData can't be read; export the realm again"))
     secret = {None: value.encode(), "BASE32": base32(value)}.get(settings.secret_encoding)
-    kind, algorithm = TYPES.get(settings.sub_type), algorithm_of(settings.algorithm)
+    kind = TYPES.get(settings.sub_type)
+    algorithm = algorithm_of(settings.algorithm)
     if secret is None or kind is None or algorithm is None:
         return Problem(line, worded("its type, its algorithm or the encoding of its secret is not supported"))
     period_s, counter = (settings.period, 0) if kind == TYPES["totp"] else (0, settings.counter)

@@ -84,13 +84,16 @@ def _fingerprint(key: str) -> str:
 
 def _token(values: dict[str, str], user: str) -> FoundToken:
     """Raises KeyError, ValueError or ArithmeticError."""
-    kind, algorithm = TYPES[values["algorithm"].lower()], algorithm_of(values.get("token_algo_suite") or "sha1")
+    kind = TYPES[values["algorithm"].lower()]
+    algorithm = algorithm_of(values.get("token_algo_suite") or "sha1")
     if algorithm is None:
         raise ValueError("unknown algorithm")
-    secret, digits = bytes.fromhex(values["token_seed"]), int(values["number_of_digits"])
+    secret = bytes.fromhex(values["token_seed"])
+    digits = int(values["number_of_digits"])
     token = FoundToken(1, secret, user, values.get("token_serial", ""), kind, algorithm, digits)
     if kind == TYPES["hotp"]:
         return replace(token, period_s=0, counter=int(values["last_event"]) + 1)
     period_s = int(values["time_interval"])
-    last_step, drift_steps = int(values["last_login"]) // period_s, round(int(values["delta_time"]) / period_s)
+    last_step = int(values["last_login"]) // period_s
+    drift_steps = round(int(values["delta_time"]) / period_s)
     return replace(token, period_s=period_s, last_step=last_step or None, drift_steps=drift_steps)

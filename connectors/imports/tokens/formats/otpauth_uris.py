@@ -117,7 +117,8 @@ def _tokens(lines: Iterable[str], defaults: TokenDefaults, issuers: set[str]) ->
                     worded("line %(line)s does not begin with %(scheme)s", line=number, scheme=SCHEME),
                     advice=worded("write each URI on one line"),
                 )
-            kind, names = uri.partition("/")[2][:5].lower(), KNOWN.intersection(_GIVEN.findall(uri.lower()))
+            kind = uri.partition("/")[2][:5].lower()
+            names = KNOWN.intersection(_GIVEN.findall(uri.lower()))
             if usual.setdefault(kind, names) - names and not line.endswith(("\n", "\r")):
                 yield Problem(number, worded("%(what)s; if it is complete, add a line break", what=_CUT))
                 break

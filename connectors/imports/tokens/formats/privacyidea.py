@@ -39,7 +39,8 @@ def as_pskc(data: bytes) -> bytes:
         for time in values.iterfind("Time/PlainValue"):
             time.text = counter or "0"
         for drift in values.iterfind("TimeDrift/PlainValue"):
-            seconds, drift.text = drift.text, "0"
+            seconds = drift.text
+            drift.text = "0"
             with suppress(ValueError, ArithmeticError):  # tokens that were never used have none
                 drift.text = str(round(float(seconds or 0) / int(interval)))
     return bytes(ET.tostring(root))

@@ -119,7 +119,8 @@ def _decrypted(name: str, data: bytes, key: bytes | None) -> bytes:
 
 def _from_yaml(data: bytes) -> object:
     """Parse YAML. Aliases and deep nesting, with which a small file can exhaust the memory, raise ValueError."""
-    loader, depth = getattr(yaml, "CSafeLoader", yaml.SafeLoader), 0
+    loader = getattr(yaml, "CSafeLoader", yaml.SafeLoader)
+    depth = 0
     for event in yaml.parse(data, loader):
         depth += isinstance(event, yaml.CollectionStartEvent) - isinstance(event, yaml.CollectionEndEvent)
         if depth > YAML_DEPTH_MAX or isinstance(event, yaml.AliasEvent):
@@ -150,7 +151,8 @@ def _converted(entries: Sequence[_Entry], mapping: TokenMapping) -> TokenFile:
 
 def _add(file: TokenFile, line: int, entry: _Entry, user: str, form: str) -> None:
     """Add an entry to the file's tokens, phones or entries that are left behind. Raises ValueError."""
-    kind, why = entry.type.lower(), _why_unusable(entry)
+    kind = entry.type.lower()
+    why = _why_unusable(entry)
     pin = _pin(entry.hashed_pin or "")
     if kind not in (*TYPES, "sms"):
         file.left_behind.append(
@@ -206,7 +208,8 @@ def _retired(line: int, entry: _Entry, user: str, form: str) -> FoundToken | Non
 
 def _token(line: int, entry: _Entry, user: str, form: str) -> FoundToken:
     """Raises ValueError."""
-    secret, algorithm = ENCODED.get(form, ENCODED["hex"])(entry.otpkey), algorithm_of(entry.info("hashlib", "sha1"))
+    secret = ENCODED.get(form, ENCODED["hex"])(entry.otpkey)
+    algorithm = algorithm_of(entry.info("hashlib", "sha1"))
     if secret is None or algorithm is None:
         raise ValueError(worded("its secret or its algorithm can't be read"))
     token = FoundToken(
@@ -237,5 +240,7 @@ def _pin(text: str) -> PinHash | None:
     found = _ARGON2ID.fullmatch(text)
     if found is None:
         return None
-    cost, salt, hashed = Cost(*map(int, found.groups()[:3])), b64decode(f"{found[4]}=="), b64decode(f"{found[5]}=")
+    cost = Cost(*map(int, found.groups()[:3]))
+    salt = b64decode(f"{found[4]}==")
+    hashed = b64decode(f"{found[5]}=")
     return PinHash(salt=salt, hash=hashed, **cost._asdict()) if is_importable(salt, hashed, cost) else None

@@ -66,7 +66,8 @@ def read(file: SourceFile, mapping: TokenMapping) -> TokenFile:
         raise FileRefused(
             worded("%(name)s is a web page", name=file.name), advice=worded("open it in Excel, and save it as .xlsx")
         )
-    found, data = TokenFile("XML", []), file.contents(xml_text.FILE_BYTES_MAX)
+    found = TokenFile("XML", [])
+    data = file.contents(xml_text.FILE_BYTES_MAX)
     found.found += tokens_in_container(
         data, key=mapping.key, password=mapping.password, defaults=mapping.defaults, warn=found.warnings.append
     )
@@ -201,7 +202,8 @@ def _token(number: int, key: Key, defaults: TokenDefaults, now: datetime) -> Fou
     # Drafts of the RFC use other prefixes, and HMAC-SHA1 for HOTP.
     name = re.split(r"[:#/]", str(key.algorithm))[-1].lower().removeprefix("oath-")
     name, _, function = ("hotp" if name == "hmac-sha1" else name).partition("-")  # some write totp-sha256
-    kind, algorithm = TYPES.get(name), algorithm_of(key.algorithm_suite or function or defaults.algorithm or "sha1")
+    kind = TYPES.get(name)
+    algorithm = algorithm_of(key.algorithm_suite or function or defaults.algorithm or "sha1")
     if kind is None or algorithm is None or (key.response_encoding or "DECIMAL").upper() != "DECIMAL":
         return Problem(number, worded("the token is neither HOTP nor TOTP with decimal codes"))
     if key.response_check:
@@ -209,8 +211,11 @@ def _token(number: int, key: Key, defaults: TokenDefaults, now: datetime) -> Fou
     if forbidden := _forbidden(key, now):
         return Problem(number, forbidden)
     try:
-        secret, counter, interval = key.secret, key.counter, key.time_interval
-        last_step, drift = key.time_offset or 0, key.time_drift or 0
+        secret = key.secret
+        counter = key.counter
+        interval = key.time_interval
+        last_step = key.time_offset or 0
+        drift = key.time_drift or 0
     except (PSKCError, ValueError, TypeError, OverflowError):
         return Problem(
             number, worded("its secret can't be decrypted: the password or key is wrong, or the file was changed")

@@ -44,7 +44,8 @@ def _token(row: Row, defaults: TokenDefaults) -> FoundToken:
             name: b64decode(value, validate=True)
             for name, _, value in (each.strip().partition("=") for each in row.cells["secret"].split(","))
         }
-        secret, kind = fields["TokenKey"], TYPES[fields["TokenType"].decode().lower()]
+        secret = fields["TokenKey"]
+        kind = TYPES[fields["TokenType"].decode().lower()]
         state, digits, period = (int(fields.get(name) or 0) for name in ("TokenState", "OTPLength", "TOTPTimeStep"))
     except (KeyError, ValueError, binascii.Error):
         raise ValueError(worded("its data is not a readable HOTP or TOTP token; it may be encrypted")) from None

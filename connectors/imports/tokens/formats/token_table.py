@@ -121,7 +121,9 @@ def read_table_of_tokens(table: Table, mapping: TokenMapping, file_name: str = "
 
 def read_rows(table: Table, mapping: TokenMapping, token_in: Callable[[Row], FoundToken]) -> TokenFile:
     """Read a mapped table, skipping titles and refusing lost tokens. `token_in` raises ValueError for a wrong row."""
-    lost, unused, skipped = LostTokens(table, mapping.users_sheet), UnusedColumns(table), LineList()
+    lost = LostTokens(table, mapping.users_sheet)
+    unused = UnusedColumns(table)
+    skipped = LineList()
     titles = {line for line, _ in titles_of(table)}
     found: list[FoundToken | Problem] = []
     section: dict[str, tuple[str, str]] = {}  # the settings that the last titles mention, and where
@@ -249,7 +251,8 @@ class _TokenCells:
                 raise ValueError(
                     worded("its %(name)s is missing, unlike that of others; fill it in, or use --%(name)s", name=name)
                 )
-        number, counter = cells.get("interval_or_event", ""), cells.get("counter", "")
+        number = cells.get("interval_or_event", "")
+        counter = cells.get("counter", "")
         if kind is None and counter and not cells.get("interval"):
             raise ValueError(worded("it has a counter, but no type; use --type hotp or --type totp"))
         if kind is None and number and (self._has_counters or not _is_usual_period(number)):
@@ -304,7 +307,8 @@ class _TokenCells:
         )
 
     def _period(self, interval: str) -> int:
-        before, self._last_period_s = self._last_period_s, integer("interval", interval) if interval else UNKNOWN
+        before = self._last_period_s
+        self._last_period_s = integer("interval", interval) if interval else UNKNOWN
         if before > 0 and self._last_period_s == before + 1:
             raise ValueError(
                 worded("its interval is one more than that above, as if a spreadsheet had filled a series")
@@ -336,7 +340,8 @@ def _last_use(cells: Mapping[str, str]) -> tuple[int | None, int]:
     """Return the last time step and the drift. In files without a last step, the drift may be in seconds."""
     if "last_step" not in cells:
         return None, 0
-    step, drift = cells["last_step"], cells.get("drift") or "0"
+    step = cells["last_step"]
+    drift = cells.get("drift") or "0"
     if not (re.fullmatch("[0-9]{0,15}", step) and re.fullmatch("-?[0-9]{1,5}", drift)):
         raise ValueError(worded("last_step or drift is not a number"))
     return int(step) if step else None, int(drift)

@@ -91,7 +91,8 @@ def _no_document_type(*_: Any) -> None:
 
 def checked(data: bytes) -> tuple[bytes, Elements]:
     """Return XML that is safe to parse, in UTF-8, and its elements. Raises FileRefused."""
-    data, elements = _in_utf_8(data), Elements()
+    data = _in_utf_8(data)
+    elements = Elements()
     parser = expat.ParserCreate("utf-8")
     parser.StartDoctypeDeclHandler = _no_document_type
     parser.StartElementHandler = elements.begin
