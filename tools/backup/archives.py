@@ -40,20 +40,20 @@ def list_(session: Session, directory: Directory) -> ExitCode:
     With --json: {"incarnations": [{"incarnation", "backups", "archives", "first_index", "last_index", "oldest_backup",
     "newest_backup", "oldest_backup_ms", "last_written_ms", "gaps": [{"first_index", "last_index", "bridged_at"}]}]}
     """
-    found = listed(directory)
+    incarnations = listed(directory)
     if session.output.as_json:
-        session.output.answer({"incarnations": found})
-    elif found:
-        print_archives(session, found)
+        session.output.answer({"incarnations": incarnations})
+    elif incarnations:
+        print_archives(session, incarnations)
     else:
         session.output.note(f"{directory} has no backups and no archive files")
     return ExitCode.OK
 
 
-def print_archives(session: Session, found: list[dict[str, Any]]) -> None:
+def print_archives(session: Session, incarnations: list[dict[str, Any]]) -> None:
     """Print the archives as a table, unless there are none."""
-    if found:
-        session.output.table(COLUMNS, [_row(each) for each in found], CORE)
+    if incarnations:
+        session.output.table(COLUMNS, [_row(each) for each in incarnations], CORE)
 
 
 @command(archives, "verify")
@@ -114,19 +114,19 @@ def _lines(directory: Path, checked: "list[CheckedIncarnation]") -> list[str]:
     if not checked:
         return [f"not good: {directory} has neither backups nor archives"]
     lines = []
-    for each in checked:
-        name = f"incarnation {each.incarnation}"
-        reach = f", up to entry {each.reach}" if each.reach is not None else ""
-        lines.append(f"{name}: {each.backups} backups and {each.archives} archive files{reach}")
-        if each.with_former_key:
+    for incarnation in checked:
+        name = f"incarnation {incarnation.incarnation}"
+        reach = f", up to entry {incarnation.reach}" if incarnation.reach is not None else ""
+        lines.append(f"{name}: {incarnation.backups} backups and {incarnation.archives} archive files{reach}")
+        if incarnation.with_former_key:
             lines.append(
-                f"{name}: {each.with_former_key} older files were not checked; add their former key with --kek"
+                f"{name}: {incarnation.with_former_key} older files were not checked; add their former key with --kek"
             )
-        for gap in each.gaps:
+        for gap in incarnation.gaps:
             missing = f"{name}: no file has the entries from {gap.first_index} to {gap.last_index}"
             after = "no backup bridges this" if gap.bridged_at is None else f"a backup bridges them at {gap.bridged_at}"
             lines.append(f"{missing}; {after}")
-        lines += [f"{name}: {problem}" for problem in each.problems]
+        lines += [f"{name}: {problem}" for problem in incarnation.problems]
     return [*lines, "good" if all(each.ok for each in checked) else "not good"]
 
 
@@ -179,17 +179,17 @@ def _written_ms(path: str) -> int | None:
     return stamp.modified_ns // 1_000_000 if (stamp := BackupFiles().stamp(path)) else None
 
 
-def _row(each: dict[str, Any]) -> tuple[str, ...]:
-    known = [index for index in (each["oldest_backup"], each["first_index"]) if index is not None]
-    last = [index for index in (each["newest_backup"], each["last_index"]) if index is not None]
-    gaps = ", ".join(f"{gap['first_index']}-{gap['last_index']}" for gap in each["gaps"]) or "none"
+def _row(incarnation: dict[str, Any]) -> tuple[str, ...]:
+    known = [index for index in (incarnation["oldest_backup"], incarnation["first_index"]) if index is not None]
+    last = [index for index in (incarnation["newest_backup"], incarnation["last_index"]) if index is not None]
+    gaps = ", ".join(f"{gap['first_index']}-{gap['last_index']}" for gap in incarnation["gaps"]) or "none"
     return (
-        str(each["incarnation"]),
-        str(each["backups"]),
+        str(incarnation["incarnation"]),
+        str(incarnation["backups"]),
         str(min(known, default="")),
         str(max(last, default="")),
-        str(each["archives"]),
+        str(incarnation["archives"]),
         gaps,
-        moment(each["oldest_backup_ms"] or 0),
-        moment(each["last_written_ms"] or 0),
+        moment(incarnation["oldest_backup_ms"] or 0),
+        moment(incarnation["last_written_ms"] or 0),
     )

@@ -193,24 +193,24 @@ def list_(
 
         directory = find_for_listing(session)
     now = now_ms()
-    found = list_backups(_files_of(directory), directory)
+    backups_found = list_backups(_files_of(directory), directory)
     if session.output.as_json:
-        documents = [each.document(now) for each in found]
+        documents = [each.document(now) for each in backups_found]
         archives = [each for each in listed(directory) if each["archives"]]
         session.output.answer({"directory": str(directory), "backups": documents, "archives": archives})
         return ExitCode.OK
     rows = [
         (
-            Path(each.path).name,
-            duration(max(0, now - each.made_ms)),
-            str(each.index),
-            each.identity.cluster_id[:8],
-            str(each.identity.incarnation_counter),
-            str(each.size_bytes),
-            _verified(each, now),
-            moment(each.made_ms),
+            Path(backup.path).name,
+            duration(max(0, now - backup.made_ms)),
+            str(backup.index),
+            backup.identity.cluster_id[:8],
+            str(backup.identity.incarnation_counter),
+            str(backup.size_bytes),
+            _verified(backup, now),
+            moment(backup.made_ms),
         )
-        for each in found
+        for backup in backups_found
     ]
     session.output.table(COLUMNS, rows, CORE, empty=f"no backups in {directory.absolute()}")
     print_archives(session, [each for each in listed(directory) if each["archives"]])
@@ -295,9 +295,9 @@ def _print_pruning(session: Session, directory: Path, listed: "list[Listed]", pl
     from datastore.backups.retention import Reason
 
     deleted = [path for path, reason in plan.reasons.items() if reason.deletes]
-    removed = [each for each in deleted if each.endswith(BACKUP_SUFFIX)]
-    archives = [each for each in deleted if not each.endswith(BACKUP_SUFFIX)]
-    kept = [each.path for each in listed if each.path not in removed]
+    removed = [path for path in deleted if path.endswith(BACKUP_SUFFIX)]
+    archives = [path for path in deleted if not path.endswith(BACKUP_SUFFIX)]
+    kept = [backup.path for backup in listed if backup.path not in removed]
     document = {
         "directory": str(directory),
         "dry_run": dry_run,
@@ -308,11 +308,11 @@ def _print_pruning(session: Session, directory: Path, listed: "list[Listed]", pl
         "archives_removed": archives,
         "reasons": {path: reason.value for path, reason in plan.reasons.items()},
     }
-    would = "would remove" if dry_run else "removed"
-    lines = [f"{would} {each}: {plan.reasons[each].value}" for each in removed]
+    verb = "would remove" if dry_run else "removed"
+    lines = [f"{verb} {path}: {plan.reasons[path].value}" for path in removed]
     if archives:
-        lines.append(f"{would} {len(archives)} archive files that no backup needs any more")
-    session.output.answer(document, *lines, f"kept {len(kept)}, {would} {len(removed)}")
+        lines.append(f"{verb} {len(archives)} archive files that no backup needs any more")
+    session.output.answer(document, *lines, f"kept {len(kept)}, {verb} {len(removed)}")
     if {Reason.AFTER_UNCHECKED, Reason.DOUBTFUL} & {*plan.reasons.values()}:
         session.output.note(
             "some backups were kept because files are damaged, misdated or unchecked: --json gives the reasons, and"

@@ -173,10 +173,10 @@ async def _receive(
             _show_progress(part, receiving, progress)
         receiving.verify(keys, progress.part)
     path = receiving.give_name()
-    described = receiving.description
-    assert described is not None, "the backup was received"
-    note_verification(path, described.digest.hex(), opened=keys is not None, sha256=described.sha256.hex())
-    return backup_document(path, described, opened=keys is not None)
+    description = receiving.description
+    assert description is not None, "the backup was received"
+    note_verification(path, description.digest.hex(), opened=keys is not None, sha256=description.sha256.hex())
+    return backup_document(path, description, opened=keys is not None)
 
 
 def _show_progress(part: messages.CreateBackupResponse, receiving: Receiving, progress: Progress) -> None:
@@ -186,20 +186,20 @@ def _show_progress(part: messages.CreateBackupResponse, receiving: Receiving, pr
         progress.part(receiving.received, receiving.description.size_bytes, "receiving")
 
 
-def backup_document(path: Path, described: messages.BackupDescription, *, opened: bool) -> dict[str, Any]:
+def backup_document(path: Path, description: messages.BackupDescription, *, opened: bool) -> dict[str, Any]:
     return {
         "file": str(path),
-        "size_bytes": described.size_bytes,
-        "sha256": described.sha256.hex(),
+        "size_bytes": description.size_bytes,
+        "sha256": description.sha256.hex(),
         "verified": "opened" if opened else "compared",
-        "cluster_id": described.cluster_id,
-        "incarnation": described.incarnation_counter,
-        "index": described.index,
-        "term": described.term,
-        "created": described.created_ms,
-        "users": described.counts.get("users", 0),
-        "tokens": described.counts.get("tokens", 0),
-        "schema": described.schema,
-        "digest": described.digest.hex(),
-        "opens_under": list(described.key_ids),
+        "cluster_id": description.cluster_id,
+        "incarnation": description.incarnation_counter,
+        "index": description.index,
+        "term": description.term,
+        "created": description.created_ms,
+        "users": description.counts.get("users", 0),
+        "tokens": description.counts.get("tokens", 0),
+        "schema": description.schema,
+        "digest": description.digest.hex(),
+        "opens_under": list(description.key_ids),
     }

@@ -65,21 +65,21 @@ async def create(
     recipients = recipient_texts(recipient)
     keys = SealingKeys(new_data_key(os.urandom), tuple(parse_recipient("the recipient", each) for each in recipients))
     users = 0
-    token = ""
+    page_token = ""
     async with session.client() as client:
         identity = await identity_of(client)
         try:
             writer = SealedWriter(RealFiles(), str(file), identity, KIND, SCHEMA, keys, os.urandom)
             try:
-                with Progress("users") as shown:
+                with Progress("users") as progress:
                     writer.write(header().encode())
                     while True:
-                        page = await client.list_users(page_size=PAGE_SIZE, page_token=token)
+                        page = await client.list_users(page_size=PAGE_SIZE, page_token=page_token)
                         writer.write(lines_of(page.users).encode())
                         users = users + len(page.users)
-                        token = page.next_page_token
-                        shown.count(users)
-                        if not token:
+                        page_token = page.next_page_token
+                        progress.count(users)
+                        if not page_token:
                             break
                 writer.finish()
             except BaseException:
@@ -95,12 +95,12 @@ async def identity_of(client: "Client") -> "Identity":
     """The cluster's identity, from any node. Raises the last node's error if none answers."""
     from datastore.header import Identity
 
-    failed: WatchwordError = Unavailable("no node answers")
+    last_error: WatchwordError = Unavailable("no node answers")
     for status in (await client.get_statuses()).values():
         if not isinstance(status, WatchwordError):
             return Identity(status.cluster_id, status.incarnation.counter, status.incarnation.id)
-        failed = status
-    raise failed
+        last_error = status
+    raise last_error
 
 
 @command(exports, "open")

@@ -122,10 +122,12 @@ def plan_directory(
     for cluster_id in dict.fromkeys(each.identity.cluster_id for each in listed):
         inventory = Inventory(files, str(directory), cluster_id, lambda: keys or OpeningKeys(()))
         planned = plan_folder(inventory, keep, None, is_valid)
-        own = [each for each in listed if each.identity.cluster_id == cluster_id]
+        of_cluster = [backup for backup in listed if backup.identity.cluster_id == cluster_id]
         good = str(Path(max(planned.verified).path)) if planned.verified else None
-        if not any(each.has_automatic_name for each in own):
-            good = next((each.path for each in own if inventory.check(each.path)[1] and is_valid(each.path)), None)
+        if not any(backup.has_automatic_name for backup in of_cluster):
+            good = next(
+                (each.path for each in of_cluster if inventory.check(each.path)[1] and is_valid(each.path)), None
+            )
         if good is None:
             plan.unverified.append(cluster_id)
         else:
@@ -150,13 +152,13 @@ def _has_valid_records(files: Files, keys: Opens | None, path: str) -> bool:
 @reads_again_if_stale
 def left_overs(files: Files, directory: Path, now_ms: int) -> list[str]:
     """Incomplete files of interrupted `backup create` runs, and verification records without a backup."""
-    found = []
+    left_over = []
     for name in files.list(str(directory)):
         path = str(directory / name)
         is_unfinished = name.startswith(TEMPORARY_PREFIX) and name.endswith(TEMPORARY_SUFFIX)
         stamp = files.stamp(path) if is_unfinished else None
         if stamp is not None and now_ms - stamp.modified_ns // 1_000_000 >= LEFT_OVER_MS:
-            found.append(path)
+            left_over.append(path)
         elif name.endswith(f".backup{SUFFIX}") and not files.exists(path.removesuffix(SUFFIX)):
-            found.append(record_path(path.removesuffix(SUFFIX)))
-    return found
+            left_over.append(record_path(path.removesuffix(SUFFIX)))
+    return left_over

@@ -118,8 +118,8 @@ class Receiving:
 
     def _end(self, sha256: bytes) -> None:
         assert self.description is not None, "the end comes after the description"
-        found = self._sha256.digest()
-        if self.received != self.description.size_bytes or not found == sha256 == self.description.sha256:
+        received_sha256 = self._sha256.digest()
+        if self.received != self.description.size_bytes or not received_sha256 == sha256 == self.description.sha256:
             raise _incomplete("the data differs from what the node had verified")
         self._ended = True
 
@@ -156,18 +156,18 @@ class Receiving:
         except (DatastoreError, NodeError) as error:
             raise _incomplete(f"the node sent a backup that is not good: {advised(error)}") from error
         summary = checked.summary
-        described = self.description
+        description = self.description
         own = (summary.position.index, summary.digest, summary.identity.cluster_id)
-        if own != (described.index, described.digest, described.cluster_id):
+        if own != (description.index, description.digest, description.cluster_id):
             raise _incomplete("it is not the backup that the node described")
 
     def give_name(self) -> Path:
         """Rename the verified file to the backup's name, and return its path. Raises AlreadyExists."""
         assert self.description is not None, "the backup was verified"
-        described = self.description
-        identity = Identity(described.cluster_id, described.incarnation_counter, described.incarnation_id)
+        description = self.description
+        identity = Identity(description.cluster_id, description.incarnation_counter, description.incarnation_id)
         path = self._target.directory / (
-            self._target.name or backup_name(identity, described.index, described.created_ms)
+            self._target.name or backup_name(identity, description.index, description.created_ms)
         )
         if self._files.exists(str(path)) and not (self._target.replace and self._target.name):
             raise AlreadyExists(f"{path} exists already", advice="name another file")

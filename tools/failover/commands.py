@@ -30,7 +30,7 @@ def register(app: typer.Typer) -> None:
     command(app, "rejoin")(rejoin)
 
 
-async def _at(directory: Path | None, session: Session, work: "Callable[[Place], Awaitable[ExitCode]]") -> ExitCode:
+async def _at(directory: Path | None, session: Session, action: "Callable[[Place], Awaitable[ExitCode]]") -> ExitCode:
     from cluster.node.errors import NodeError
     from datastore.errors import DatastoreError
     from tools.failover.place import place_of
@@ -38,7 +38,7 @@ async def _at(directory: Path | None, session: Session, work: "Callable[[Place],
 
     try:
         with place_of(directory) as place:
-            return await work(place)
+            return await action(place)
     except (NodeError, DatastoreError) as error:
         return print_files_error(error, session.output)
 
@@ -104,11 +104,11 @@ async def rejoin(
 
     if server is None and directory is None and not compare:
         raise InvalidArgument("HOST is missing", advice="`watchword machine code` in the new cluster prints it")
-    given = (server, secret_argument(code, "join code")) if server else None
+    host_and_code = (server, secret_argument(code, "join code")) if server else None
 
     async def work(place: "Place") -> ExitCode:
         if compare:
             return await rejoining.compare_only(place, session, repeat=yes)
-        return await rejoining.rejoin(place, session, given, repeat=yes)
+        return await rejoining.rejoin(place, session, host_and_code, repeat=yes)
 
     return await _at(directory, session, work)

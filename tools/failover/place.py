@@ -100,9 +100,11 @@ class Place:
         kept = directory / Path((self.new_files / "kept").read_text()).name
         if (self.new_files / JOURNAL).exists():  # it is the first of the new files to move
             kept.mkdir(mode=0o700, exist_ok=True)
-            data = sorted(each.name for each in directory.iterdir() if re.fullmatch(rf"{DATA_FILE}(\.\w+)?", each.name))
+            data_files = sorted(
+                path.name for path in directory.iterdir() if re.fullmatch(rf"{DATA_FILE}(\.\w+)?", path.name)
+            )
             # The data file goes first, since a node does not start without it.
-            for name in (*data, JOURNAL, EVENTS, FENCED):
+            for name in (*data_files, JOURNAL, EVENTS, FENCED):
                 if (directory / name).exists():
                     files.replace(str(directory / name), str(kept / name))
             files.sync_directory(str(kept))
@@ -115,12 +117,12 @@ class Place:
     async def check_names(self) -> None:
         """Raises AddressError unless DNS or the node's memory has the names that its start needs."""
         lookups.load(self.node.directory)
-        hosts = {each.host for each in self.node.ports.values()} - {ALL_ADDRESSES}
+        names = {address.host for address in self.node.ports.values()} - {ALL_ADDRESSES}
         if self.host is not None:
-            hosts.add(self.node.client.host)  # root gets its new profile there
-        for each in sorted(hosts):
+            names.add(self.node.client.host)  # root gets its new profile there
+        for name in sorted(names):
             try:
-                await lookups.resolve(each)
+                await lookups.resolve(name)
             except OSError as error:
                 advice = "add this machine's name and IP address to /etc/hosts, and try again"
                 raise AddressError(f"{error.strerror}, so nothing was changed; {advice}") from error

@@ -104,7 +104,7 @@ def _old_side(place: Place, kept: Path | None, output: Output) -> Recovered:
 
 
 def _limits(old: Recovered) -> list[str]:
-    skipped = [f"Skipped: {each}" for each in old.passed_over]
+    skipped = [f"Skipped: {problem}" for problem in old.passed_over]
     if old.kind == ARCHIVE:
         return [*skipped, f"The folder's history ends at {moment(old.state.position.stamp_ms)}."]
     return [
@@ -140,7 +140,7 @@ async def _token(place: Place, session: Session, code: tuple[str, str] | None) -
 
 
 async def _write_new_files(place: Place, old: Recovered, token: join_token.JoinToken) -> None:
-    kek = next((each for each in place.keks() if each.id == token.kek_id), None)
+    kek = next((key for key in place.keks() if key.id == token.kek_id), None)
     if kek is None and (place.host is None or place.node.kek != sealing.SOURCE):
         advice = f"name its file as next_kek in {place.node.path}, and repeat this command"
         raise InvalidArgument(f"this node lacks the cluster's key-encryption key, {token.kek_id}", advice=advice)

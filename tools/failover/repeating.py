@@ -24,29 +24,31 @@ class Outcome(NamedTuple):
     review: ReplaceRulesResponse
 
 
-async def offer(client: Client, found: Sequence[Revocation], output: Output, *, yes: bool) -> Outcome:
+async def offer(client: Client, revocations: Sequence[Revocation], output: Output, *, yes: bool) -> Outcome:
     """Without `yes`, this asks at a terminal, and otherwise changes nothing."""
-    offers = list(found)
+    offers = list(revocations)
     review = ReplaceRulesResponse()
-    for place, each in enumerate(offers):
-        if isinstance(each.repeat, Repetition):
+    for position, revocation in enumerate(offers):
+        if isinstance(revocation.repeat, Repetition):
             try:
-                review = await reviews.tried(client, await _proposed(client, each.repeat))
+                review = await reviews.tried(client, await _proposed(client, revocation.repeat))
             except WatchwordError as error:
-                _warn(each, error, output)
-                offers[place] = replace(each, repeat=None)
+                _warn(revocation, error, output)
+                offers[position] = replace(revocation, repeat=None)
                 continue
             if not output.as_json:
                 output.answer({}, "", "If the old side's rules and permitted groups are repeated:")
             reviews.show(review, output)
-            offers[place] = replace(each, gains=reviews.gains(review))
-    asks = is_interactive() and not output.as_json and not yes
+            offers[position] = replace(revocation, gains=reviews.gains(review))
+    may_ask = is_interactive() and not output.as_json and not yes
     count = sum(each.repeat is not None and not each.gains for each in offers)
-    agrees = yes or bool(asks and count and confirmed(f"Repeat {count} of them in the new cluster?", yes=False))
+    agrees = yes or bool(may_ask and count and confirmed(f"Repeat {count} of them in the new cluster?", yes=False))
     done = []
-    for each in offers:
-        is_wanted = each.repeat is not None and (asks and _confirms(each, output) if each.gains else agrees)
-        done.append(is_wanted and await _repeated(client, each, review, output))
+    for revocation in offers:
+        is_wanted = revocation.repeat is not None and (
+            may_ask and _confirms(revocation, output) if revocation.gains else agrees
+        )
+        done.append(is_wanted and await _repeated(client, revocation, review, output))
     return Outcome(done, [each.gains for each in offers], review)
 
 

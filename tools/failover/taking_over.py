@@ -54,7 +54,7 @@ async def fail_over(place: Place, session: Session, *, counter_jump: int, yes: b
         if place.host is not None and not is_interactive():
             confirmed("", yes)  # refuses before the node is stopped
         await place.check_names()
-        others = [each for each in await _statuses(place, session) if each.node.id != place.node.options.name]
+        others = [status for status in await _statuses(place, session) if status.node.id != place.node.options.name]
         place.stop()
         try:
             place.check_ports()
@@ -136,21 +136,21 @@ async def _statuses(place: Place, session: Session) -> list[GetStatusResponse]:
 
 def _consequences(place: Place, recovered: Recovered, others: list[GetStatusResponse]) -> Iterator[str]:
     name = place.node.options.name
-    at = recovered.state.position
-    replaced = sorted(each.name for each in member_reads.members(recovered.state).values() if each.name != name)
+    position = recovered.state.position
+    replaced = sorted(member.name for member in member_reads.members(recovered.state).values() if member.name != name)
     yield (
-        f"{name} becomes the only node of a new cluster. Its data ends at {moment(at.stamp_ms)},"
-        f" {duration(max(0, system_wall_ms() - at.stamp_ms))} ago."
+        f"{name} becomes the only node of a new cluster. Its data ends at {moment(position.stamp_ms)},"
+        f" {duration(max(0, system_wall_ms() - position.stamp_ms))} ago."
     )
     if fence := fence_files.read_fence(place.node.directory):
         yield (
             f"Lost: all changes in the cluster that {fence.notice.name} began at {moment(fence.notice.at_ms)}."
             " That cluster stops in turn."
         )
-    for each in others:
-        if each.incarnation.id == recovered.identity.incarnation_id and each.node.last_index > at.index:
-            yield f"Lost: {each.node.last_index - at.index} later entries on {each.node.id}. Better fail over there."
-    yield from (f"Lost, perhaps: what a damaged file held ({each})." for each in recovered.passed_over)
+    for status in others:
+        if status.incarnation.id == recovered.identity.incarnation_id and status.node.last_index > position.index:
+            yield f"Lost: {status.node.last_index - position.index} later entries on {status.node.id}. Better fail over there."
+    yield from (f"Lost, perhaps: what a damaged file held ({problem})." for problem in recovered.passed_over)
     yield (
         "May be lost: all that the other nodes have accepted since then, or still accept. A user who was disabled there"
         " can sign in here, until `watchword rejoin` lists such revocations."
@@ -166,7 +166,7 @@ def _consequences(place: Place, recovered: Recovered, others: list[GetStatusResp
         )
     elif fence is None and recovered.state.count(FAILOVER):
         yield f"warning: {name} has already failed over, and is the only node. Another failover is not needed."
-    if working := [each.node.id for each in others if each.quorum]:
+    if working := [status.node.id for status in others if status.quorum]:
         yield f"warning: {', '.join(working)} can be reached and can sign users in. A failover stops that cluster."
 
 
@@ -183,23 +183,23 @@ def _write_new_files(
         fence,
         fence_files.lifted(place.node.directory),
         known_numbers,
-        (node.peer_address for each in others for node in (each.node, *each.peers) if node.peer_address),
+        (node.peer_address for status in others for node in (status.node, *status.peers) if node.peer_address),
     )
     keks = place.keks()
-    wanted = member_reads.key_status(recovered.state, keks[0].id).kek_id
+    kek_id = member_reads.key_status(recovered.state, keks[0].id).kek_id
     plan = Plan(
         directory=place.new_files,
         node=place.planned(),
-        kek=next((each for each in keks if each.id == wanted), keks[0]),
+        kek=next((each for each in keks if each.id == kek_id), keks[0]),
         kek_spec=place.node.kek,
         incarnation=planned.incarnation,
         options=Options(counter_jump, failover=True, further_peers=planned.further_peers),
     )
     shutil.rmtree(place.new_files, ignore_errors=True)
-    made = restore(RealFiles(), recovered, plan, os.urandom, now_ms)
+    restoration = restore(RealFiles(), recovered, plan, os.urandom, now_ms)
     place.mark_complete(recovered.identity)
-    document = document_of(recovered, plan, made, now_ms, prepared.later.ends)
-    return document | {"warnings": [*prepared.warnings, *check_result(prepared, plan, made)]}
+    document = document_of(recovered, plan, restoration, now_ms, prepared.later.ends)
+    return document | {"warnings": [*prepared.warnings, *check_result(prepared, plan, restoration)]}
 
 
 def _describe_result(place: Place, document: dict[str, Any]) -> str:

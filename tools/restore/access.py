@@ -37,10 +37,10 @@ class OldAccess(NamedTuple):
     def text(self) -> str:
         parts = ["the rules"] * (self.rules is not None)
         parts += [
-            f"the permitted groups of {name} (to {'; '.join(each) or 'everyone'})"
-            for name, each in self.permitted.items()
+            f"the permitted groups of {name} (to {'; '.join(groups) or 'everyone'})"
+            for name, groups in self.permitted.items()
         ]
-        parts += [f'the group that "{each}" stands for' for each in self.rebound]
+        parts += [f'the group that "{group}" stands for' for group in self.rebound]
         is_one_group = len(parts) == len(self.rebound) == 1
         return f"{' and '.join(parts)} {'was' if is_one_group else 'were'} changed"
 
@@ -61,48 +61,57 @@ def changed_ms(state: State) -> int:
 
 def old_access(old: State, new: State, now_ms: int) -> OldAccess | None:
     """None if both sides are alike. Applications that only one side has are left out."""
-    there = permitted.written(old)
-    here = permitted.written(new)
-    shared = [e for e in sorted({*there, *here}) if permitted.is_of_site(old, e) and permitted.is_of_site(new, e)]
-    groups = {name: there.get(name, ()) for name in shared if there.get(name, ()) != here.get(name, ())}
-    rules = _rules_of(old) if revisions.latest(old).revision else _rules_of(new)
-    known = known_groups.of(old, now_ms)
-    known_here = known_groups.of(new, now_ms)
-    latest = WAITING if old.packed(RULE_LISTS, WAITING) else ACTIVE
-    named = [
-        *map(known.in_rule, revisions.stored_groups(old, [latest])),
-        *chain.from_iterable(permitted.groups_in(there.get(name, ())) for name in shared),
+    old_groups = permitted.written(old)
+    new_groups = permitted.written(new)
+    shared = [
+        name
+        for name in sorted({*old_groups, *new_groups})
+        if permitted.is_of_site(old, name) and permitted.is_of_site(new, name)
     ]
-    theirs = bindings.of(known, named)
-    ours = bindings.of(known_here, named)
-    other = Bindings(
-        tuple(each for each in theirs.names if each not in ours.names),
-        tuple(each for each in theirs.entries if each not in ours.entries),
+    groups = {name: old_groups.get(name, ()) for name in shared if old_groups.get(name, ()) != new_groups.get(name, ())}
+    rules = _rules_of(old) if revisions.latest(old).revision else _rules_of(new)
+    old_known = known_groups.of(old, now_ms)
+    new_known = known_groups.of(new, now_ms)
+    list_key = WAITING if old.packed(RULE_LISTS, WAITING) else ACTIVE
+    named = [
+        *map(old_known.in_rule, revisions.stored_groups(old, [list_key])),
+        *chain.from_iterable(permitted.groups_in(old_groups.get(name, ())) for name in shared),
+    ]
+    old_bindings = bindings.of(old_known, named)
+    new_bindings = bindings.of(new_known, named)
+    other_bindings = Bindings(
+        tuple(each for each in old_bindings.names if each not in new_bindings.names),
+        tuple(each for each in old_bindings.entries if each not in new_bindings.entries),
     )
-    found = OldAccess(
-        None if rules == _rules_of(new) else rules, groups, bindings.contradicted(known_here, other), other
+    access = OldAccess(
+        None if rules == _rules_of(new) else rules,
+        groups,
+        bindings.contradicted(new_known, other_bindings),
+        other_bindings,
     )
-    return found if found.rules is not None or found.permitted or found.rebound else None
+    return access if access.rules is not None or access.permitted or access.rebound else None
 
 
-def repetition_of(found: OldAccess, new: State) -> Repetition | None:
+def repetition_of(access: OldAccess, new: State) -> Repetition | None:
     """None if the new side's site file can't take the permitted groups."""
     site = site_file(new)
     try:
-        for name, groups in found.permitted.items():
+        for name, groups in access.permitted.items():
             start, end = permitted_groups.place_in(site, name, groups)
             site = site[:start] + writing.permitted_line(site[:start], groups) + site[end:]
     except CallError:
         return None
     bound = GroupBindings(
         names=(
-            GroupBindings.Name(name=e.name, sources=e.sources, is_inherited=e.is_inherited, is_ambiguous=e.is_ambiguous)
-            for e in found.bindings.names
+            GroupBindings.Name(
+                name=name.name, sources=name.sources, is_inherited=name.is_inherited, is_ambiguous=name.is_ambiguous
+            )
+            for name in access.bindings.names
         ),
-        entries=(GroupBindings.Entry(**asdict(each)) for each in found.bindings.entries),
+        entries=(GroupBindings.Entry(**asdict(each)) for each in access.bindings.entries),
     )
     replaces = revisions.latest(new).revision
-    return Repetition(found.rules, replaces, site if found.permitted else None, head_of(new).revision, bound)
+    return Repetition(access.rules, replaces, site if access.permitted else None, head_of(new).revision, bound)
 
 
 def _rules_of(state: State) -> bytes:

@@ -34,16 +34,16 @@ def changes_for(file: bytes, node: str, is_in_subnet: Callable[[IPv4Address], bo
     """`node` is the restored node's address. `is_in_subnet` is given if this machine runs the site's services."""
     tables = tables_in(file)
     applications = applications_in(file)
-    found = []
+    changes = []
     for kind, protocol in _SERVERS_OF.items():
-        if names := sorted(name for name, each in applications.items() if each.get("kind") == kind):
-            found.append(f"Enter the new {protocol} servers in these applications: {_some(names)}.")
+        if names := sorted(name for name, application in applications.items() if application.get("kind") == kind):
+            changes.append(f"Enter the new {protocol} servers in these applications: {_some(names)}.")
     if not file:  # its services have configuration files of their own
-        found.append("Enter the new servers in your gateways, load balancers and DNS records.")
-    found += _of_pages(file, tables, is_in_subnet)
-    if shared := site_names_in(file):
-        found.append(f"Enter the new nodes in the load balancer or the DNS records of {_some(shared)}.")
-    return [*found, f"Add {node} to the endpoints in the profiles of clients on other machines.", _ALLOW]
+        changes.append("Enter the new servers in your gateways, load balancers and DNS records.")
+    changes += _of_pages(file, tables, is_in_subnet)
+    if shared_names := site_names_in(file):
+        changes.append(f"Enter the new nodes in the load balancer or the DNS records of {_some(shared_names)}.")
+    return [*changes, f"Add {node} to the endpoints in the profiles of clients on other machines.", _ALLOW]
 
 
 def _of_pages(file: bytes, tables: dict[str, Any], is_in_subnet: Callable[[IPv4Address], bool] | None) -> Iterator[str]:
@@ -53,9 +53,9 @@ def _of_pages(file: bytes, tables: dict[str, Any], is_in_subnet: Callable[[IPv4A
     hosts = _some(sorted({host for each in urls if (host := _host_of(each))}))
     if web.floating_addresses:
         outside = [each for each in web.floating_addresses if is_in_subnet and not _is_usable(each, is_in_subnet)]
-        why = f"This machine is not in the subnet of {_some(outside)}, so" if outside else "In another subnet,"
+        introduction = f"This machine is not in the subnet of {_some(outside)}, so" if outside else "In another subnet,"
         yield (
-            f"{why} replace web.floating_addresses ({_some(web.floating_addresses)}) with `watchword site edit`, and"
+            f"{introduction} replace web.floating_addresses ({_some(web.floating_addresses)}) with `watchword site edit`, and"
             f" point {hosts} to the new address in DNS."
         )
     elif web.has_proxies:

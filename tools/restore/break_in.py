@@ -73,12 +73,14 @@ async def renew_kit(host: Host, client: Client) -> tuple[dict[str, Any], list[st
             advice="correct it with `watchword site edit` or `watchword site revert`, and run this command again",
         ) from error
     # The operator may have put the former kit there, and needs it for the earlier backups.
-    former = None if (await client.list_machines()).HasField("kit") else set_aside(host.kit)
+    former_kit = None if (await client.list_machines()).HasField("kit") else set_aside(host.kit)
     kit = await kits.create(client, host, None)
     report = msgspec.json.decode(_report_file(host).read_bytes(), type=Report)
     document = {"break_in": msgspec.to_builtins(report), "kit": str(kit.file), "passphrase": kit.passphrase}
-    old = "Keep the former kit only for the earlier backups." + (f" It is now {former}." if former else "")
-    return document, ["", *break_in_report.lines_of(report), "", *kit.lines(), old]
+    about_former_kit = "Keep the former kit only for the earlier backups." + (
+        f" It is now {former_kit}." if former_kit else ""
+    )
+    return document, ["", *break_in_report.lines_of(report), "", *kit.lines(), about_former_kit]
 
 
 def forget(host: Host) -> None:

@@ -84,20 +84,20 @@ class Report(Struct, frozen=True):
 
 def report_of(state: State, cleaned_file: bytes, now_ms: int) -> Report:
     """`state` is that of the backup, and `cleaned_file` the site file that the restored cluster gets."""
-    everything = services_at(state.identity.command_version)
+    all_services = services_at(state.identity.command_version)
     backups = tables_in(site_file_of(state)).get("backups")
-    applications = {saml_key_of(each): each for each in saml_keys.applications(state)}
+    applications = {saml_key_of(application): application for application in saml_keys.applications(state)}
     return Report(
         removed_machines=[
-            Machine(key.decode(), None if each.services == everything else each.services)
+            Machine(key.decode(), None if machine.services == all_services else machine.services)
             for key in state.keys(MACHINES)
-            if (each := state.read(MACHINES, key))
+            if (machine := state.read(MACHINES, key))
         ],
         removed_recipients=texts_of(backups, "recipients") if isinstance(backups, dict) else (),
         revoked_api_keys=[
             key.decode()
             for key in state.keys(API_KEYS)
-            if (found := state.read(API_KEYS, key)) and found.is_valid(now_ms)
+            if (api_key := state.read(API_KEYS, key)) and api_key.is_valid(now_ms)
         ],
         staff=[
             StaffMember(key.decode(), role.role.value, role.since_ms, role.by)
@@ -130,10 +130,10 @@ def _secrets(state: State) -> Iterator[Secret]:
 
 def lines_of(report: Report) -> list[str]:
     machines = [
-        each.name if each.services is None else f"{each.name} (only {' '.join(each.services) or 'a node'})"
-        for each in report.removed_machines
+        machine.name if machine.services is None else f"{machine.name} (only {' '.join(machine.services) or 'a node'})"
+        for machine in report.removed_machines
     ]
-    clients = [f"{each.name} ({', '.join(each.roles)})" for each in report.clients]
+    clients = [f"{client.name} ({', '.join(client.roles)})" for client in report.clients]
     lines = [
         _REPLACED,
         f"Removed machines: {', '.join(machines) or 'none'}",

@@ -152,25 +152,27 @@ def differences(old: State, new: State, now_ms: int, parted: int | None = None) 
     """
     parted = parted or parted_ms(old, new)
     old, renamed = aligned(old, new, parted)
-    found = revocations(old, new, now_ms, parted)
-    found += (
+    listed = revocations(old, new, now_ms, parted)
+    listed += (
         Revocation("record_differs", name, f"user {name}: named {former} on the old side", user=name)
         for name, former in renamed.items()
     )
-    explained = {(each.subject, place) for each in found for place in _EXPLAINED.get(each.kind, "").split()}
+    explained = {
+        (revocation.subject, place) for revocation in listed for place in _EXPLAINED.get(revocation.kind, "").split()
+    }
     for pair in _unequal(old, new):
         if _is_expected(pair, parted) or _is_part_of_another(pair, old, new):
             continue
         subject = _subject(pair)
         name = pair.table.name
-        fields = [each for each in _differing(pair) if (subject, f"{name}.{each}") not in explained]
+        fields = [field for field in _differing(pair) if (subject, f"{name}.{field}") not in explained]
         if "had_token" in fields and has_enrolled(old, pair.key) == has_enrolled(new, pair.key):
             fields.remove("had_token")  # it is set only when needed
         if pair.table is SETTINGS:
-            found += (_setting(pair, each) for each in fields)
+            listed += (_setting(pair, field) for field in fields)
         elif fields:
-            found.append(_describe_record(pair, subject, fields))
-    return found
+            listed.append(_describe_record(pair, subject, fields))
+    return listed
 
 
 class Change(NamedTuple):
@@ -192,12 +194,12 @@ def list_undone(end: State, restored: State, began: State | None, now_ms: int, p
     def compare(old: State, new: State, parted: int) -> list[Change]:
         return [_describe_change(difference, new) for difference in differences(old, new, now_ms, parted)]
 
-    found = compare(end, restored, parted)
-    if began is None or not found:
-        return found
+    undone = compare(end, restored, parted)
+    if began is None or not undone:
+        return undone
     inherited = {*compare(began, restored, parted)}
     changed = {each[:2] for each in compare(end, began, began.position.stamp_ms)}
-    return [each for each in found if each not in inherited or each[:2] in changed]
+    return [each for each in undone if each not in inherited or each[:2] in changed]
 
 
 def _describe_change(difference: Revocation, new: State) -> Change:
@@ -237,7 +239,7 @@ def _is_expected(pair: _Pair, parted: int) -> bool:
 def _made_ms(pair: _Pair, record: object) -> int:
     if pair.table is DELETED_USERS and record is not None:
         return deleted_ms(pair.key)
-    return max(getattr(record, each, 0) for each in _MADE)
+    return max(getattr(record, field, 0) for field in _MADE)
 
 
 def _is_part_of_another(pair: _Pair, old: State, new: State) -> bool:

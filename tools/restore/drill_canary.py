@@ -31,16 +31,16 @@ def node_credentials(state: State, now_ms: int) -> Credentials:
     """Issue a certificate for the restored cluster's node."""
     issuing = client_reads.issuing_key(state)
     node = node_identity(state.identity.cluster_id, min(members(state)))
-    own = issue_node(Credential(issuing.certificate, issuing.private_key), node, ("localhost",), now_ms)
-    return Credentials(issuing.root_certificate, own.chain_pem, own.key_pem)
+    certificate = issue_node(Credential(issuing.certificate, issuing.private_key), node, ("localhost",), now_ms)
+    return Credentials(issuing.root_certificate, certificate.chain_pem, certificate.key_pem)
 
 
-async def operator_at(node: IsolatedNode, own: Credentials) -> Credentials:
+async def operator_at(node: IsolatedNode, as_node: Credentials) -> Credentials:
     """Get an operator's certificate with the node's own, as root does after a real restore."""
     key = ec.generate_private_key(ec.SECP256R1())
-    async with node.client(own) as client:
+    async with node.client(as_node) as client:
         return Credentials(
-            own.ca, (await client.add_node_operator(signed_request(key))).certificate_chain, key_pem(key)
+            as_node.ca, (await client.add_node_operator(signed_request(key))).certificate_chain, key_pem(key)
         )
 
 

@@ -53,12 +53,12 @@ def _remove_left_over(parent: Path) -> None:
 
 @contextlib.contextmanager
 def _handled(numbers: Iterable[int], handler: Handler | signal.Handlers) -> Iterator[None]:
-    before = {number: signal.signal(number, handler) for number in numbers}
+    former_handlers = {number: signal.signal(number, handler) for number in numbers}
     try:
         yield
     finally:
-        for number, earlier in before.items():
-            signal.signal(number, earlier)
+        for number, former_handler in former_handlers.items():
+            signal.signal(number, former_handler)
 
 
 @contextlib.contextmanager
@@ -68,15 +68,15 @@ def ended_in_order() -> Iterator[None]:
     If the signal interrupts a destructor, Python prints the KeyboardInterrupt and continues. In that case, it is raised
     again at the end of the block.
     """
-    came: list[int] = []
+    received: list[int] = []
 
     def interrupt(number: int, _frame: FrameType | None) -> None:
-        came.append(number)
+        received.append(number)
         raise KeyboardInterrupt
 
     with _handled(ENDING, interrupt):
         yield
-    if came:
+    if received:
         raise KeyboardInterrupt
 
 
@@ -86,17 +86,17 @@ def interrupted_after(hurry: Callable[[], None] = lambda: None) -> Iterator[None
 
     `hurry` is called for each deferred signal.
     """
-    came: list[int] = []
+    received: list[int] = []
 
     def delay(number: int, _frame: FrameType | None) -> None:
-        came.append(number)
+        received.append(number)
         hurry()
 
     try:
         with _handled(ENDING, delay):
             yield
     finally:
-        for number in came:
+        for number in received:
             signal.raise_signal(number)
 
 

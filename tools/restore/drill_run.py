@@ -140,7 +140,7 @@ def _print_step(output: Output, step: Step) -> None:
 
 async def _record(session: Session, asked: Asked, document: dict[str, Any]) -> None:
     """Tell the cluster the result, for its list of problems. The result stands even if that is not possible."""
-    failed = next((each["name"] for each in document["steps"] if each["ok"] is False), "")
+    failed = next((step["name"] for step in document["steps"] if step["ok"] is False), "")
     result = DrillResult(failed_step=failed, recovery_ms=round(1000 * (document["recovery_time_seconds"] or 0)))
     if _lacked_memory(document):
         result.failed_step, failed = DRILL_LACKS_MEMORY, ""  # it has found nothing wrong with a backup
@@ -188,13 +188,13 @@ def _restore_and_sign_in(drill: Drill, steps: Steps, findings: Findings) -> None
     if steps.run(RESTORE, drill.restore):
         steps.add_before_last(SITE)
     findings.digest_equal = False
-    rest = steps.run(COMPARE, drill.compare)
+    state_without_users = steps.run(COMPARE, drill.compare)
     findings.digest_equal = True
-    steps.run(START, lambda: drill.start(rest))
-    steps.run(SIGN_IN, lambda: drill.sign_in(rest))
+    steps.run(START, lambda: drill.start(state_without_users))
+    steps.run(SIGN_IN, lambda: drill.sign_in(state_without_users))
     findings.recovery_time_s = round(time.monotonic() - began, 3)
     if SITE in steps.all:
-        steps.run(SITE, lambda: check_site(rest))
+        steps.run(SITE, lambda: check_site(state_without_users))
 
 
 class Drill:
@@ -274,8 +274,8 @@ class Drill:
             raise RestoreDiffers("the backup differs from what the node reported")
         # A backup with an older schema is converted while it is read, after its own digest was checked.
         records = summary.digest if summary.schema == SCHEMA_VERSION else state_digest(state.records())
-        at = summary.position
-        self._verified = Position(at.index, at.term, at.stamp_ms, at.running_digest), records
+        position = summary.position
+        self._verified = Position(position.index, position.term, position.stamp_ms, position.running_digest), records
         # Changes made during a new backup may be missing from it, so measure from its start.
         return summary.created_ms if self._reported is None else began_ms
 
@@ -312,7 +312,7 @@ class Drill:
             awaited(self._compare_with_nodes(restored.identity.cluster_id, source.position))
         return _without_users(restored)
 
-    async def _compare_with_nodes(self, cluster_id: str, at: Position) -> None:
+    async def _compare_with_nodes(self, cluster_id: str, position: Position) -> None:
         """Compare the backup's digest with that of each live node that reports a digest for the same log index."""
         async with self._session.client() as client:
             answers = await client.get_statuses()
@@ -320,9 +320,9 @@ class Drill:
             if isinstance(answer, WatchwordError) or answer.cluster_id != cluster_id:
                 continue
             node = answer.node
-            differs = hashed_digest(node) != digest.hash_to_show(at.running_digest)
-            if node.HasField("digest_index") and node.digest_index == at.index and differs:
-                raise RestoreDiffers(f"the data of {endpoint} at entry {at.index} differs from the backup")
+            differs = hashed_digest(node) != digest.hash_to_show(position.running_digest)
+            if node.HasField("digest_index") and node.digest_index == position.index and differs:
+                raise RestoreDiffers(f"the data of {endpoint} at entry {position.index} differs from the backup")
 
     def start(self, state: State) -> None:
         assert self._isolated is not None, "it was restored"
@@ -351,12 +351,12 @@ def _check_data_file(path: str, keys: OpeningKeys, source: Position, restored: S
     snapshot = restored.snapshot()
     running = digest.reincarnated(source.running_digest, identity.incarnation_counter, identity.incarnation_id)
     with read_data_file(RealFiles(), path, keys, None) as reader:
-        found = reader.position
-        if (found.index, found.term, found.running_digest) != (source.index, source.term, running):
+        position = reader.position
+        if (position.index, position.term, position.running_digest) != (source.index, source.term, running):
             raise RestoreDiffers(f"the restored node does not continue from entry {source.index} of the source")
-        stored = sum(map(hash, paced(reader.records(), lambda: progress.part(*reader.progress, "comparing"))))
+        stored_sum = sum(map(hash, paced(reader.records(), lambda: progress.part(*reader.progress, "comparing"))))
     pieces = (zip(repeat(name), each, each.values()) for name, table in snapshot.tables.items() for each in table)
-    if stored != sum(map(hash, chain(*pieces, snapshot.records_in((REQUESTS, CLIENTS))))):
+    if stored_sum != sum(map(hash, chain(*pieces, snapshot.records_in((REQUESTS, CLIENTS))))):
         raise RestoreDiffers("the restored node's data file differs from the restored data")
 
 

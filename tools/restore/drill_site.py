@@ -29,15 +29,15 @@ def check_site(state: Reads) -> None:
         raise SiteError("the restored site file is missing", advice=_APPLY)
     file = _content(state, revision.parts, "the restored site file", _APPLY)
     needed = services.services_in(services.validated(file))
-    names = {}
+    secret_names = {}
     for service in needed:
         if (need := state.read(NEEDS, service.encode())) is None:
             raise SiteError(f"the restored cluster would not start the service {service}", advice=_APPLY)
-        names[service] = need.secrets
-    secrets = {name: _secret(state, name) for each in names.values() for name in each}
+        secret_names[service] = need.secrets
+    secrets = {name: _secret(state, name) for needed_names in secret_names.values() for name in needed_names}
     machine = MachineOptions(haproxy=True)  # such a machine needs all that another one does
     for service in needed:
-        delivered = [secrets[name] for name in names[service]]
+        delivered = [secrets[name] for name in secret_names[service]]
         plans_of(Delivery(file=file, services=[service], secrets=delivered), machine, PurePath())
 
 

@@ -52,8 +52,8 @@ def running(incarnation: Incarnation) -> Choice:
 
 async def is_elsewhere(client: Client, source: Path | None) -> bool:
     """Whether a folder was named that is not the site file's, such as a copy of it."""
-    own = source and await folder_in_site_file(client)
-    return source is not None and own is not None and await asyncio.to_thread(_differ, source, own)
+    site_folder = source and await folder_in_site_file(client)
+    return source is not None and site_folder is not None and await asyncio.to_thread(_differ, source, site_folder)
 
 
 def _differ(one: Path, other: Path) -> bool:
@@ -78,7 +78,7 @@ def stored_in(given: Path, statuses: Collection[GetStatusResponse]) -> Stored:
     folder = Path(os.path.realpath(given))
     if point := mounts_for(folder).missing_for(folder):
         raise FailedPrecondition(f"{point} is in /etc/fstab, but is not mounted", advice="mount it")
-    writers = [each.node.archive for each in statuses if has_mark(folder, each.node.member_id, each.wall_ms)]
+    writers = [status.node.archive for status in statuses if has_mark(folder, status.node.member_id, status.wall_ms)]
     is_shared = any(each.folder == Folder.SHARED for each in writers)
     if not is_shared and any(each.node.archive.folder == Folder.SHARED for each in statuses):
         raise FailedPrecondition(f"{given} is not the folder that the nodes share", advice="mount their share there")
@@ -87,13 +87,13 @@ def stored_in(given: Path, statuses: Collection[GetStatusResponse]) -> Stored:
     return Stored(folder, next(iter(statuses)).incarnation, index, is_shared)
 
 
-def check_not_stopped(stored: Stored, at: Position) -> None:
+def check_not_stopped(stored: Stored, position: Position) -> None:
     """Raises RestoreDiffers if a node is ahead of the copies, and has had two backup intervals to store that."""
     for status in stored.statuses:
         archive = status.node.archive
-        age_ms = status.wall_ms - at.stamp_ms
+        age_ms = status.wall_ms - position.stamp_ms
         limit_ms = max(SCHEDULES_MAX * archive.schedule_ms, 0 if stored.folder else UPLOAD_MS_MAX)
-        is_current = at.index >= (archive.archived_index if archive.idle else status.node.applied_index)
+        is_current = position.index >= (archive.archived_index if archive.idle else status.node.applied_index)
         if not is_current and min(age_ms, archive.running_ms) > limit_ms:
             raise RestoreDiffers(
                 f"the backups have stopped: the recovery point is {duration(age_ms)} old, and {status.node.id} has"
@@ -108,8 +108,8 @@ def read_for_drill(request: Request, output: Output, now_ms: int, stored_index: 
         prepared = prepare(request, Purpose.DRILL, output, now_ms)
     except DirectoryError as error:
         raise RestoreDiffers(error.problem, advice="check `watchword status`") from error
-    for each in prepared.warnings:
-        output.note(f"warning: {each}")
+    for warning in prepared.warnings:
+        output.note(f"warning: {warning}")
     if prepared.failures:
         raise RestoreDiffers(prepared.failures[0], advice="")
     if (reached := prepared.recovered.state.position.index) < stored_index:

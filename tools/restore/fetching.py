@@ -123,46 +123,48 @@ class Fetching:
     def _fetch_period(self, copies: dict[str, Copies], since_ms: int) -> Fetched:
         named = self._wanted.choice.incarnation
         has_backup = False
-        for own in sorted(copies.values(), key=lambda each: each.last_ms, reverse=True):
-            has_ended = has_backup and own.last_ms + 1000 < since_ms  # names have whole seconds
-            if named.startswith(own.said.incarnation) if named else not has_ended:
-                for history in self._survey(own):
+        for stored_copies in sorted(copies.values(), key=lambda each: each.last_ms, reverse=True):
+            has_ended = has_backup and stored_copies.last_ms + 1000 < since_ms  # names have whole seconds
+            if named.startswith(stored_copies.said.incarnation) if named else not has_ended:
+                for history in self._survey(stored_copies):
                     if history.pieces and named in {"", history.name, history.incarnation}:
-                        self._take_period(history, own, since_ms)
+                        self._take_period(history, stored_copies, since_ms)
                         has_backup = True
         if not has_backup:
             raise self._no_backup()
         shutil.rmtree(self._unpacked)
         return self._result
 
-    def _take_period(self, history: History, own: Copies, since_ms: int) -> None:
+    def _take_period(self, history: History, copies: Copies, since_ms: int) -> None:
         """Take the last backup before the period, the archive after it, and the first backup after each gap."""
 
         def first_after(index: int) -> _Backup | None:
-            later = sorted((it for it in own.backups if it.said.last > index), key=lambda it: it.said.last)
-            return next((it for it in map(self._backup, later) if it and history.admits(it.piece)), None)
+            later = sorted((copy for copy in copies.backups if copy.said.last > index), key=lambda copy: copy.said.last)
+            return next(
+                (backup for backup in map(self._backup, later) if backup and history.admits(backup.piece)), None
+            )
 
-        backup = self._newest(own, Until(stamp_ms=since_ms - 1), history.admits) or first_after(0)
+        backup = self._newest(copies, Until(stamp_ms=since_ms - 1), history.admits) or first_after(0)
         if backup is None:
             return
-        for batch in _batches(own.bundles(backup.said.last)):
+        for batch in _batches(copies.bundles(backup.said.last)):
             self._take_archives(history, batch, backup)
-            for each in batch:  # the descriptions of a month's files would fill the memory
-                self._bundles.pop(each, None)
+            for bundle in batch:  # the descriptions of a month's files would fill the memory
+                self._bundles.pop(bundle, None)
         archives = list_archives(self._files, str(self._target), backup.identity)
         while backup is not None:
             self._keep_backup(backup)
             backup = first_after(reach(archives, backup.said.last))
         until = EVERYTHING
         for _ in range(2):  # `survey` examines every archive file after the last backup but one
-            if backup := self._newest(own, until, history.admits):
+            if backup := self._newest(copies, until, history.admits):
                 self._keep_backup(backup)
                 until = Until(index=backup.said.last - 1)
 
     def _fetch(self, copies: dict[str, Copies]) -> Fetched:
         histories = self._histories(copies)
         wanted = self._wanted
-        self._result.highest = max((each.counter for each in histories if each.pieces), default=0)
+        self._result.highest = max((history.counter for history in histories if history.pieces), default=0)
         try:
             for chosen, origin in in_order(histories, wanted.choice, wanted.until) if self._result.highest else ():
                 if chosen.pieces and not self._result.incarnation:
@@ -175,9 +177,11 @@ class Fetching:
             raise DataRefusedError(str(error)) from error
         target = "" if wanted.until == EVERYTHING else " for this target"
         others = ""
-        if wanted.until == EVERYTHING and (opened := ", ".join(each.name for each in histories if each.pieces)):
+        if wanted.until == EVERYTHING and (
+            usable_names := ", ".join(history.name for history in histories if history.pieces)
+        ):
             target = " in the newest incarnation"
-            others = f", or choose one of {opened} with --from-incarnation"
+            others = f", or choose one of {usable_names} with --from-incarnation"
         raise self._no_backup(target, others)
 
     def _no_backup(self, target: str = "", others: str = "") -> DataRefusedError:
@@ -188,65 +192,74 @@ class Fetching:
 
     def _list(self) -> Iterator[Stored]:
         before_ms = self._wanted.stored_before_ms
-        return (it for it in self._store.versions() if before_ms is None or (it.stored_s + 1) * 1000 <= before_ms)
+        return (
+            stored
+            for stored in self._store.versions()
+            if before_ms is None or (stored.stored_s + 1) * 1000 <= before_ms
+        )
 
     def _histories(self, copies: dict[str, Copies]) -> list[History]:
         """The histories to choose from. An incarnation that had ended before a usable one began is not downloaded."""
         choice = self._wanted.choice
         until = self._wanted.until
-        found: list[History] = []
+        histories: list[History] = []
         usable: list[History] = []
-        for own in sorted(copies.values(), key=lambda each: each.last_ms, reverse=True):
-            said = own.said
+        for stored_copies in sorted(copies.values(), key=lambda each: each.last_ms, reverse=True):
+            said = stored_copies.said
             is_named = choice.incarnation.startswith(said.incarnation)
-            has_ended = any(said.counter < it.counter and own.last_ms <= (it.began_ms or 0) for it in usable)
+            has_ended = any(
+                said.counter < history.counter and stored_copies.last_ms <= (history.began_ms or 0)
+                for history in usable
+            )
             if is_named or not (has_ended or choice.is_running):
-                found += (surveyed := self._survey(own))
+                histories += (surveyed := self._survey(stored_copies))
                 if is_named or not choice.incarnation:
-                    usable += (each for each in surveyed if self._newest(own, until, each.admits))
-        return found
+                    usable += (history for history in surveyed if self._newest(stored_copies, until, history.admits))
+        return histories
 
-    def _survey(self, own: Copies) -> list[History]:
+    def _survey(self, copies: Copies) -> list[History]:
         """The histories of one incarnation, from its newest backup and what was stored since."""
-        said = own.said
+        said = copies.said
         incarnation = History(self._cluster_id, said.counter, said.prefix)
-        if (newest := self._newest(own)) is None:
-            needs_key = any(each.stored in self._with_other_key for each in own.backups)
-            last = find_last_by_name(own.list_ends(), self._wanted.choice)
+        if (newest := self._newest(copies)) is None:
+            needs_key = any(copy.stored in self._with_other_key for copy in copies.backups)
+            last = find_last_by_name(copies.list_ends(), self._wanted.choice)
             return [
-                replace(incarnation, began_ms=own.first_ms, written_ms=last[1] if last else None, needs_key=needs_key)
+                replace(
+                    incarnation, began_ms=copies.first_ms, written_ms=last[1] if last else None, needs_key=needs_key
+                )
             ]
-        backups = [it.piece for it in (newest, *map(self._backup, _out_of_order(own))) if it is not None]
+        backups = [backup.piece for backup in (newest, *map(self._backup, _out_of_order(copies))) if backup is not None]
         if said.counter > 1:
             incarnation = replace(incarnation, origins=origins_in(self._files, backups, self._trusted))
-        incarnation = replace(incarnation, began_ms=own.first_ms)
-        since = own.bundles(newest.said.last, newest.said.created_s)
-        found = histories_of(incarnation, [*{*backups, *self._archives(since, newest.identity)}])
-        if len(found) == 1:
-            return found
-        since += own.bundles(min(it.end.index for it in backups))
-        return histories_of(incarnation, [*{*backups, *self._archives(since, newest.identity)}])
+        incarnation = replace(incarnation, began_ms=copies.first_ms)
+        bundles = copies.bundles(newest.said.last, newest.said.created_s)
+        histories = histories_of(incarnation, [*{*backups, *self._archives(bundles, newest.identity)}])
+        if len(histories) == 1:
+            return histories
+        bundles += copies.bundles(min(piece.end.index for piece in backups))
+        return histories_of(incarnation, [*{*backups, *self._archives(bundles, newest.identity)}])
 
-    def _take(self, history: History, own: Copies, until: Until) -> bool:
+    def _take(self, history: History, copies: Copies, until: Until) -> bool:
         """Put the files of a history into the target folder. Returns False if none of its backups is old enough."""
-        start, last = (self._newest(own, each, history.admits) for each in (until, EVERYTHING))
+        start, last = (self._newest(copies, each, history.admits) for each in (until, EVERYTHING))
         if start is None or last is None:
             return False
         for each in (start, last):
             self._keep_backup(each)
-        self._take_archives(history, own.bundles(start.said.last), start)
+        self._take_archives(history, copies.bundles(start.said.last), start)
         return True
 
     def _take_later(self, histories: Iterable[History], chosen: History, copies: dict[str, Copies]) -> None:
         """Take the later incarnations, and the states with which they began. Their files never stop a restore."""
         since_ms = self._wanted.until.stamp_ms or chosen.written_ms or 0
-        for each in histories:
-            is_later = each.counter >= chosen.counter or (each.written_ms or 0) > since_ms
-            if is_later and each.incarnation != chosen.incarnation:
+        for history in histories:
+            is_later = history.counter >= chosen.counter or (history.written_ms or 0) > since_ms
+            if is_later and history.incarnation != chosen.incarnation:
                 with suppress(DataRefusedError):
-                    self._take(each, copies[each.incarnation], EVERYTHING)
-                    self._take_period(each, copies[each.incarnation], since_ms)
-                    if origin := each.origin_after(chosen):
+                    self._take(history, copies[history.incarnation], EVERYTHING)
+                    self._take_period(history, copies[history.incarnation], since_ms)
+                    if origin := history.origin_after(chosen):
                         self._take(chosen, copies[chosen.incarnation], Until(origin.index))
 
     def _keep_backup(self, backup: _Backup) -> None:
@@ -262,13 +275,13 @@ class Fetching:
             Path(piece.path).rename(self._target / name)
 
     def _newest(
-        self, own: Copies, until: Until = EVERYTHING, admits: Callable[[Piece], bool] = lambda _piece: True
+        self, copies: Copies, until: Until = EVERYTHING, admits: Callable[[Piece], bool] = lambda _piece: True
     ) -> _Backup | None:
-        backups = [it for it in own.backups if until.admits(it.said.last, it.said.created_s * 1000)]
+        backups = [copy for copy in copies.backups if until.admits(copy.said.last, copy.said.created_s * 1000)]
         for copy in sorted(backups, key=lambda each: (-each.said.last, -each.said.created_s, each.stored.stored_s)):
-            found = self._backup(copy)
-            if found and until.admits(found.said.last, found.piece.end.stamp_ms or 0) and admits(found.piece):
-                return found
+            backup = self._backup(copy)
+            if backup and until.admits(backup.said.last, backup.piece.end.stamp_ms or 0) and admits(backup.piece):
+                return backup
         return None
 
     def _backup(self, copy: Copy) -> _Backup | None:
@@ -278,10 +291,16 @@ class Fetching:
 
     def _downloaded_backup(self, copy: Copy) -> _Backup | None:
         (path,) = self._download([copy.stored])
-        it = self._authentic(copy.stored, lambda keys: verify_data_file(self._files, str(path), keys, None))
-        is_own = it is not None and it.identity.cluster_id == self._cluster_id
-        if it and is_own and names.of_backup(it.identity, it.position.index, it.created_ms) == copy.said:
-            return _Backup(backup_piece(self._files, str(path), self._trusted, it.identity), it.identity, copy.said)
+        summary = self._authentic(copy.stored, lambda keys: verify_data_file(self._files, str(path), keys, None))
+        is_own = summary is not None and summary.identity.cluster_id == self._cluster_id
+        if (
+            summary
+            and is_own
+            and names.of_backup(summary.identity, summary.position.index, summary.created_ms) == copy.said
+        ):
+            return _Backup(
+                backup_piece(self._files, str(path), self._trusted, summary.identity), summary.identity, copy.said
+            )
         path.unlink()
         self._result.skipped.append(copy.stored.name)
         return None
@@ -343,31 +362,31 @@ class Fetching:
         return None
 
     def _download(self, batch: Sequence[Stored]) -> list[Path]:
-        if 2 * sum(each.size for each in batch) > shutil.disk_usage(self._incoming).free:
+        if 2 * sum(stored.size for stored in batch) > shutil.disk_usage(self._incoming).free:
             largest = max(batch, key=lambda each: each.size).name
             raise DataRefusedError(f"there is no room for {largest}; set TMPDIR to a larger disk, or {IF_ADDED}")
         self._store.get(batch, self._incoming)
-        for each in batch:
-            path = self._incoming / each.local_name
-            if not path.is_file() or (path.stat().st_size, int(path.stat().st_mtime)) != (each.size, each.stored_s):
+        for stored in batch:
+            path = self._incoming / stored.local_name
+            if not path.is_file() or (path.stat().st_size, int(path.stat().st_mtime)) != (stored.size, stored.stored_s):
                 raise DataRefusedError(
-                    f"{each.name} has changed since it was listed; make sure that no machine or intruder still writes"
+                    f"{stored.name} has changed since it was listed; make sure that no machine or intruder still writes"
                     " there, and run the command again"
                 )
-        return [self._incoming / each.local_name for each in batch]
+        return [self._incoming / stored.local_name for stored in batch]
 
 
-def _out_of_order(own: Copies) -> tuple[Copy, ...]:
+def _out_of_order(copies: Copies) -> tuple[Copy, ...]:
     """The last two backups of which the later one has fewer entries, as after a revert of all nodes."""
-    backups = sorted(own.backups, key=lambda it: (it.said.created_s, it.said.last))
+    backups = sorted(copies.backups, key=lambda copy: (copy.said.created_s, copy.said.last))
     return next((pair for pair in reversed([*pairwise(backups)]) if pair[0].said.last > pair[1].said.last), ())
 
 
 def _batches(files: Iterable[Stored]) -> Iterator[list[Stored]]:
     batch: list[Stored] = []
-    for each in files:
-        batch.append(each)
-        if len(batch) >= BATCH_FILES or sum(one.size for one in batch) >= BATCH_BYTES:
+    for file in files:
+        batch.append(file)
+        if len(batch) >= BATCH_FILES or sum(stored.size for stored in batch) >= BATCH_BYTES:
             yield batch
             batch = []
     if batch:

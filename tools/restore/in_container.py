@@ -38,16 +38,18 @@ def complete_arguments(layout: Layout, asked: RestoreArguments) -> RestoreArgume
     has_key = bool(asked.keks or asked.recovery_key or os.environ.get(KEK_VARIABLE)) and not asked.kit
     is_alone = (has_key or bool(asked.directory)) and not layout.control.exists()
     node = node_options(layout, layout.own).node
-    for option, given, own in (
+    for option, given, required in (
         ("address", asked.address, node.client),
         ("peer-address", asked.peer_address, node.peer),
         ("metrics-address", asked.metrics_address, node.metrics),
         ("name", asked.name, node.name),
     ):
-        if given and given.lower() != str(own).lower():
+        if given and given.lower() != str(required).lower():
             if asked.dry_run and has_key and not asked.directory:
                 return asked  # it checks a restore for another machine
-            raise InvalidArgument(f"--{option} must be {own} in this container", field=option, advice="leave it out")
+            raise InvalidArgument(
+                f"--{option} must be {required} in this container", field=option, advice="leave it out"
+            )
     if asked.trial:
         if asked.allowed or len(layout.peers) > 1:
             advice = "start a single container with its own secret, and forward a port instead of using --allow"
@@ -71,7 +73,7 @@ def sealing_key(layout: Layout, asked: RestoreArguments, keys: Keys, prepared: P
         advice = REHEARSAL_KEY_STEPS if is_rehearsal else f"put the site's present key back, or {NEW_KEY_STEPS}"
         raise FailedPrecondition(problem, reason="KEY_RETIRED", advice=advice)
     if asked.trial or asked.after_break_in:
-        attempts = {each.incarnation for each in later.ends if each.is_rekeyed and asked.after_break_in}
+        attempts = {end.incarnation for end in later.ends if end.is_rekeyed and asked.after_break_in}
         if kek.id == keys.opening.keks[0].id or later.keys.find_holders(kek.id) - attempts:
             what = "a rehearsal" if asked.trial else "the recovery from a break-in"
             problem = f"{what} needs a key that the old site has never had, but it knew this container's key {kek.id}"

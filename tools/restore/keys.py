@@ -52,8 +52,10 @@ def of_restore(host: Host, asked: RestoreArguments, session: Session) -> Keys:
         problem = "this container has no key, because its secret can't be used"
         advice = "correct the secret as the container's log says, and repeat the command"
         raise FailedPrecondition(problem, reason="SECRET_UNUSABLE", advice=advice)
-    own = required_keys(session, [*asked.keks, *filter(None, [asked.recovery_key]), *container_keys()])
-    return replace(keys, opening=OpeningKeys((*keys.opening.keys, *own.keys))) if keys else Keys(own)
+    container_own = required_keys(session, [*asked.keks, *filter(None, [asked.recovery_key]), *container_keys()])
+    return (
+        replace(keys, opening=OpeningKeys((*keys.opening.keys, *container_own.keys))) if keys else Keys(container_own)
+    )
 
 
 def of_command(session: Session, given: Sequence[Path] | None) -> Keys:

@@ -64,19 +64,21 @@ def needed_bytes(backup_bytes: int, *, has_files_in_memory: bool) -> int:
 
 def available_bytes(root: Path = Path("/")) -> int | None:
     """The memory that this process can still get without swapping, or None if the system doesn't tell."""
-    found = [each for controller in _CONTROLLERS for each in _left_in_cgroups(root, controller)]
+    limits = [each for controller in _CONTROLLERS for each in _left_in_cgroups(root, controller)]
     with suppress(OSError):
         kib = re.findall(r"(?m)^MemAvailable: +(\d+) kB$", (root / "proc/meminfo").read_text())
-        found += (int(each) << 10 for each in kib)
-    return min(found, default=None)
+        limits += (int(each) << 10 for each in kib)
+    return min(limits, default=None)
 
 
 def _left_in_cgroups(root: Path, controller: _Controller) -> Iterator[int]:
     """What is left below each limit, from this process's cgroup upward. The kernel gives up cached files if needed."""
-    own: list[str] = []
+    own_cgroups: list[str] = []
     with suppress(OSError):
-        own = re.findall(rf"(?m)^{controller.line}:/(.*)$", (root / "proc/self/cgroup").read_text(errors="replace"))
-    for cgroup in (each for path in map(Path, own) for each in (path, *path.parents)):
+        own_cgroups = re.findall(
+            rf"(?m)^{controller.line}:/(.*)$", (root / "proc/self/cgroup").read_text(errors="replace")
+        )
+    for cgroup in (each for path in map(Path, own_cgroups) for each in (path, *path.parents)):
         folder = root / controller.mount / cgroup
         with suppress(OSError, ValueError):  # a container doesn't see this level, or its limit is "max"
             limit, used = (int((folder / name).read_text()) for name in (controller.limit, controller.used))
@@ -117,10 +119,10 @@ def backup_bytes(source: Path, choice: Choice, until: Until = EVERYTHING) -> int
     with suppress(DatastoreError):
         if is_folder(source):
             paths = [str(source / DATA_FILE)]
-            for each in list_directory(files, str(source), choice.cluster_id or None).holdings:
+            for holding in list_directory(files, str(source), choice.cluster_id or None).holdings:
                 if until != EVERYTHING:
-                    paths += (backup.path for backup in each.backups)
-                elif choice.incarnation.startswith(each.name) or not choice.incarnation:
-                    paths += (backup.path for backup in each.backups[-1:])
+                    paths += (backup.path for backup in holding.backups)
+                elif choice.incarnation.startswith(holding.name) or not choice.incarnation:
+                    paths += (backup.path for backup in holding.backups[-1:])
         return max((stamp.size_bytes for stamp in map(files.stamp, paths) if stamp), default=0)
     return 0

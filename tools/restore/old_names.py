@@ -20,25 +20,27 @@ _ASIDE: Final = "\n"
 def aligned(old: State, new: State, parted_ms: int) -> tuple[State, dict[str, str]]:
     """The old side with the new side's names, and the name that each renamed user has had there."""
     there, here = ({permanent_id(e, key.decode()): key.decode() for key in e.keys(USERS)} for e in (old, new))
-    draft = old.draft()
-    for own, name in there.items():
-        if own not in here and existing_user(draft, name).created_ms <= parted_ms:
-            named_users.follow_deletion(draft, name)
-    moving = {name: here[own] for own, name in there.items() if here.get(own, name) != name}
+    transaction = old.draft()
+    for identifier, name in there.items():
+        if identifier not in here and existing_user(transaction, name).created_ms <= parted_ms:
+            named_users.follow_deletion(transaction, name)
+    moving = {name: here[identifier] for identifier, name in there.items() if here.get(identifier, name) != name}
     # A name that the old side keeps for a user whom only it has is compared as it is.
-    while stuck := [e for e, name in moving.items() if name not in moving and old.packed(USERS, name.encode())]:
+    while stuck := [
+        former for former, name in moving.items() if name not in moving and old.packed(USERS, name.encode())
+    ]:
         for former in stuck:
             del moving[former]
     for former in moving:  # in two steps, since users may have swapped names
-        draft.write(PERMANENT_IDS, former.encode(), permanent_id(old, former))
-        _rename(draft, former, _ASIDE + former)
+        transaction.write(PERMANENT_IDS, former.encode(), permanent_id(old, former))
+        _rename(transaction, former, _ASIDE + former)
     for former, name in moving.items():
-        _rename(draft, _ASIDE + former, name)
-        resolver.keep_former_name(draft, former, name)
-    return old.supposing(draft), {name: former for former, name in moving.items()}
+        _rename(transaction, _ASIDE + former, name)
+        resolver.keep_former_name(transaction, former, name)
+    return old.supposing(transaction), {name: former for former, name in moving.items()}
 
 
-def _rename(draft: Transaction, former: str, name: str) -> None:
-    rename_user(draft, former, name, existing_user(draft, former))
-    named_users.follow_rename(draft, former, name)
-    memberships.follow_rename(draft, former, name)
+def _rename(transaction: Transaction, former: str, name: str) -> None:
+    rename_user(transaction, former, name, existing_user(transaction, former))
+    named_users.follow_rename(transaction, former, name)
+    memberships.follow_rename(transaction, former, name)

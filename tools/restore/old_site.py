@@ -74,7 +74,7 @@ class Checked:
 def check_stopped(keys: Keys, prepared: Prepared, source: Path | None, host: Host) -> Checked:
     """Raises FailedPrecondition if the old site runs."""
     recovered = prepared.recovered
-    ends = [each for each in prepared.later.ends if each.is_proven]
+    ends = [end for end in prepared.later.ends if end.is_proven]
     folder = ends[-1].folder if ends else folder_of(recovered.state)
     folder = source if source is not None and recovered.kind == ARCHIVE else folder
     cluster_id = recovered.identity.cluster_id
@@ -84,13 +84,15 @@ def check_stopped(keys: Keys, prepared: Prepared, source: Path | None, host: Hos
         if keys.kit is not None:
             kits.unpack(keys.kit, Path(temporary, "kit"))
             profile = replace(load_profile(Path(temporary, "kit", "client.toml")), incarnation_file=None)
-        members = [each.client_address for each in member_reads.members(recovered.state).values()]
-        members += (address for each in ends for address in each.addresses)
+        members = [member.client_address for member in member_reads.members(recovered.state).values()]
+        members += (address for end in ends for address in end.addresses)
         addresses = tuple(sorted({*(profile.endpoints if profile else ()), *members}))
         answered = list[str]()
         watch = _Watch(folder, cluster_id)
-        tries = (partial(_try_node, each, _tls_of(keys, profile), cluster_id, answered.append) for each in addresses)
-        _run_for(LOOK_S, [watch.run, *tries], until=lambda: bool(answered or watch.added))
+        attempts = (
+            partial(_try_node, address, _tls_of(keys, profile), cluster_id, answered.append) for address in addresses
+        )
+        _run_for(LOOK_S, [watch.run, *attempts], until=lambda: bool(answered or watch.added))
         if answered:
             has_quorum = asyncio.run(_has_quorum(replace(profile, endpoints=addresses))) if profile else None
             raise _still_runs(f"its node at {answered[0]} answers", has_quorum=has_quorum)
@@ -107,25 +109,25 @@ def _check_offsite(keys: Keys, host: Host) -> str:
         return "The off-site storage was not checked, because only a kit with an account can read it."
     url = reader.access.options.url
     wait_s = reader.access.options.interval_s + 2 * LOOK_S
-    last = list[int]()
+    last_stored_s = list[int]()
 
     def find_last() -> int:
-        named = ((each.stored_s, described_by(each.name)) for each in store.versions())
+        named = ((stored.stored_s, described_by(stored.name)) for stored in store.versions())
         return max((at_s for at_s, said in named if said and reader.cluster_id.startswith(said.cluster)), default=0)
 
     def look() -> None:
         with suppress(StoreFailed, OSError, WatchwordError):
             if is_recent := (first := find_last()) > time.time() - RECENT_S:
                 time.sleep(wait_s)
-            last.extend((first, find_last() if is_recent else first))
+            last_stored_s.extend((first, find_last() if is_recent else first))
 
     with kit_offsite.store_of(reader, host) as store:
         _run_for(wait_s + LISTING_S, [look], until=lambda: False)
-    if not last:
+    if not last_stored_s:
         return f"{url} was not checked, because it could not be listed in time."
-    if last[1] > last[0]:
+    if last_stored_s[1] > last_stored_s[0]:
         raise _still_runs(f"it has just stored a copy in {url}", has_quorum=True)
-    return f"No copy has arrived in {url} since {moment(1000 * last[0]) or 'its creation'}; an idle site stores few."
+    return f"No copy has arrived in {url} since {moment(1000 * last_stored_s[0]) or 'its creation'}; an idle site stores few."
 
 
 def _still_runs(proof: str, *, has_quorum: bool | None) -> FailedPrecondition:
@@ -142,13 +144,13 @@ def _still_runs(proof: str, *, has_quorum: bool | None) -> FailedPrecondition:
     )
 
 
-def _run_for(seconds: float, works: Iterable[Callable[[], None]], until: Callable[[], bool]) -> None:
+def _run_for(seconds: float, jobs: Iterable[Callable[[], None]], until: Callable[[], bool]) -> None:
     """Each work gets a thread that may be left behind, since a name server or a mount can hang."""
-    threads = [threading.Thread(target=each, daemon=True) for each in works]
+    threads = [threading.Thread(target=job, daemon=True) for job in jobs]
     deadline = time.monotonic() + seconds
-    for each in threads:
-        each.start()
-    while time.monotonic() < deadline and not until() and any(each.is_alive() for each in threads):
+    for thread in threads:
+        thread.start()
+    while time.monotonic() < deadline and not until() and any(thread.is_alive() for thread in threads):
         time.sleep(POLL_S / 5)
 
 
@@ -163,7 +165,7 @@ def _tls_of(keys: Keys, profile: Profile | None) -> ssl.SSLContext:
     return tls
 
 
-def _try_node(address: str, tls: ssl.SSLContext, cluster_id: str, found: Callable[[str], None]) -> None:
+def _try_node(address: str, tls: ssl.SSLContext, cluster_id: str, on_found: Callable[[str], None]) -> None:
     """The node shows its certificate even if ours is missing, has expired or was revoked."""
     with (
         suppress(OSError, ValueError),
@@ -172,7 +174,7 @@ def _try_node(address: str, tls: ssl.SSLContext, cluster_id: str, found: Callabl
     ):
         node = node_of_certificate(secure.getpeercert(binary_form=True) or b"")
         if node is not None and node[0] == cluster_id:
-            found(address)
+            on_found(address)
 
 
 async def _has_quorum(profile: Profile) -> bool | None:
@@ -202,7 +204,7 @@ class _Watch:
             known = {*BackupFiles().list(str(self._folder))}
             while time.monotonic() < deadline and not self.added:
                 time.sleep(POLL_S)
-                new = (str(self._folder / each) for each in BackupFiles().list(str(self._folder)) if each not in known)
+                new = (str(self._folder / name) for name in BackupFiles().list(str(self._folder)) if name not in known)
                 self.added = next(filter(self._is_own, new), "")
                 self.is_listed = True
 

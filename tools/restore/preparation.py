@@ -167,13 +167,13 @@ def read_period(
     output.note(f"Replaying the archive in {request.source or 'the copies'}.")
     files = source.files
     folder = str(source.path)
-    done = PeriodReplay(files, folder, source.keys, source.choice, since_ms, last_ms, check, new_observer).run()
-    warnings = recovery_key_files.warnings_about(done.used, source.keys, files)
-    if problems := (*dict.fromkeys(done.problems), *(_skipped(source.fetched) if source.fetched else ())):
+    replayed = PeriodReplay(files, folder, source.keys, source.choice, since_ms, last_ms, check, new_observer).run()
+    warnings = recovery_key_files.warnings_about(replayed.used, source.keys, files)
+    if problems := (*dict.fromkeys(replayed.problems), *(_skipped(source.fetched) if source.fetched else ())):
         warnings.append(f"a copy is missing or was skipped{count_rest(problems)}: {problems[0]}")
-    if done.rivals:
-        warnings.append(f"{', '.join(done.rivals)} ran side by side; to see only one, add --from-incarnation ID")
-    return done, warnings
+    if replayed.rivals:
+        warnings.append(f"{', '.join(replayed.rivals)} ran side by side; to see only one, add --from-incarnation ID")
+    return replayed, warnings
 
 
 def _check_authority(state: State, file: str, keys: Keys) -> None:
@@ -198,7 +198,7 @@ def _certificates(pem: bytes) -> set[x509.Certificate]:
 
 
 def _skipped(fetched: Fetched) -> list[str]:
-    skipped = [f"{each} is incomplete, or was not sealed with this kit's key" for each in fetched.skipped[:LISTED_MAX]]
+    skipped = [f"{name} is incomplete, or was not sealed with this kit's key" for name in fetched.skipped[:LISTED_MAX]]
     if more := len(fetched.skipped[LISTED_MAX:]):
         skipped.append(f"{more:,} more such files")
     return skipped
@@ -222,28 +222,28 @@ def _check_age(recovered: Recovered, wanted: Wanted, now_ms: int, *, was_off: bo
     is_limited = wanted.stored_before_ms is not None or recovered.kind == BACKUP
     if wanted.until.index is not None or (at_ms is None and is_limited):
         return
-    named = site_folder.backups_table(site_file_of(recovered.state)).get("schedule_s")
-    every_ms = 1000 * (named if isinstance(named, int) else BackupOptions().schedule_s)
+    schedule_s = site_folder.backups_table(site_file_of(recovered.state)).get("schedule_s")
+    interval_ms = 1000 * (schedule_s if isinstance(schedule_s, int) else BackupOptions().schedule_s)
     target_ms = now_ms if at_ms is None else min(at_ms, now_ms)
     age_ms = target_ms - recovered.state.position.stamp_ms
-    if min(age_ms, target_ms - recovered.resumed_ms) <= SCHEDULES_MAX * every_ms:
+    if min(age_ms, target_ms - recovered.resumed_ms) <= SCHEDULES_MAX * interval_ms:
         return
     what = f"the recovery point is {duration(age_ms)} {'old' if target_ms == now_ms else 'before --at'}"
     if was_off:
         yield f"{what}, because the site was off in between; no change is missing"
     else:
         yield (
-            f"{what}, although the site makes a backup every {duration(every_ms)}; if the site has run since then,"
+            f"{what}, although the site makes a backup every {duration(interval_ms)}; if the site has run since then,"
             " this source lacks its latest copies"
         )
 
 
 def _revived_kits(recovered: Recovered, later: LaterFindings, keys: Keys) -> Iterator[str]:
     """A warning if kits work again that the later data has retired, or that the request's kit has succeeded."""
-    then = _kits(recovered.state)
-    retired = {each.subject for end in later.ends for each in end.undone if each.kind == "client_revoked"}
-    is_succeeded = keys.kit is not None and keys.kit.client not in then
-    if revived := [name for name, is_valid in then.items() if is_valid and (is_succeeded or name in retired)]:
+    restored_kits = _kits(recovered.state)
+    retired = {change.subject for end in later.ends for change in end.undone if change.kind == "client_revoked"}
+    is_succeeded = keys.kit is not None and keys.kit.client not in restored_kits
+    if revived := [name for name, is_valid in restored_kits.items() if is_valid and (is_succeeded or name in retired)]:
         yield (
             f"the retired recovery kit {', '.join(revived)} has an operator's access again; retire it once more with"
             " `watchword kit create` and `watchword kit verify`"
@@ -253,4 +253,6 @@ def _revived_kits(recovered: Recovered, later: LaterFindings, keys: Keys) -> Ite
 def _kits(state: State) -> dict[str, bool]:
     """The clients of all recovery kits, and whether each is valid."""
     clients = {client_name(key.decode()): state.read(ROLES, key) for key in state.keys(ROLES)}
-    return {name: not each.revoked_ms for name, each in clients.items() if each and name.startswith(CLIENT_PREFIX)}
+    return {
+        name: not client.revoked_ms for name, client in clients.items() if client and name.startswith(CLIENT_PREFIX)
+    }

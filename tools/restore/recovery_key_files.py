@@ -32,9 +32,9 @@ class SkippingFiles(BackupFiles):
         for name in names:
             with suppress(DatastoreError):
                 ids = {*header_of(self, os.path.join(directory, name)).kek_ids} & {*self._keys.ids}
-                if ids and ids.isdisjoint(each.id for each in self._keys.keks):
+                if ids and ids.isdisjoint(kek.id for kek in self._keys.keks):
                     self.skipped.add(name)
-        return [each for each in names if each not in self.skipped]
+        return [name for name in names if name not in self.skipped]
 
 
 def warnings_about(used: Iterable[str], keys: OpeningKeys, files: BackupFiles) -> list[str]:

@@ -26,18 +26,18 @@ LISTED_MAX = 20
 
 
 def document_of(
-    recovered: Recovered, plan: Plan, made: Restoration, now_ms: int, ends: Sequence[HistoryEnd] = ()
+    recovered: Recovered, plan: Plan, restoration: Restoration, now_ms: int, ends: Sequence[HistoryEnd] = ()
 ) -> dict[str, Any]:
     """The report for --json, which docs/backup-reference.md describes."""
-    closed = made.closed
-    at = recovered.state.position
-    lost_s = max(0, now_ms - at.stamp_ms) // 1000
+    closed = restoration.closed
+    position = recovered.state.position
+    lost_s = max(0, now_ms - position.stamp_ms) // 1000
     return {
-        "cluster_id": made.identity.cluster_id,
-        "incarnation": made.identity.incarnation_counter,
-        "incarnation_id": made.identity.incarnation_id,
+        "cluster_id": restoration.identity.cluster_id,
+        "incarnation": restoration.identity.incarnation_counter,
+        "incarnation_id": restoration.identity.incarnation_id,
         "name": plan.node.name,
-        "member_id": made.member_id,
+        "member_id": restoration.member_id,
         "config": str(plan.directory / CONFIGURATION_FILE),
         "profile": str(plan.directory / PROFILE_FILE) if plan.operator else None,
         "kek": str(plan.directory / KEK_FILE) if plan.writes_kek else plan.kek_spec,
@@ -47,13 +47,13 @@ def document_of(
             "passed_over": list(recovered.passed_over),
             "unrecognized": list(recovered.unrecognized),
         },
-        "index": at.index,
-        "term": at.term,
-        "recovery_point": at.stamp_ms,
+        "index": position.index,
+        "term": position.term,
+        "recovery_point": position.stamp_ms,
         "recovery_point_seconds": lost_s,
         "entries_lost": recovered.entries_left_out,
-        "users": user_reads.user_count(made.state),
-        "counts": _counts(made.state),
+        "users": user_reads.user_count(restoration.state),
+        "counts": _counts(restoration.state),
         "counter_jump": closed.counter_jump,
         "hotp_tokens": [{"user": user, "token": token} for user, token in closed.jumped],
         "totp_from": closed.totp_from_ms,
@@ -64,9 +64,9 @@ def document_of(
         "former_nodes": closed.former_members,
         "invitations": closed.invitations,
         "leases": closed.leases,
-        "operators": sorted(operators(made.state)),
-        "root_sha256": fingerprint(client_reads.issuing_key(made.state).root_certificate),
-        "backup_folder": str(folder) if (folder := folder_of(made.state)) else None,
+        "operators": sorted(operators(restoration.state)),
+        "root_sha256": fingerprint(client_reads.issuing_key(restoration.state).root_certificate),
+        "backup_folder": str(folder) if (folder := folder_of(restoration.state)) else None,
         **_undone(ends),
     }
 
@@ -88,7 +88,9 @@ def _undone(ends: Sequence[HistoryEnd]) -> dict[str, Any]:
     if not ends:
         return {"undone": None, "compared_until": None}
     rows: dict[Change, dict[str, Any]] = {}
-    for end in sorted(ends, key=lambda each: not each.is_proven):
-        for each in end.undone:
-            rows.setdefault(each, each._asdict() | {"incarnation": end.incarnation, "may_be_forged": not end.is_proven})
-    return {"undone": [*rows.values()], "compared_until": max(each.stamp_ms for each in ends)}
+    for end in sorted(ends, key=lambda end: not end.is_proven):
+        for change in end.undone:
+            rows.setdefault(
+                change, change._asdict() | {"incarnation": end.incarnation, "may_be_forged": not end.is_proven}
+            )
+    return {"undone": [*rows.values()], "compared_until": max(end.stamp_ms for end in ends)}

@@ -166,13 +166,13 @@ def _restore(session: Session, asked: RestoreArguments) -> int:
         options=steps.options_in(asked),
         tables={} if layout is None else {"log": {"file": development_layout.LOG_FILE}},
     )
-    made, document = steps.build_incarnation(prepared, plan, session.output, now_ms)
+    restoration, document = steps.build_incarnation(prepared, plan, session.output, now_ms)
     if asked.dry_run:
         return steps.end_dry_run(document, session.output)
     with _written(kek, asked.write_kek):
-        steps.write_node(plan, made, session.output, now_ms)
-    trails = carry_over(directory, asked.source, made.state)
-    document["address_changes"] = addresses.changes_for(addresses.site_file_of(made.state), str(node.client))
+        steps.write_node(plan, restoration, session.output, now_ms)
+    trails = carry_over(directory, asked.source, restoration.state)
+    document["address_changes"] = addresses.changes_for(addresses.site_file_of(restoration.state), str(node.client))
     file = write_details(directory, document, document["address_changes"], session.output)
     hand_over(directory, directory.parent)
     session.output.answer(document)
@@ -205,9 +205,9 @@ def seen_by_clients(session: Session, directory: Path) -> int:
 
 def _keys(session: Session, asked: RestoreArguments, directory: Path, *, in_development: bool) -> _Keys:
     given = list(asked.keks)
-    beside = directory.parent / development_layout.KEK_FILE
-    if not given and in_development and KEK_VARIABLE not in os.environ and beside.exists():
-        given = [beside]
+    development_kek = directory.parent / development_layout.KEK_FILE
+    if not given and in_development and KEK_VARIABLE not in os.environ and development_kek.exists():
+        given = [development_kek]
     paths = given if asked.recovery_key and not given else sources(given, os.environ, session)
     if asked.recovery_key is not None:
         paths = [*paths, asked.recovery_key]
@@ -217,8 +217,8 @@ def _keys(session: Session, asked: RestoreArguments, directory: Path, *, in_deve
             if str(named).startswith(CREDENTIAL):
                 return _Keys(opening, str(named))
             path = named.absolute()
-            if in_development and path == beside:
-                return _Keys(opening, f"file:../{beside.name}")
+            if in_development and path == development_kek:
+                return _Keys(opening, f"file:../{development_kek.name}")
             if set(str(path)) & set('"\\\n'):
                 raise InvalidArgument(
                     "the key file's path has a quote, a backslash or a line break",
@@ -237,18 +237,20 @@ def _node(
     Raises InvalidArgument if none of them has its address.
     """
     former_nodes = member_reads.members(recovered.state).values()
-    here = next((each for each in former_nodes if _host(each.client_address) == _host(asked.address)), None)
-    name = asked.name or (here.name if here else directory.name)
+    at_this_address = next(
+        (member for member in former_nodes if _host(member.client_address) == _host(asked.address)), None
+    )
+    name = asked.name or (at_this_address.name if at_this_address else directory.name)
     if asked.address is None and layout is not None:
         planned = next((node for node in layout.all_nodes() if node.name == name), None)
         if planned is not None:
             return replace(planned, further_hosts=checked_hosts(asked.hosts)) if asked.hosts else planned
     address = asked.address
-    peer = asked.peer_address or (here.peer_address if here else None)
+    peer = asked.peer_address or (at_this_address.peer_address if at_this_address else None)
     if address is None:
-        former = next((each for each in former_nodes if each.name == name), None)
+        former = next((member for member in former_nodes if member.name == name), None)
         if former is None:
-            known = ", ".join(f"{each.name} ({each.client_address})" for each in former_nodes)
+            known = ", ".join(f"{member.name} ({member.client_address})" for member in former_nodes)
             raise InvalidArgument(
                 f"the address of {name} is not known: the cluster had no node with this name",
                 field="address",

@@ -67,19 +67,19 @@ class _Sides:
 
 def parted_ms(old: State, new: State) -> int:
     """The last moment that both sides have in common, as far as their failovers or the restore say."""
-    ours = new.read(FAILOVER, SINGLE)
-    theirs = old.read(FAILOVER, SINGLE)
-    if ours is None:
+    new_failover = new.read(FAILOVER, SINGLE)
+    old_failover = old.read(FAILOVER, SINGLE)
+    if new_failover is None:
         restored = origins_of(new).get(new.identity.incarnation_counter)
         return restored.last_ms if restored else old.position.stamp_ms
-    are_siblings = theirs is not None and theirs.from_incarnation == ours.from_incarnation
-    return min(ours.last_ms, theirs.last_ms) if theirs and are_siblings else ours.last_ms
+    are_siblings = old_failover is not None and old_failover.from_incarnation == new_failover.from_incarnation
+    return min(new_failover.last_ms, old_failover.last_ms) if old_failover and are_siblings else new_failover.last_ms
 
 
 def revocations(old: State, new: State, now_ms: int, parted: int | None = None) -> list[Revocation]:
     sides = _Sides(old, new, parted or parted_ms(old, new), now_ms)
     finders = (_users, _tokens, _restorable_tokens, _staff, _protected_groups, _clients, _machines, _secrets, _access)
-    return [each for find in finders for each in find(sides)]
+    return [revocation for find in finders for revocation in find(sides)]
 
 
 def _users(sides: _Sides) -> Iterator[Revocation]:
@@ -87,21 +87,21 @@ def _users(sides: _Sides) -> Iterator[Revocation]:
     new = sides.new
     for key in new.keys(USERS):
         user = new.read(USERS, key)
-        there = old.read(USERS, key)
+        old_user = old.read(USERS, key)
         name = key.decode()
-        if user is None or not user.enabled or (there is None and user.created_ms > sides.parted_ms):
+        if user is None or not user.enabled or (old_user is None and user.created_ms > sides.parted_ms):
             continue
         disable = partial(Client.disable_user, user_id=name)
-        if there is None:
+        if old_user is None:
             yield Revocation("user_deleted", name, f"the user {name} was deleted or renamed (to be disabled)", disable)
             continue
-        if not there.enabled:
+        if not old_user.enabled:
             yield Revocation("user_disabled", name, f"the user {name} was disabled", disable)
-        block = old.read(BLOCKS, key)
-        own = new.read(BLOCKS, key)
-        if block and block.until_ms > max(sides.now_ms, own.until_ms if own else 0):
-            seconds = max(BLOCK_S_MIN, -(-(block.until_ms - sides.now_ms) // 1000))
-            repeat = partial(Client.block_user, user_id=name, reason=block.reason, seconds=seconds)
+        old_block = old.read(BLOCKS, key)
+        new_block = new.read(BLOCKS, key)
+        if old_block and old_block.until_ms > max(sides.now_ms, new_block.until_ms if new_block else 0):
+            seconds = max(BLOCK_S_MIN, -(-(old_block.until_ms - sides.now_ms) // 1000))
+            repeat = partial(Client.block_user, user_id=name, reason=old_block.reason, seconds=seconds)
             yield Revocation("user_blocked", name, f"the user {name} was blocked", repeat)
         if old.packed(USER_DETAILS, key) != new.packed(USER_DETAILS, key):
             yield from _compare_phones(sides, key, user.token_ids)
@@ -119,44 +119,44 @@ def _groups(sides: _Sides, key: bytes) -> Iterator[Revocation]:
 
 
 def _compare_phones(sides: _Sides, key: bytes, token_ids: tuple[str, ...]) -> Iterator[Revocation]:
-    there = sides.old.read(USER_DETAILS, key) or NOBODY
-    here = sides.new.read(USER_DETAILS, key) or NOBODY
+    old_details = sides.old.read(USER_DETAILS, key) or NOBODY
+    new_details = sides.new.read(USER_DETAILS, key) or NOBODY
     name = key.decode()
     end_ms = sides.old.position.stamp_ms
-    numbers = {"phone": here.phone, "backup_phone": here.backup_phone}
-    usable = {field: number for field, number in numbers.items() if number and not here.is_barred(number)}
-    if lost := {field for field, number in usable.items() if there.is_barred(number)}:
+    numbers = {"phone": new_details.phone, "backup_phone": new_details.backup_phone}
+    usable = {field: number for field, number in numbers.items() if number and not new_details.is_barred(number)}
+    if lost := {field for field, number in usable.items() if old_details.is_barred(number)}:
         repeat = partial(Client.report_lost, user_id=name, keep=(*token_ids, *sorted(numbers.keys() - lost)))
         yield Revocation("phone_lost", name, f"a phone of {name} was reported lost", repeat)
-    elif set(usable.values()) - set(there.phones):
+    elif set(usable.values()) - set(old_details.phones):
         yield Revocation("phone_changed", name, f"{name} has a phone number that is missing on the old side")
-    elif set(here.phones_at(end_ms)) - {*here.phones, *there.phones_at(end_ms)}:
+    elif set(new_details.phones_at(end_ms)) - {*new_details.phones, *old_details.phones_at(end_ms)}:
         yield Revocation("phone_changed", name, f"a former phone number of {name} is in use, but not on the old side")
 
 
 def _tokens(sides: _Sides) -> Iterator[Revocation]:
     """A device that the old side keeps with a deleted user is at most disabled, since it could be restored there."""
     deleted = (sides.old.read(DELETED_USERS, key) for key in sides.old.keys(DELETED_USERS))
-    restorable = {device.token_id for each in deleted if each for device in each.devices}
+    restorable = {device.token_id for user in deleted if user for device in user.devices}
     for key in sides.new.keys(TOKENS):
         token = sides.new.read(TOKENS, key)
-        there = sides.old.read(TOKENS, key)
+        old_token = sides.old.read(TOKENS, key)
         token_id = key.decode()
         if token is None or not token.user_id or token.status is TokenStatus.DISABLED:
             continue
         what = f"the device {token_id} of {token.user_id}"
-        is_kept = sides.old.packed(USERS, token.user_id.encode()) is not None  # else the user is listed
-        if there is None and token_id in restorable:
-            if is_kept:
+        old_side_has_user = sides.old.packed(USERS, token.user_id.encode()) is not None  # else the user is listed
+        if old_token is None and token_id in restorable:
+            if old_side_has_user:
                 text = f"{what} was deleted with its user (to be disabled)"
                 yield Revocation("token_deleted", token_id, text, partial(Client.disable_token, token_id=token_id))
-        elif there is None and token.created_ms <= sides.parted_ms:
+        elif old_token is None and token.created_ms <= sides.parted_ms:
             erase = partial(Client.delete_token, token_id=token_id, final=True)
             yield Revocation("token_deleted", token_id, f"{what} was removed", erase)
-        elif there is not None and there.status is TokenStatus.DISABLED:
+        elif old_token is not None and old_token.status is TokenStatus.DISABLED:
             repeat = partial(Client.disable_token, token_id=token_id)
             yield Revocation("token_disabled", token_id, f"{what} was disabled", repeat)
-        elif there is not None and token.serial and there.user_id != token.user_id and is_kept:
+        elif old_token is not None and token.serial and old_token.user_id != token.user_id and old_side_has_user:
             unassign = partial(Client.unassign_token, serial=token.serial)
             yield Revocation("token_unassigned", token_id, f"{what} is not that user's on the old side", unassign)
 
@@ -167,11 +167,11 @@ def _restorable_tokens(sides: _Sides) -> Iterator[Revocation]:
         kept = sides.new.read(RESTORABLE_TOKENS, key)
         if kept is None or kept.token.created_ms > sides.parted_ms:
             continue
-        there = sides.old.read(TOKENS, kept.token_id.encode())
-        if there is None and (kept_there := restorable_tokens.find(sides.old, kept.token_id)):
-            there = kept_there.token
-        is_disabled_there = there is not None and there.status is TokenStatus.DISABLED
-        if there is None or (is_disabled_there and kept.token.status is TokenStatus.ACTIVE):
+        old_token = sides.old.read(TOKENS, kept.token_id.encode())
+        if old_token is None and (kept_there := restorable_tokens.find(sides.old, kept.token_id)):
+            old_token = kept_there.token
+        is_disabled_there = old_token is not None and old_token.status is TokenStatus.DISABLED
+        if old_token is None or (is_disabled_there and kept.token.status is TokenStatus.ACTIVE):
             text = f"the deleted device {kept.token_id} was removed or disabled (to be erased)"
             erase = partial(Client.delete_token, token_id=kept.token_id, final=True)
             yield Revocation("token_deleted", kept.token_id, text, erase)
@@ -181,26 +181,26 @@ def _staff(sides: _Sides) -> Iterator[Revocation]:
     """Roles in the console, with their scopes."""
     for key in sides.new.keys(STAFF):
         staff = sides.new.read(STAFF, key)
-        there = sides.old.read(STAFF, key)
+        old_staff = sides.old.read(STAFF, key)
         name = key.decode()
         if staff is None or staff.since_ms > sides.parted_ms:
             continue
-        role = Role.Value(f"ROLE_{there.role.name if there else 'UNSPECIFIED'}")
-        repeat = partial(Client.set_user_role, user_id=name, role=role, scope=there.scope if there else ())
-        if there is None or there.role != staff.role:
-            text = f"the role {staff.role} of {name} was {f'changed to {there.role}' if there else 'removed'}"
-            gains = there is not None and staff.role is not StaffRole.OPERATOR
+        role = Role.Value(f"ROLE_{old_staff.role.name if old_staff else 'UNSPECIFIED'}")
+        repeat = partial(Client.set_user_role, user_id=name, role=role, scope=old_staff.scope if old_staff else ())
+        if old_staff is None or old_staff.role != staff.role:
+            text = f"the role {staff.role} of {name} was {f'changed to {old_staff.role}' if old_staff else 'removed'}"
+            gains = old_staff is not None and staff.role is not StaffRole.OPERATOR
             yield Revocation("role_removed", name, text, repeat, gains=gains)
-        elif there.scope and not (staff.scope and set(staff.scope) <= set(there.scope)):
-            text = f"the helpdesk {name} was limited to {'; '.join(there.scope)}"
-            gains = bool(staff.scope) and not set(there.scope) <= set(staff.scope)
+        elif old_staff.scope and not (staff.scope and set(staff.scope) <= set(old_staff.scope)):
+            text = f"the helpdesk {name} was limited to {'; '.join(old_staff.scope)}"
+            gains = bool(staff.scope) and not set(old_staff.scope) <= set(staff.scope)
             yield Revocation("scope_limited", name, text, repeat, gains=gains)
 
 
 def _protected_groups(sides: _Sides) -> Iterator[Revocation]:
-    here = protected_groups(sides.new)
-    there = protected_groups(sides.old)
-    if missing := "; ".join(str(each) for each in there if each not in here):
+    new_groups = protected_groups(sides.new)
+    old_groups = protected_groups(sides.old)
+    if missing := "; ".join(str(each) for each in old_groups if each not in new_groups):
         both = Settings(protected_groups="; ".join(filter(None, (sides.new.settings.protected_groups, missing))))
         text = f"these groups are protected only on the old side: {missing}"
         yield Revocation("groups_protected", "protected_groups", text, lambda client: client.set_settings(both))
@@ -212,17 +212,23 @@ def _clients(sides: _Sides) -> Iterator[Revocation]:
     new = sides.new
     for key in new.keys(ROLES):
         client = new.read(ROLES, key)
-        known = old.read(ROLES, key)
+        old_client = old.read(ROLES, key)
         name = client_name(key.decode())
-        if client and known and known.revoked_ms and not client.revoked_ms and known.created_ms == client.created_ms:
+        if (
+            client
+            and old_client
+            and old_client.revoked_ms
+            and not client.revoked_ms
+            and old_client.created_ms == client.created_ms
+        ):
             repeat = partial(Client.revoke_client, name=name)
             yield Revocation("client_revoked", name, f"the certificate {name} was revoked", repeat)
     for key in new.keys(API_KEYS):
         api_key = new.read(API_KEYS, key)
-        same = old.read(API_KEYS, key)
+        old_key = old.read(API_KEYS, key)
         name = key.decode()
         is_shared = api_key is not None and api_key.is_valid(sides.now_ms) and api_key.created_ms <= sides.parted_ms
-        if api_key and same and is_shared and (same.revoked_ms or same.digest != api_key.digest):
+        if api_key and old_key and is_shared and (old_key.revoked_ms or old_key.digest != api_key.digest):
             repeat = partial(Client.revoke_api_key, name=name)
             yield Revocation("api_key_revoked", name, f"the API key {name} was revoked", repeat)
 
@@ -232,18 +238,20 @@ def _machines(sides: _Sides) -> Iterator[Revocation]:
     is_changed_here, is_changed_there = (head_of(each).changed_ms > sides.parted_ms for each in (sides.new, sides.old))
     for key in sides.new.keys(MACHINES):
         machine = sides.new.read(MACHINES, key)
-        there = sides.old.read(MACHINES, key)
+        old_machine = sides.old.read(MACHINES, key)
         name = key.decode()
         if machine is None:
             continue
         # Enrolling a machine again ends its earlier certificates, as removing it does.
-        if machine.enrolled_ms <= sides.parted_ms and (there is None or there.enrolled_ms > machine.enrolled_ms):
-            text = f"the machine {name} was {'enrolled again (to be removed)' if there else 'removed'}"
+        if machine.enrolled_ms <= sides.parted_ms and (
+            old_machine is None or old_machine.enrolled_ms > machine.enrolled_ms
+        ):
+            text = f"the machine {name} was {'enrolled again (to be removed)' if old_machine else 'removed'}"
             yield Revocation("machine_removed", name, text, partial(Client.remove_machine, name=name))
-        elif there and (withdrawn := [each for each in machine.services if each not in there.services]):
+        elif old_machine and (withdrawn := [each for each in machine.services if each not in old_machine.services]):
             if is_changed_here and not is_changed_there:
                 continue
-            kept = [each for each in machine.services if each in there.services]
+            kept = [each for each in machine.services if each in old_machine.services]
             text = f"the machine {name} may not run {', '.join(withdrawn)} on the old side"
             repeat = None if is_changed_here else partial(Client.set_machine, name=name, services=kept)
             yield Revocation("services_withdrawn", name, text, repeat)
@@ -252,15 +260,15 @@ def _machines(sides: _Sides) -> Iterator[Revocation]:
 def _secrets(sides: _Sides) -> Iterator[Revocation]:
     for key in sides.new.keys(SECRETS):
         secret = sides.new.read(SECRETS, key)
-        there = sides.old.read(SECRETS, key)
+        old_secret = sides.old.read(SECRETS, key)
         name = key.decode()
-        if secret is None or there is None or there.parts == secret.parts:
+        if secret is None or old_secret is None or old_secret.parts == secret.parts:
             continue
         if secret.set_ms <= sides.parted_ms:
-            value = content_of(sides.old, there.parts)
+            value = content_of(sides.old, old_secret.parts)
             repeat = partial(Client.set_secret, name=name, value=value, replaces=secret.version)
             yield Revocation("secret_changed", name, f"the secret {name} was changed", repeat)
-        elif there.set_ms > sides.parted_ms:
+        elif old_secret.set_ms > sides.parted_ms:
             yield Revocation("secret_changed", name, f"the secret {name} was changed on both sides")
 
 
@@ -269,19 +277,26 @@ def _access(sides: _Sides) -> Iterator[Revocation]:
     old = sides.old
     new = sides.new
     is_changed_there, is_changed_here = (access.changed_ms(each) > sides.parted_ms for each in (old, new))
-    found = access.old_access(old, new, sides.now_ms)
+    old_access = access.old_access(old, new, sides.now_ms)
     site = site_file(new)
-    if found and (is_changed_there or not is_changed_here):
-        repeat = None if is_changed_here else access.repetition_of(found, new)
+    if old_access and (is_changed_there or not is_changed_here):
+        repeat = None if is_changed_here else access.repetition_of(old_access, new)
         site = repeat.site if repeat and repeat.site else site
-        text = found.text + (", but the new cluster has changed its own rules or groups too" if is_changed_here else "")
-        if found.rules is None:
+        text = old_access.text + (
+            ", but the new cluster has changed its own rules or groups too" if is_changed_here else ""
+        )
+        if old_access.rules is None:
             yield Revocation("groups_changed", "permitted_groups", text, repeat)
         else:
-            yield Revocation("rules_changed", "rules", text, repeat, ("rules.toml", found.rules))
-    ours = _site_of(new)
-    theirs = _site_of(old)
-    if ours and theirs and not theirs.at_ms <= sides.parted_ms < ours.at_ms and _differ(site, site_file(old)):
+            yield Revocation("rules_changed", "rules", text, repeat, ("rules.toml", old_access.rules))
+    new_revision = _site_of(new)
+    old_revision = _site_of(old)
+    if (
+        new_revision
+        and old_revision
+        and not old_revision.at_ms <= sides.parted_ms < new_revision.at_ms
+        and _differ(site, site_file(old))
+    ):
         yield Revocation("site_changed", "site", "the site file was changed", None, ("site.toml", site_file(old)))
 
 

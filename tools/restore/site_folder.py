@@ -24,7 +24,7 @@ def folder_of(state: State) -> Path | None:
 def former_folders(state: State) -> list[Path]:
     """Those of all kept revisions, newest first. A site that was restored to an earlier time has written there."""
     revisions = filter(None, (state.read(REVISIONS, key) for key in reversed(state.keys(REVISIONS))))
-    return [*filter(None, (_folder_in(content_of(state, each.parts)) for each in revisions))]
+    return [*filter(None, (_folder_in(content_of(state, revision.parts)) for revision in revisions))]
 
 
 def reported_folders(state: State) -> list[Path]:

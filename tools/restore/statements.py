@@ -140,10 +140,10 @@ def list_code_tasks(document: Document) -> Iterator[Task]:
     """Say what users will notice, and which tokens need more than that."""
     if effects := list(describe_codes(document)):
         yield Task(f"Tell your users. {' '.join(effects)}")
-    if shut := document["closed_tokens"]:
+    if closed_tokens := document["closed_tokens"]:
         yield Task(
             "Replace these time-based tokens, which were last used at a time that this clock has not reached:",
-            items=[f"{row['user']}: {row['token']}" for row in shut],
+            items=[f"{row['user']}: {row['token']}" for row in closed_tokens],
         )
 
 

@@ -50,36 +50,39 @@ def build_incarnation(
 ) -> tuple[Restoration, dict[str, Any]]:
     """The new incarnation in memory, and the report for --json. Raises NodeError."""
     output.note("Preparing the new incarnation.")
-    made = restore_in_memory(prepared.recovered, plan, os.urandom, now_ms)
-    document = report.document_of(prepared.recovered, plan, made, now_ms, prepared.later.ends)
-    return made, document | {"warnings": [*prepared.warnings, *check_result(prepared, plan, made)], "dry_run": False}
+    restoration = restore_in_memory(prepared.recovered, plan, os.urandom, now_ms)
+    document = report.document_of(prepared.recovered, plan, restoration, now_ms, prepared.later.ends)
+    return restoration, document | {
+        "warnings": [*prepared.warnings, *check_result(prepared, plan, restoration)],
+        "dry_run": False,
+    }
 
 
-def check_result(prepared: Prepared, plan: Plan, made: Restoration) -> Iterator[str]:
+def check_result(prepared: Prepared, plan: Plan, restoration: Restoration) -> Iterator[str]:
     """The warnings that depend on the new incarnation."""
     if plan.kek.id in prepared.later.keys.retired:
         advice = "rotate the key as soon as the node runs"
         if not plan.options.failover:
             advice = f"name the present key with the first --kek, or {advice}"
         yield f"the key-encryption key {plan.kek.id} was retired, and seals the restored cluster again; {advice}"
-    if held := made.closed.held_back:
+    if held := restoration.closed.held_back:
         yield (
             f"data that may be forged moves the token {held[0]}{count_rest(tuple(held))} further than a restore allows,"
             " so used codes may work again; use the newest kit or key, or resynchronize or replace these tokens"
         )
-    if imported := made.closed.imported:
+    if imported := restoration.closed.imported:
         yield (
             f"an import after the recovery point has advanced the counter of the token {imported[0]}"
             f"{count_rest(tuple(imported))}, and these codes stay skipped; if that import was wrong, delete the tokens"
             " and import them again"
         )
-    if ahead := made.closed.ahead:
+    if ahead := restoration.closed.ahead:
         yield (
             "these time-based tokens were used at a time that this machine's clock has not reached, and accept no code"
             f" until then: {', '.join(ahead)}; check the clock, and if it is right, replace them"
         )
-    folder = folder_of(made.state)
-    last = max(prepared.later.ends, key=lambda each: each.stamp_ms, default=None)
+    folder = folder_of(restoration.state)
+    last = max(prepared.later.ends, key=lambda end: end.stamp_ms, default=None)
     if last and last.is_proven and last.folder not in {None, folder} and plan.options.trial is None:
         yield (
             f"the site last wrote its backups to {last.folder}, but the restored site file names"
@@ -87,10 +90,10 @@ def check_result(prepared: Prepared, plan: Plan, made: Restoration) -> Iterator[
         )
 
 
-def write_node(plan: Plan, made: Restoration, output: Output, now_ms: int) -> None:
+def write_node(plan: Plan, restoration: Restoration, output: Output, now_ms: int) -> None:
     output.note("Writing the node's files.")
     with exiting_if_stalled(output), Progress("data") as progress:
-        write_restored(RealFiles(), plan, made, os.urandom, now_ms, progress.part)
+        write_restored(RealFiles(), plan, restoration, os.urandom, now_ms, progress.part)
 
 
 def end_dry_run(document: dict[str, Any], output: Output) -> int:

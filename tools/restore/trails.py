@@ -43,16 +43,16 @@ def carry_over(directory: Path, source: Path | None, restored: State) -> list[st
 
 def _has_trail(directory: Path, name: str) -> bool:
     """An earlier restore may have kept an incarnation's trail under another number."""
-    own = f"{KEPT_PREFIX}*-{glob.escape(name.rpartition('-')[2])}"
-    return any(directory.glob(own if name.startswith(KEPT_PREFIX) else glob.escape(name)))
+    any_number = f"{KEPT_PREFIX}*-{glob.escape(name.rpartition('-')[2])}"
+    return any(directory.glob(any_number if name.startswith(KEPT_PREFIX) else glob.escape(name)))
 
 
 def _trails(former: Path, restored: State) -> Iterator[tuple[str, list[Path]]]:
     """Yield the name of the folder for each trail, and its files."""
     identity = restored.identity
-    counters = {each.from_incarnation: each.from_counter for each in origins_of(restored).values()}
+    counters = {origin.from_incarnation: origin.from_counter for origin in origins_of(restored).values()}
     for trail in filter(Path.is_dir, (former / DIRECTORY, *earlier_trails(former).values(), *imported_trails(former))):
-        files = sorted(each for each in trail.iterdir() if number_of(each.name) is not None and each.is_file())
+        files = sorted(path for path in trail.iterdir() if number_of(path.name) is not None and path.is_file())
         for first in files[:1]:
             with open(first, "rb", opener=_private) as file:
                 begin = peek(file.readline(LINE_BYTES_MAX).rstrip(b"\n"))
@@ -63,15 +63,15 @@ def _trails(former: Path, restored: State) -> Iterator[tuple[str, list[Path]]]:
 
 
 def _copy(files: list[Path], kept: Path) -> None:
-    if 2 * sum(each.stat().st_size for each in files) > shutil.disk_usage(kept.parent).free:
+    if 2 * sum(file.stat().st_size for file in files) > shutil.disk_usage(kept.parent).free:
         raise OSError(0, "it would take more than half of the free disk space")
     try:
         for folder in (kept, kept / DIRECTORY):
             folder.mkdir(mode=0o700)
-        for each in files:
+        for file in files:
             with (
-                open(each, "rb", opener=_private) as old,
-                open(kept / DIRECTORY / each.name, "xb", opener=_private) as new,
+                open(file, "rb", opener=_private) as old,
+                open(kept / DIRECTORY / file.name, "xb", opener=_private) as new,
             ):
                 shutil.copyfileobj(old, new)
     except OSError:

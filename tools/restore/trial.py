@@ -61,19 +61,19 @@ def rehearse(session: Session, asked: RestoreArguments) -> int:
         kek = in_container.sealing_key(host.container, asked, keys, prepared) if host.container else new_kek(os.urandom)
         plan = Plan(host.node, node, kek, sealing.source_of(host), incarnation=asked.incarnation, options=options)
         now_ms = system_wall_ms()
-        made, document = steps.build_incarnation(prepared, plan, output, now_ms)
+        restoration, document = steps.build_incarnation(prepared, plan, output, now_ms)
         host.begin(hosts.REHEARSING)
         sealing.store(host, key_text(plan.kek).encode())
         machine.mark(host)
         try:
-            steps.write_node(plan, made, output, now_ms)
+            steps.write_node(plan, restoration, output, now_ms)
         except BaseException:
             machine.erase(host)
             raise
         output.note("Starting the node and the services.")
         observed = asyncio.run(_start(host, node.name, began_s, output))
         host.finish()
-    record = trial_record.record_of(trial, document, made.state, observed, prepared.failures)
+    record = trial_record.record_of(trial, document, restoration.state, observed, prepared.failures)
     address = _address_towards(networks[0]) if networks else None
     tasks = trial_record.list_tasks(observed, document, address, in_container=bool(host.container))
     facts = [*trial_record.lines_of(record, describe_loss(document))]
@@ -99,7 +99,7 @@ def networks_in(allowed: Sequence[str]) -> tuple[str, ...]:
     if len(networks) > NETWORKS_MAX:
         advice = "name networks instead of single addresses"
         raise InvalidArgument(f"--allow is given more than {NETWORKS_MAX} times", field="allow", advice=advice)
-    if any(each.prefixlen == 0 for each in networks):
+    if any(network.prefixlen == 0 for network in networks):
         advice = "name only the computers from which you test"
         raise InvalidArgument(
             "a rehearsal has the real signing keys, so it can't answer everyone", field="allow", advice=advice

@@ -39,11 +39,11 @@ def record_of(
 ) -> dict[str, Any]:
     """The record for --json. `document` is the restore's report, and `failures` are its preparation's."""
     checks = [
-        {"name": name, "state": found, "detail": detail}
-        for name, found, detail in _checks(document, state, observed, failures)
+        {"name": name, "state": outcome, "detail": detail}
+        for name, outcome, detail in _checks(document, state, observed, failures)
     ]
     return {
-        "ok": all(each["state"] != FAILED for each in checks),
+        "ok": all(check["state"] != FAILED for check in checks),
         "began": trial.began_ms,
         "machine": document["name"],
         "release": __version__,
@@ -65,19 +65,19 @@ def _checks(
     yield "recovery kit", OK, "its passphrase opens it, and it belongs to this cluster"
     yield "backup", OK, f"it is decrypted and verified up to entry {document['index']}"
     yield "node", OK, "it serves the restored data"
-    yield from (("recovery point", FAILED, each) for each in failures)
-    yield from (("skipped file", NOT_CHECKED, each) for each in document["source"]["passed_over"])
-    yield from (("unrecognized file", NOT_CHECKED, each) for each in document["source"]["unrecognized"][:LISTED_MAX])
+    yield from (("recovery point", FAILED, failure) for failure in failures)
+    yield from (("skipped file", NOT_CHECKED, problem) for problem in document["source"]["passed_over"])
+    yield from (("unrecognized file", NOT_CHECKED, name) for name in document["source"]["unrecognized"][:LISTED_MAX])
     if more := len(document["source"]["unrecognized"][LISTED_MAX:]):
         yield "unrecognized file", NOT_CHECKED, f"and {more:,} more"
-    for each in services_of(observed.machines):
-        is_running = each["state"] == "running"
-        detail = "it is running" if is_running else each["problem"] or "it does not run; see `watchword status`"
-        yield f"service {each['service']}", OK if is_running else FAILED, detail
-    for kind, server, found, detail in dict.fromkeys(
+    for service in services_of(observed.machines):
+        is_running = service["state"] == "running"
+        detail = "it is running" if is_running else service["problem"] or "it does not run; see `watchword status`"
+        yield f"service {service['service']}", OK if is_running else FAILED, detail
+    for kind, server, outcome, detail in dict.fromkeys(
         (each["kind"], each["server"], each["state"], each["detail"]) for each in observed.connections
     ):
-        yield f"{kind} {server}".strip(), found, detail or "it accepts Watchword's account"
+        yield f"{kind} {server}".strip(), outcome, detail or "it accepts Watchword's account"
     if left_out := [name for key in state.keys(NEEDS) if (name := key.decode()) not in IN_TRIAL]:
         yield "other services", NOT_CHECKED, f"a rehearsal does not run {', '.join(left_out)}"
     yield "user sign-in", NOT_CHECKED, "this needs a user's password and code"
@@ -107,9 +107,9 @@ def lines_of(record: dict[str, Any], loss: str) -> Iterator[str]:
         yield f"  {name + ':':<16}{value}"
     yield f"Not recovered: {loss}"
     for state, heading in zip(_STATES, ("Checked:", "Failed:", "Not checked:"), strict=True):
-        if rows := [f"{each['name']}: {each['detail']}" for each in record["checks"] if each["state"] == state]:
+        if rows := [f"{check['name']}: {check['detail']}" for check in record["checks"] if check["state"] == state]:
             yield heading
-            yield from (line for each in rows for line in indented(each))
+            yield from (line for row in rows for line in indented(row))
 
 
 def list_tasks(

@@ -89,34 +89,34 @@ def restore_machine(session: Session, asked: RestoreArguments) -> int:
         return steps.end_dry_run(document, output)
     with host.changing():
         host.check_free_for(_command(asked))
-        begun = _continued(host, asked, output) if host.is_member else _restore(host, asked, session)
-        point = moment(begun.document["recovery_point"])
+        record = _continued(host, asked, output) if host.is_member else _restore(host, asked, session)
+        point = moment(record.document["recovery_point"])
         output.note(f"Starting the node and the services, with the data of {point}.")
         started = asyncio.run(_start(host, asked, output))
-        document = begun.document | started.document
+        document = record.document | started.document
         # Both may have the only copy of a new passphrase.
         output.answer(document)
-        print_report(_build_report(host, asked, begun, started), output)
+        print_report(_build_report(host, asked, record, started), output)
         host.finish()
         break_in.forget(host)
     return RestoreExit.OK
 
 
-def _build_report(host: Host, asked: RestoreArguments, begun: _Begun, started: _Started) -> Report:
-    document = begun.document
+def _build_report(host: Host, asked: RestoreArguments, record: _Begun, started: _Started) -> Report:
+    document = record.document
     details = host.node / DETAILS_FILE
     file = str(details) if details.exists() else None
-    tasks = [RESTORE_AGAIN] if begun.has_better_source else []
+    tasks = [RESTORE_AGAIN] if record.has_better_source else []
     tasks.append(KEEP_FORMER_NODES_OFF if host.container else STOP_FORMER_NODES)
     if asked.recovery_key:
         tasks.append(check_authenticity(document))
     tasks.append(started.joining)
-    tasks += list_later_tasks(document, file, started.document["address_changes"], is_moved=begun.is_moved)
+    tasks += list_later_tasks(document, file, started.document["address_changes"], is_moved=record.is_moved)
     if asked.after_break_in:
         tasks.append(LAST_TASK)
     services = ", ".join(started.document["services"])
     result = f"Restored: {document['name']} is running as the first node" + (f", with {services}." if services else ".")
-    facts = [*describe_data(document), describe_backups(document), *begun.lines, *started.facts]
+    facts = [*describe_data(document), describe_backups(document), *record.lines, *started.facts]
     return Report(result, facts, document["warnings"], tasks)
 
 
@@ -128,18 +128,18 @@ def _command(asked: RestoreArguments) -> str:
 def _arguments(asked: RestoreArguments) -> dict[str, str]:
     """All that shapes the restored node. A second run could not apply any other value."""
     given = asdict(replace(asked, although_running=False))
-    return {name: ascii(os.path.abspath(each) if isinstance(each, Path) else each) for name, each in given.items()}
+    return {name: ascii(os.path.abspath(value) if isinstance(value, Path) else value) for name, value in given.items()}
 
 
 def _continued(host: Host, asked: RestoreArguments, output: Output) -> _Begun:
     """Raises FailedPrecondition unless the interrupted restore had the same arguments."""
     how = "an unknown source and target"
     with suppress(OSError, ValueError, TypeError):
-        begun = _Begun(**json.loads(host.unfinished_details.read_bytes()))
-        if begun.arguments == _arguments(asked):
+        record = _Begun(**json.loads(host.unfinished_details.read_bytes()))
+        if record.arguments == _arguments(asked):
             output.note("Continuing the interrupted restore.")
-            return begun
-        how = f"other arguments, and the recovery point {moment(begun.document['recovery_point'])}"
+            return record
+        how = f"other arguments, and the recovery point {moment(record.document['recovery_point'])}"
     raise FailedPrecondition(
         f"the interrupted restore on this machine had {how}",
         reason="OTHER_RESTORE",
@@ -191,21 +191,23 @@ def _restore(host: Host, asked: RestoreArguments, session: Session) -> _Begun:
         checked = old_site.check_stopped(keys, prepared, asked.source, host)
         output.note(checked.line())
     now_ms = system_wall_ms()
-    made, document = steps.build_incarnation(prepared, plan, output, now_ms)
+    restoration, document = steps.build_incarnation(prepared, plan, output, now_ms)
     document["old_site"] = checked and checked.document()
-    begun = _Begun(_arguments(asked), document, [], has_moved(plan, recovered), bool(prepared.later.better_sources))
+    record = _Begun(_arguments(asked), document, [], has_moved(plan, recovered), bool(prepared.later.better_sources))
     host.begin(_command(asked))
-    replace_file(host.unfinished_details, json.dumps(asdict(begun)).encode())
+    replace_file(host.unfinished_details, json.dumps(asdict(record)).encode())
     if asked.after_break_in:
         break_in.keep_report(host, recovered.state, now_ms)
     sealing.store(host, key_text(plan.kek).encode())
-    steps.write_node(plan, made, output, now_ms)
-    site_file = addresses.site_file_of(made.state)
+    steps.write_node(plan, restoration, output, now_ms)
+    site_file = addresses.site_file_of(restoration.state)
     write_details(
         host.node, document, addresses.changes_for(site_file, str(plan.node.client), host.is_in_subnet), output
     )
-    begun.lines += [break_in.NO_TRAIL] if asked.after_break_in else carry_over(host.node, asked.source, made.state)
-    return begun
+    record.lines += (
+        [break_in.NO_TRAIL] if asked.after_break_in else carry_over(host.node, asked.source, restoration.state)
+    )
+    return record
 
 
 async def _start(host: Host, asked: RestoreArguments, output: Output) -> _Started:
@@ -215,9 +217,9 @@ async def _start(host: Host, asked: RestoreArguments, output: Output) -> _Starte
     async with starting.client_of(host) as client:
         document, lines = await break_in.renew_kit(host, client) if asked.after_break_in else ({}, [])
         running = await starting.start_services(host, node.options.name, node.client.host, output)
-        moved = addresses.changes_for((await client.get_site()).file, str(node.client), host.is_in_subnet)
+        address_changes = addresses.changes_for((await client.get_site()).file, str(node.client), host.is_in_subnet)
         join = None if host.container else await starting.join_command(host, client)
-    document |= {"address_changes": moved, "services": running, "join": join}
+    document |= {"address_changes": address_changes, "services": running, "join": join}
     if join is None:
         joining = Task(in_container.JOINING)
     else:
