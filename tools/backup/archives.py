@@ -14,6 +14,7 @@ from watchword.errors import InvalidArgument
 
 if TYPE_CHECKING:
     from cluster.node.restore.folder_check import CheckedIncarnation
+    from datastore.backups.listing import IncarnationFiles
 
 archives = group("archive", "List and verify the files of the continuous archive.")
 Directory = Annotated[
@@ -95,10 +96,11 @@ def verify_directory(session: Session, directory: Path, kek: list[Path] | None) 
     except DatastoreError as error:
         raise InvalidArgument(str(error), field="DIR", advice="") from error
     ok = bool(checked) and all(each.ok for each in checked)
-    incarnations = [
-        {"ok": each.ok, **{key: value for key, value in asdict(each).items() if key != "prefix"}} for each in checked
-    ]
-    session.output.answer({"ok": ok, "incarnations": incarnations}, *(_lines(directory, checked)))
+    documents = []
+    for incarnation in checked:
+        fields = {name: value for name, value in asdict(incarnation).items() if name != "prefix"}
+        documents.append({"ok": incarnation.ok, **fields})
+    session.output.answer({"ok": ok, "incarnations": documents}, *_lines(directory, checked))
     return VerifyCode.GOOD if ok else VerifyCode.NOT_GOOD
 
 
@@ -137,46 +139,47 @@ def listed(directory: Path) -> list[dict[str, Any]]:
         InvalidArgument: the directory cannot be read.
     """
     from datastore.backups.files import BackupFiles
-    from datastore.backups.listing import bridged_at, find_gaps, list_directory
+    from datastore.backups.listing import list_directory
     from datastore.errors import DatastoreError
 
     try:
         holdings = list_directory(BackupFiles(), str(directory)).holdings
     except DatastoreError as error:
         raise InvalidArgument(str(error), field="DIR", advice="") from error
-    return [
-        {
-            "incarnation": holding.incarnation_counter,
-            "backups": len(holding.backups),
-            "archives": len(holding.archives),
-            "first_index": holding.archives[0].first_index if holding.archives else None,
-            "last_index": max((one.last_index for one in holding.archives), default=None),
-            "oldest_backup": holding.backups[0].index if holding.backups else None,
-            "newest_backup": holding.backups[-1].index if holding.backups else None,
-            "oldest_backup_ms": min(filter(None, (_written_ms(it.path) for it in holding.backups)), default=None),
-            "last_written_ms": max(
-                filter(
-                    None,
-                    map(_written_ms, [it.path for it in holding.backups] + [it.path for it in holding.archives[-1:]]),
-                ),
-                default=None,
-            ),
-            "gaps": [
-                {**asdict(gap), "bridged_at": bridged_at(gap, holding.backups)} for gap in find_gaps(holding.archives)
-            ],
-        }
-        for holding in holdings
-    ]
+    return [_describe_holding(holding) for holding in holdings]
+
+
+def _describe_holding(holding: "IncarnationFiles") -> dict[str, Any]:
+    """Describe the files of one incarnation, as a row of `archive list --json`."""
+    from datastore.backups.listing import bridged_at, find_gaps
+
+    backups = holding.backups
+    archives = holding.archives
+    backup_times = [_written_ms(backup.path) for backup in backups]
+    last_archive_times = [_written_ms(archive.path) for archive in archives[-1:]]
+    return {
+        "incarnation": holding.incarnation_counter,
+        "backups": len(backups),
+        "archives": len(archives),
+        "first_index": archives[0].first_index if archives else None,
+        "last_index": max((archive.last_index for archive in archives), default=None),
+        "oldest_backup": backups[0].index if backups else None,
+        "newest_backup": backups[-1].index if backups else None,
+        "oldest_backup_ms": min(filter(None, backup_times), default=None),
+        "last_written_ms": max(filter(None, backup_times + last_archive_times), default=None),
+        "gaps": [{**asdict(gap), "bridged_at": bridged_at(gap, backups)} for gap in find_gaps(archives)],
+    }
 
 
 def _written_ms(path: str) -> int | None:
-    """The time in a backup's name, or else that of the file."""
+    """Return the time in a backup's name, or else that of the file."""
     from datastore.backups.files import BackupFiles
     from datastore.backups.names import parse_backup_name
 
     if name := parse_backup_name(Path(path).name):
         return name.created_ms
-    return stamp.modified_ns // 1_000_000 if (stamp := BackupFiles().stamp(path)) else None
+    stamp = BackupFiles().stamp(path)
+    return stamp.modified_ns // 1_000_000 if stamp else None
 
 
 def _row(incarnation: dict[str, Any]) -> tuple[str, ...]:

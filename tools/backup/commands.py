@@ -224,7 +224,8 @@ def _verified(backup: "Listed", now_ms: int) -> str:
     if not backup.how:
         return ""
     at_ms = backup.verified_ms or 0
-    return f"{backup.how} {f'{duration(max(0, now_ms - at_ms))} ago' if is_terminal() else moment(at_ms)}"
+    when = f"{duration(max(0, now_ms - at_ms))} ago" if is_terminal() else moment(at_ms)
+    return f"{backup.how} {when}"
 
 
 PruneKekOption = Annotated[
@@ -273,7 +274,8 @@ def prune(
     from tools.times import now_ms
 
     given = (keep_hourly, keep_daily, keep_weekly, keep_monthly)
-    keep = KeepNumbers() if given == (None,) * 4 else KeepNumbers(*(number or 0 for number in given))
+    uses_defaults = all(number is None for number in given)
+    keep = KeepNumbers() if uses_defaults else KeepNumbers(*(number or 0 for number in given))
     keys = required_keys(session, kek) if kek else None
     try:
         with exiting_if_stalled(session.output, ExitCode.UNEXPECTED):
@@ -330,7 +332,7 @@ def _print_pruning(session: Session, directory: Path, listed: "list[Listed]", pl
 
 
 def _files_of(directory: Path) -> "BackupFiles":
-    """Access to the files of a directory. Raises InvalidArgument if there is no such directory."""
+    """Check that a directory can be listed, and return the access to its files. Raises InvalidArgument."""
     from datastore.backups.files import BackupFiles
     from datastore.errors import DatastoreError, StorageFailed
 

@@ -73,7 +73,7 @@ async def check_keys(client: Client, keys: OpeningKeys) -> None:
 async def back_up(
     client: Client, target: Target | None, recipients: Sequence[str], keys: OpeningKeys | None, output: Output
 ) -> None:
-    """The work of `watchword backup create`. Without a target, the backup goes to standard output."""
+    """Do the work of `watchword backup create`. Without a target, the backup goes to standard output."""
     if keys is not None:
         await check_keys(client, keys)
     if target is None:
@@ -127,7 +127,7 @@ async def create(
 async def _to_standard_output(
     client: Client, recipients: Sequence[str], keys: Opens | None, output: Output
 ) -> dict[str, Any]:
-    """Like `create`. The backup is verified in a temporary folder first, so a reader gets no byte of a bad one."""
+    """Make a backup, and print it. It is verified in a temporary folder first, so a reader never gets a bad one."""
     this_host().use_scratch()
     with tempfile.TemporaryDirectory(prefix="watchword-backup-") as folder:
         with exiting_if_stalled(output, ExitCode.UNEXPECTED):

@@ -18,7 +18,7 @@ from watchword.errors import InvalidArgument, WatchwordError
 
 
 def find_for_listing(session: Session) -> Path:
-    """The current directory if it has backups or if the site's folder can't be found, and otherwise that folder."""
+    """Return the current directory if it has backups or the site's folder can't be found, and else that folder."""
     with suppress(DatastoreError):
         if list_backups(BackupFiles(), Path()) or list_directory(BackupFiles(), ".").holdings:
             session.output.note("Listing the current directory.")
@@ -33,7 +33,7 @@ def find_for_listing(session: Session) -> Path:
 
 
 async def find_site_folder(session: Session, endpoint: str | None = None) -> Path:
-    """Raises WatchwordError. A node knows its folder even without a quorum or a site file."""
+    """Ask a node for its backup folder, which it knows even without a quorum or site file. Raises WatchwordError."""
     async with session.client(endpoint=endpoint) as client:
         in_use = (await client.get_status()).node.archive.restorable.directory
         folder = Path(in_use) if os.path.isabs(in_use) else await folder_in_site_file(client)

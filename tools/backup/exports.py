@@ -76,7 +76,7 @@ async def create(
                     while True:
                         page = await client.list_users(page_size=PAGE_SIZE, page_token=page_token)
                         writer.write(lines_of(page.users).encode())
-                        users = users + len(page.users)
+                        users += len(page.users)
                         page_token = page.next_page_token
                         progress.count(users)
                         if not page_token:
@@ -92,7 +92,7 @@ async def create(
 
 
 async def identity_of(client: "Client") -> "Identity":
-    """The cluster's identity, from any node. Raises the last node's error if none answers."""
+    """Ask any node for the cluster's identity. Raises the last node's error if none answers."""
     from datastore.header import Identity
 
     last_error: WatchwordError = Unavailable("no node answers")

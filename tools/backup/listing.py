@@ -77,13 +77,11 @@ class Listed:
 
 @reads_again_if_stale
 def list_backups(files: Files, directory: Path) -> list[Listed]:
-    """The backups by cluster, the newest first. Raises NotFound if there is no such directory."""
-    names = files.list(str(directory))
-    found = (_listed(files, directory / name) for name in names if not name.startswith((NODE_FILE_PREFIX, ".")))
-    return sorted(
-        (each for each in found if each is not None),
-        key=lambda each: (each.identity.cluster_id, *(-part for part in each.place)),
-    )
+    """List the backups by cluster, the newest first. Raises NotFound if there is no such directory."""
+    names = [name for name in files.list(str(directory)) if not name.startswith((NODE_FILE_PREFIX, "."))]
+    backups = filter(None, (_listed(files, directory / name) for name in names))
+    newest_first = sorted(backups, key=lambda backup: backup.place, reverse=True)
+    return sorted(newest_first, key=lambda backup: backup.identity.cluster_id)
 
 
 def _listed(files: Files, path: Path) -> Listed | None:
@@ -98,8 +96,8 @@ def _listed(files: Files, path: Path) -> Listed | None:
     record = read_record(files, str(path))
     changed = record is not None and record.size_bytes != stamp.size_bytes
     made_ms = name.created_ms if name is not None else stamp.modified_ns // 1_000_000
-    own = None if changed else record
-    return Listed(str(path), identity, index, stamp.size_bytes, made_ms, name is not None, own, changed)
+    valid_record = None if changed else record
+    return Listed(str(path), identity, index, stamp.size_bytes, made_ms, name is not None, valid_record, changed)
 
 
 @dataclass(frozen=True, slots=True)
@@ -140,7 +138,7 @@ def plan_directory(
 
 
 def _has_valid_records(files: Files, keys: Opens | None, path: str) -> bool:
-    """With keys, a backup must open, and its state must be valid."""
+    """Whether a backup opens and has a valid state. Without keys, this can't be checked, and counts as true."""
     try:
         if keys is not None:
             check_backup(files, path, keys)
@@ -151,7 +149,7 @@ def _has_valid_records(files: Files, keys: Opens | None, path: str) -> bool:
 
 @reads_again_if_stale
 def left_overs(files: Files, directory: Path, now_ms: int) -> list[str]:
-    """Incomplete files of interrupted `backup create` runs, and verification records without a backup."""
+    """List the incomplete files of interrupted `backup create` runs, and verification records without a backup."""
     left_over = []
     for name in files.list(str(directory)):
         path = str(directory / name)

@@ -56,11 +56,13 @@ def target_of(named: str, *, replace: bool = False) -> Target:
     def wrong(what: str, advice: str) -> InvalidArgument:
         return InvalidArgument(f"{given} {what}", field="FILE|DIR", advice=advice)
 
-    if stat.S_ISLNK(found := mode_of(given, follow=False)):
+    given_mode = mode_of(given, follow=False)  # 0 if there is no such file
+    if stat.S_ISLNK(given_mode):
         raise wrong("is a symbolic link", "name the file or directory itself")
-    if named.endswith("/") and not stat.S_ISDIR(found):
+    is_directory = stat.S_ISDIR(given_mode)
+    if named.endswith("/") and not is_directory:
         raise wrong("is not an existing directory", f"make it first: mkdir {given}")
-    target = Target(given, None, replace) if stat.S_ISDIR(found) else Target(given.parent, given.name, replace)
+    target = Target(given, None, replace) if is_directory else Target(given.parent, given.name, replace)
     try:
         mode = at(target.directory, os.stat).st_mode
     except OSError as error:
@@ -71,8 +73,8 @@ def target_of(named: str, *, replace: bool = False) -> Target:
         remedy = advise_mount_options() if is_in_container() else f"run: chmod o-w {target.directory}"
         advice = f"{remedy}, or name another place"
         raise wrong("is in a directory where every user of this machine could replace it", advice)
-    if target.name is not None and found:
-        if not stat.S_ISREG(found):
+    if target.name is not None and given_mode:
+        if not stat.S_ISREG(given_mode):
             raise wrong("is not a regular file", "name another")
         if not replace:
             raise AlreadyExists(f"{given} exists already", advice="name another file, or add --replace")
@@ -157,8 +159,8 @@ class Receiving:
             raise _incomplete(f"the node sent a backup that is not good: {advised(error)}") from error
         summary = checked.summary
         description = self.description
-        own = (summary.position.index, summary.digest, summary.identity.cluster_id)
-        if own != (description.index, description.digest, description.cluster_id):
+        actual = (summary.position.index, summary.digest, summary.identity.cluster_id)
+        if actual != (description.index, description.digest, description.cluster_id):
             raise _incomplete("it is not the backup that the node described")
 
     def give_name(self) -> Path:
@@ -166,9 +168,8 @@ class Receiving:
         assert self.description is not None, "the backup was verified"
         description = self.description
         identity = Identity(description.cluster_id, description.incarnation_counter, description.incarnation_id)
-        path = self._target.directory / (
-            self._target.name or backup_name(identity, description.index, description.created_ms)
-        )
+        name = self._target.name or backup_name(identity, description.index, description.created_ms)
+        path = self._target.directory / name
         if self._files.exists(str(path)) and not (self._target.replace and self._target.name):
             raise AlreadyExists(f"{path} exists already", advice="name another file")
         remove_record(self._files, str(path))  # the record belongs to the file that is being replaced

@@ -91,7 +91,9 @@ def note_verification(path: Path, digest: str, *, opened: bool, sha256: str | No
     if path.suffix != BACKUP_SUFFIX and not files.exists(record_path(str(path))) and sha256 is None:
         return True
     try:
-        sha256, before = sha256 or sha256_of(files, str(path)), read_record(files, str(path))
+        sha256 = sha256 or sha256_of(files, str(path))
+        before = read_record(files, str(path))
+        # The record keeps what says why the backup was made.
         origin = (before.scheduled, before.requested, before.takeovers) if before else (False, False, ())
         record = VerificationRecord(digest, sha256, at(path, os.stat).st_size, now_ms(), opened, *origin)
         write_record(files, str(path), record, os.urandom(8).hex())

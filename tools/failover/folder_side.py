@@ -21,7 +21,7 @@ from watchword.errors import one_line
 
 
 def folder_side(place: Place, own: Recovered, foreign: ForeignEntry) -> Recovered:
-    """The latest state of the history with the foreign entry. Raises NodeError and DatastoreError."""
+    """Read the latest state of the history with the foreign entry. Raises NodeError and DatastoreError."""
     if place.node.backups is None:
         raise DirectoryError(f"this node has no backup folder; run this command on {foreign.node}")
     point = Point(foreign.index, foreign.term, foreign.stamp_ms or None, foreign.digest)
@@ -32,7 +32,7 @@ def folder_side(place: Place, own: Recovered, foreign: ForeignEntry) -> Recovere
 
 
 def describe_later_data(prepared: Prepared) -> Iterator[str]:
-    """What the failover loses, and the changes that the operator must repeat."""
+    """Say what the failover loses, and list the changes that the operator must repeat."""
     own = prepared.recovered
     foreign = foreign_entry(own.state)
     has_read_folder_side = False

@@ -42,7 +42,7 @@ from watchword.lookups import lookups
 
 @dataclass(frozen=True, slots=True)
 class Place:
-    """`host` is None for a node that was set up by hand, which the commands neither stop nor start."""
+    """The node on this machine. `host` is None for one that was set up by hand, which is not started or stopped."""
 
     node: LoadedConfiguration
     host: hosts.Host | None
@@ -60,7 +60,7 @@ class Place:
             return list(load_keks(self.node, RealFiles()))
 
     def read(self, directory: Path | None = None) -> Recovered:
-        """The state in the stopped node's files, or in those that were kept."""
+        """Read the state in the stopped node's files, or in those that were kept."""
         with Progress("data") as progress:
             keys = OpeningKeys(tuple(self.keks()))
             recovered = from_node(BackupFiles(), directory or self.node.directory, keys, on_progress=progress.part)
@@ -72,9 +72,9 @@ class Place:
         return bootstrap.NewNode(node.options.name, node.client, node.peer, node.metrics, recovery.further_hosts(node))
 
     def kept(self) -> Path | None:
-        """The latest directory with old files."""
-        found = (each for each in self.node.directory.glob(f"{KEPT_PREFIX}*") if (each / JOURNAL).is_dir())
-        return max(found, key=lambda each: each.stat().st_mtime, default=None)
+        """Return the latest directory with old files, if there is one."""
+        directories = [path for path in self.node.directory.glob(f"{KEPT_PREFIX}*") if (path / JOURNAL).is_dir()]
+        return max(directories, key=lambda path: path.stat().st_mtime, default=None)
 
     @contextlib.contextmanager
     def locked(self) -> Iterator[None]:
@@ -151,7 +151,7 @@ class Place:
 
 @contextlib.contextmanager
 def place_of(directory: Path | None) -> Iterator[Place]:
-    """The node in `directory`, or else the one that the package runs."""
+    """Yield the node in `directory`, or else the one that the package runs."""
     if directory is not None:
         yield Place(load_configuration(directory.absolute() / bootstrap.CONFIGURATION_FILE), None)
         return

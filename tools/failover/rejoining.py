@@ -2,6 +2,7 @@
 
 import os
 import tempfile
+from collections.abc import Iterator
 from dataclasses import replace
 from pathlib import Path
 from typing import Any, Final
@@ -48,7 +49,10 @@ INVITATION_S: Final = 600
 
 
 async def rejoin(place: Place, session: Session, code: tuple[str, str] | None, *, repeat: bool) -> ExitCode:
-    """`code`: a host of the new cluster, and a join code. Without it, the profile must be an operator's there."""
+    """Replace the node's files with those of a new member, and list the old side's revocations.
+
+    `code` is a host of the new cluster with a join code. Without it, the profile must be an operator's there.
+    """
     old = None
     if not place.is_interrupted:
         try:
@@ -115,7 +119,7 @@ def _limits(old: Recovered) -> list[str]:
 
 
 def _client(place: Place, session: Session) -> Client:
-    """A client of the new cluster. An old node that is not fenced yet is refused once a new one has answered."""
+    """Return a client of the new cluster. It refuses an old, unfenced node once a new one has answered."""
     profile = session.profile()
     fence = fence_files.read_fence(place.node.directory)
     if fence is not None and fence.notice.client_address not in profile.endpoints:
@@ -149,16 +153,15 @@ async def _write_new_files(place: Place, old: Recovered, token: join_token.JoinT
     # The old cluster would refuse this, since the name is taken there.
     answer = await joining.ask_to_join(token, place.planned(), request, kek_id=kek.id if kek else "")
     joining.check_answer(answer, token)
-    joining.write_member(
-        place.new_files, answer, kek or parse_kek("the key that the cluster sent", answer.kek.encode())
-    )
+    cluster_kek = kek or parse_kek("the key that the cluster sent", answer.kek.encode())
+    joining.write_member(place.new_files, answer, cluster_kek)
     if kek is None and place.host is not None:
-        sealing.store(place.host, key_text(parse_kek("the key that the cluster sent", answer.kek.encode())).encode())
+        sealing.store(place.host, key_text(cluster_kek).encode())
     place.mark_complete(old.identity)
 
 
 async def _state_of(client: Client) -> State:
-    """The new cluster's present state, from a backup that only this process can open."""
+    """Fetch the new cluster's present state, as a backup that only this process can open."""
     key = new_recovery_key(os.urandom)
     keys = OpeningKeys((key,))
     this_host().use_scratch()
@@ -197,35 +200,52 @@ async def offer_revocations(
             parted_ms = foreign.parted_ms
             old = recovered.state
             output.note(f"The old side is the history in {place.node.backups}, which parted at {moment(parted_ms)}.")
-        found = differences(old, new, system_wall_ms(), parted_ms)
+        revocations = differences(old, new, system_wall_ms(), parted_ms)
         with handing_over(kept):
-            files = [_saved(each, kept) for each in found]
-        lines = [f"  {each.text}{f'; see {file}' * bool(file)}" for each, file in zip(found, files, strict=True)]
-        heading = "The old side differs from the new cluster:" if found else "The old side has no other revocations."
+            files = [_saved(revocation, kept) for revocation in revocations]
         if not output.as_json:
-            output.answer({}, heading, *lines, *_limits(recovered))
-        done, gains, review = await repeating.offer(client, found, output, yes=repeat)
+            output.answer({}, *_list_differences(revocations, files), *_limits(recovered))
+        outcome = await repeating.offer(client, revocations, output, yes=repeat)
     rows = [
-        {"kind": each.kind, "subject": each.subject, "text": each.text, "repeated": is_done, "file": file or None}
-        | {"gains": is_gain}
-        for each, is_done, is_gain, file in zip(found, done, gains, files, strict=True)
+        {
+            "kind": revocation.kind,
+            "subject": revocation.subject,
+            "text": revocation.text,
+            "repeated": is_done,
+            "file": file or None,
+            "gains": is_gain,
+        }
+        for revocation, is_done, is_gain, file in zip(revocations, outcome.done, outcome.gains, files, strict=True)
     ]
-    left = len(found) - sum(done)
-    again = "watchword rejoin --compare" + f" --dir {place.node.directory}" * (place.host is None)
-    lines = [f"Repeated {sum(done)}."] * any(done)
-    lines += [
-        f"Not repeated, because somebody gains by it: {each['text']}"
-        for each in rows
-        if each["gains"] and not each["repeated"]
-    ]
-    lines += [
-        f"{left} not repeated: review these, and change them by hand. To see the list again, run: {again}"
-    ] * bool(left)
-    return {"revocations": rows, "changes": changes_document(review), "compared_until": old.position.stamp_ms}, lines
+    changes = changes_document(outcome.review)
+    document = {"revocations": rows, "changes": changes, "compared_until": old.position.stamp_ms}
+    return document, list(_summarize_repetition(place, rows))
+
+
+def _list_differences(revocations: list[Revocation], files: list[str]) -> Iterator[str]:
+    yield "The old side differs from the new cluster:" if revocations else "The old side has no other revocations."
+    for revocation, file in zip(revocations, files, strict=True):
+        yield f"  {revocation.text}; see {file}" if file else f"  {revocation.text}"
+
+
+def _summarize_repetition(place: Place, rows: list[dict[str, Any]]) -> Iterator[str]:
+    repeated = sum(row["repeated"] for row in rows)
+    if repeated:
+        yield f"Repeated {repeated}."
+    for row in rows:
+        if row["gains"] and not row["repeated"]:
+            yield f"Not repeated, because somebody gains by it: {row['text']}"
+    if left := len(rows) - repeated:
+        again = "watchword rejoin --compare"
+        if place.host is None:
+            again += f" --dir {place.node.directory}"
+        yield f"{left} not repeated: review these, and change them by hand. To see the list again, run: {again}"
 
 
 def _saved(revocation: Revocation, kept: Path) -> str:
+    """Write the old side's file that belongs to a change, if it has one. Returns its path, or ""."""
     if revocation.file is None:
         return ""
-    replace_file(kept / revocation.file[0], revocation.file[1])
-    return str(kept / revocation.file[0])
+    name, contents = revocation.file
+    replace_file(kept / name, contents)
+    return str(kept / name)

@@ -17,7 +17,10 @@ from watchword.v1.rules_pb2 import ReplaceRulesResponse
 
 
 class Outcome(NamedTuple):
-    """Both lists have a value for each change. `review` is that of the rules and the permitted groups."""
+    """Which changes were repeated, and by which somebody gains. Both lists have a value for each change.
+
+    `review` is that of the rules and the permitted groups.
+    """
 
     done: list[bool]
     gains: list[bool]
@@ -25,7 +28,7 @@ class Outcome(NamedTuple):
 
 
 async def offer(client: Client, revocations: Sequence[Revocation], output: Output, *, yes: bool) -> Outcome:
-    """Without `yes`, this asks at a terminal, and otherwise changes nothing."""
+    """Repeat the changes that the operator agrees to. Without `yes` or a terminal, nothing changes."""
     offers = list(revocations)
     review = ReplaceRulesResponse()
     for position, revocation in enumerate(offers):
@@ -45,9 +48,12 @@ async def offer(client: Client, revocations: Sequence[Revocation], output: Outpu
     agrees = yes or bool(may_ask and count and confirmed(f"Repeat {count} of them in the new cluster?", yes=False))
     done = []
     for revocation in offers:
-        is_wanted = revocation.repeat is not None and (
-            may_ask and _confirms(revocation, output) if revocation.gains else agrees
-        )
+        if revocation.repeat is None:
+            is_wanted = False
+        elif revocation.gains:
+            is_wanted = may_ask and _confirms(revocation, output)
+        else:
+            is_wanted = agrees
         done.append(is_wanted and await _repeated(client, revocation, review, output))
     return Outcome(done, [each.gains for each in offers], review)
 

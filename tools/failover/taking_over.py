@@ -81,7 +81,9 @@ async def fail_over(place: Place, session: Session, *, counter_jump: int, yes: b
     print_result(_describe_result(place, document), [*_list_facts(document)], output)
     own = None if prepared is None else prepared.recovered
     offered, lines = await _offer_revocations(place, session, own, kept, repeat=yes)
-    output.answer(document | offered, *lines, *([""] if lines else []))
+    if lines:
+        lines.append("")
+    output.answer(document | offered, *lines)
     tasks = _list_tasks(place, document, has_other_history=_has_other_history(place, own, kept))
     print_tasks(document.get("warnings", ()), [*tasks], output)
     return ExitCode.OK
@@ -98,7 +100,7 @@ def _prepare(place: Place, output: Output) -> Prepared:
 async def _offer_revocations(
     place: Place, session: Session, own: Recovered | None, kept: Path, *, repeat: bool
 ) -> tuple[dict[str, Any], list[str]]:
-    """Offer those of the backup folder's history, if it has another one. The failover stands even if this fails."""
+    """Offer the revocations in the backup folder's other history, if any. The failover stands even if this fails."""
     try:
         if place.host is None or not _has_other_history(place, own, kept):
             return {}, []
@@ -123,14 +125,17 @@ def _resume(place: Place) -> None:
 
 
 async def _statuses(place: Place, session: Session) -> list[GetStatusResponse]:
-    """What the nodes that can be reached say. A failover needs neither them nor a profile."""
+    """Ask the nodes that can be reached for their status. A failover needs neither them nor a profile."""
     with contextlib.suppress(WatchwordError):
         profile = session.profile()
         fence = fence_files.read_fence(place.node.directory)
         if profile.ca_file.read_bytes() == place.node.ca_file.read_bytes():
-            endpoints = tuple({*profile.endpoints, *([fence.notice.client_address] if fence else ())})
-            async with Client(replace(profile, endpoints=endpoints), timeout_s=ASK_S) as client:
-                return [each for each in (await client.get_statuses()).values() if isinstance(each, GetStatusResponse)]
+            endpoints = set(profile.endpoints)
+            if fence:
+                endpoints.add(fence.notice.client_address)
+            async with Client(replace(profile, endpoints=tuple(endpoints)), timeout_s=ASK_S) as client:
+                answers = await client.get_statuses()
+            return [answer for answer in answers.values() if isinstance(answer, GetStatusResponse)]
     return []
 
 
@@ -149,7 +154,8 @@ def _consequences(place: Place, recovered: Recovered, others: list[GetStatusResp
         )
     for status in others:
         if status.incarnation.id == recovered.identity.incarnation_id and status.node.last_index > position.index:
-            yield f"Lost: {status.node.last_index - position.index} later entries on {status.node.id}. Better fail over there."
+            later_entries = status.node.last_index - position.index
+            yield f"Lost: {later_entries} later entries on {status.node.id}. Better fail over there."
     yield from (f"Lost, perhaps: what a damaged file held ({problem})." for problem in recovered.passed_over)
     yield (
         "May be lost: all that the other nodes have accepted since then, or still accept. A user who was disabled there"
@@ -203,7 +209,7 @@ def _write_new_files(
 
 
 def _describe_result(place: Place, document: dict[str, Any]) -> str:
-    """The document of a continued failover has only the paths."""
+    """Return the first sentence of the report. The document of a continued failover has only the paths."""
     cluster = f"incarnation {document['incarnation']}" if "incarnation" in document else "a new cluster"
     state = "is not running yet" if place.host is None else "runs with this machine's services"
     return f"Failed over: {place.node.options.name} is the first node of {cluster}, and {state}."

@@ -35,7 +35,7 @@ class OldAccess(NamedTuple):
 
     @property
     def text(self) -> str:
-        parts = ["the rules"] * (self.rules is not None)
+        parts = [] if self.rules is None else ["the rules"]
         parts += [
             f"the permitted groups of {name} (to {'; '.join(groups) or 'everyone'})"
             for name, groups in self.permitted.items()
@@ -46,7 +46,7 @@ class OldAccess(NamedTuple):
 
 
 class Repetition(NamedTuple):
-    """What gives the new side the old side's access. A file is None if it stays as it is."""
+    """The changes that give the new side the old side's access. A file is None if it stays as it is."""
 
     rules: bytes | None
     rules_replaces: int
@@ -56,11 +56,12 @@ class Repetition(NamedTuple):
 
 
 def changed_ms(state: State) -> int:
+    """Return when the rules, the permitted groups or their bindings were last changed."""
     return max(revisions.latest(state).at_ms, state.read(ACCESS_CHANGED, SINGLE) or 0)
 
 
 def old_access(old: State, new: State, now_ms: int) -> OldAccess | None:
-    """None if both sides are alike. Applications that only one side has are left out."""
+    """Return how the old side's access differs, or None. Applications that only one side has are left out."""
     old_groups = permitted.written(old)
     new_groups = permitted.written(new)
     shared = [
@@ -83,17 +84,15 @@ def old_access(old: State, new: State, now_ms: int) -> OldAccess | None:
         tuple(each for each in old_bindings.names if each not in new_bindings.names),
         tuple(each for each in old_bindings.entries if each not in new_bindings.entries),
     )
-    access = OldAccess(
-        None if rules == _rules_of(new) else rules,
-        groups,
-        bindings.contradicted(new_known, other_bindings),
-        other_bindings,
-    )
-    return access if access.rules is not None or access.permitted or access.rebound else None
+    other_rules = None if rules == _rules_of(new) else rules
+    rebound = bindings.contradicted(new_known, other_bindings)
+    if other_rules is None and not groups and not rebound:
+        return None
+    return OldAccess(other_rules, groups, rebound, other_bindings)
 
 
 def repetition_of(access: OldAccess, new: State) -> Repetition | None:
-    """None if the new side's site file can't take the permitted groups."""
+    """Return the changes to make, or None if the new side's site file can't take the permitted groups."""
     site = site_file(new)
     try:
         for name, groups in access.permitted.items():

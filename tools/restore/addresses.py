@@ -25,13 +25,16 @@ _SERVERS_OF: Final = {"radius": "RADIUS", "ldap": "LDAP"}
 
 
 def site_file_of(state: State) -> bytes:
-    """The present revision. It is empty if the cluster has no site file."""
+    """Return the present revision of the site file. It is empty if the cluster has none."""
     revision = revisions.head_of(state).revision
     return present_file(state, revision) if revision else b""
 
 
 def changes_for(file: bytes, node: str, is_in_subnet: Callable[[IPv4Address], bool] | None = None) -> list[str]:
-    """`node` is the restored node's address. `is_in_subnet` is given if this machine runs the site's services."""
+    """Return the places where the operator must enter new addresses, as sentences.
+
+    `node` is the restored node's address. `is_in_subnet` is given if this machine runs the site's services.
+    """
     tables = tables_in(file)
     applications = applications_in(file)
     changes = []
@@ -55,8 +58,8 @@ def _of_pages(file: bytes, tables: dict[str, Any], is_in_subnet: Callable[[IPv4A
         outside = [each for each in web.floating_addresses if is_in_subnet and not _is_usable(each, is_in_subnet)]
         introduction = f"This machine is not in the subnet of {_some(outside)}, so" if outside else "In another subnet,"
         yield (
-            f"{introduction} replace web.floating_addresses ({_some(web.floating_addresses)}) with `watchword site edit`, and"
-            f" point {hosts} to the new address in DNS."
+            f"{introduction} replace web.floating_addresses ({_some(web.floating_addresses)}) with"
+            f" `watchword site edit`, and point {hosts} to the new address in DNS."
         )
     elif web.has_proxies:
         yield f"Enter the new machines in the load balancer of {hosts}. If that has moved too, change web.proxies."

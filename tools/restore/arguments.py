@@ -6,7 +6,7 @@ from pathlib import Path
 
 
 class RestoreExit(IntEnum):
-    """The same codes as those of `backup verify`."""
+    """The exit codes of a restore, which are the same as those of `backup verify`."""
 
     OK = 0
     NOT_GOOD = 1

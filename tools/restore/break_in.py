@@ -36,7 +36,7 @@ NO_TRAIL: Final = "Audit trail: the earlier one is not kept, so searches begin a
 
 
 def new_keys(cluster_id: str, now_ms: int, random: Callable[[int], bytes] = os.urandom) -> NewKeys:
-    """As with `watchword authority replace`, the new root's key is never stored."""
+    """Make the keys that replace all former ones. As with `watchword authority replace`, no root key is stored."""
     root = make_root(cluster_id, now_ms)
     issuing = make_issuing(root, cluster_id, now_ms)
     return NewKeys(
@@ -58,9 +58,9 @@ def keep_report(host: Host, state: State, now_ms: int) -> None:
 
 
 async def renew_kit(host: Host, client: Client) -> tuple[dict[str, Any], list[str]]:
-    """Call this before the agent starts, so that the new kit opens the very first backup.
+    """Make a new kit, and return it with the report, for --json and as lines. Call `forget` when they are shown.
 
-    Returns the kit and the report, for --json and as lines. Call `forget` when they are shown.
+    Call this before the agent starts, so that the new kit opens the very first backup.
     """
     present = await client.get_site()
     try:
@@ -77,9 +77,9 @@ async def renew_kit(host: Host, client: Client) -> tuple[dict[str, Any], list[st
     kit = await kits.create(client, host, None)
     report = msgspec.json.decode(_report_file(host).read_bytes(), type=Report)
     document = {"break_in": msgspec.to_builtins(report), "kit": str(kit.file), "passphrase": kit.passphrase}
-    about_former_kit = "Keep the former kit only for the earlier backups." + (
-        f" It is now {former_kit}." if former_kit else ""
-    )
+    about_former_kit = "Keep the former kit only for the earlier backups."
+    if former_kit:
+        about_former_kit += f" It is now {former_kit}."
     return document, ["", *break_in_report.lines_of(report), "", *kit.lines(), about_former_kit]
 
 

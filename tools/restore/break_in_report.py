@@ -37,7 +37,7 @@ _REPLACED: Final = (
 
 
 class Machine(Struct, frozen=True):
-    """`services` is None if it was allowed to run all of them."""
+    """A machine that the restore has removed. `services` is None if it was allowed to run all of them."""
 
     name: str
     services: tuple[str, ...] | None
@@ -56,7 +56,7 @@ class Client(Struct, frozen=True):
 
 
 class SigningKeyToRenew(Struct, frozen=True):
-    """`application` is set for the key of a SAML application."""
+    """A signing key that the intruder may have. `application` is set for the key of a SAML application."""
 
     name: str
     application: str | None
@@ -83,7 +83,7 @@ class Report(Struct, frozen=True):
 
 
 def report_of(state: State, cleaned_file: bytes, now_ms: int) -> Report:
-    """`state` is that of the backup, and `cleaned_file` the site file that the restored cluster gets."""
+    """Build the report from the backup's state, and from the site file that the restored cluster gets."""
     all_services = services_at(state.identity.command_version)
     backups = tables_in(site_file_of(state)).get("backups")
     applications = {saml_key_of(application): application for application in saml_keys.applications(state)}
@@ -114,7 +114,7 @@ def report_of(state: State, cleaned_file: bytes, now_ms: int) -> Report:
 
 
 def _clients(state: State, now_ms: int) -> Iterator[Client]:
-    """Root's profiles and the kit get new certificates by themselves."""
+    """List the clients that need a new certificate. Root's profiles and the kit get theirs by themselves."""
     for key in state.keys(ROLES):
         client = state.read(ROLES, key)
         name = client_name(key.decode())

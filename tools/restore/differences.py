@@ -146,7 +146,7 @@ class _Pair(NamedTuple):
 
 
 def differences(old: State, new: State, now_ms: int, parted: int | None = None) -> list[Revocation]:
-    """The revocations, and then everything else that differs, unless its date shows that only `new` has written it.
+    """List the revocations, and then all else that differs, unless its date shows that only `new` has written it.
 
     `parted` is the last moment that both sides have in common, if that was before the restore or failover.
     """
@@ -189,7 +189,10 @@ class Change(NamedTuple):
 
 
 def list_undone(end: State, restored: State, began: State | None, now_ms: int, parted: int) -> list[Change]:
-    """What a restore undoes of a later history. If that `began` in another state, only what has changed since."""
+    """List what a restore undoes of a later history, whose last state is `end`.
+
+    If that history `began` in another state than the restored one, only what has changed since then counts.
+    """
 
     def compare(old: State, new: State, parted: int) -> list[Change]:
         return [_describe_change(difference, new) for difference in differences(old, new, now_ms, parted)]
@@ -198,8 +201,8 @@ def list_undone(end: State, restored: State, began: State | None, now_ms: int, p
     if began is None or not undone:
         return undone
     inherited = {*compare(began, restored, parted)}
-    changed = {each[:2] for each in compare(end, began, began.position.stamp_ms)}
-    return [each for each in undone if each not in inherited or each[:2] in changed]
+    changed = {(each.kind, each.subject) for each in compare(end, began, began.position.stamp_ms)}
+    return [each for each in undone if each not in inherited or (each.kind, each.subject) in changed]
 
 
 def _describe_change(difference: Revocation, new: State) -> Change:
@@ -222,7 +225,8 @@ def _describe_record(pair: _Pair, subject: str, fields: list[str]) -> Revocation
 
 
 def _unequal(old: State, new: State) -> Iterator[_Pair]:
-    for table in (TABLES[name] for name in sorted(TABLES.keys() - IRRELEVANT_TABLES)):
+    for name in sorted(TABLES.keys() - IRRELEVANT_TABLES):
+        table = TABLES[name]
         for key in sorted({*old.keys(table), *new.keys(table)}):
             if old.packed(table, key) != new.packed(table, key):
                 yield _Pair(table, key, old.read(table, key), new.read(table, key))
@@ -230,10 +234,12 @@ def _unequal(old: State, new: State) -> Iterator[_Pair]:
 
 def _is_expected(pair: _Pair, parted: int) -> bool:
     """Whether the restore or failover itself, or a later decision in the new cluster, accounts for the difference."""
-    is_later_there, is_later_here = (_made_ms(pair, each) > parted for each in (pair.old, pair.new))
     if pair.table is ROLES and pair.either.belongs_to_node:
         return True
-    return not is_later_there and (is_later_here or (pair.new is None and pair.table.name in DROPPED_TABLES))
+    if _made_ms(pair, pair.old) > parted:
+        return False  # the old side has written it after the two sides parted
+    is_dropped_by_restore = pair.new is None and pair.table.name in DROPPED_TABLES
+    return is_dropped_by_restore or _made_ms(pair, pair.new) > parted
 
 
 def _made_ms(pair: _Pair, record: object) -> int:
@@ -255,7 +261,8 @@ def _is_part_of_another(pair: _Pair, old: State, new: State) -> bool:
 def _differing(pair: _Pair) -> list[str]:
     if pair.old is None or pair.new is None:
         return [_EXISTS]
-    old, new = (_relevant(pair.table, each) for each in (pair.old, pair.new))
+    old = _relevant(pair.table, pair.old)
+    new = _relevant(pair.table, pair.new)
     return [name for name in old if old[name] != new[name]]
 
 
@@ -281,14 +288,18 @@ def _subject(pair: _Pair) -> str:
 
 
 def _text(pair: _Pair, subject: str, fields: list[str]) -> str:
-    what = f"{_LABELS.get(pair.table.name, pair.table.name.replace('_', ' '))} {subject}".strip()
+    label = _LABELS.get(pair.table.name, pair.table.name.replace("_", " "))
+    what = f"{label} {subject}".strip()
     if pair.table is TOKENS and pair.either.user_id:
         what += f" of {pair.either.user_id}"
     if fields == [_EXISTS]:
         return f"{what}: {'only' if pair.new is None else 'not'} on the old side"
-    return f"{what}: different on the old side" + ("" if fields == [_VALUE] else f" ({', '.join(fields)})")
+    if fields == [_VALUE]:
+        return f"{what}: different on the old side"
+    return f"{what}: different on the old side ({', '.join(fields)})"
 
 
 def _setting(pair: _Pair, name: str) -> Revocation:
-    old, new = (getattr(each, name) for each in (pair.old, pair.new))
+    old = getattr(pair.old, name)
+    new = getattr(pair.new, name)
     return Revocation("setting_differs", name, f"setting {name}: {old!r} on the old side, {new!r} now")

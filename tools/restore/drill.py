@@ -75,7 +75,7 @@ def drill(
         raise InvalidArgument(
             "--from cannot be combined with --live or --endpoint", field="from", advice="use one of them"
         )
-    if live + stored + bool(kit) > 1:
+    if sum((live, stored, bool(kit))) > 1:
         raise InvalidArgument("the options name more than one backup to test", advice="use --live, --stored or --kit")
     if kit is not None:
         is_stored = source is None or is_folder(source)

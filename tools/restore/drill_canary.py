@@ -39,9 +39,8 @@ async def operator_at(node: IsolatedNode, as_node: Credentials) -> Credentials:
     """Get an operator's certificate with the node's own, as root does after a real restore."""
     key = ec.generate_private_key(ec.SECP256R1())
     async with node.client(as_node) as client:
-        return Credentials(
-            as_node.ca, (await client.add_node_operator(signed_request(key))).certificate_chain, key_pem(key)
-        )
+        answer = await client.add_node_operator(signed_request(key))
+        return Credentials(as_node.ca, answer.certificate_chain, key_pem(key))
 
 
 async def sign_in(node: IsolatedNode, operator: Credentials, state: State) -> None:
@@ -55,7 +54,8 @@ async def sign_in(node: IsolatedNode, operator: Credentials, state: State) -> No
         await client.add_token(name, administration.TOKEN_TYPE_HOTP, secret=otp.secret, counter=FIRST_COUNTER)
         pin = await _pin(client, name, state)
         frontend = await _frontend(client, name, operator.ca)
-    first, second = (pin + code_at(otp, FIRST_COUNTER + place) for place in range(2))
+    first = pin + code_at(otp, FIRST_COUNTER)
+    second = pin + code_at(otp, FIRST_COUNTER + 1)
     async with node.client(frontend) as client:
         if not (await client.verify(name, first)).accepted:
             raise RestoreDiffers("the restored node rejected a correct code")

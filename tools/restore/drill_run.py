@@ -143,7 +143,8 @@ async def _record(session: Session, asked: Asked, document: dict[str, Any]) -> N
     failed = next((step["name"] for step in document["steps"] if step["ok"] is False), "")
     result = DrillResult(failed_step=failed, recovery_ms=round(1000 * (document["recovery_time_seconds"] or 0)))
     if _lacked_memory(document):
-        result.failed_step, failed = DRILL_LACKS_MEMORY, ""  # it has found nothing wrong with a backup
+        result.failed_step = DRILL_LACKS_MEMORY
+        failed = ""  # it has found nothing wrong with a backup
     if asked.offsite_kit is not None:
         if not (reader := kit_offsite.reader_in(asked.offsite_kit)):
             return  # there was nothing to test
@@ -155,9 +156,8 @@ async def _record(session: Session, asked: Asked, document: dict[str, Any]) -> N
                 session.output.note("This is not the site's backup folder, so `watchword status` ignores the result.")
             elif failed or asked.is_stored or "backups" not in (await client.list_machines()).services:
                 await client.record_drill(result)
-            elif (
-                not result.failed_step
-            ):  # a new backup says nothing about the stored ones, so it must not hide their failure
+            elif not result.failed_step:
+                # A new backup says nothing about the stored ones, so it must not hide their failure.
                 session.output.note("This tested a new backup. For `watchword status`, only --stored or --kit counts.")
     except WatchwordError as error:
         session.output.note(f"warning: the result is not recorded: {error}")
@@ -223,7 +223,7 @@ class Drill:
         self._reported = document["cluster_id"], document["index"], document["digest"]
 
     def _find_stored(self) -> drill_stored.Stored | None:
-        """None if the site has no folder for backups."""
+        """Ask the cluster which copies to test. Returns None if the site has no folder for backups."""
         asked = self._asked
         output = self._session.output
 
@@ -235,7 +235,7 @@ class Drill:
                 return folder, is_copy, await drill_stored.statuses_of(client)
 
         folder, is_copy, statuses = awaited(ask())
-        responsible = () if is_copy else statuses
+        responsible = () if is_copy else statuses  # the nodes that must keep these copies current
         if (is_copy and asked.keys.kit) or asked.offsite_kit:  # such copies need not have the latest entries
             return drill_stored.Stored(asked.source, statuses[0].incarnation, statuses=responsible)
         if folder is None:
@@ -256,7 +256,7 @@ class Drill:
             )
 
     def verify(self, began_ms: int) -> int:
-        """Returns the time of the data."""
+        """Read and verify the backup, and return the time of its data."""
         request = Request(self._backup, self._asked.keys)
         stored = self._stored
         if stored is not None:
@@ -280,7 +280,7 @@ class Drill:
         return summary.created_ms if self._reported is None else began_ms
 
     def restore(self) -> bool:
-        """Returns whether the restored state has a site file."""
+        """Restore the temporary node. Returns whether its state has a site file."""
         assert self._recovered is not None, "it was verified"
         self._isolated = IsolatedNode(self._place / "node", new_node(), self._place / "output")
         with Progress("data") as progress:
@@ -355,13 +355,16 @@ def _check_data_file(path: str, keys: OpeningKeys, source: Position, restored: S
         if (position.index, position.term, position.running_digest) != (source.index, source.term, running):
             raise RestoreDiffers(f"the restored node does not continue from entry {source.index} of the source")
         stored_sum = sum(map(hash, paced(reader.records(), lambda: progress.part(*reader.progress, "comparing"))))
-    pieces = (zip(repeat(name), each, each.values()) for name, table in snapshot.tables.items() for each in table)
-    if stored_sum != sum(map(hash, chain(*pieces, snapshot.records_in((REQUESTS, CLIENTS))))):
+    records_of_tables = (
+        zip(repeat(name), piece, piece.values()) for name, table in snapshot.tables.items() for piece in table
+    )
+    restored_records = chain(*records_of_tables, snapshot.records_in((REQUESTS, CLIENTS)))
+    if stored_sum != sum(map(hash, restored_records)):
         raise RestoreDiffers("the restored node's data file differs from the restored data")
 
 
 def _without_users(state: State) -> State:
-    """The settings, the rules, the clients and the site, which the later steps read beside the running node."""
+    """Return the settings, rules, clients and site, which the later steps read beside the running node."""
     large = {*OF_A_USER, *LARGE_IN_ORDER, TOKENS, PASSKEYS, APP_DEVICES}
     return state.copy(replaced={REQUESTS, CLIENTS, *(each.name for each in large)})
 
@@ -381,7 +384,7 @@ def document_of(steps: Steps, findings: Findings) -> dict[str, Any]:
 
 
 def _verdict_lines(failure: Failure | None, findings: Findings) -> list[str]:
-    """The end of the report: whether the drill has passed, what it has measured, and what to do."""
+    """Return the end of the report: whether the drill has passed, what it has measured, and what to do."""
     point = "not known" if findings.recovery_point_s is None else f"{_format_seconds(findings.recovery_point_s)} ago"
     took = "not measured" if findings.recovery_time_s is None else _format_seconds(findings.recovery_time_s)
     measured = f"Recovery point: {point}. Recovery time: {took}."

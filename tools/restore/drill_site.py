@@ -46,7 +46,8 @@ def _secret(state: Reads, name: str) -> DeliveredSecret:
     advice = f"run `watchword secret set {name}`, and make a new backup"
     if (secret := state.read(SECRETS, name.encode())) is None:
         raise SiteError(f"{what} is missing", advice=advice)
-    value, previous = (_content(state, parts, what, advice) for parts in (secret.parts, secret.previous))
+    value = _content(state, secret.parts, what, advice)
+    previous = _content(state, secret.previous, what, advice)
     return DeliveredSecret(name=name, value=value, previous=previous)
 
 

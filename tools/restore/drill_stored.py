@@ -33,7 +33,7 @@ UPLOAD_MS_MAX: Final = 120_000  # off-site copies lag behind the folder, however
 
 @dataclass(frozen=True, slots=True)
 class Stored:
-    """A folder, or None for the off-site copies. A restore must give this incarnation, and reach this entry.
+    """The copies in a folder, or off site if that is None. A restore must give this incarnation and reach `index`.
 
     `statuses` are those of the nodes that should keep these copies current. Any other folder has none.
     """
@@ -46,7 +46,7 @@ class Stored:
 
 
 def running(incarnation: Incarnation) -> Choice:
-    """A drill tests the copies of the running cluster, whatever else has written beside them."""
+    """Choose the history of the running cluster, which a drill tests whatever else has written beside it."""
     return Choice(incarnation_name(incarnation.counter, incarnation.id), is_running=True)
 
 
@@ -61,7 +61,7 @@ def _differ(one: Path, other: Path) -> bool:
 
 
 async def check_own_history(client: Client) -> None:
-    """The copies of a cluster that was reverted can be restored, but they are not those of the running one."""
+    """Raise RestoreDiffers if the cluster was reverted: its copies can be restored, but aren't the running one's."""
     if any(each.name == AHEAD for each in await client.list_problems()):
         raise RestoreDiffers(
             "the copies hold another history than the running cluster", advice="see `watchword status`"
@@ -69,12 +69,15 @@ async def check_own_history(client: Client) -> None:
 
 
 async def statuses_of(client: Client) -> list[GetStatusResponse]:
-    """The statuses of the nodes that answer. Raises WatchwordError if none does."""
+    """Return the statuses of the nodes that answer. Raises WatchwordError if none does."""
     return [*current_statuses(await client.get_statuses()).values()] or [await client.get_status()]
 
 
 def stored_in(given: Path, statuses: Collection[GetStatusResponse]) -> Stored:
-    """Raises FailedPrecondition if the copies that would survive are elsewhere, and OSError."""
+    """Describe the copies in a folder, and how far the nodes have filled it.
+
+    Raises FailedPrecondition if the copies that would survive are elsewhere, and OSError.
+    """
     folder = Path(os.path.realpath(given))
     if point := mounts_for(folder).missing_for(folder):
         raise FailedPrecondition(f"{point} is in /etc/fstab, but is not mounted", advice="mount it")
@@ -103,7 +106,7 @@ def check_not_stopped(stored: Stored, position: Position) -> None:
 
 
 def read_for_drill(request: Request, output: Output, now_ms: int, stored_index: int = 0) -> Recovered:
-    """The data for a drill. Raises what a restore would raise, and RestoreDiffers for what it would only warn of."""
+    """Read the data. Raises what a restore would raise, and RestoreDiffers for what it would only warn of."""
     try:
         prepared = prepare(request, Purpose.DRILL, output, now_ms)
     except DirectoryError as error:

@@ -53,7 +53,9 @@ IF_ADDED: Final = "if an intruder has added it, revoke the machines' account and
 
 @dataclass(frozen=True, slots=True)
 class Wanted:
-    """`recovery_key_files` is "use" or "skip". If it is empty, an off-site file that only that key opens is an error.
+    """Which state a restore is to bring back, and which files it may use.
+
+    `recovery_key_files` is "use" or "skip". If it is empty, an off-site file that only that key opens is an error.
 
     With `since_ms`, all entries from that time on are wanted, in every history, and not only one state.
     """
@@ -67,8 +69,9 @@ class Wanted:
 
 @dataclass(slots=True)
 class Fetched:
-    """`skipped` names the files that were not authentic. `highest` is the number of the latest incarnation.
+    """What was learned while the copies were fetched.
 
+    `skipped` names the files that were not authentic. `highest` is the number of the latest incarnation.
     `incarnation` names the one whose history was chosen, and `histories` are all that were examined.
     `with_other_keys` has the incarnation, the last entry and the keys' IDs of each file that the kit doesn't open.
     """
@@ -89,12 +92,15 @@ class _Backup(NamedTuple):
 
 
 def trusted_keys(keys: OpeningKeys, wanted: Wanted) -> OpeningKeys:
-    """The recovery key proves nothing, since its public half is in the site file and seals files for it."""
+    """Return the keys that prove a file to be the cluster's own.
+
+    The recovery key proves nothing, since its public half is in the site file and seals files for it.
+    """
     return keys if wanted.recovery_key_files == "use" else OpeningKeys(keys.keks)
 
 
 class Fetching:
-    """`target` becomes a folder of backups and archive files. Downloads go to `incoming`, on the same disk."""
+    """Fills the folder `target` with backups and archive files. Downloads go to `incoming`, on the same disk."""
 
     def __init__(self, store: Store, keys: OpeningKeys, wanted: Wanted, incoming: Path, target: Path) -> None:
         self._store = store
@@ -112,7 +118,7 @@ class Fetching:
         self._result = Fetched()
 
     def fetch(self, cluster_id: str) -> Fetched:
-        """Raises DataRefusedError, StoreFailed, DatastoreError and OSError."""
+        """Fetch the files of this cluster. Raises DataRefusedError, StoreFailed, DatastoreError and OSError."""
         self._cluster_id = cluster_id
         self._unpacked.mkdir()
         with tempfile.TemporaryFile(dir=self._target) as spool:
@@ -125,11 +131,13 @@ class Fetching:
         has_backup = False
         for stored_copies in sorted(copies.values(), key=lambda each: each.last_ms, reverse=True):
             has_ended = has_backup and stored_copies.last_ms + 1000 < since_ms  # names have whole seconds
-            if named.startswith(stored_copies.said.incarnation) if named else not has_ended:
-                for history in self._survey(stored_copies):
-                    if history.pieces and named in {"", history.name, history.incarnation}:
-                        self._take_period(history, stored_copies, since_ms)
-                        has_backup = True
+            is_needed = named.startswith(stored_copies.said.incarnation) if named else not has_ended
+            if not is_needed:
+                continue
+            for history in self._survey(stored_copies):
+                if history.pieces and named in {"", history.name, history.incarnation}:
+                    self._take_period(history, stored_copies, since_ms)
+                    has_backup = True
         if not has_backup:
             raise self._no_backup()
         shutil.rmtree(self._unpacked)
@@ -138,13 +146,15 @@ class Fetching:
     def _take_period(self, history: History, copies: Copies, since_ms: int) -> None:
         """Take the last backup before the period, the archive after it, and the first backup after each gap."""
 
-        def first_after(index: int) -> _Backup | None:
-            later = sorted((copy for copy in copies.backups if copy.said.last > index), key=lambda copy: copy.said.last)
-            return next(
-                (backup for backup in map(self._backup, later) if backup and history.admits(backup.piece)), None
-            )
+        def find_first_backup_after(index: int) -> _Backup | None:
+            later_copies = [copy for copy in copies.backups if copy.said.last > index]
+            for copy in sorted(later_copies, key=lambda copy: copy.said.last):
+                candidate = self._backup(copy)
+                if candidate and history.admits(candidate.piece):
+                    return candidate
+            return None
 
-        backup = self._newest(copies, Until(stamp_ms=since_ms - 1), history.admits) or first_after(0)
+        backup = self._newest(copies, Until(stamp_ms=since_ms - 1), history.admits) or find_first_backup_after(0)
         if backup is None:
             return
         for batch in _batches(copies.bundles(backup.said.last)):
@@ -154,7 +164,7 @@ class Fetching:
         archives = list_archives(self._files, str(self._target), backup.identity)
         while backup is not None:
             self._keep_backup(backup)
-            backup = first_after(reach(archives, backup.said.last))
+            backup = find_first_backup_after(reach(archives, backup.said.last))
         until = EVERYTHING
         for _ in range(2):  # `survey` examines every archive file after the last backup but one
             if backup := self._newest(copies, until, history.admits):
@@ -166,7 +176,8 @@ class Fetching:
         wanted = self._wanted
         self._result.highest = max((history.counter for history in histories if history.pieces), default=0)
         try:
-            for chosen, origin in in_order(histories, wanted.choice, wanted.until) if self._result.highest else ():
+            candidates = in_order(histories, wanted.choice, wanted.until) if self._result.highest else ()
+            for chosen, origin in candidates:
                 if chosen.pieces and not self._result.incarnation:
                     self._result.incarnation = chosen.incarnation
                 if self._take(chosen, copies[chosen.incarnation], until_origin(wanted.until, origin)):
@@ -199,7 +210,7 @@ class Fetching:
         )
 
     def _histories(self, copies: dict[str, Copies]) -> list[History]:
-        """The histories to choose from. An incarnation that had ended before a usable one began is not downloaded."""
+        """List the histories to choose from. An incarnation that had ended before a usable one began is left out."""
         choice = self._wanted.choice
         until = self._wanted.until
         histories: list[History] = []
@@ -212,13 +223,14 @@ class Fetching:
                 for history in usable
             )
             if is_named or not (has_ended or choice.is_running):
-                histories += (surveyed := self._survey(stored_copies))
+                surveyed = self._survey(stored_copies)
+                histories += surveyed
                 if is_named or not choice.incarnation:
                     usable += (history for history in surveyed if self._newest(stored_copies, until, history.admits))
         return histories
 
     def _survey(self, copies: Copies) -> list[History]:
-        """The histories of one incarnation, from its newest backup and what was stored since."""
+        """Find the histories of one incarnation, from its newest backup and what was stored since."""
         said = copies.said
         incarnation = History(self._cluster_id, said.counter, said.prefix)
         if (newest := self._newest(copies)) is None:
@@ -242,11 +254,12 @@ class Fetching:
 
     def _take(self, history: History, copies: Copies, until: Until) -> bool:
         """Put the files of a history into the target folder. Returns False if none of its backups is old enough."""
-        start, last = (self._newest(copies, each, history.admits) for each in (until, EVERYTHING))
+        start = self._newest(copies, until, history.admits)
+        last = self._newest(copies, EVERYTHING, history.admits)
         if start is None or last is None:
             return False
-        for each in (start, last):
-            self._keep_backup(each)
+        self._keep_backup(start)
+        self._keep_backup(last)
         self._take_archives(history, copies.bundles(start.said.last), start)
         return True
 
@@ -290,27 +303,25 @@ class Fetching:
         return self._backups[copy.stored]
 
     def _downloaded_backup(self, copy: Copy) -> _Backup | None:
+        """Download and verify a backup. Returns None if it isn't authentic, or isn't what its name says."""
         (path,) = self._download([copy.stored])
         summary = self._authentic(copy.stored, lambda keys: verify_data_file(self._files, str(path), keys, None))
-        is_own = summary is not None and summary.identity.cluster_id == self._cluster_id
-        if (
-            summary
-            and is_own
-            and names.of_backup(summary.identity, summary.position.index, summary.created_ms) == copy.said
-        ):
-            return _Backup(
-                backup_piece(self._files, str(path), self._trusted, summary.identity), summary.identity, copy.said
-            )
+        if summary and summary.identity.cluster_id == self._cluster_id:
+            true_name = names.of_backup(summary.identity, summary.position.index, summary.created_ms)
+            if true_name == copy.said:
+                piece = backup_piece(self._files, str(path), self._trusted, summary.identity)
+                return _Backup(piece, summary.identity, copy.said)
         path.unlink()
         self._result.skipped.append(copy.stored.name)
         return None
 
     def _archives(self, files: Iterable[Stored], identity: Identity) -> list[Piece]:
-        """The authentic archive files in these bundles."""
+        """Return the authentic archive files in these bundles. Each bundle is downloaded only once."""
         bundles = dict.fromkeys(files)
         for batch in _batches(each for each in bundles if each not in self._bundles):
             for stored, path in zip(batch, self._download(batch), strict=True):
-                if not self._unpack(stored, path, identity, self._bundles.setdefault(stored, [])):
+                pieces = self._bundles.setdefault(stored, [])
+                if not self._unpack(stored, path, identity, pieces):
                     self._result.skipped.append(stored.name)
                 path.unlink()
         return [piece for each in bundles for piece in self._bundles[each]]
@@ -339,7 +350,7 @@ class Fetching:
         return False
 
     def _authentic(self, stored: Stored, verify: Callable[[OpeningKeys], T]) -> T | None:
-        """The file's summary, or None if it is not to be used. Raises NewerFormat, and DataRefusedError."""
+        """Return the file's summary, or None if it is not to be used. Raises DataRefusedError."""
         try:
             return verify(self._trusted)
         except NewerFormat as error:
@@ -377,9 +388,12 @@ class Fetching:
 
 
 def _out_of_order(copies: Copies) -> tuple[Copy, ...]:
-    """The last two backups of which the later one has fewer entries, as after a revert of all nodes."""
+    """Return the last two backups of which the later one has fewer entries, as after a revert of all nodes."""
     backups = sorted(copies.backups, key=lambda copy: (copy.said.created_s, copy.said.last))
-    return next((pair for pair in reversed([*pairwise(backups)]) if pair[0].said.last > pair[1].said.last), ())
+    for earlier, later in reversed(list(pairwise(backups))):
+        if earlier.said.last > later.said.last:
+            return earlier, later
+    return ()
 
 
 def _batches(files: Iterable[Stored]) -> Iterator[list[Stored]]:

@@ -23,7 +23,7 @@ from watchword.errors import InvalidArgument
 def fetch_to_folder(
     host: Host, kit: Kit, keys: OpeningKeys, wanted: Wanted, output: Output
 ) -> Iterator[tuple[Path, Fetched]]:
-    """A temporary folder of authentic backups and archive files. Raises NodeError, DatastoreError, WatchwordError."""
+    """Yield a temporary folder of authentic copies. Raises NodeError, DatastoreError and WatchwordError."""
     if (reader := kit_offsite.reader_in(kit)) is None:
         advice = "name the backups, as in `watchword restore FOLDER` or `watchword drill --from FOLDER`"
         raise InvalidArgument("this kit has no account for off-site copies", advice=advice)

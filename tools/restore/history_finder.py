@@ -100,7 +100,7 @@ class HistoryFinder:
         ]
 
     def _search_source(self) -> None:
-        """A single backup has nothing after its own state."""
+        """Search the source itself, unless it is a single backup, which has nothing after its own state."""
         files = self._source.files
         path = self._source.path
         if self._recovered.kind == NODE:
@@ -115,7 +115,7 @@ class HistoryFinder:
             self._search(path, lambda: stored)
 
     def _list_configured_folders(self) -> Iterator[Path]:
-        """The backup folders in the own files of the cluster's nodes on this machine."""
+        """List the backup folders that the cluster's nodes on this machine name in their own files."""
         directories = [part.place for part in self.found if part.is_node]
         if self._recovered.kind == BACKUP:
             directories.append(self._source.path.parent)  # it may be a node's data file
@@ -145,7 +145,7 @@ class HistoryFinder:
             self.note_problem(place, error.problem)
 
     def _list_node(self, directory: Path) -> Iterator[HistoryFiles]:
-        """A failover keeps the files of the incarnation before it in a subfolder."""
+        """List the histories in a node's directory, and in the subfolder where a failover keeps the former files."""
         files = self._timed_files.setdefault(directory, TimedFiles())
         if not files.timed(str(directory), directory.is_dir):
             return

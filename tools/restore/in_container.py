@@ -64,7 +64,7 @@ def complete_arguments(layout: Layout, asked: RestoreArguments) -> RestoreArgume
 
 
 def sealing_key(layout: Layout, asked: RestoreArguments, keys: Keys, prepared: Prepared) -> KeyEncryptionKey:
-    """The container's key. Raises FailedPrecondition if it must not seal the restored site."""
+    """Return the container's key. Raises FailedPrecondition if it must not seal the restored site."""
     kek = load_kek(f"file:{layout.kek}")
     later = prepared.later
     is_rehearsal = asked.trial or ContainerHost.of(layout).is_trial
@@ -73,8 +73,10 @@ def sealing_key(layout: Layout, asked: RestoreArguments, keys: Keys, prepared: P
         advice = REHEARSAL_KEY_STEPS if is_rehearsal else f"put the site's present key back, or {NEW_KEY_STEPS}"
         raise FailedPrecondition(problem, reason="KEY_RETIRED", advice=advice)
     if asked.trial or asked.after_break_in:
+        # An earlier attempt at this same recovery has used the new key, which doesn't make it an old one.
         attempts = {end.incarnation for end in later.ends if end.is_rekeyed and asked.after_break_in}
-        if kek.id == keys.opening.keks[0].id or later.keys.find_holders(kek.id) - attempts:
+        opens_source = kek.id == keys.opening.keks[0].id
+        if opens_source or later.keys.find_holders(kek.id) - attempts:
             what = "a rehearsal" if asked.trial else "the recovery from a break-in"
             problem = f"{what} needs a key that the old site has never had, but it knew this container's key {kek.id}"
             advice = REHEARSAL_KEY_STEPS if is_rehearsal else NEW_KEY_STEPS

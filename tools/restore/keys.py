@@ -43,7 +43,7 @@ def of_kit(kit: Kit) -> Keys:
 
 
 def of_restore(host: Host, asked: RestoreArguments, session: Session) -> Keys:
-    """The kit's or the machine's keys. A container's own keys come last, and open the data of an earlier attempt."""
+    """Load the kit's or the machine's keys. A container's own come last, and open an earlier attempt's data."""
     keys = of_kit(kits.read(asked.kit, session.output)) if asked.kit else None
     if not host.container:
         return keys or of_machine(host)
@@ -59,7 +59,7 @@ def of_restore(host: Host, asked: RestoreArguments, session: Session) -> Keys:
 
 
 def of_command(session: Session, given: Sequence[Path] | None) -> Keys:
-    """The keys that --kek, the environment or the profile names, or else those of an installed machine."""
+    """Load the keys that --kek, the environment or the profile names, or else those of an installed machine."""
     host = hosts.this_host()
     if not host.container and not sources(given, os.environ, session) and os.path.exists(host.config):
         return of_machine(host)
@@ -67,14 +67,15 @@ def of_command(session: Session, given: Sequence[Path] | None) -> Keys:
 
 
 def of_machine(host: Host) -> Keys:
-    """The keys of this machine's node, or of the last one that `watchword leave` has renamed. Raises WatchwordError."""
+    """Load the keys of this machine's node, or of the last one that `leave` has renamed. Raises WatchwordError."""
     host.check_installed()
     host.check_not_trial()
     renamed = host.node.parent.glob(f"{host.node.name}.before-*")
     node = host.node if host.config.exists() else max(renamed, default=host.node)
     try:
         kek = parse_kek(KEK, sealing.stored(host))
-        roots, chain = (read_file(BackupFiles(), str(node / each), BYTES_MAX) for each in (CA_FILE, CERTIFICATE_FILE))
+        roots = read_file(BackupFiles(), str(node / CA_FILE), BYTES_MAX)
+        chain = read_file(BackupFiles(), str(node / CERTIFICATE_FILE), BYTES_MAX)
         identity = identity_of(chain)
     except (OSError, ValueError, DatastoreError) as error:
         raise FailedPrecondition(

@@ -59,7 +59,8 @@ _CONTROLLERS: Final = (
 
 
 def needed_bytes(backup_bytes: int, *, has_files_in_memory: bool) -> int:
-    return FIXED_BYTES + round(backup_bytes * (PER_BACKUP_BYTE + 1 if has_files_in_memory else PER_BACKUP_BYTE))
+    factor = PER_BACKUP_BYTE + 1 if has_files_in_memory else PER_BACKUP_BYTE
+    return FIXED_BYTES + round(backup_bytes * factor)
 
 
 def available_bytes(root: Path = Path("/")) -> int | None:
@@ -72,22 +73,24 @@ def available_bytes(root: Path = Path("/")) -> int | None:
 
 
 def _left_in_cgroups(root: Path, controller: _Controller) -> Iterator[int]:
-    """What is left below each limit, from this process's cgroup upward. The kernel gives up cached files if needed."""
+    """List what is left below each limit, from this process's cgroup upward. Cached files count as free."""
     own_cgroups: list[str] = []
     with suppress(OSError):
         own_cgroups = re.findall(
             rf"(?m)^{controller.line}:/(.*)$", (root / "proc/self/cgroup").read_text(errors="replace")
         )
-    for cgroup in (each for path in map(Path, own_cgroups) for each in (path, *path.parents)):
+    cgroups_upward = [level for path in map(Path, own_cgroups) for level in (path, *path.parents)]
+    for cgroup in cgroups_upward:
         folder = root / controller.mount / cgroup
         with suppress(OSError, ValueError):  # a container doesn't see this level, or its limit is "max"
-            limit, used = (int((folder / name).read_text()) for name in (controller.limit, controller.used))
+            limit = int((folder / controller.limit).read_text())
+            used = int((folder / controller.used).read_text())
             cached = re.findall(rf"(?m)^{controller.cached} (\d+)$", (folder / "memory.stat").read_text())
             yield max(0, limit - used + sum(map(int, cached)))
 
 
 def check_fits(needed: int, available: int) -> None:
-    """Raises TooLittleMemory."""
+    """Raise TooLittleMemory if more bytes are needed than are available."""
     if needed > available:
         raise TooLittleMemory(
             f"it needs about {needed // MIB:,} MiB of memory, but only {available // MIB:,} MiB are available",
@@ -96,11 +99,12 @@ def check_fits(needed: int, available: int) -> None:
 
 
 def check(size_bytes: int, output: Output, *, writes_node: bool = True) -> None:
-    """Raises TooLittleMemory. Call it before a backup of this size is loaded for the first time."""
+    """Check that a backup of this size fits, before it is loaded for the first time. Raises FailedPrecondition."""
     if writes_node and (layout := this_host().container):
         folder = Path(tempfile.gettempdir())
         is_nodes_volume = layout.home.exists() and layout.home.stat().st_dev == folder.stat().st_dev
-        needed = DISK_RESERVE_BYTES * is_nodes_volume + 3 * size_bytes
+        reserve = DISK_RESERVE_BYTES if is_nodes_volume else 0
+        needed = reserve + 3 * size_bytes
         free = shutil.disk_usage(folder).free
         if needed > free:
             problem = f"it needs about {needed // MIB:,} MiB of disk space, but only {free // MIB:,} MiB are free"

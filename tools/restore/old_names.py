@@ -18,13 +18,16 @@ _ASIDE: Final = "\n"
 
 
 def aligned(old: State, new: State, parted_ms: int) -> tuple[State, dict[str, str]]:
-    """The old side with the new side's names, and the name that each renamed user has had there."""
-    there, here = ({permanent_id(e, key.decode()): key.decode() for key in e.keys(USERS)} for e in (old, new))
+    """Return the old side with the new side's names, and the name that each renamed user has had on the old side."""
+    old_names = _names_by_permanent_id(old)
+    new_names = _names_by_permanent_id(new)
     transaction = old.draft()
-    for identifier, name in there.items():
-        if identifier not in here and existing_user(transaction, name).created_ms <= parted_ms:
+    for identifier, name in old_names.items():
+        if identifier not in new_names and existing_user(transaction, name).created_ms <= parted_ms:
             named_users.follow_deletion(transaction, name)
-    moving = {name: here[identifier] for identifier, name in there.items() if here.get(identifier, name) != name}
+    moving = {
+        name: new_names[identifier] for identifier, name in old_names.items() if new_names.get(identifier, name) != name
+    }
     # A name that the old side keeps for a user whom only it has is compared as it is.
     while stuck := [
         former for former, name in moving.items() if name not in moving and old.packed(USERS, name.encode())
@@ -38,6 +41,10 @@ def aligned(old: State, new: State, parted_ms: int) -> tuple[State, dict[str, st
         _rename(transaction, _ASIDE + former, name)
         resolver.keep_former_name(transaction, former, name)
     return old.supposing(transaction), {name: former for former, name in moving.items()}
+
+
+def _names_by_permanent_id(state: State) -> dict[bytes, str]:
+    return {permanent_id(state, key.decode()): key.decode() for key in state.keys(USERS)}
 
 
 def _rename(transaction: Transaction, former: str, name: str) -> None:

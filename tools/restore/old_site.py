@@ -72,11 +72,12 @@ class Checked:
 
 
 def check_stopped(keys: Keys, prepared: Prepared, source: Path | None, host: Host) -> Checked:
-    """Raises FailedPrecondition if the old site runs."""
+    """Look for the old site, and return where it was not found. Raises FailedPrecondition if it runs."""
     recovered = prepared.recovered
     ends = [end for end in prepared.later.ends if end.is_proven]
     folder = ends[-1].folder if ends else folder_of(recovered.state)
-    folder = source if source is not None and recovered.kind == ARCHIVE else folder
+    if source is not None and recovered.kind == ARCHIVE:
+        folder = source
     cluster_id = recovered.identity.cluster_id
     keys = replace(keys, roots=keys.roots or issuing_key(recovered.state).root_certificate)
     with tempfile.TemporaryDirectory(dir=host.memory) as temporary:
@@ -104,30 +105,36 @@ def check_stopped(keys: Keys, prepared: Prepared, source: Path | None, host: Hos
 
 
 def _check_offsite(keys: Keys, host: Host) -> str:
-    """Raises FailedPrecondition if a file of the cluster arrives. It waits only if the last one is recent."""
+    """Watch the off-site storage, and return a sentence on what was seen. It waits only if the last file is recent.
+
+    Raises FailedPrecondition if a file of the cluster arrives.
+    """
     if (reader := kit_offsite.reader_in(keys.kit)) is None:
         return "The off-site storage was not checked, because only a kit with an account can read it."
     url = reader.access.options.url
     wait_s = reader.access.options.interval_s + 2 * LOOK_S
     last_stored_s = list[int]()
 
-    def find_last() -> int:
+    def find_last_stored_s() -> int:
         named = ((stored.stored_s, described_by(stored.name)) for stored in store.versions())
         return max((at_s for at_s, said in named if said and reader.cluster_id.startswith(said.cluster)), default=0)
 
-    def look() -> None:
+    def watch() -> None:
         with suppress(StoreFailed, OSError, WatchwordError):
-            if is_recent := (first := find_last()) > time.time() - RECENT_S:
+            before_s = after_s = find_last_stored_s()
+            if before_s > time.time() - RECENT_S:
                 time.sleep(wait_s)
-            last_stored_s.extend((first, find_last() if is_recent else first))
+                after_s = find_last_stored_s()
+            last_stored_s.extend((before_s, after_s))
 
     with kit_offsite.store_of(reader, host) as store:
-        _run_for(wait_s + LISTING_S, [look], until=lambda: False)
+        _run_for(wait_s + LISTING_S, [watch], until=lambda: False)
     if not last_stored_s:
         return f"{url} was not checked, because it could not be listed in time."
-    if last_stored_s[1] > last_stored_s[0]:
+    before_s, after_s = last_stored_s
+    if after_s > before_s:
         raise _still_runs(f"it has just stored a copy in {url}", has_quorum=True)
-    return f"No copy has arrived in {url} since {moment(1000 * last_stored_s[0]) or 'its creation'}; an idle site stores few."
+    return f"No copy has arrived in {url} since {moment(1000 * before_s) or 'its creation'}; an idle site stores few."
 
 
 def _still_runs(proof: str, *, has_quorum: bool | None) -> FailedPrecondition:
@@ -136,8 +143,9 @@ def _still_runs(proof: str, *, has_quorum: bool | None) -> FailedPrecondition:
         False: "to go on with its newer data, run `watchword failover` on that machine; ",
         None: "if it has no quorum, run `watchword failover` on that machine; ",
     }
+    about_quorum = ", but has no quorum" if has_quorum is False else ""
     return FailedPrecondition(
-        f"the old site is still running: {proof}{', but has no quorum' * (has_quorum is False)}",
+        f"the old site is still running: {proof}{about_quorum}",
         reason="OLD_SITE_RUNS",
         advice=f"{failover[has_quorum]}to rehearse a recovery, add --trial; to replace the site, first run `watchword"
         f" leave --force` on each of its machines, or add {OPTION} if you can't stop them",
@@ -145,7 +153,7 @@ def _still_runs(proof: str, *, has_quorum: bool | None) -> FailedPrecondition:
 
 
 def _run_for(seconds: float, jobs: Iterable[Callable[[], None]], until: Callable[[], bool]) -> None:
-    """Each work gets a thread that may be left behind, since a name server or a mount can hang."""
+    """Run the jobs for at most this time. Their threads may be left behind, since a resolver or mount can hang."""
     threads = [threading.Thread(target=job, daemon=True) for job in jobs]
     deadline = time.monotonic() + seconds
     for thread in threads:
@@ -155,7 +163,7 @@ def _run_for(seconds: float, jobs: Iterable[Callable[[], None]], until: Callable
 
 
 def _tls_of(keys: Keys, profile: Profile | None) -> ssl.SSLContext:
-    """A node's certificate proves enough under any host name."""
+    """Make a context that checks no host name, since a node's certificate proves enough under any."""
     tls = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
     tls.check_hostname = False
     tls.set_alpn_protocols(["h2"])
@@ -166,7 +174,7 @@ def _tls_of(keys: Keys, profile: Profile | None) -> ssl.SSLContext:
 
 
 def _try_node(address: str, tls: ssl.SSLContext, cluster_id: str, on_found: Callable[[str], None]) -> None:
-    """The node shows its certificate even if ours is missing, has expired or was revoked."""
+    """Call `on_found` if a node of the cluster answers. It shows its certificate even if ours is unusable."""
     with (
         suppress(OSError, ValueError),
         socket.create_connection(parse_address(address), LOOK_S) as plain,
@@ -178,7 +186,7 @@ def _try_node(address: str, tls: ssl.SSLContext, cluster_id: str, on_found: Call
 
 
 async def _has_quorum(profile: Profile) -> bool | None:
-    """None if no node tells, for example because the kit's certificate has expired."""
+    """Ask whether the site has a quorum. Returns None if no node tells, as when the kit's certificate has expired."""
     answers: Sequence[object] = ()
     with suppress(WatchwordError):
         async with Client(profile, timeout_s=STATUS_S) as client:

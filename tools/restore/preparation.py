@@ -69,18 +69,20 @@ def prepare(request: Request, purpose: Purpose, output: Output, now_ms: int) -> 
     with open_source(dated, output) as source, exiting_if_stalled(output):
         if purpose in {Purpose.DRY_RUN, Purpose.DRILL}:  # these run beside a node
             has_later_state = purpose is Purpose.DRY_RUN and until != EVERYTHING
-            size = memory.backup_bytes(source.path, source.choice, until) * (2 if has_later_state else 1)
+            states_in_memory = 2 if has_later_state else 1
+            size = states_in_memory * memory.backup_bytes(source.path, source.choice, until)
             memory.check(size, output, writes_node=purpose is Purpose.DRILL)
         if purpose is not Purpose.DRILL:  # a drill shows this as one of its steps
             output.note(f"Reading and verifying {request.source or 'the copies'}.")
-        recovered, later = read(source, request), LaterFindings()
+        recovered = read(source, request)
+        later = LaterFindings()
         if purpose is not Purpose.DRILL:
             recovered, later = gather(request, source, recovered, output)
     return _judge(request, source, recovered, later, purpose, output, now_ms)
 
 
 def prepare_failover(request: Request, own: Recovered, output: Output, now_ms: int) -> Prepared:
-    """As `prepare`, for the state that was read from the node in `request.source`. It never refuses."""
+    """Do what `prepare` does, for the state that was read from the node in `request.source`. It never refuses."""
     assert request.source is not None, "a failover continues from a node's directory"
     source = Source(request.source, request.keys.opening, Choice(now_ms=now_ms), BackupFiles())
     recovered, later = gather(request, source, own, output)
@@ -98,8 +100,8 @@ def _judge(
 ) -> Prepared:
     """Turn what was read into warnings and failures."""
     until = request.wanted.until
-    used = str(source.path / recovered.file) if source.fetched else recovered.file, *recovered.archives
-    warnings = recovery_key_files.warnings_about(used, source.keys, source.files)
+    backup_path = str(source.path / recovered.file) if source.fetched else recovered.file
+    warnings = recovery_key_files.warnings_about((backup_path, *recovered.archives), source.keys, source.files)
     if warnings and purpose is Purpose.RESTORE and not request.wanted.recovery_key_files:
         recovery_key_files.ask_at_terminal(warnings[0], output)
     warnings += later.warnings
@@ -108,7 +110,11 @@ def _judge(
     faults = [*describe_damage(recovered)]
     was_off = recovered.has_next_entry or (recovered.kind == NODE and bool(recovered.entries_left_out))
     is_excused = was_off or purpose is Purpose.DRILL  # a drill asks the nodes whether the backups have stopped
-    (warnings if is_excused else faults).extend(_check_age(recovered, request.wanted, now_ms, was_off=was_off))
+    about_age = _check_age(recovered, request.wanted, now_ms, was_off=was_off)
+    if is_excused:
+        warnings += about_age
+    else:
+        faults += about_age
     if purpose in {Purpose.DRILL, Purpose.REHEARSAL}:
         return Prepared(recovered, tuple(warnings), tuple(faults), later)
     if not request.is_after_break_in:  # that restore ends the access of all kits
@@ -118,7 +124,7 @@ def _judge(
 
 @contextmanager
 def open_source(request: Request, output: Output) -> Iterator[Source]:
-    """The request's source. Off-site copies are fetched into a temporary folder."""
+    """Yield the request's source. Off-site copies are fetched into a temporary folder."""
     keys = request.keys
     wanted = replace(request.wanted, choice=replace(request.wanted.choice, cluster_id=keys.cluster_id))
     if request.source is not None:
@@ -135,7 +141,7 @@ def open_source(request: Request, output: Output) -> Iterator[Source]:
 
 
 def read(source: Source, request: Request) -> Recovered:
-    """The state at the request's target, which is that of the keys' cluster."""
+    """Read the state at the request's target, and check that it belongs to the keys' cluster."""
     with Progress("data") as progress:
         files = source.files
         until = request.wanted.until
@@ -169,7 +175,10 @@ def read_period(
     folder = str(source.path)
     replayed = PeriodReplay(files, folder, source.keys, source.choice, since_ms, last_ms, check, new_observer).run()
     warnings = recovery_key_files.warnings_about(replayed.used, source.keys, files)
-    if problems := (*dict.fromkeys(replayed.problems), *(_skipped(source.fetched) if source.fetched else ())):
+    problems = tuple(dict.fromkeys(replayed.problems))
+    if source.fetched:
+        problems += tuple(_skipped(source.fetched))
+    if problems:
         warnings.append(f"a copy is missing or was skipped{count_rest(problems)}: {problems[0]}")
     if replayed.rivals:
         warnings.append(f"{', '.join(replayed.rivals)} ran side by side; to see only one, add --from-incarnation ID")
@@ -177,17 +186,23 @@ def read_period(
 
 
 def _check_authority(state: State, file: str, keys: Keys) -> None:
+    """Raise DataRefusedError unless the state's root certificates are among those that came with the keys."""
     root = client_reads.issuing_key(state).root_certificate
-    roots = keys.roots
-    if roots is not None and not (_certificates(root) and _certificates(root) <= _certificates(roots)):
-        origin = origins_of(state).get(state.identity.incarnation_counter)
-        former = origin and incarnation_name(origin.from_counter, origin.from_incarnation)
-        raise DataRefusedError(
-            f"{file} is not from the cluster of this {'kit' if keys.kit else 'machine'}, or has"
-            " another certificate authority; name that cluster's backups, and after `watchword authority replace` use"
-            " the kit of the time that you restore"
-            + (f"; to repeat a restore after a break-in, add --from-incarnation {former}" if former else "")
-        )
+    if keys.roots is None:
+        return
+    state_roots = _certificates(root)
+    if state_roots and state_roots <= _certificates(keys.roots):
+        return
+    message = (
+        f"{file} is not from the cluster of this {'kit' if keys.kit else 'machine'}, or has"
+        " another certificate authority; name that cluster's backups, and after `watchword authority replace` use"
+        " the kit of the time that you restore"
+    )
+    origin = origins_of(state).get(state.identity.incarnation_counter)
+    if origin:
+        former = incarnation_name(origin.from_counter, origin.from_incarnation)
+        message += f"; to repeat a restore after a break-in, add --from-incarnation {former}"
+    raise DataRefusedError(message)
 
 
 def _certificates(pem: bytes) -> set[x509.Certificate]:
@@ -239,7 +254,7 @@ def _check_age(recovered: Recovered, wanted: Wanted, now_ms: int, *, was_off: bo
 
 
 def _revived_kits(recovered: Recovered, later: LaterFindings, keys: Keys) -> Iterator[str]:
-    """A warning if kits work again that the later data has retired, or that the request's kit has succeeded."""
+    """Warn if kits work again that the later data has retired, or that the request's kit has succeeded."""
     restored_kits = _kits(recovered.state)
     retired = {change.subject for end in later.ends for change in end.undone if change.kind == "client_revoked"}
     is_succeeded = keys.kit is not None and keys.kit.client not in restored_kits
@@ -251,7 +266,7 @@ def _revived_kits(recovered: Recovered, later: LaterFindings, keys: Keys) -> Ite
 
 
 def _kits(state: State) -> dict[str, bool]:
-    """The clients of all recovery kits, and whether each is valid."""
+    """Return the clients of all recovery kits, and whether each is valid."""
     clients = {client_name(key.decode()): state.read(ROLES, key) for key in state.keys(ROLES)}
     return {
         name: not client.revoked_ms for name, client in clients.items() if client and name.startswith(CLIENT_PREFIX)

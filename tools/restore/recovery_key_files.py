@@ -31,14 +31,18 @@ class SkippingFiles(BackupFiles):
         names = super().list(directory)
         for name in names:
             with suppress(DatastoreError):
-                ids = {*header_of(self, os.path.join(directory, name)).kek_ids} & {*self._keys.ids}
-                if ids and ids.isdisjoint(kek.id for kek in self._keys.keks):
+                key_ids = header_of(self, os.path.join(directory, name)).kek_ids
+                opening_ids = set(key_ids) & set(self._keys.ids)
+                if opening_ids and opening_ids.isdisjoint(kek.id for kek in self._keys.keks):
                     self.skipped.add(name)
         return [name for name in names if name not in self.skipped]
 
 
 def warnings_about(used: Iterable[str], keys: OpeningKeys, files: BackupFiles) -> list[str]:
-    """`used` are the paths of the files that the result rests on. A recovery key alone gets no warning."""
+    """Warn of such files that were skipped, or that are among the paths `used` for the result.
+
+    A restore that has only a recovery key gets no warning.
+    """
     if isinstance(files, SkippingFiles) and files.skipped:
         return [f"files that only the recovery key opens were skipped: {_join_names(files.skipped)}"]
     if not keys.keks or not (unproven := keys.opened_by_recovery_key.intersection(used)):
@@ -51,7 +55,7 @@ def warnings_about(used: Iterable[str], keys: OpeningKeys, files: BackupFiles) -
 
 
 def ask_at_terminal(warning: str, output: Output) -> None:
-    """Raises DataRefusedError if the operator declines."""
+    """Ask whether to use these files, if there is a terminal. Raises DataRefusedError if the operator declines."""
     if is_interactive():
         output.note(f"warning: {warning}")
         if not confirmed("Use these files?", yes=False):
@@ -60,4 +64,5 @@ def ask_at_terminal(warning: str, output: Output) -> None:
 
 def _join_names(paths: Iterable[str]) -> str:
     names = sorted(map(os.path.basename, paths))
-    return ", ".join(names[:NAMES_SHOWN]) + (f" and {len(names) - NAMES_SHOWN:,} more" if names[NAMES_SHOWN:] else "")
+    shown = ", ".join(names[:NAMES_SHOWN])
+    return f"{shown} and {len(names) - NAMES_SHOWN:,} more" if len(names) > NAMES_SHOWN else shown

@@ -28,10 +28,11 @@ LISTED_MAX = 20
 def document_of(
     recovered: Recovered, plan: Plan, restoration: Restoration, now_ms: int, ends: Sequence[HistoryEnd] = ()
 ) -> dict[str, Any]:
-    """The report for --json, which docs/backup-reference.md describes."""
+    """Build the report for --json, which docs/backup-reference.md describes."""
     closed = restoration.closed
     position = recovered.state.position
     lost_s = max(0, now_ms - position.stamp_ms) // 1000
+    folder = folder_of(restoration.state)
     return {
         "cluster_id": restoration.identity.cluster_id,
         "incarnation": restoration.identity.incarnation_counter,
@@ -66,7 +67,7 @@ def document_of(
         "leases": closed.leases,
         "operators": sorted(operators(restoration.state)),
         "root_sha256": fingerprint(client_reads.issuing_key(restoration.state).root_certificate),
-        "backup_folder": str(folder) if (folder := folder_of(restoration.state)) else None,
+        "backup_folder": str(folder) if folder else None,
         **_undone(ends),
     }
 
@@ -84,13 +85,13 @@ def counted(counts: dict[str, int]) -> str:
 
 
 def _undone(ends: Sequence[HistoryEnd]) -> dict[str, Any]:
-    """Each change of the later histories once, and as proven if any proves it. Both values are None without any."""
+    """List each change of the later histories once, as proven if any proves it. Without histories, both are None."""
     if not ends:
         return {"undone": None, "compared_until": None}
     rows: dict[Change, dict[str, Any]] = {}
-    for end in sorted(ends, key=lambda end: not end.is_proven):
+    proven_first = sorted(ends, key=lambda end: not end.is_proven)
+    for end in proven_first:
+        source = {"incarnation": end.incarnation, "may_be_forged": not end.is_proven}
         for change in end.undone:
-            rows.setdefault(
-                change, change._asdict() | {"incarnation": end.incarnation, "may_be_forged": not end.is_proven}
-            )
+            rows.setdefault(change, change._asdict() | source)
     return {"undone": [*rows.values()], "compared_until": max(end.stamp_ms for end in ends)}

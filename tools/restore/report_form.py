@@ -32,7 +32,7 @@ class Report:
 
 
 def print_report(report: Report, output: Output) -> None:
-    """Print nothing with --json."""
+    """Print the whole report, or nothing with --json."""
     print_result(report.result, report.facts, output)
     print_tasks(report.warnings, report.tasks, output)
 

@@ -30,7 +30,7 @@ class Request:
     node_folder: Path | None = None
 
     def for_period(self, since_ms: int, until_ms: int) -> "Request":
-        """The request for all entries of a period, for `read_period`. `until_ms` is exclusive; 0 is an open end."""
+        """Return the request for all entries of a period. `until_ms` is exclusive; 0 is an open end."""
         until = Until(stamp_ms=until_ms - 1) if until_ms else EVERYTHING
         return replace(self, wanted=replace(self.wanted, since_ms=since_ms, until=until))
 

@@ -41,7 +41,7 @@ def has_moved(plan: Plan, recovered: Recovered) -> bool:
 def list_later_tasks(
     document: Document, file: str | None, address_changes: Sequence[str], *, is_moved: bool
 ) -> Iterator[Task]:
-    """What follows once the nodes run. `file` has the details."""
+    """List the tasks that follow once the nodes run. `file` has the details."""
     yield from statements.list_change_tasks(document, file)
     if is_moved and file is not None:
         yield Task(f"This node has a new address. Enter it in the places that {file} lists.")
@@ -52,7 +52,7 @@ def list_later_tasks(
 
 
 def check_authenticity(document: Document) -> Task:
-    """The public recovery key is enough to forge a backup."""
+    """Ask the operator to check who made the backup, since the public recovery key is enough to forge one."""
     return Task(
         "A recovery key does not prove who made the backup. Before users sign in, check that the operators are yours"
         f" ({', '.join(document['operators']) or 'none'}), and that a client's ca.pem has the SHA-256"
@@ -62,7 +62,7 @@ def check_authenticity(document: Document) -> Task:
 
 
 def report_dry_run(document: Document) -> Report:
-    """It lists every change, since it writes no file."""
+    """Build the report of a dry run, which lists every change because it writes no file."""
     tasks = [
         Task("If this is the data that you want, stop the old nodes, and repeat the command without --dry-run."),
         *statements.list_change_tasks(document),
@@ -82,7 +82,7 @@ def report_node(
     *,
     with_recovery_key: bool,
 ) -> Report:
-    """The report of a restore with --dir, which starts nothing."""
+    """Build the report of a restore with --dir, which starts nothing."""
     facts = [*statements.describe_data(document), statements.describe_backups(document), *further_facts]
     if document["profile"]:
         facts.append(f"A new profile is {document['profile']}.")

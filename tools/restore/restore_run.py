@@ -99,7 +99,7 @@ def _conflict_in_rehearsal(asked: RestoreArguments) -> tuple[str, str] | None:
 
 
 def _conflict_in(asked: RestoreArguments) -> tuple[str, str] | None:
-    """What is wrong with the combination of arguments, and what to do."""
+    """Return what is wrong with the combination of source, keys and directory, and what to do."""
     if asked.own_key and asked.kit is not None:
         return "--own-key takes the place of the recovery kit", "leave out --own-key or --kit"
     if not (asked.is_packaged or asked.dry_run) and asked.directory is None:
@@ -108,16 +108,15 @@ def _conflict_in(asked: RestoreArguments) -> tuple[str, str] | None:
         return "SOURCE is missing", "name a backup, or a directory of backups"
     if asked.source and asked.stored_before_ms is not None:
         return "an option for off-site copies is given with SOURCE", "leave out one of them"
-    if (asked.kit or asked.own_key) and (
-        asked.directory or asked.keks or asked.recovery_key or asked.write_kek or asked.operator
-    ):
+    names_keys_or_places = asked.directory or asked.keks or asked.recovery_key or asked.write_kek or asked.operator
+    if (asked.kit or asked.own_key) and names_keys_or_places:
         advice = "leave out --dir, --kek, --recovery-key, --write-kek and --operator"
         return f"{'--own-key' if asked.own_key else '--kit'} has the keys, and uses the package's directories", advice
     return None
 
 
 def _conflict_in_real_restore(asked: RestoreArguments) -> tuple[str, str] | None:
-    """The conflicts of the options that only a real restore with the kit has."""
+    """Return a conflict among the options that only a real restore with the kit has, and what to do."""
     if asked.although_running and (asked.trial or not asked.is_packaged):
         return "--although-running is only for a real restore with --kit", "leave it out"
     if asked.after_break_in and asked.own_key:
@@ -141,15 +140,15 @@ def _restore(session: Session, asked: RestoreArguments) -> int:
             raise InvalidArgument("--write-kek needs --recovery-key", field="write-kek", advice="give the key by --kek")
         check_kek_place(asked.write_kek.absolute(), next(iter(asked.keks), None))
     keys = _keys(session, asked, directory, in_development=layout is not None)
-    prepared = steps.read_source(
-        asked, Keys(keys.opening), asked.directory and directory, session.output, system_wall_ms()
-    )
+    node_directory = directory if asked.directory else None
+    prepared = steps.read_source(asked, Keys(keys.opening), node_directory, session.output, system_wall_ms())
     recovered = prepared.recovered
     now_ms = system_wall_ms()
+    former_names = {member.name for member in member_reads.members(recovered.state).values()}
     if asked.directory is None and not asked.name:  # for a dry run, any former node will do
-        asked = replace(asked, name=min(each.name for each in member_reads.members(recovered.state).values()))
+        asked = replace(asked, name=min(former_names))
     node = replace(_node(asked, directory, layout, recovered), location=asked.location)
-    if not asked.name and node.name not in {each.name for each in member_reads.members(recovered.state).values()}:
+    if not asked.name and node.name not in former_names:
         session.output.note(f"no former node had this address, so this one is called {node.name}; --name gives another")
     kek = keys.opening.keks[0] if keys.kek_spec is not None else new_kek(os.urandom)
     kek_spec = keys.kek_spec
@@ -204,6 +203,7 @@ def seen_by_clients(session: Session, directory: Path) -> int:
 
 
 def _keys(session: Session, asked: RestoreArguments, directory: Path, *, in_development: bool) -> _Keys:
+    """Load the keys that open the source. The first key-encryption key among them also seals the restored node."""
     given = list(asked.keks)
     development_kek = directory.parent / development_layout.KEK_FILE
     if not given and in_development and KEK_VARIABLE not in os.environ and development_kek.exists():
@@ -213,26 +213,25 @@ def _keys(session: Session, asked: RestoreArguments, directory: Path, *, in_deve
         paths = [*paths, asked.recovery_key]
     opening = required_keys(session, paths)
     for named, key in zip(paths, opening.keys, strict=True):
-        if key in opening.keks:
-            if str(named).startswith(CREDENTIAL):
-                return _Keys(opening, str(named))
-            path = named.absolute()
-            if in_development and path == development_kek:
-                return _Keys(opening, f"file:../{development_kek.name}")
-            if set(str(path)) & set('"\\\n'):
-                raise InvalidArgument(
-                    "the key file's path has a quote, a backslash or a line break",
-                    field="kek",
-                    advice="rename the file",
-                )
-            return _Keys(opening, service.key_source(path, directory))
+        if key not in opening.keks:
+            continue
+        if str(named).startswith(CREDENTIAL):
+            return _Keys(opening, str(named))
+        path = named.absolute()
+        if in_development and path == development_kek:
+            return _Keys(opening, f"file:../{development_kek.name}")
+        if set(str(path)) & set('"\\\n'):
+            raise InvalidArgument(
+                "the key file's path has a quote, a backslash or a line break", field="kek", advice="rename the file"
+            )
+        return _Keys(opening, service.key_source(path, directory))
     return _Keys(opening, None)
 
 
 def _node(
     asked: RestoreArguments, directory: Path, layout: development_layout.Layout | None, recovered: Recovered
 ) -> NewNode:
-    """The new node, as the options, the development directory, or the former node of this name or address describe it.
+    """Describe the new node, from the options, the development directory, or a former node of this name or address.
 
     Raises InvalidArgument if none of them has its address.
     """

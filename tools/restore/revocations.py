@@ -39,9 +39,11 @@ BLOCK_S_MIN: Final = 60
 
 @dataclass(frozen=True, slots=True)
 class Revocation:
-    """`repeat` is None if an administrator must merge the change. `file`: its name and the old side's contents.
+    """A change on the old side that the new cluster lacks.
 
-    `gains`: somebody gets more by it. For a Repetition, only the review can tell.
+    `repeat` makes the same change, and is None if an administrator must merge it. `file` is a file's name with the old
+    side's contents. `gains` says that somebody gets more access by the change; for a `Repetition`, only the review can
+    tell.
     """
 
     kind: str
@@ -57,7 +59,7 @@ class Revocation:
 
 @dataclass(frozen=True, slots=True)
 class _Sides:
-    """Both sides had the same history up to `parted_ms`."""
+    """The replaced cluster and the new one, which had the same history up to `parted_ms`."""
 
     old: State
     new: State
@@ -66,14 +68,15 @@ class _Sides:
 
 
 def parted_ms(old: State, new: State) -> int:
-    """The last moment that both sides have in common, as far as their failovers or the restore say."""
+    """Return the last moment that both sides have in common, as far as their failovers or the restore say."""
     new_failover = new.read(FAILOVER, SINGLE)
     old_failover = old.read(FAILOVER, SINGLE)
     if new_failover is None:
         restored = origins_of(new).get(new.identity.incarnation_counter)
         return restored.last_ms if restored else old.position.stamp_ms
-    are_siblings = old_failover is not None and old_failover.from_incarnation == new_failover.from_incarnation
-    return min(new_failover.last_ms, old_failover.last_ms) if old_failover and are_siblings else new_failover.last_ms
+    if old_failover is not None and old_failover.from_incarnation == new_failover.from_incarnation:
+        return min(new_failover.last_ms, old_failover.last_ms)  # both sides have failed over from one cluster
+    return new_failover.last_ms
 
 
 def revocations(old: State, new: State, now_ms: int, parted: int | None = None) -> list[Revocation]:
@@ -99,8 +102,10 @@ def _users(sides: _Sides) -> Iterator[Revocation]:
             yield Revocation("user_disabled", name, f"the user {name} was disabled", disable)
         old_block = old.read(BLOCKS, key)
         new_block = new.read(BLOCKS, key)
-        if old_block and old_block.until_ms > max(sides.now_ms, new_block.until_ms if new_block else 0):
-            seconds = max(BLOCK_S_MIN, -(-(old_block.until_ms - sides.now_ms) // 1000))
+        blocked_until_ms = new_block.until_ms if new_block else 0
+        if old_block and old_block.until_ms > max(sides.now_ms, blocked_until_ms):
+            left_s = -(-(old_block.until_ms - sides.now_ms) // 1000)  # rounded up
+            seconds = max(BLOCK_S_MIN, left_s)
             repeat = partial(Client.block_user, user_id=name, reason=old_block.reason, seconds=seconds)
             yield Revocation("user_blocked", name, f"the user {name} was blocked", repeat)
         if old.packed(USER_DETAILS, key) != new.packed(USER_DETAILS, key):
@@ -109,12 +114,13 @@ def _users(sides: _Sides) -> Iterator[Revocation]:
 
 
 def _groups(sides: _Sides, key: bytes) -> Iterator[Revocation]:
-    """Memberships have no date, so an operator must decide which side has changed one."""
-    there, here = ((each.read(USER_DETAILS, key) or NOBODY).added_groups for each in (sides.old, sides.new))
+    """Compare a user's groups. Memberships have no date, so an operator must decide which side has changed one."""
+    old_groups = set((sides.old.read(USER_DETAILS, key) or NOBODY).added_groups)
+    new_groups = set((sides.new.read(USER_DETAILS, key) or NOBODY).added_groups)
     name = key.decode()
-    if only_there := "; ".join(sorted(set(there) - set(here))):  # a group can also deny or protect its members
+    if only_there := "; ".join(sorted(old_groups - new_groups)):  # a group can also deny or protect its members
         yield Revocation("group_joined", name, f"{name} is in {only_there} only on the old side")
-    if only_here := "; ".join(sorted(set(here) - set(there))):
+    if only_here := "; ".join(sorted(new_groups - old_groups)):
         yield Revocation("group_left", name, f"{name} is in {only_here}, but not on the old side")
 
 
@@ -135,7 +141,10 @@ def _compare_phones(sides: _Sides, key: bytes, token_ids: tuple[str, ...]) -> It
 
 
 def _tokens(sides: _Sides) -> Iterator[Revocation]:
-    """A device that the old side keeps with a deleted user is at most disabled, since it could be restored there."""
+    """Compare the assigned devices.
+
+    A device that the old side keeps with a deleted user is at most disabled, since it could be restored there.
+    """
     deleted = (sides.old.read(DELETED_USERS, key) for key in sides.old.keys(DELETED_USERS))
     restorable = {device.token_id for user in deleted if user for device in user.devices}
     for key in sides.new.keys(TOKENS):
@@ -162,7 +171,7 @@ def _tokens(sides: _Sides) -> Iterator[Revocation]:
 
 
 def _restorable_tokens(sides: _Sides) -> Iterator[Revocation]:
-    """A device that the new side could still restore may have been reported lost on the old side."""
+    """Find the deleted devices that the new side could restore, but that may have been lost on the old side."""
     for key in sides.new.keys(RESTORABLE_TOKENS):
         kept = sides.new.read(RESTORABLE_TOKENS, key)
         if kept is None or kept.token.created_ms > sides.parted_ms:
@@ -178,7 +187,7 @@ def _restorable_tokens(sides: _Sides) -> Iterator[Revocation]:
 
 
 def _staff(sides: _Sides) -> Iterator[Revocation]:
-    """Roles in the console, with their scopes."""
+    """Compare the roles in the console, with their scopes."""
     for key in sides.new.keys(STAFF):
         staff = sides.new.read(STAFF, key)
         old_staff = sides.old.read(STAFF, key)
@@ -188,7 +197,8 @@ def _staff(sides: _Sides) -> Iterator[Revocation]:
         role = Role.Value(f"ROLE_{old_staff.role.name if old_staff else 'UNSPECIFIED'}")
         repeat = partial(Client.set_user_role, user_id=name, role=role, scope=old_staff.scope if old_staff else ())
         if old_staff is None or old_staff.role != staff.role:
-            text = f"the role {staff.role} of {name} was {f'changed to {old_staff.role}' if old_staff else 'removed'}"
+            what = f"changed to {old_staff.role}" if old_staff else "removed"
+            text = f"the role {staff.role} of {name} was {what}"
             gains = old_staff is not None and staff.role is not StaffRole.OPERATOR
             yield Revocation("role_removed", name, text, repeat, gains=gains)
         elif old_staff.scope and not (staff.scope and set(staff.scope) <= set(old_staff.scope)):
@@ -207,7 +217,7 @@ def _protected_groups(sides: _Sides) -> Iterator[Revocation]:
 
 
 def _clients(sides: _Sides) -> Iterator[Revocation]:
-    """Certificates and API keys. Their roles and scopes change only by revoking them."""
+    """Compare the certificates and API keys. Their roles and scopes change only by revoking them."""
     old = sides.old
     new = sides.new
     for key in new.keys(ROLES):
@@ -234,8 +244,12 @@ def _clients(sides: _Sides) -> Iterator[Revocation]:
 
 
 def _machines(sides: _Sides) -> Iterator[Revocation]:
-    """A machine may have taken over a service since the failover, and repeating must never stop that service."""
-    is_changed_here, is_changed_there = (head_of(each).changed_ms > sides.parted_ms for each in (sides.new, sides.old))
+    """Compare the machines and the services that they may run.
+
+    A machine may have taken over a service since the failover, and repeating must never stop that service.
+    """
+    is_changed_here = head_of(sides.new).changed_ms > sides.parted_ms
+    is_changed_there = head_of(sides.old).changed_ms > sides.parted_ms
     for key in sides.new.keys(MACHINES):
         machine = sides.new.read(MACHINES, key)
         old_machine = sides.old.read(MACHINES, key)
@@ -273,35 +287,39 @@ def _secrets(sides: _Sides) -> Iterator[Revocation]:
 
 
 def _access(sides: _Sides) -> Iterator[Revocation]:
-    """The rules, the permitted groups and their bindings. The rest of the site file may have lost an application."""
+    """Compare the rules, the permitted groups and their bindings, and then the rest of the site file."""
     old = sides.old
     new = sides.new
-    is_changed_there, is_changed_here = (access.changed_ms(each) > sides.parted_ms for each in (old, new))
+    is_changed_there = access.changed_ms(old) > sides.parted_ms
+    is_changed_here = access.changed_ms(new) > sides.parted_ms
     old_access = access.old_access(old, new, sides.now_ms)
     site = site_file(new)
     if old_access and (is_changed_there or not is_changed_here):
         repeat = None if is_changed_here else access.repetition_of(old_access, new)
-        site = repeat.site if repeat and repeat.site else site
-        text = old_access.text + (
-            ", but the new cluster has changed its own rules or groups too" if is_changed_here else ""
-        )
+        if repeat and repeat.site:
+            site = repeat.site
+        text = old_access.text
+        if is_changed_here:
+            text += ", but the new cluster has changed its own rules or groups too"
         if old_access.rules is None:
             yield Revocation("groups_changed", "permitted_groups", text, repeat)
         else:
             yield Revocation("rules_changed", "rules", text, repeat, ("rules.toml", old_access.rules))
     new_revision = _site_of(new)
     old_revision = _site_of(old)
-    if (
-        new_revision
-        and old_revision
-        and not old_revision.at_ms <= sides.parted_ms < new_revision.at_ms
-        and _differ(site, site_file(old))
-    ):
+    if not (new_revision and old_revision):
+        return
+    is_changed_only_here = old_revision.at_ms <= sides.parted_ms < new_revision.at_ms
+    if not is_changed_only_here and _differ(site, site_file(old)):  # the old side may have removed an application
         yield Revocation("site_changed", "site", "the site file was changed", None, ("site.toml", site_file(old)))
 
 
 def _differ(one: bytes, other: bytes) -> bool:
-    return one != other and (not (tables := tables_in(one)) or tables != tables_in(other))
+    """Whether two site files differ in more than their layout. One that can't be parsed is compared byte by byte."""
+    if one == other:
+        return False
+    tables = tables_in(one)
+    return not tables or tables != tables_in(other)
 
 
 def _site_of(state: State) -> Revision | None:

@@ -12,7 +12,7 @@ from tools.restore.addresses import site_file_of
 
 
 def backups_table(file: bytes) -> dict[str, Any]:
-    """The table `[backups]` of a site file; empty if it has none."""
+    """Return the table `[backups]` of a site file; empty if it has none."""
     table = tables_in(file).get("backups")
     return table if isinstance(table, dict) else {}
 
@@ -22,13 +22,13 @@ def folder_of(state: State) -> Path | None:
 
 
 def former_folders(state: State) -> list[Path]:
-    """Those of all kept revisions, newest first. A site that was restored to an earlier time has written there."""
+    """List the folders of all kept revisions, newest first. A site that was taken back in time has used them."""
     revisions = filter(None, (state.read(REVISIONS, key) for key in reversed(state.keys(REVISIONS))))
     return [*filter(None, (_folder_in(content_of(state, revision.parts)) for revision in revisions))]
 
 
 def reported_folders(state: State) -> list[Path]:
-    """Those that the nodes have reported. A node that was set up by hand names its folder only in its own file."""
+    """List the folders that the nodes have reported. One that was set up by hand has its own folder option."""
     reports = filter(None, (state.read(BACKUP_FOLDERS, key) for key in state.keys(BACKUP_FOLDERS)))
     return [Path(report.path) for report in reports if report.path and report.path.isprintable()]
 

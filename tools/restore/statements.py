@@ -49,7 +49,7 @@ def describe_data(document: Document) -> Iterator[str]:
 
 
 def describe_loss(document: Document) -> str:
-    """The later data knows best what is lost. Without it, only the source can tell whether anything is."""
+    """Say what is lost. The later data knows that best; without it, only the source can tell whether anything is."""
     if document["undone"] is not None:
         until = moment(document["compared_until"])
         count = len(list_changes(document))
@@ -82,18 +82,18 @@ def _list_unrecognized(names: Sequence[str]) -> Iterator[str]:
 
 
 def list_changes(document: Document) -> list[ChangeRow]:
-    """The undone changes, except for removed machines: the recovery's own `leave` and `join` look the same."""
+    """List the undone changes, except for removed machines: the recovery's own `leave` and `join` look the same."""
     return [row for row in document["undone"] or () if row["kind"] != "machine_removed"]
 
 
 def list_former_machines(document: Document) -> list[str]:
-    """The other machines whose former certificates are valid again, until they join or are removed."""
+    """List the other machines whose former certificates are valid again, until they join or are removed."""
     names = {row["subject"] for row in document["undone"] or () if row["kind"] == "machine_removed"}
     return sorted(names - {document["name"]})
 
 
 def group_by_user(rows: Iterable[ChangeRow]) -> list[str]:
-    """One line for each user, followed by one for each other change."""
+    """Return one line for each user, followed by one for each other change."""
     texts_by_user = defaultdict[str, list[str]](list)
     for row in rows:
         texts_by_user[row.get("user", "")].append(_describe_change(row))
@@ -170,7 +170,7 @@ def describe_codes(document: Document) -> Iterator[str]:
 
 
 def list_details(document: Document, address_changes: Sequence[str]) -> Iterator[str]:
-    """The lines of the file that has all that a report may shorten."""
+    """List the lines of the file that has all that a report may shorten."""
     yield from describe_data(document)
     sections = {
         "Warnings": document["warnings"],

@@ -32,7 +32,11 @@ def read_source(
     until = Until(index=asked.index, stamp_ms=asked.at_ms)
     choice = Choice(asked.from_incarnation)
     wanted = Wanted(until, asked.stored_before_ms, choice, asked.recovery_key_files)
-    purpose = Purpose.DRY_RUN if asked.dry_run else Purpose.REHEARSAL if asked.trial else Purpose.RESTORE
+    purpose = Purpose.RESTORE
+    if asked.dry_run:
+        purpose = Purpose.DRY_RUN
+    elif asked.trial:
+        purpose = Purpose.REHEARSAL
     request = Request(asked.source, keys, wanted, asked.after_break_in, node_directory, asked.keep_one_time_codes)
     prepared = prepare(request, purpose, output, now_ms)
     if purpose is not Purpose.DRY_RUN:
@@ -48,18 +52,16 @@ def options_in(asked: RestoreArguments) -> Options:
 def build_incarnation(
     prepared: Prepared, plan: Plan, output: Output, now_ms: int
 ) -> tuple[Restoration, dict[str, Any]]:
-    """The new incarnation in memory, and the report for --json. Raises NodeError."""
+    """Build the new incarnation in memory, and the report for --json. Raises NodeError."""
     output.note("Preparing the new incarnation.")
     restoration = restore_in_memory(prepared.recovered, plan, os.urandom, now_ms)
     document = report.document_of(prepared.recovered, plan, restoration, now_ms, prepared.later.ends)
-    return restoration, document | {
-        "warnings": [*prepared.warnings, *check_result(prepared, plan, restoration)],
-        "dry_run": False,
-    }
+    warnings = [*prepared.warnings, *check_result(prepared, plan, restoration)]
+    return restoration, document | {"warnings": warnings, "dry_run": False}
 
 
 def check_result(prepared: Prepared, plan: Plan, restoration: Restoration) -> Iterator[str]:
-    """The warnings that depend on the new incarnation."""
+    """List the warnings that depend on the new incarnation."""
     if plan.kek.id in prepared.later.keys.retired:
         advice = "rotate the key as soon as the node runs"
         if not plan.options.failover:

@@ -19,12 +19,15 @@ ANSWER_S: Final = 15.0
 
 
 class TimedFiles(BackupFiles):
-    """Once a call has taken ANSWER_S, it and all later ones raise StorageFailed. A slow place is read to its end."""
+    """Backup files whose calls time out. A place that is only slow is read to its end.
+
+    Once a call has taken ANSWER_S, it and all later ones raise StorageFailed.
+    """
 
     has_stalled = False
 
     def timed(self, path: str, call: Callable[[], T]) -> T:
-        """A call to a share that hangs can't be interrupted, so it runs in a thread that may be left behind."""
+        """Run a call in a thread that may be left behind, since a call to a share that hangs can't be interrupted."""
         answer: Future[T] = Future()
 
         def work() -> None:
@@ -43,7 +46,8 @@ class TimedFiles(BackupFiles):
         raise make_folder_error(path, "read", OSError(errno.ETIMEDOUT, ""))
 
     def open(self, path: str, *, writable: bool = True) -> RealFile:
-        return _TimedFile(self, path, self.timed(path, partial(super().open, path, writable=writable)).fileno())
+        opened = self.timed(path, partial(super().open, path, writable=writable))
+        return _TimedFile(self, path, opened.fileno())
 
     def list(self, directory: str) -> list[str]:
         return self.timed(directory, partial(super().list, directory))

@@ -17,7 +17,7 @@ from datastore.folder_owner import mode_of
 
 
 def renamed_directories(directory: Path) -> list[Path]:
-    """What was renamed to `directory`.SUFFIX, as `watchword leave` does it, newest first."""
+    """List what was renamed to `directory`.SUFFIX, as `watchword leave` does it, newest first."""
     return sorted(directory.parent.glob(f"{glob.escape(directory.name)}.*"), reverse=True)
 
 
@@ -26,11 +26,11 @@ def carry_over(directory: Path, source: Path | None, restored: State) -> list[st
 
     Returns lines for the report. A trail that can't be copied never fails the restore.
     """
+    former_nodes = renamed_directories(directory)
+    if source and stat.S_ISDIR(mode_of(source / DIRECTORY, follow=False)):
+        former_nodes.insert(0, source)
     lines = []
-    for former in (
-        *([source] if source and stat.S_ISDIR(mode_of(source / DIRECTORY, follow=False)) else []),
-        *renamed_directories(directory),
-    ):
+    for former in former_nodes:
         try:
             for name, files in _trails(former, restored):
                 if not _has_trail(directory, name):
@@ -42,7 +42,7 @@ def carry_over(directory: Path, source: Path | None, restored: State) -> list[st
 
 
 def _has_trail(directory: Path, name: str) -> bool:
-    """An earlier restore may have kept an incarnation's trail under another number."""
+    """Whether the node has this trail. An earlier restore may have kept it under another number."""
     any_number = f"{KEPT_PREFIX}*-{glob.escape(name.rpartition('-')[2])}"
     return any(directory.glob(any_number if name.startswith(KEPT_PREFIX) else glob.escape(name)))
 
@@ -51,15 +51,20 @@ def _trails(former: Path, restored: State) -> Iterator[tuple[str, list[Path]]]:
     """Yield the name of the folder for each trail, and its files."""
     identity = restored.identity
     counters = {origin.from_incarnation: origin.from_counter for origin in origins_of(restored).values()}
-    for trail in filter(Path.is_dir, (former / DIRECTORY, *earlier_trails(former).values(), *imported_trails(former))):
+    trails = (former / DIRECTORY, *earlier_trails(former).values(), *imported_trails(former))
+    for trail in filter(Path.is_dir, trails):
         files = sorted(path for path in trail.iterdir() if number_of(path.name) is not None and path.is_file())
-        for first in files[:1]:
-            with open(first, "rb", opener=_private) as file:
-                begin = peek(file.readline(LINE_BYTES_MAX).rstrip(b"\n"))
-            if begin is not None and begin.cluster == identity.cluster_id and begin.incarnation.isalnum():
-                # An unknown incarnation began after the recovery point.
-                counter = counters.get(begin.incarnation, identity.incarnation_counter - 1)
-                yield kept_name(counter, begin.incarnation) if trail.parent == former else trail.parent.name, files
+        if not files:
+            continue
+        with open(files[0], "rb", opener=_private) as file:
+            first_line = peek(file.readline(LINE_BYTES_MAX).rstrip(b"\n"))
+        if first_line is None or first_line.cluster != identity.cluster_id or not first_line.incarnation.isalnum():
+            continue
+        # An unknown incarnation began after the recovery point.
+        counter = counters.get(first_line.incarnation, identity.incarnation_counter - 1)
+        is_nodes_own = trail.parent == former
+        name = kept_name(counter, first_line.incarnation) if is_nodes_own else trail.parent.name
+        yield name, files
 
 
 def _copy(files: list[Path], kept: Path) -> None:
@@ -80,5 +85,5 @@ def _copy(files: list[Path], kept: Path) -> None:
 
 
 def _private(path: str, flags: int) -> int:
-    """Root may be reading a folder of the service's user, so no link is followed."""
+    """Open a file without following a link, since root may be reading a folder of the service's user."""
     return os.open(path, flags | os.O_NOFOLLOW, 0o600)

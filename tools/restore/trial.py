@@ -43,7 +43,7 @@ NETWORKS_MAX: Final = 16  # they become one line of HAProxy's configuration
 
 
 def rehearse(session: Session, asked: RestoreArguments) -> int:
-    """Raises NodeError and DatastoreError as `restore` does."""
+    """Restore and start a confined copy of the site, and return the exit code. Raises what `restore` raises."""
     host = hosts.this_host()
     output = session.output
     networks = networks_in(asked.allowed)
@@ -91,7 +91,7 @@ def _plan_node(host: Host, asked: RestoreArguments) -> NewNode:
 
 
 def networks_in(allowed: Sequence[str]) -> tuple[str, ...]:
-    """The values of --allow, normalized. Raises InvalidArgument."""
+    """Return the values of --allow, normalized. Raises InvalidArgument."""
     try:
         networks = dict.fromkeys(parse_network(each, "--allow") for each in allowed)
     except ConfigurationError as error:
@@ -108,7 +108,7 @@ def networks_in(allowed: Sequence[str]) -> tuple[str, ...]:
 
 
 def _address_towards(text: str) -> str:
-    """This machine's IP address as a network sees it, or a placeholder if there is no route."""
+    """Return this machine's IP address as a network sees it, or a placeholder if there is no route."""
     network = ip_network(text)
     family = socket.AF_INET if network.version == 4 else socket.AF_INET6
     with suppress(OSError), socket.socket(family, socket.SOCK_DGRAM) as probe:
@@ -118,7 +118,7 @@ def _address_towards(text: str) -> str:
 
 
 async def _start(host: Host, name: str, began_s: float, output: Output) -> trial_record.Observed:
-    """Unlike a real restore, this leaves the backup folder alone."""
+    """Start the node and the services, and check their connections. This leaves the backup folder alone."""
     hand_over(host.node, host.node.parent)
     await starting.start_node(host, name)
     async with starting.client_of(host) as client:

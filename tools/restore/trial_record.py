@@ -17,13 +17,19 @@ from watchword.machines import web_certificates
 from watchword.v1.site_pb2 import ListMachinesResponse
 from watchword.version import __version__
 
-OK, FAILED, NOT_CHECKED = "ok", "failed", "not checked"  # as in `watchword site check`
+# The states of `watchword site check`.
+OK = "ok"
+FAILED = "failed"
+NOT_CHECKED = "not checked"
 _STATES: Final = (OK, FAILED, NOT_CHECKED)
 
 
 @dataclass(frozen=True, slots=True)
 class Observed:
-    """`seconds`: until the services had started. `connections`: the rows of `watchword site check`."""
+    """What the running rehearsal has shown.
+
+    The services took `seconds` to start. `connections` has the rows of `watchword site check`.
+    """
 
     seconds: float
     machines: ListMachinesResponse
@@ -37,7 +43,7 @@ class Observed:
 def record_of(
     trial: Trial, document: dict[str, Any], state: State, observed: Observed, failures: Sequence[str]
 ) -> dict[str, Any]:
-    """The record for --json. `document` is the restore's report, and `failures` are its preparation's."""
+    """Build the record for --json. `document` is the restore's report, and `failures` are its preparation's."""
     checks = [
         {"name": name, "state": outcome, "detail": detail}
         for name, outcome, detail in _checks(document, state, observed, failures)
@@ -61,7 +67,7 @@ def record_of(
 def _checks(
     document: dict[str, Any], state: State, observed: Observed, failures: Sequence[str]
 ) -> Iterator[tuple[str, str, str]]:
-    """The first three have succeeded, since the command would have ended otherwise."""
+    """List each check's name, state and detail. The first three have passed, or the command would have ended."""
     yield "recovery kit", OK, "its passphrase opens it, and it belongs to this cluster"
     yield "backup", OK, f"it is decrypted and verified up to entry {document['index']}"
     yield "node", OK, "it serves the restored data"
@@ -71,14 +77,16 @@ def _checks(
     if more := len(document["source"]["unrecognized"][LISTED_MAX:]):
         yield "unrecognized file", NOT_CHECKED, f"and {more:,} more"
     for service in services_of(observed.machines):
-        is_running = service["state"] == "running"
-        detail = "it is running" if is_running else service["problem"] or "it does not run; see `watchword status`"
-        yield f"service {service['service']}", OK if is_running else FAILED, detail
-    for kind, server, outcome, detail in dict.fromkeys(
-        (each["kind"], each["server"], each["state"], each["detail"]) for each in observed.connections
-    ):
+        if service["state"] == "running":
+            yield f"service {service['service']}", OK, "it is running"
+        else:
+            problem = service["problem"] or "it does not run; see `watchword status`"
+            yield f"service {service['service']}", FAILED, problem
+    connections = [(row["kind"], row["server"], row["state"], row["detail"]) for row in observed.connections]
+    for kind, server, outcome, detail in dict.fromkeys(connections):
         yield f"{kind} {server}".strip(), outcome, detail or "it accepts Watchword's account"
-    if left_out := [name for key in state.keys(NEEDS) if (name := key.decode()) not in IN_TRIAL]:
+    needed_services = [key.decode() for key in state.keys(NEEDS)]
+    if left_out := [name for name in needed_services if name not in IN_TRIAL]:
         yield "other services", NOT_CHECKED, f"a rehearsal does not run {', '.join(left_out)}"
     yield "user sign-in", NOT_CHECKED, "this needs a user's password and code"
 
@@ -90,7 +98,7 @@ def describe_result(record: dict[str, Any]) -> str:
 
 
 def lines_of(record: dict[str, Any], loss: str) -> Iterator[str]:
-    """`loss` says what was not recovered."""
+    """Format the record for people. `loss` says what was not recovered."""
     counts = record["counts"]
     age = duration(1000 * record["recovery_point_seconds"])
     yield "Record of the rehearsal:"
@@ -109,13 +117,14 @@ def lines_of(record: dict[str, Any], loss: str) -> Iterator[str]:
     for state, heading in zip(_STATES, ("Checked:", "Failed:", "Not checked:"), strict=True):
         if rows := [f"{check['name']}: {check['detail']}" for check in record["checks"] if check["state"] == state]:
             yield heading
-            yield from (line for row in rows for line in indented(row))
+            for row in rows:
+                yield from indented(row)
 
 
 def list_tasks(
     observed: Observed, document: dict[str, Any], address: str | None, *, in_container: bool = False
 ) -> Iterator[Task]:
-    """`address` is how the permitted computers reach this machine; None if there are none."""
+    """List what the operator does next. Permitted computers, if there are any, reach this machine at `address`."""
     signing_in = ["Sign in as a real user. Wrong passwords count in the real directory."]
     if document["totp_from"]:
         signing_in.append(f"Time-based tokens work at the rehearsal from {moment(document['totp_from'])} on.")

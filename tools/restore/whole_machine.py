@@ -80,7 +80,7 @@ class _Started:
 
 
 def restore_machine(session: Session, asked: RestoreArguments) -> int:
-    """Raises NodeError and DatastoreError as `restore` does."""
+    """Restore and start this machine's node and services, and return the exit code. Raises what `restore` raises."""
     host = hosts.this_host()
     output = session.output
     if asked.dry_run:
@@ -115,24 +115,25 @@ def _build_report(host: Host, asked: RestoreArguments, record: _Begun, started: 
     if asked.after_break_in:
         tasks.append(LAST_TASK)
     services = ", ".join(started.document["services"])
-    result = f"Restored: {document['name']} is running as the first node" + (f", with {services}." if services else ".")
+    result = f"Restored: {document['name']} is running as the first node"
+    result += f", with {services}." if services else "."
     facts = [*describe_data(document), describe_backups(document), *record.lines, *started.facts]
     return Report(result, facts, document["warnings"], tasks)
 
 
 def _command(asked: RestoreArguments) -> str:
-    """An interrupted restore is continued only with the same promise about the keys."""
+    """Return the name under which the restore is noted, so that it continues only with the same kind of keys."""
     return "restore --after-break-in" if asked.after_break_in else "restore"
 
 
 def _arguments(asked: RestoreArguments) -> dict[str, str]:
-    """All that shapes the restored node. A second run could not apply any other value."""
+    """Return all arguments that shape the restored node, as text. A second run could not apply other values."""
     given = asdict(replace(asked, although_running=False))
     return {name: ascii(os.path.abspath(value) if isinstance(value, Path) else value) for name, value in given.items()}
 
 
 def _continued(host: Host, asked: RestoreArguments, output: Output) -> _Begun:
-    """Raises FailedPrecondition unless the interrupted restore had the same arguments."""
+    """Load the record of the interrupted restore. Raises FailedPrecondition unless it had the same arguments."""
     how = "an unknown source and target"
     with suppress(OSError, ValueError, TypeError):
         record = _Begun(**json.loads(host.unfinished_details.read_bytes()))
@@ -201,12 +202,12 @@ def _restore(host: Host, asked: RestoreArguments, session: Session) -> _Begun:
     sealing.store(host, key_text(plan.kek).encode())
     steps.write_node(plan, restoration, output, now_ms)
     site_file = addresses.site_file_of(restoration.state)
-    write_details(
-        host.node, document, addresses.changes_for(site_file, str(plan.node.client), host.is_in_subnet), output
-    )
-    record.lines += (
-        [break_in.NO_TRAIL] if asked.after_break_in else carry_over(host.node, asked.source, restoration.state)
-    )
+    address_changes = addresses.changes_for(site_file, str(plan.node.client), host.is_in_subnet)
+    write_details(host.node, document, address_changes, output)
+    if asked.after_break_in:
+        record.lines.append(break_in.NO_TRAIL)
+    else:
+        record.lines += carry_over(host.node, asked.source, restoration.state)
     return record
 
 
@@ -215,9 +216,13 @@ async def _start(host: Host, asked: RestoreArguments, output: Output) -> _Starte
     node = load_configuration(host.config)
     await starting.start_node(host, node.options.name)
     async with starting.client_of(host) as client:
-        document, lines = await break_in.renew_kit(host, client) if asked.after_break_in else ({}, [])
+        document: dict[str, Any] = {}
+        lines: list[str] = []
+        if asked.after_break_in:
+            document, lines = await break_in.renew_kit(host, client)
         running = await starting.start_services(host, node.options.name, node.client.host, output)
-        address_changes = addresses.changes_for((await client.get_site()).file, str(node.client), host.is_in_subnet)
+        site = await client.get_site()
+        address_changes = addresses.changes_for(site.file, str(node.client), host.is_in_subnet)
         join = None if host.container else await starting.join_command(host, client)
     document |= {"address_changes": address_changes, "services": running, "join": join}
     if join is None:
