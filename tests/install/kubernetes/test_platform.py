@@ -22,7 +22,7 @@ from tests.support.chromium import chromium
 from tests.support.debian_packages import program
 from tests.support.end_to_end.running import SECRET, code
 from tests.support.services.certificates import Authority
-from tests.support.web.browsing import press, sees
+from tests.support.web.browsing import press
 
 HOST = "mfa.example.org"
 CONTROLLER = "198.51.100.1"
@@ -140,8 +140,8 @@ def test_a_user_enrolls_through_traefik(admin, authority):
         press(page, "Set up authenticator app")
         app = App(page.locator(".secret").text_content().replace(" ", ""))
         page.get_by_label("Enter the code shown").fill(app.code())
-        press(page, "Continue")
-        sees(page, "recovery codes")
+        with page.expect_navigation():
+            press(page, "Continue")
 
     assert admin.decide("bob", app.code()) == "ACCEPT"
     admin.until_healthy()

@@ -87,7 +87,7 @@ def test_an_overwritten_secret_is_reported_while_the_key_can_be_saved(admin):
     with admin.without_a_failed_sign_in():
         overwrite_key(admin)
         wait_for(lambda: SECRET_PROBLEM in admin.attempt("ww status --check").stdout, "the warning", 180, 3)
-        assert "/dev/shm/watchword/kek.key" in admin.attempt("ww status").stdout
+        assert "/dev/shm/watchword/kek.key" in admin.run("ww status 2>&1 || true")
         admin.follow("put-back")
         admin.refresh_secrets()
         admin.until_healthy()
