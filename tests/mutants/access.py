@@ -57,6 +57,6 @@ MUTANTS = tuple(
         ("held", machines.held_by, ".intersection(", ".union(", _HOLDS),
         ("turn", leases._check_machine, "name == TURN", "False", _TURN),
         ("old-node", ScopeCalls._scope, "if groups:", "if False:", _OLD_NODE),
-        ("withdrawn", revocations._machines, "elif there and", "elif False and", _FAILOVER),
+        ("withdrawn", revocations._machines, "elif old_machine and", "elif False and", _FAILOVER),
     )
 )

@@ -32,7 +32,7 @@ _ROWS = (
         ("copies", "what_was_stored_after_a_theft_of_the_key_can_be_left_out", "a later file was used"),
     ),
     (
-        ("offsite_take_a_replaced_file", TRUST, Fetching._download, "int(path.stat().st_mtime)", "each.stored_s"),
+        ("offsite_take_a_replaced_file", TRUST, Fetching._download, "int(path.stat().st_mtime)", "stored.stored_s"),
         ("copies", "a_file_that_is_replaced_during_the_restore_stops_it", _RAISES),
     ),
     (
