@@ -8,13 +8,29 @@ A node's own clock only decides when it asks for the lease. The time of that log
 decides whether a backup is due, and dates it.
 
 Backups never make the event loop wait for the disk, and a failed backup never stops the node.
+
+The schedule is always in one of five phases:
+
+| phase | ends when | next phase |
+|---|---|---|
+| `_Idle` | a backup seems due, is wanted by the archive, or must be repeated | `_AwaitingLease` |
+| `_AwaitingLease` | the log answers | `_AwaitingListing` if a backup is due or needed, otherwise `_Idle` |
+| `_AwaitingListing` | a new listing has found only this cluster's own files | `_Writing` |
+| | another node has written the backup that failed here | `_Idle` |
+| `_Writing` | the worker has finished or failed | `_Idle`, or `_FreeingSpace` if the disk is full |
+| `_FreeingSpace` | the worker has pruned | `_Idle` |
+
+For example, the leader's clock says that the hourly backup is due. It gets the lease, and the log's time agrees. It
+lists the directory again and writes, but the disk is full. So it prunes, and asks for the lease again after RETRY_S.
+This time the backup is needed: it is written even without the lease, but only the lease's holder may prune.
 """
 
 from __future__ import annotations
 
 import math
-from collections.abc import Callable
+from collections.abc import Callable, Collection, Sequence
 from dataclasses import dataclass
+from functools import partial
 from typing import Final, Protocol
 
 from structlog.typing import FilteringBoundLogger
@@ -29,7 +45,7 @@ from cluster.state.apply import Snapshot, State
 from cluster.state.core.store import SINGLE
 from cluster.state.members.backup_folders import folders_of, open_losses
 from cluster.state.members.origins import origins_of
-from cluster.state.members.records import BACKUP_REQUEST, BackupRequest
+from cluster.state.members.records import BACKUP_REQUEST, BackupRequest, Span
 from datastore.backups.retention import DatedBackup, KeepNumbers
 from datastore.backups.verification_record import Takeover
 from datastore.errors import DatastoreError
@@ -64,10 +80,10 @@ class StateSource(Protocol):
     def trusts_clock(self) -> bool: ...
 
     def freeze(self) -> Snapshot:
-        """The state as it is now."""
+        """Return a snapshot of the state as it is now."""
 
     def hold_lease(self, name: str, ttl_ms: int, answered: Callable[[int | None], None]) -> None:
-        """Takes or renews the lease. `answered` is called once, with the log's time if this node holds it."""
+        """Take or renew the lease. `answered` is called once, with the log's time if this node holds it."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -80,10 +96,110 @@ class Finished:
     not_pruned: DatastoreError | None = None
 
 
+@dataclass(frozen=True, slots=True)
+class _ClusterFacts:
+    """What pruning must know from the state, read in the event loop. The fields are those of `NodeFacts`."""
+
+    lineage: Collection[str]
+    loss_ms: int | None
+    recorded: Sequence[Span]
+
+
+@dataclass(frozen=True, slots=True)
+class _Idle:
+    """No backup is under way. After a failure, none begins before `not_before`."""
+
+    not_before: float = -math.inf
+
+
+@dataclass(frozen=True, slots=True)
+class _AwaitingLease:
+    """The lease was requested. `seen` is the latest listing, by which the answer is judged."""
+
+    seen: DirectoryContents
+
+
+@dataclass(frozen=True, slots=True)
+class _AwaitingListing:
+    """A backup waits for a listing that began at `due_at` or later. `leased_ms` is 0 if the lease was refused."""
+
+    due_at: float
+    leased_ms: int
+
+
+@dataclass(frozen=True, slots=True)
+class _Writing:
+    """The worker writes a backup, prunes and merges. `seen` is the listing from before that."""
+
+    seen: DirectoryContents
+    facts: _ClusterFacts
+
+
+@dataclass(frozen=True, slots=True)
+class _FreeingSpace:
+    """The worker prunes, because a backup has failed on a full disk. The backup is repeated at `retry_at`."""
+
+    retry_at: float
+
+
+_Phase = _Idle | _AwaitingLease | _AwaitingListing | _Writing | _FreeingSpace
+
+
+class _BackupLease:
+    """This node's requests for the lease, one at a time, and the right to prune that follows from the last answer.
+
+    It is no part of a phase, because a renewal may be answered after the work has ended.
+    """
+
+    def __init__(
+        self, source: StateSource, monotonic: Callable[[], float], is_own_since: Callable[[float], bool]
+    ) -> None:
+        self._source = source
+        self._monotonic = monotonic
+        self._is_own_since = is_own_since
+        self.asked_at = -math.inf
+        self.is_answer_pending = False
+        self._prunes_until = -math.inf
+
+    def allows_pruning(self) -> bool:
+        """Whether files may be deleted now. The worker thread calls this."""
+        return self._monotonic() < self._prunes_until
+
+    def request(self, now: float, on_lease: Callable[[int], None]) -> None:
+        """Ask for the lease. `on_lease` gets the log's time, or 0 if this node doesn't get the lease."""
+
+        def on_answer(leased_ms: int | None) -> None:
+            self._record_answer(may_prune=bool(leased_ms) and self._source.trusts_clock)
+            on_lease(leased_ms or 0)
+
+        self._ask(now, on_answer)
+
+    def renew_if_due(self, now: float) -> None:
+        """Keep the lease while the worker is busy. A foreign file that was found meanwhile ends the right to prune."""
+
+        def on_answer(leased_ms: int | None) -> None:
+            may_prune = bool(leased_ms) and self._source.trusts_clock and self._is_own_since(-math.inf)
+            self._record_answer(may_prune=may_prune)
+
+        if not self.is_answer_pending and now - self.asked_at >= RENEW_S:
+            self._ask(now, on_answer)
+
+    def _ask(self, now: float, on_answer: Callable[[int | None], None]) -> None:
+        self.asked_at = now
+        self.is_answer_pending = True
+        self._source.hold_lease(LEASE, LEASE_MS, on_answer)
+
+    def _record_answer(self, *, may_prune: bool) -> None:
+        self.is_answer_pending = False
+        # The lease began after the request, so counting from the request never overestimates it.
+        self._prunes_until = self.asked_at + LEASE_MS / 1000 if may_prune else -math.inf
+
+
 class BackupSchedule:
     """Schedules backups. Call `tick` a few times a second with the directory's contents, from the event loop only.
 
-    `is_own_since` is that of the archiver. `done` is called after each attempt, with the backup or None.
+    `work` is for the schedule alone. `is_own_since` is that of the archiver. `done` is called after each attempt, with
+    the backup or None.
     """
 
     def __init__(
@@ -109,17 +225,16 @@ class BackupSchedule:
         self._keep = keep
         self._monotonic = monotonic
         self._wall_ms = wall_ms
+        self._is_own_since = is_own_since
         self._done = done
         self._log = log
-        self._asked_at = self._not_before = self._not_due_before = self._prunes_until = -math.inf
-        self._leased_ms = 0
-        self._asking = False
-        self._is_own_since = is_own_since
-        self._due_at: float | None = None  # set while a backup waits for a new listing
-        self._seen: DirectoryContents | None = None
-        self._seen_at_failure: DirectoryContents | None = None  # None unless the last attempt has failed
-        self._begun_at = monotonic()
+        self._lease = _BackupLease(source, monotonic, is_own_since)
+        self._started_at = monotonic()
         self.written_count = 0
+        self._phase: _Phase = _Idle()
+        # These two outlast the phases of an attempt:
+        self._seen_at_failure: DirectoryContents | None = None  # set from a failure until any node writes a backup
+        self._not_due_before = -math.inf  # according to the log's time, whatever this node's clock says
 
     def age_s(self, seen: DirectoryContents) -> float | None:
         """The age of the newest verified backup; None if there is none."""
@@ -129,47 +244,22 @@ class BackupSchedule:
     def tick(self, seen: DirectoryContents | None, *, wanted: bool) -> None:
         """Start a backup if one is due. `wanted`: the archive needs one now, regardless of schedule and lease."""
         now = self._monotonic()
-        if self._work.busy:
+        if isinstance(self._phase, _Writing | _FreeingSpace):
             if self._work.hangs:
-                path = self._directory.path
-                self._problems.set(HANGING, not_responding(path))
-            self._hold_lease(now)
+                self._problems.set(HANGING, not_responding(self._directory.path))
+            self._lease.renew_if_due(now)
             return
         if seen is None:
             return
-        self._seen = seen
         self._check_overdue(seen)
-        if self._seen_at_failure is not None and seen.scheduled != self._seen_at_failure.scheduled:
-            self._seen_at_failure = self._due_at = None  # another node has written a backup
-            self._problems.clear(FAILING)
-        if now < self._not_before:
-            return
-        if self._due_at is not None:
-            if self._is_own_since(self._due_at):
-                self._begin()
-        elif wanted or self._seen_at_failure is not None:
-            self._hold_lease(now, is_needed=True)
-        elif now >= self._not_due_before and self._due_in_s(seen, self._estimated_ms()) <= 0:
-            self._hold_lease(now)
-
-    def _estimated_ms(self) -> int:
-        """The time, as far as this node can tell without a new entry."""
-        logged_ms = self._source.state.position.stamp_ms
-        return max(logged_ms, self._wall_ms()) if self._source.trusts_clock else logged_ms
-
-    def _due_in_s(self, seen: DirectoryContents, at_ms: int) -> float:
-        grace_s = 0.0 if self._source.leads else AFTER_THE_LEADER_S
-        if seen.scheduled is None:
-            return self._begun_at + grace_s - self._monotonic()
-        due_ms = seen.scheduled.created_ms + 1000 * self._every_s
-        if request := self._open_request():
-            due_ms = min(due_ms, request.at_ms)
-        return (due_ms - at_ms) / 1000 + grace_s
-
-    def _open_request(self) -> BackupRequest | None:
-        request = self._source.state.read(BACKUP_REQUEST, SINGLE)
-        newest = self._seen and self._seen.newest
-        return request if request and newest and newest.index < request.index else None
+        self._drop_retry_if_superseded(seen)
+        match self._phase:
+            case _Idle(not_before) if now >= not_before:
+                self._request_lease_if_due(seen, now, is_needed=wanted or self._seen_at_failure is not None)
+            case _AwaitingLease():
+                self._phase = _AwaitingLease(seen)
+            case _AwaitingListing(due_at, leased_ms) if self._is_own_since(due_at):
+                self._begin_writing(seen, leased_ms)
 
     def _check_overdue(self, seen: DirectoryContents) -> None:
         age_s = self.age_s(seen)
@@ -183,76 +273,114 @@ class BackupSchedule:
         else:
             self._problems.clear(OVERDUE)
 
-    def _hold_lease(self, now: float, *, is_needed: bool = False) -> None:
-        """Take the lease for a backup, or renew it. One that `is_needed` is written even if that fails."""
-        if self._asking or (not is_needed and now - self._asked_at < (RENEW_S if self._work.busy else ASK_AGAIN_S)):
+    def _drop_retry_if_superseded(self, seen: DirectoryContents) -> None:
+        """Stop repeating a failed backup if another node has written one since."""
+        if self._seen_at_failure is None or seen.scheduled == self._seen_at_failure.scheduled:
             return
-        self._asked_at, self._asking, is_renewal = now, True, self._work.busy
-
-        def answered(leased_ms: int | None) -> None:
-            self._asking, self._leased_ms = False, leased_ms or 0
-            may_prune = leased_ms and self._source.trusts_clock and (not is_renewal or self._is_own_since(-math.inf))
-            self._prunes_until = now + LEASE_MS / 1000 if may_prune else -math.inf
-            if is_needed:
-                self._due_at = self._monotonic()
-            elif leased_ms and self._seen and not is_renewal:
-                if (due_in_s := self._due_in_s(self._seen, leased_ms)) <= 0:
-                    self._due_at = self._monotonic()
-                self._not_due_before = now + min(due_in_s, ASK_AGAIN_S_MAX)
-
-        self._source.hold_lease(LEASE, LEASE_MS, answered)
-
-    def _begin(self) -> None:
-        snapshot = self._source.freeze()
-        self._due_at = None
-        self._log.info("backup_begun", index=snapshot.position.index)
-        state = self._source.state
-        directory = self._directory
-        leased_ms = self._leased_ms
-        takeovers = [Takeover(each.from_counter, counter, each.at_ms) for counter, each in origins_of(state).items()]
-        is_requested = self._open_request() is not None
-        recorded = folders_of(state).get(directory.member_id)
-        losses = (each for key, each in open_losses(state).items() if each.is_shared or key == directory.member_id)
-        loss_ms = max((each.lost_ms for each in losses), default=None)
-        lineage = list_lineage(state)
-        newest = self._seen.newest if self._seen else None
-
-        def prune(backup: DatedBackup) -> Pruned:
-            facts = NodeFacts(backup, lineage, loss_ms, recorded.spans if recorded else ())
-            return directory.prune(self._keep, facts, lambda: self._monotonic() < self._prunes_until)
-
-        def write() -> Finished:
-            """Runs in the worker thread."""
-            backup = directory.write_backup(snapshot, leased_ms, takeovers, is_requested=is_requested)
-            pruned = Pruned(0, 0)
-            try:
-                pruned = prune(backup)
-                return Finished(backup, pruned, directory.merge(), pruned.held_up)
-            except DatastoreError as error:
-                return Finished(backup, pruned, Merged(0), error)
-
-        def failed(error: Exception) -> None:
-            self._failed(error)
-            if newest is not None and is_disk_full(error):
-                self._work.begin(lambda: prune(newest), self._pruned_when_full, self._report_pruning)
-
-        self._work.begin(write, self._finished, failed)
-
-    def _pruned_when_full(self, pruned: Pruned) -> None:
-        if pruned.backups or pruned.archives:
-            self._log.info("backups_pruned", backups_removed=pruned.backups, archives_removed=pruned.archives)
-        self._report_pruning(pruned.held_up)
-
-    def _report_pruning(self, error: Exception | None) -> None:
-        self._problems.clear(HANGING)
-        if error is not None:
-            self._problems.set(NOT_PRUNED, f"old backups can't be removed: {describe(error)}", defect(error))
-        else:
-            self._problems.clear(NOT_PRUNED)
-
-    def _finished(self, finished: Finished) -> None:
-        self._problems.clear(FAILING)
         self._seen_at_failure = None
+        self._problems.clear(FAILING)
+        if isinstance(self._phase, _AwaitingListing):
+            self._phase = _Idle()
+
+    # Deciding whether a backup is due
+
+    def _request_lease_if_due(self, seen: DirectoryContents, now: float, *, is_needed: bool) -> None:
+        """Ask for the lease if a backup seems due. One that `is_needed` is written whatever the answer is."""
+        if not (is_needed or self._seems_due(seen, now)) or self._lease.is_answer_pending:
+            return
+        self._phase = _AwaitingLease(seen)  # first, because the answer may come at once
+        self._lease.request(now, self._on_lease_for_needed_backup if is_needed else self._on_lease_for_due_backup)
+
+    def _seems_due(self, seen: DirectoryContents, now: float) -> bool:
+        """Whether this node's own idea of the time justifies another log entry to find out."""
+        if now < self._not_due_before or self._due_in_s(seen, self._estimate_time_ms()) > 0:
+            return False
+        return now - self._lease.asked_at >= ASK_AGAIN_S
+
+    def _estimate_time_ms(self) -> int:
+        """The time, as far as this node can tell without a new entry."""
+        logged_ms = self._source.state.position.stamp_ms
+        return max(logged_ms, self._wall_ms()) if self._source.trusts_clock else logged_ms
+
+    def _due_in_s(self, seen: DirectoryContents, at_ms: int) -> float:
+        """The seconds from `at_ms` until this node should write a backup; 0 or less if it is due."""
+        grace_s = 0.0 if self._source.leads else AFTER_THE_LEADER_S
+        if seen.scheduled is None:
+            return self._started_at + grace_s - self._monotonic()
+        due_ms = seen.scheduled.created_ms + 1000 * self._every_s
+        if request := self._find_open_request(seen):
+            due_ms = min(due_ms, request.at_ms)
+        return (due_ms - at_ms) / 1000 + grace_s
+
+    def _find_open_request(self, seen: DirectoryContents) -> BackupRequest | None:
+        """The cluster's request for a backup, if the newest backup is from before it."""
+        request = self._source.state.read(BACKUP_REQUEST, SINGLE)
+        if request is None or seen.newest is None:
+            return None
+        return request if seen.newest.index < request.index else None
+
+    def _on_lease_for_needed_backup(self, leased_ms: int) -> None:
+        self._phase = _AwaitingListing(self._monotonic(), leased_ms)
+
+    def _on_lease_for_due_backup(self, leased_ms: int) -> None:
+        """Go on only if this node has the lease, and the log's time confirms that a backup is due."""
+        assert isinstance(self._phase, _AwaitingLease), "only the answer ends that phase"
+        if not leased_ms:
+            self._phase = _Idle()
+            return
+        due_in_s = self._due_in_s(self._phase.seen, leased_ms)
+        self._not_due_before = self._lease.asked_at + min(due_in_s, ASK_AGAIN_S_MAX)
+        self._phase = _AwaitingListing(self._monotonic(), leased_ms) if due_in_s <= 0 else _Idle()
+
+    # Writing and pruning
+
+    def _begin_writing(self, seen: DirectoryContents, leased_ms: int) -> None:
+        snapshot = self._source.freeze()
+        self._log.info("backup_begun", index=snapshot.position.index)
+        origins = origins_of(self._source.state)
+        takeovers = [Takeover(origin.from_counter, counter, origin.at_ms) for counter, origin in origins.items()]
+        is_requested = self._find_open_request(seen) is not None
+        facts = self._read_cluster_facts()
+        self._phase = _Writing(seen, facts)
+        write = partial(self._write_and_prune, snapshot, leased_ms, takeovers, facts, is_requested=is_requested)
+        self._work.begin(write, self._on_written, self._on_write_failure)
+
+    def _read_cluster_facts(self) -> _ClusterFacts:
+        state = self._source.state
+        own_id = self._directory.member_id
+        losses = [loss for member_id, loss in open_losses(state).items() if loss.is_shared or member_id == own_id]
+        loss_ms = max((loss.lost_ms for loss in losses), default=None)
+        recorded = folders_of(state).get(own_id)
+        return _ClusterFacts(list_lineage(state), loss_ms, recorded.spans if recorded else ())
+
+    def _write_and_prune(
+        self,
+        snapshot: Snapshot,
+        leased_ms: int,
+        takeovers: Sequence[Takeover],
+        facts: _ClusterFacts,
+        *,
+        is_requested: bool,
+    ) -> Finished:
+        """Write the backup, then prune and merge, in the worker thread. The backup counts even if the rest fails."""
+        backup = self._directory.write_backup(snapshot, leased_ms, takeovers, is_requested=is_requested)
+        pruned = Pruned(0, 0)
+        try:
+            pruned = self._prune(backup, facts)
+            merged = self._directory.merge()
+        except DatastoreError as error:
+            return Finished(backup, pruned, Merged(0), error)
+        return Finished(backup, pruned, merged, pruned.held_up)
+
+    def _prune(self, newest: DatedBackup, facts: _ClusterFacts) -> Pruned:
+        """Apply the retention, in the worker thread."""
+        node_facts = NodeFacts(newest, facts.lineage, facts.loss_ms, facts.recorded)
+        return self._directory.prune(self._keep, node_facts, self._lease.allows_pruning)
+
+    def _on_written(self, finished: Finished) -> None:
+        self._phase = _Idle()
+        self._seen_at_failure = None
+        self._problems.clear(FAILING)
         self.written_count += 1
         self._log.info(
             "backup_written",
@@ -270,9 +398,34 @@ class BackupSchedule:
         self._report_pruning(finished.not_pruned)
         self._done(finished.backup)
 
-    def _failed(self, error: Exception) -> None:
+    def _on_write_failure(self, error: Exception) -> None:
+        """Report the failure and plan the next attempt. On a full disk, prune first, to make room for it."""
+        writing = self._phase
+        assert isinstance(writing, _Writing), "only the worker's result ends that phase"
         self._problems.clear(HANGING)
         self._problems.set(FAILING, f"the scheduled backup can't be written: {describe(error)}", defect(error))
-        self._not_before = self._monotonic() + RETRY_S
-        self._seen_at_failure = self._seen
+        retry_at = self._monotonic() + RETRY_S
+        self._phase = _Idle(retry_at)
+        self._seen_at_failure = writing.seen
         self._done(None)
+        if writing.seen.newest is not None and is_disk_full(error):
+            self._phase = _FreeingSpace(retry_at)
+            prune = partial(self._prune, writing.seen.newest, writing.facts)
+            self._work.begin(prune, self._on_space_freed, self._end_freeing_space)
+
+    def _on_space_freed(self, pruned: Pruned) -> None:
+        if pruned.backups or pruned.archives:
+            self._log.info("backups_pruned", backups_removed=pruned.backups, archives_removed=pruned.archives)
+        self._end_freeing_space(pruned.held_up)
+
+    def _end_freeing_space(self, error: Exception | None) -> None:
+        assert isinstance(self._phase, _FreeingSpace), "only the worker's result ends that phase"
+        self._phase = _Idle(self._phase.retry_at)
+        self._report_pruning(error)
+
+    def _report_pruning(self, error: Exception | None) -> None:
+        self._problems.clear(HANGING)
+        if error is not None:
+            self._problems.set(NOT_PRUNED, f"old backups can't be removed: {describe(error)}", defect(error))
+        else:
+            self._problems.clear(NOT_PRUNED)
