@@ -123,10 +123,12 @@ def write_state(
     on_progress: OnProgress = no_progress,
 ) -> None:
     """Write a member's first data file, and the journal that follows it. Both are durable on return."""
-    at = state.position
+    position = state.position
     path = str(directory / DATA_FILE)
     write_snapshot(files, path, identity, keys, random, state.snapshot(), now_ms, on_progress=on_progress)
-    Journal.create(files, journal_directory(directory), identity, member_id, keys, random, at.index, at.term).close()
+    Journal.create(
+        files, journal_directory(directory), identity, member_id, keys, random, position.index, position.term
+    ).close()
     files.sync_directory(str(directory))
 
 
@@ -164,8 +166,8 @@ def _quoted(text: str) -> str:
     return f'"{text}"'
 
 
-def rename_into_place(files: Files, made: Path, directory: Path) -> None:
+def rename_into_place(files: Files, temporary: Path, directory: Path) -> None:
     """Give a complete directory its final name, as the last step."""
-    files.sync_directory(str(made))
-    files.replace(str(made), str(directory))
+    files.sync_directory(str(temporary))
+    files.replace(str(temporary), str(directory))
     files.sync_directory(os.path.dirname(directory))

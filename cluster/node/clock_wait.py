@@ -82,7 +82,7 @@ def wait_for_clock(
     except UNREADABLE:
         return  # the next check says what is wrong with the certificate
 
-    def reason() -> Wait | None:
+    def find_reason_to_wait() -> Wait | None:
         # Only a service starts with the boot: a demo or a drill doesn't wait.
         uptime_s = time_service.uptime_s() if manager.is_present else None
         waiting = for_time_service(uptime_s, time_service.time_service, is_confirmed)
@@ -95,7 +95,7 @@ def wait_for_clock(
     stops: list[int] = []
     handlers = {number: signal.signal(number, lambda received, _: stops.append(received)) for number in STOPS}
     logged = ""
-    while not stops and (wait := reason()):
+    while not stops and (wait := find_reason_to_wait()):
         if wait.cause != logged:
             log.warning("waiting_for_clock", reason=wait.text)
             say(wait.text)

@@ -72,8 +72,8 @@ class Check:
 
 def exit_code(checks: list[Check]) -> int:
     """0: all checks passed; 1: a check has a warning; 2: the node would not start, or not serve."""
-    worst = {check.verdict for check in checks}
-    return 2 if Verdict.FAIL in worst else 1 if Verdict.WARN in worst else 0
+    verdicts = {check.verdict for check in checks}
+    return 2 if Verdict.FAIL in verdicts else 1 if Verdict.WARN in verdicts else 0
 
 
 def check_files(
@@ -85,13 +85,13 @@ def check_files(
     except NodeError as error:
         return None, [Check("configuration", Verdict.FAIL, str(error))]
     lookups.load(configuration.directory)
-    reader, keys = _check_keys(configuration, files, environment)
-    keys += _check_copies(configuration, files, environment, now_ms)
+    reader, key_checks = _check_keys(configuration, files, environment)
+    key_checks += _check_copies(configuration, files, environment, now_ms)
     cluster_id = reader.identity.cluster_id if reader else None
     checks = [
         Check("configuration", Verdict.OK, f"{configuration.options.name}, {configuration.directory}"),
         _check_permissions(configuration, files),
-        *keys,
+        *key_checks,
         *_check_certificates(configuration, cluster_id, now_ms, _keks(configuration, files, environment)),
         *_check_addresses(configuration, files, _keks(configuration, files, environment)),
     ]
@@ -177,11 +177,11 @@ def _check_copies(
     configuration: LoadedConfiguration, files: Files, environment: Mapping[str, str], now_ms: int
 ) -> list[Check]:
     """Read all data of a stopped node. If it is damaged, list the good copies and the recovery options."""
-    begun = interrupted(configuration.directory, configuration.path)
-    if not begun and (advice := older_copy(configuration)) is not None:
+    unfinished_recovery = interrupted(configuration.directory, configuration.path)
+    if not unfinished_recovery and (advice := older_copy(configuration)) is not None:
         return [Check("older copy", Verdict.FAIL, advice)]
     try:
-        if not begun and (advice := fence_advice(configuration.directory)) is not None:
+        if not unfinished_recovery and (advice := fence_advice(configuration.directory)) is not None:
             return [Check("fence", Verdict.FAIL, advice)]
     except NodeError as error:
         return [Check("fence", Verdict.FAIL, str(error))]
@@ -193,14 +193,16 @@ def _check_copies(
     except DatastoreError:
         return []  # an earlier check has reported it
     good = ", ".join(f"{copy.path} (entry {copy.index})" for copy in examined.copies) or "none"
-    if examined.is_good and not begun:
+    if examined.is_good and not unfinished_recovery:
         return [Check("last known good", Verdict.OK, f"{good}; the journal continues from there")]
-    options = begun or recovery_options(examined, configuration.path, now_ms, is_service=configuration.is_service)
+    options = unfinished_recovery or recovery_options(
+        examined, configuration.path, now_ms, is_service=configuration.is_service
+    )
     damage = [Check("damage", Verdict.FAIL, each) for each in examined.problems]
     return [
         *damage,
         Check("last known good", Verdict.WARN, good),
-        *(Check("way back", Verdict.WARN, w) for w in options),
+        *(Check("way back", Verdict.WARN, option) for option in options),
     ]
 
 
@@ -282,17 +284,17 @@ def _check_addresses(
     configuration: LoadedConfiguration, files: Files, keks: tuple[KeyEncryptionKey, ...]
 ) -> Iterator[Check]:
     """Report configured addresses that differ from those in the cluster's membership or in the certificate."""
-    own = None
+    member = None
     is_alone = False
     # Other checks report files that can't be read.
     with contextlib.suppress(DatastoreError, OSError, msgspec.DecodeError, *UNREADABLE):
         identity = identity_of(configuration.certificate_file.read_bytes())
         if identity is not None and keks:
             keys = KeyRing(keks[0], new_data_key(os.urandom), held=keks[1:])
-            own = _members(files, configuration.directory, keys).get(identity.name)
-            if changed_address(configuration, own) and not holder_of(configuration.directory):
+            member = _members(files, configuration.directory, keys).get(identity.name)
+            if changed_address(configuration, member) and not holder_of(configuration.directory):
                 is_alone = examine(files, configuration.directory, keys).is_alone
-    if (advice := changed_address(configuration, own, is_alone=is_alone)) is not None:
+    if (advice := changed_address(configuration, member, is_alone=is_alone)) is not None:
         yield Check("address", Verdict.WARN, advice)
 
 

@@ -32,8 +32,8 @@ ASIDE = ".damaged-"
 
 def aside_suffix(wall_ms: int) -> str:
     """Return a suffix such as `.damaged-20261125T022750.123Z`. The node never reads files with such a suffix."""
-    at = datetime.fromtimestamp(wall_ms // 1000, UTC)
-    return f"{ASIDE}{at:%Y%m%dT%H%M%S}.{wall_ms % 1000:03d}Z"
+    moment = datetime.fromtimestamp(wall_ms // 1000, UTC)
+    return f"{ASIDE}{moment:%Y%m%dT%H%M%S}.{wall_ms % 1000:03d}Z"
 
 
 def journal_directory(directory: Path) -> str:

@@ -60,8 +60,8 @@ def fence_for(notice: Notice, state: State, member_id: str, lifted: Collection[s
     """The fence that an authenticated notice puts on the member with this state; None if it goes on serving."""
     failover = state.read(FAILOVER, SINGLE)
     identity = state.identity
-    own = Standing(identity.incarnation_counter, failover.at_ms if failover else 0, identity.incarnation_id)
-    if not fences(notice, own, lifted):
+    standing = Standing(identity.incarnation_counter, failover.at_ms if failover else 0, identity.incarnation_id)
+    if not fences(notice, standing, lifted):
         return None
     return Fence(notice, tuple(each.peer_address for key, each in members_of(state).items() if key != member_id))
 

@@ -53,8 +53,8 @@ async def announce(
 async def _send(frame: bytes, address: str, tls: ssl.SSLContext) -> None:
     with contextlib.suppress(OSError, ValueError):
         host, port = parse_address(address)
-        found = await lookups.resolve(host, ATTEMPT_S)
-        await asyncio.gather(*(_send_to(frame, host, each, port, tls) for each in found))
+        ip_addresses = await lookups.resolve(host, ATTEMPT_S)
+        await asyncio.gather(*(_send_to(frame, host, each, port, tls) for each in ip_addresses))
 
 
 async def _send_to(frame: bytes, host: str, ip_address: str, port: int, tls: ssl.SSLContext) -> None:

@@ -29,12 +29,12 @@ class Histogram:
 
     def buckets(self) -> list[tuple[str, float]]:
         """In the form of Prometheus: each upper bound, up to +Inf, with the number of values that do not exceed it."""
-        found = []
+        buckets = []
         below = 0
         for bound, count in zip((*map(str, self.bounds), "+Inf"), self.counts, strict=True):
             below += count
-            found.append((bound, float(below)))
-        return found
+            buckets.append((bound, float(below)))
+        return buckets
 
 
 class Measures:

@@ -415,8 +415,8 @@ class Node:
 
     def _needed_hosts(self) -> set[str]:
         """The hosts that this node listens on, or connects to."""
-        own = {each.host for each in self._configuration.ports.values()} - {ALL_ADDRESSES}
-        return own | self._consensus.links.hosts
+        listening = {each.host for each in self._configuration.ports.values()} - {ALL_ADDRESSES}
+        return listening | self._consensus.links.hosts
 
     def _known_hosts(self) -> set[str]:
         """The needed hosts, the nodes that this one fences, and those that commands on this machine connect to."""

@@ -78,15 +78,15 @@ def run_in(worker: Offload, work: Callable[[], T]) -> asyncio.Future[T]:
     """Submits `work` to the worker thread at once. The future has its result, or its error."""
     done: asyncio.Future[T] = asyncio.get_running_loop().create_future()
 
-    def then(result: T) -> None:
+    def on_result(result: T) -> None:
         if not done.done():
             done.set_result(result)
 
-    def failed(error: Exception) -> None:
+    def on_failure(error: Exception) -> None:
         if not done.done():
             done.set_exception(error)
 
-    worker(work, then, failed)
+    worker(work, on_result, on_failure)
     return done
 
 
@@ -118,12 +118,12 @@ class SingleTaskWorker:
         assert self._since is None, "one task at a time"
         self._since = self._monotonic()
 
-        def ended(outcome: T) -> None:
+        def on_result(outcome: T) -> None:
             self._since = None
             then(outcome)
 
-        def broke(error: Exception) -> None:
+        def on_failure(error: Exception) -> None:
             self._since = None
             failed(error)
 
-        self._worker(work, ended, broke)
+        self._worker(work, on_result, on_failure)

@@ -72,8 +72,8 @@ class Patience:
         self._left_over = directory and read_progress(directory)  # by a node that was killed
 
     def has_run_out(self) -> bool:
-        if self._directory and (found := read_progress(self._directory)) and found != self._left_over:
-            step, done = found
+        if self._directory and (progress := read_progress(self._directory)) and progress != self._left_over:
+            step, done = progress
             if done > self._reached.get(step, -1):
                 self._reached[step], self._moved_s = done, self._monotonic()
         return self._monotonic() - self._moved_s >= self._limit_s

@@ -76,6 +76,6 @@ def _reached(files: Files, directory: Path, identity: Identity) -> int | None:
         return index if named == identity else None
     last = max(filter(None, map(number_of, files.list(str(directory / EVENTS)))), default=0)
     with closing(files.open(str(directory / EVENTS / file_name(last)), writable=False)) as file:
-        found = scan(file.read_at)
-    is_own = found.begin is not None and found.begin.incarnation == identity.incarnation_id
-    return found.place.entry if is_own and not found.problem else None
+        scanned = scan(file.read_at)
+    is_own = scanned.begin is not None and scanned.begin.incarnation == identity.incarnation_id
+    return scanned.place.entry if is_own and not scanned.problem else None

@@ -47,12 +47,12 @@ def time_service() -> TimeService:
     if not (TIMEDATECTL.exists() and SYSTEM_BUS.exists()):
         return TimeService.NONE
     try:
-        shown = subprocess.run(  # noqa: S603 - a fixed command
+        timedatectl = subprocess.run(  # noqa: S603 - a fixed command
             [TIMEDATECTL, "show"], capture_output=True, env={}, timeout=SYSTEM_S, check=True
         )
     except (OSError, subprocess.SubprocessError):
         return TimeService.UNKNOWN
-    lines = shown.stdout.splitlines()
+    lines = timedatectl.stdout.splitlines()
     if b"NTP=yes" not in lines:
         return TimeService.NONE
     return TimeService.SYNCHRONIZED if b"NTPSynchronized=yes" in lines else TimeService.NOT_SYNCHRONIZED

@@ -56,9 +56,9 @@ class ClusterViews:
         self.offsite: Callable[[], OffsiteCopy | None] = lambda: None
         self.peer_problems = PeerProblems(consensus)
         self.presented = PresentedCertificates(consensus.clock.wall_ms)
-        own = consensus.opened.identity
+        identity = consensus.opened.identity
         self.refusing = RefusingClients(
-            Incarnation(own.incarnation_counter, own.incarnation_id), consensus.clock.monotonic
+            Incarnation(identity.incarnation_counter, identity.incarnation_id), consensus.clock.monotonic
         )
         self.serving = False
         self.takes_calls = False  # what the health checks answer: it serves, or did so until an election began
@@ -96,11 +96,13 @@ class ClusterViews:
             for peer in status.peers
             if (member := members.get(peer.member_id)) is not None
         ]
-        for each in peers:
-            each.problems.extend(map(_problem, self.peer_problems.of(each.member_id)))
-        own = self._build_own_status(status, members.get(status.member_id, self._unlisted), status.member_id in voters)
-        for each in (own, *peers):
-            each.location = locations.record_of(consensus.state, each.id).name
+        for peer_status in peers:
+            peer_status.problems.extend(map(_problem, self.peer_problems.of(peer_status.member_id)))
+        own_status = self._build_own_status(
+            status, members.get(status.member_id, self._unlisted), status.member_id in voters
+        )
+        for node_status in (own_status, *peers):
+            node_status.location = locations.record_of(consensus.state, node_status.id).name
         return cluster_pb2.GetStatusResponse(
             cluster_id=identity.cluster_id,
             incarnation=cluster_pb2.Incarnation(counter=identity.incarnation_counter, id=identity.incarnation_id),
@@ -108,7 +110,7 @@ class ClusterViews:
             failure_tolerance=failure_tolerance(status, voters),
             leader=leader.name if leader else "",
             leader_member_id=(leader and status.leader) or "",
-            node=own,
+            node=own_status,
             peers=sorted(peers, key=lambda peer: peer.id),
             locations=_locations(consensus.state, status),
             preferred_location=locations.preferred(consensus.state),
@@ -190,34 +192,34 @@ def _archive(
 ) -> cluster_pb2.ArchiveStatus | None:
     if archiving is None:
         return None
-    now = archiving.status()
-    offsite = None if now.is_stopped else offsite
+    status = archiving.status()
+    offsite = None if status.is_stopped else offsite
     # A share that is full still has its files.
-    kept_in = Folder.SHARED if now.was_shared and now.restorable and now.restorable.periods else now.folder
+    kept_in = Folder.SHARED if status.was_shared and status.restorable and status.restorable.periods else status.folder
     request = state.read(BACKUP_REQUEST, SINGLE) or BackupRequest(0, 0)
     return cluster_pb2.ArchiveStatus(
-        archived_index=now.archived_index,
-        lag_ms=_milliseconds(now.archive_lag_s),
-        backup_index=now.backup_index,
-        backup_age_ms=_milliseconds(now.backup_age_s),
-        recovery_point_ms=_milliseconds(now.recovery_point_s),
-        surviving_recovery_point_ms=surviving_point_ms(kept_in, _milliseconds(now.recovery_point_s), offsite),
-        folder=now.folder,
-        idle=now.is_idle,
+        archived_index=status.archived_index,
+        lag_ms=_milliseconds(status.archive_lag_s),
+        backup_index=status.backup_index,
+        backup_age_ms=_milliseconds(status.backup_age_s),
+        recovery_point_ms=_milliseconds(status.recovery_point_s),
+        surviving_recovery_point_ms=surviving_point_ms(kept_in, _milliseconds(status.recovery_point_s), offsite),
+        folder=status.folder,
+        idle=status.is_idle,
         schedule_ms=1000 * archiving.options.schedule_s,
         running_ms=_milliseconds(running_s),
         requested_ms=request.at_ms,
         requested_index=request.index,
-        restorable=None if now.restorable is None else _restorable(now.restorable),
+        restorable=None if status.restorable is None else _restorable(status.restorable),
     )
 
 
-def _restorable(found: Restorable) -> cluster_pb2.RestorablePeriod:
+def _restorable(restorable: Restorable) -> cluster_pb2.RestorablePeriod:
     return cluster_pb2.RestorablePeriod(
-        directory=found.directory,
-        parts=(cluster_pb2.RestorablePeriod.Part(from_ms=first, until_ms=last) for first, last in found.periods),
-        earlier_kit_before_ms=found.earlier_kit_before_ms,
-        backups_ms=found.backups_ms,
+        directory=restorable.directory,
+        parts=(cluster_pb2.RestorablePeriod.Part(from_ms=first, until_ms=last) for first, last in restorable.periods),
+        earlier_kit_before_ms=restorable.earlier_kit_before_ms,
+        backups_ms=restorable.backups_ms,
     )
 
 

@@ -197,12 +197,14 @@ class Archiver:
             entries = self._applied.applied_after(self._applied.base_index)
             own_ms = self._applied.state.position.stamp_ms
 
-            def found(common_ms: int | None) -> None:
+            def on_common_stamp(common_ms: int | None) -> None:
                 self._parted_ms = common_ms or min(own_ms, foreign.stamp_ms or own_ms)
                 self._log.error(AHEAD, reason=explained(self._directory.path, foreign.index))
 
             self._work.begin(
-                lambda: self._directory.last_common_stamp(entries, self._pause), found, lambda _: found(None)
+                lambda: self._directory.last_common_stamp(entries, self._pause),
+                on_common_stamp,
+                lambda _: on_common_stamp(None),
             )
         elif self._applied.state.identity.command_version < RecordForeignEntry.SINCE:
             self._problems.set(AHEAD, explained(self._directory.path, foreign.index))

@@ -79,7 +79,9 @@ class NodeLog:
         self.update_recipients()
 
     def update_recipients(self) -> None:
-        self.recipients = tuple(self._configured[it] for it in permitted_recipients(self.state, [*self._configured]))
+        self.recipients = tuple(
+            self._configured[word] for word in permitted_recipients(self.state, [*self._configured])
+        )
 
     @property
     def leads(self) -> bool:
@@ -119,32 +121,32 @@ class NodeLog:
         return None
 
     def point_from(self, index: int) -> Point:
-        at = self.state.position
+        position = self.state.position
         journal = self._consensus.journal
         index = max(index, journal.base_index + 1)
-        if index >= at.index:
-            return Point(at.index, at.term, at.stamp_ms, at.running_digest)
+        if index >= position.index:
+            return Point(position.index, position.term, position.stamp_ms, position.running_digest)
         # The entry before it has the stamp of a leader's first entry.
         point = points_of(journal.between(max(index - 2, journal.base_index), index))[-1]
         return replace(point, digest=self._consensus.replica.digest_at(index))
 
     def propose(self, command: Command, applied: Callable[[], None]) -> None:
-        def settled(outcome: Result | Unavailable) -> None:
+        def on_outcome(outcome: Result | Unavailable) -> None:
             if isinstance(outcome, Result) and outcome.code is Code.OK:
                 applied()
 
-        self._consensus.own_proposals.submit(command, f"archive-{command.KIND}", settled)
+        self._consensus.own_proposals.submit(command, f"archive-{command.KIND}", on_outcome)
 
     def freeze(self) -> Snapshot:
         self.update_recipients()
         return self._consensus.state.snapshot()
 
     def hold_lease(self, name: str, ttl_ms: int, answered: Callable[[int | None], None]) -> None:
-        def settled(outcome: Result | Unavailable) -> None:
+        def on_outcome(outcome: Result | Unavailable) -> None:
             is_held = isinstance(outcome, Result) and outcome.code is Code.OK
             answered(self.state.position.stamp_ms if is_held else None)
 
-        if not self._consensus.own_proposals.submit(HoldNodeLease(name, ttl_ms), f"hold-{name}", settled):
+        if not self._consensus.own_proposals.submit(HoldNodeLease(name, ttl_ms), f"hold-{name}", on_outcome):
             answered(None)
 
 
@@ -271,13 +273,15 @@ class AutomaticBackups:
 
     def status(self) -> BackupStatus:
         seen = self._archiver.seen
-        log = self._node_log
+        node_log = self._node_log
         now_ms = self._wall_ms()
         is_stopped = self._archiver.is_stopped
         # A file beyond the log is normal for a moment on a follower, but a leader has all entries.
-        is_own = not is_stopped and (not log.leads or self._archiver.is_own_since(-math.inf))
+        is_own = not is_stopped and (not node_log.leads or self._archiver.is_own_since(-math.inf))
         covered = self._archiver.through(seen.covered) if is_own and seen and seen.covered is not None else None
-        point_s = None if covered is None else seconds_behind(covered, log.applied_index, now_ms, log.stamp_after)
+        point_s = (
+            None if covered is None else seconds_behind(covered, node_log.applied_index, now_ms, node_log.stamp_after)
+        )
         point_ms = None if point_s is None else now_ms - round(1000 * point_s) - 1
         archived = self._archiver.through(seen.tip) if seen else 0
         return BackupStatus(
@@ -291,7 +295,7 @@ class AutomaticBackups:
             backup_failing=bool(self._backup_problems.names),
             folder=self._sharing.folder,
             was_shared=self._sharing.was_shared,
-            is_idle=is_own and seen is not None and archived >= log.applied_index,
+            is_idle=is_own and seen is not None and archived >= node_log.applied_index,
             is_stopped=is_stopped,
             restorable=None if is_stopped else self._period.restorable(point_ms, archived),
         )

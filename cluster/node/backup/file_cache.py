@@ -19,9 +19,9 @@ class Readings(Generic[T]):
 
     def of(self, path: str, read: Callable[[], T], *, again: bool = False) -> T:
         """Call `read` if the file is new or has changed, or with `again`. Raises DatastoreError."""
-        if (stamp := self._files.stamp(path)) is None:
+        if (status := self._files.stamp(path)) is None:
             raise NotFound(path)
-        version = stamp.mode, stamp.size_bytes, stamp.modified_ns  # some shares make up new inode numbers
+        version = status.mode, status.size_bytes, status.modified_ns  # some shares make up new inode numbers
         if (known := self._known.get(path)) is None or known[0] != version or again:
             result = reads_again_if_stale(read)()  # what was read beside a stale file must not be remembered
             known = self._known[path] = version, result

@@ -143,12 +143,12 @@ class BackupDirectory:
         for backup in backups:
             with suppress(NotFound, *UNREADABLE):
                 ends[backup.path] = self._ends.of(backup.path, partial(self._backup_end, backup.path))
-        opened_index = max((each.index for each in ends.values()), default=0)
+        opened_index = max((end.index for end in ends.values()), default=0)
         # A backup under an earlier key counts by its header, as far as the log confirms that.
         backups = [backup for backup in backups if backup.path in ends or backup.index <= applied_index]
         # Ignore backups dated in the future. One that a wrong clock dated years ahead would count as the newest until
         # then. The times inside the backups count too, since this node's clock may be behind.
-        until_ms = max([self._wall_ms(), *(each.stamp_ms or 0 for each in ends.values())]) + CLOCK_DIFFERENCE_MS_MAX
+        until_ms = max([self._wall_ms(), *(end.stamp_ms or 0 for end in ends.values())]) + CLOCK_DIFFERENCE_MS_MAX
         dated = [backup for backup in backups if backup.created_ms <= until_ms]
         dated.sort(key=lambda backup: (backup.index, backup.created_ms), reverse=True)
         newest = next(iter(dated), None)
@@ -241,9 +241,9 @@ class BackupDirectory:
             if archive.last_index > (common.index if common else after) and archive.first_index <= after + len(entries):
                 with (
                     suppress(NotFound, *UNREADABLE),
-                    read_archive(self._files, archive.path, self._keys(), self._identity) as it,
+                    read_archive(self._files, archive.path, self._keys(), self._identity) as reader,
                 ):
-                    for entry in (each for each in paced(it.entries(), pause) if each.index > after):
+                    for entry in (each for each in paced(reader.entries(), pause) if each.index > after):
                         if entry.index > after + len(entries) or entry != entries[entry.index - after - 1]:
                             return stamp_of(common.data) if common else None
                         common = entry if entry.data != NO_OP else common
@@ -251,9 +251,9 @@ class BackupDirectory:
 
     def backups(self) -> list[DatedBackup]:
         """The verified backups of this incarnation: only verified backups get such names."""
-        found = [backup for counter, backup in self._named() if counter == self._identity.incarnation_counter]
-        self._places.keep(backup.path for backup in found)
-        return [backup for backup in found if self._place_of(backup.path) == (self._identity, backup.index)]
+        named_backups = [backup for counter, backup in self._named() if counter == self._identity.incarnation_counter]
+        self._places.keep(backup.path for backup in named_backups)
+        return [backup for backup in named_backups if self._place_of(backup.path) == (self._identity, backup.index)]
 
     def _place_of(self, path: str) -> tuple[Identity, int] | None:
         """Read a backup's identity and log index from its header.
@@ -380,9 +380,9 @@ class BackupDirectory:
         archives = list_archives(self._files, self.path, self._identity)
         merged = 0
         damage: DatastoreError | None = None
-        for small in list(self._small_runs(archives[:-LATEST_NOT_MERGED])):
+        for small_run in list(self._small_runs(archives[:-LATEST_NOT_MERGED])):
             readable = []
-            for archive in small:
+            for archive in small_run:
                 try:
                     self._archive_end(archive, self._pause)
                     readable.append(archive)
@@ -402,11 +402,13 @@ class BackupDirectory:
     def _merge(self, run: Sequence[ArchiveFile]) -> None:
         digests: dict[int, bytes] = {}
 
-        def ended(reader: ArchiveReader) -> None:
+        def on_file_end(reader: ArchiveReader) -> None:
             digests[reader.last_index] = reader.summary.running_digest
 
         before = run[0].first_index - 1
-        entries = list(paced(read_entries(self._files, run, self._keys(), self._identity, before, ended), self._pause))
+        entries = list(
+            paced(read_entries(self._files, run, self._keys(), self._identity, before, on_file_end), self._pause)
+        )
         first = entries[0].index
         last = entries[-1].index
         self.write_entries(entries, digests[last], self._pause)

@@ -24,11 +24,11 @@ class IdleEntries:
     def note(self, archived_index: int) -> None:
         """Let the entries applied so far wait, if the archive has the latest change."""
         state = self._state()
-        at = state.position
-        if state.changed_index > archived_index or at.stamp_ms < state.changed_ms + IDLE_AFTER_MS:
+        position = state.position
+        if state.changed_index > archived_index or position.stamp_ms < state.changed_ms + IDLE_AFTER_MS:
             return
-        if archived_index < at.index and at.stamp_ms < (self._stamp_after(archived_index) or 0) + WAIT_MS:
-            self._changed_index, self._last_index = state.changed_index, at.index
+        if archived_index < position.index and position.stamp_ms < (self._stamp_after(archived_index) or 0) + WAIT_MS:
+            self._changed_index, self._last_index = state.changed_index, position.index
 
     def through(self, index: int) -> int:
         """The last entry whose data a copy up to `index` has."""

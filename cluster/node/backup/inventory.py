@@ -73,21 +73,23 @@ class Inventory:
 
         Raises DatastoreError, also if a file is merged or pruned meanwhile.
         """
-        found: dict[str, Intact | None] = {}
+        verdicts: dict[str, Intact | None] = {}
         listed = list_directory(self.files, self.path, self.cluster_id).holdings
         holdings = [each for each in listed if incarnations is None or each.name in incarnations]
         for holding in holdings:
             for path, check in paced(self._checks(holding), self._pause):
-                found[path] = None
+                verdicts[path] = None
                 with suppress(StorageFailed):  # that is not remembered, since it may pass
-                    found[path] = self._verdicts.of(path, check, again=path == again)
+                    verdicts[path] = self._verdicts.of(path, check, again=path == again)
         self.files.list(self.path)  # a share that has failed meanwhile says nothing about its files
-        self._verdicts.keep(found)
-        self._ends.keep(found)
-        intact = tuple(filter(None, found.values()))
+        self._verdicts.keep(verdicts)
+        self._ends.keep(verdicts)
+        intact = tuple(filter(None, verdicts.values()))
         spans = spans_of(intact, lambda file: self._ends.of(file.path, partial(self._end_ms, file)))
         tips = {each.incarnation_counter: max((it.last_index for it in each.archives), default=0) for each in holdings}
-        return CheckedFiles(intact, frozenset(path for path, each in found.items() if each is None), tuple(spans), tips)
+        return CheckedFiles(
+            intact, frozenset(path for path, each in verdicts.items() if each is None), tuple(spans), tips
+        )
 
     def _checks(self, holding: IncarnationFiles) -> Iterator[tuple[str, Callable[[], Intact | None]]]:
         """Backups that the operator has named don't count, since they are the operator's to delete."""

@@ -65,8 +65,10 @@ class Piece:
 def backup_piece(files: Files, path: str, keys: Opens, identity: Identity | None) -> Piece:
     """Reads only the beginning of the file. Raises DatastoreError."""
     with read_data_file(files, path, keys, identity) as reader:
-        at = reader.position
-    return Piece(path, (Point(at.index, at.term, at.stamp_ms, at.running_digest),), is_backup=True)
+        position = reader.position
+    return Piece(
+        path, (Point(position.index, position.term, position.stamp_ms, position.running_digest),), is_backup=True
+    )
 
 
 def archive_piece(

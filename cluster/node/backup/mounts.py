@@ -40,7 +40,7 @@ def table_in(text: str) -> dict[Path, str]:
     """Parse the format of fstab(5). Of several mounts at one place, the last one hides the others."""
     rows = (line.split() for line in text.splitlines() if not line.lstrip().startswith("#"))
     return {
-        Path(re.sub(r"\\([0-7]{3})", lambda found: chr(int(found[1], 8)), row[1])): row[2]
+        Path(re.sub(r"\\([0-7]{3})", lambda escape: chr(int(escape[1], 8)), row[1])): row[2]
         for row in rows
         if len(row) > 2
     }

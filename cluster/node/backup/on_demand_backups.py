@@ -121,13 +121,15 @@ class OnDemandBackups:
 
     @contextmanager
     def make(self, snapshot: Snapshot, recipients: Sequence[str]) -> Iterator[BackupJob]:
-        parsed = tuple(dict.fromkeys(_parse_recipients([*recipients, *self._site_recipients()])))
+        parsed_recipients = tuple(dict.fromkeys(_parse_recipients([*recipients, *self._site_recipients()])))
         if len(self._jobs) >= limits.BACKUPS_MAX:
             raise TooManyBackups
-        expected = self._data_file_bytes() * 5 // 4
-        if self._free(os.path.dirname(self._generations.path) or ".") < RESERVE_BYTES + expected * (self.active + 1):
+        expected_bytes = self._data_file_bytes() * 5 // 4
+        if self._free(os.path.dirname(self._generations.path) or ".") < RESERVE_BYTES + expected_bytes * (
+            self.active + 1
+        ):
             raise NoRoom
-        job = BackupJob(partial(self.write, snapshot, parsed), snapshot.count, self._log, self._jobs.discard)
+        job = BackupJob(partial(self.write, snapshot, parsed_recipients), snapshot.count, self._log, self._jobs.discard)
         del snapshot  # its memory is free as soon as it is written
         self._jobs.add(job)
         try:
@@ -138,13 +140,13 @@ class OnDemandBackups:
     @contextmanager
     def export_tokens(self, tokens: Frozen, recipients: Sequence[str]) -> Iterator[TokenExport]:
         """Export the tokens. Only one export runs at a time."""
-        parsed = _parse_recipients(recipients)
-        assert parsed, "an export needs a recipient"
+        parsed_recipients = _parse_recipients(recipients)
+        assert parsed_recipients, "an export needs a recipient"
         if self._exporting:
             raise TooManyBackups
-        keys = SealingKeys(new_data_key(self._random), parsed)
+        keys = SealingKeys(new_data_key(self._random), parsed_recipients)
         sealing = Sealing(self._identity, KIND, SCHEMA, keys, self._random)
-        export = TokenExport(tokens, sealing, parsed, self._pause)
+        export = TokenExport(tokens, sealing, parsed_recipients, self._pause)
         self._exporting = True
         try:
             yield export
@@ -166,12 +168,12 @@ class OnDemandBackups:
     ) -> FinishedBackup:
         """Runs in a worker thread. `on_step` is called after each slice of work, and may raise an error."""
         ring = self._keys()
-        at = snapshot.position
+        position = snapshot.position
         keys = replace(ring, active=new_data_key(self._random, ring.active.number), recipients=recipients)
         path = self._generations.temporary_path(f"backup-{self._random(NAME_BYTES).hex()}")
         created_ms = self._wall_ms()
-        if abs(created_ms - at.stamp_ms) > CLOCK_DIFFERENCE_MS_MAX:  # the request has just added an entry
-            created_ms = at.stamp_ms
+        if abs(created_ms - position.stamp_ms) > CLOCK_DIFFERENCE_MS_MAX:  # the request has just added an entry
+            created_ms = position.stamp_ms
 
         def pause() -> None:
             self._pause()
@@ -193,9 +195,9 @@ class OnDemandBackups:
             cluster_id=self._identity.cluster_id,
             incarnation_counter=self._identity.incarnation_counter,
             incarnation_id=self._identity.incarnation_id,
-            index=at.index,
-            term=at.term,
-            stamp_ms=at.stamp_ms,
+            index=position.index,
+            term=position.term,
+            stamp_ms=position.stamp_ms,
             created_ms=created_ms,
             schema=SCHEMA_VERSION,
             digest=summary.digest,
@@ -203,7 +205,9 @@ class OnDemandBackups:
             key_ids=key_ids,
             recipient_ids=tuple(recipient.id for recipient in recipients),
         )
-        self._log.info("backup_made", index=at.index, size_bytes=view.size_bytes, recipients=list(view.recipient_ids))
+        self._log.info(
+            "backup_made", index=position.index, size_bytes=view.size_bytes, recipients=list(view.recipient_ids)
+        )
         return FinishedBackup(view, file)
 
 

@@ -101,11 +101,11 @@ class PeriodWatch:
             self._newest, names = newest, list_lineage(self._applied.state)
             key_ids = self._present_keys()
 
-            def look() -> tuple[CheckedFiles, int | None]:
-                stock = self._inventory.take(names)
-                return stock, periods.opens_from_ms(stock.intact, key_ids)
+            def take_inventory() -> tuple[CheckedFiles, int | None]:
+                checked = self._inventory.take(names)
+                return checked, periods.opens_from_ms(checked.intact, key_ids)
 
-            self._work.begin(look, lambda found: self._looked(*found), self._failed)
+            self._work.begin(take_inventory, lambda found: self._looked(*found), self._failed)
 
     def _present_keys(self) -> list[str]:
         ring = self._keys()
@@ -123,16 +123,21 @@ class PeriodWatch:
         if self._spans is None:
             return None
         spans = [*self._spans[-SPANS_MAX:]]
-        own = self._applied.state.identity.incarnation_counter
-        if spans and spans[-1].incarnation == own and point_ms is not None:
+        own_counter = self._applied.state.identity.incarnation_counter
+        if spans and spans[-1].incarnation == own_counter and point_ms is not None:
             spans = periods.with_waiting_entries(spans, max(self._tip, self._applied.base_index), archived_index)
             newest = self._newest  # the archiver's recovery point rests on it
             if newest is not None and spans[-1].first_index <= newest.index <= spans[-1].last_index:
                 spans[-1] = replace(spans[-1], until_ms=max(point_ms, spans[-1].from_ms))
-        found = periods.periods_of(spans)
+        restorable_periods = periods.periods_of(spans)
         keys_ms = self._wall_ms() + 1 if self._opens_from_ms is None else self._opens_from_ms
         before_ms = max(keys_ms, self._authority_ms())
-        return Restorable(self._path, found, before_ms if found and before_ms > found[0][0] else 0, self._backups_ms)
+        return Restorable(
+            self._path,
+            restorable_periods,
+            before_ms if restorable_periods and before_ms > restorable_periods[0][0] else 0,
+            self._backups_ms,
+        )
 
     def _authority_ms(self) -> int:
         """The state forgets this time while the next replacement is under way."""
@@ -148,39 +153,39 @@ class PeriodWatch:
         if defect(error):
             self._log.error("archive_failing", reason=describe(error), exc_info=error)
 
-    def _looked(self, stock: CheckedFiles, opens_from_ms: int | None) -> None:
+    def _looked(self, checked: CheckedFiles, opens_from_ms: int | None) -> None:
         self._next_at = self._monotonic() + LOOK_S
         self._opens_from_ms = opens_from_ms
-        self._directory.damaged, state = stock.damaged, self._applied.state
-        self._backups_ms = sorted(each.backup_ms for each in stock.intact if each.backup_ms)[-BACKUPS_LISTED_MAX:]
-        self._tip = stock.tips.get(state.identity.incarnation_counter, 0)
+        self._directory.damaged, state = checked.damaged, self._applied.state
+        self._backups_ms = sorted(each.backup_ms for each in checked.intact if each.backup_ms)[-BACKUPS_LISTED_MAX:]
+        self._tip = checked.tips.get(state.identity.incarnation_counter, 0)
         recorded = folders_of(state).get(self._member_id)
         known = self._known or (recorded if recorded and recorded.path == self._path else None)
-        self._spans = spans = [*periods.with_known_ends(stock.spans, known.spans if known else ())]
+        self._spans = spans = [*periods.with_known_ends(checked.spans, known.spans if known else ())]
         if self._folder not in _PRESENT:  # it may be the bare mount point
             self._is_suspicious = False
             return
         if known is None or self._is_accepted(known):
-            lost = []
-            new = []
+            still_lost = []
+            newly_lost = []
         else:
-            lost = [*periods.missing(known.lost, spans)]
-            new = periods.lost(known.spans, spans, self._pruned_until_ms(spans))
-            if new and self._may_be_away(known):
+            still_lost = [*periods.missing(known.lost, spans)]
+            newly_lost = periods.lost(known.spans, spans, self._pruned_until_ms(spans))
+            if newly_lost and self._may_be_away(known):
                 self._is_suspicious = False
                 return
-        self._is_suspicious = bool(new) and not self._is_suspicious
+        self._is_suspicious = bool(newly_lost) and not self._is_suspicious
         if self._is_suspicious:
             self._next_at = self._monotonic() + CONFIRM_S
             return
-        self._has_new_loss = bool(new) or (self._has_new_loss and bool(lost))
+        self._has_new_loss = bool(newly_lost) or (self._has_new_loss and bool(still_lost))
         self._known = BackupFolder(
             self._path,
             self._folder is Folder.SHARED,
             astuple(self._keep),
             tuple(spans[-SPANS_MAX:]),
-            (*lost, *new)[:SPANS_MAX],
-            recorded.lost_ms if recorded and lost else 0,
+            (*still_lost, *newly_lost)[:SPANS_MAX],
+            recorded.lost_ms if recorded and still_lost else 0,
             self._authority_ms(),
             state.position.stamp_ms,
         )
@@ -208,7 +213,7 @@ class PeriodWatch:
     def _report(self, known: BackupFolder, recorded: BackupFolder | None) -> None:
         """A report that gets lost is made again after the next look."""
 
-        def reported() -> None:
+        def on_applied() -> None:
             self._has_new_loss = False
 
         state = self._applied.state
@@ -216,7 +221,7 @@ class PeriodWatch:
             recorded is not None and _outline(recorded) == _outline(known) and recorded.seen_ms >= accepted_ms(state)
         )
         if not is_current and state.identity.command_version >= ReportBackupFolder.SINCE:
-            self._applied.propose(ReportBackupFolder(known, self._has_new_loss), reported)
+            self._applied.propose(ReportBackupFolder(known, self._has_new_loss), on_applied)
 
 
 def _outline(folder: BackupFolder) -> BackupFolder:

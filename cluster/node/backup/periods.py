@@ -40,10 +40,10 @@ def spans_of(files: Iterable[Intact], end_ms: Callable[[Intact], int | None]) ->
             spans[-1] = replace(spans[-1], until_ms=until_ms, backup_ms=max(spans[-1].backup_ms, at_ms))
             continue
         last = backup
-        for each in ordered:
-            is_archive = each.backup_ms is None and each.incarnation == backup.incarnation
-            if is_archive and each.first_index <= last.last_index + 1 <= each.last_index:
-                last = each
+        for file in ordered:
+            is_archive = file.backup_ms is None and file.incarnation == backup.incarnation
+            if is_archive and file.first_index <= last.last_index + 1 <= file.last_index:
+                last = file
         # At the time of the last entry, a restore can't tell whether the missing next one belongs to it.
         until_ms = 0 if last is backup else (end_ms(last) or 1) - 1
         spans.append(Span(backup.incarnation, backup.last_index, last.last_index, at_ms, until_ms, at_ms))
@@ -61,12 +61,12 @@ def missing(known: Iterable[Span], present: Sequence[Span]) -> Iterator[Span]:
     """The parts of the known spans that are not present. Their `backup_ms` is the time by which pruning judges them."""
     for span in known:
         rest = span
-        for each in (it for it in present if it.incarnation == span.incarnation):
-            if max(each.first_index, rest.first_index) > min(each.last_index, rest.last_index):
+        for part in (it for it in present if it.incarnation == span.incarnation):
+            if max(part.first_index, rest.first_index) > min(part.last_index, rest.last_index):
                 continue
-            if each.first_index > rest.first_index:
-                yield replace(rest, last_index=each.first_index - 1, until_ms=each.from_ms, backup_ms=each.from_ms)
-            rest = replace(rest, first_index=each.last_index + 1, from_ms=max(rest.from_ms, each.until_ms))
+            if part.first_index > rest.first_index:
+                yield replace(rest, last_index=part.first_index - 1, until_ms=part.from_ms, backup_ms=part.from_ms)
+            rest = replace(rest, first_index=part.last_index + 1, from_ms=max(rest.from_ms, part.until_ms))
         if rest.first_index <= rest.last_index:
             yield rest
 
@@ -113,10 +113,10 @@ def with_waiting_entries(spans: Sequence[Span], after_index: int, last_index: in
 
 def periods_of(spans: Iterable[Span]) -> list[tuple[int, int]]:
     """The restorable times, oldest first. The old side of a failover counts only until the new one has begun."""
-    found: list[tuple[int, int]] = []
-    for each in spans:
-        found = [(first, min(last, each.from_ms - 1)) for first, last in found if first < each.from_ms]
-        if each.from_ms <= each.until_ms:
-            is_seamless = bool(found) and found[-1][1] == each.from_ms - 1
-            found.append((found.pop()[0] if is_seamless else each.from_ms, each.until_ms))
-    return found
+    periods: list[tuple[int, int]] = []
+    for span in spans:
+        periods = [(first, min(last, span.from_ms - 1)) for first, last in periods if first < span.from_ms]
+        if span.from_ms <= span.until_ms:
+            is_seamless = bool(periods) and periods[-1][1] == span.from_ms - 1
+            periods.append((periods.pop()[0] if is_seamless else span.from_ms, span.until_ms))
+    return periods

@@ -74,7 +74,7 @@ def plan_folder(
         evidence,
         verified=node.newest.path,
         running=node.running,
-        manual={path for path, each in records.items() if each is None or each.requested or not each.scheduled},
+        manual={path for path, record in records.items() if record is None or record.requested or not record.scheduled},
         loss_ms=_loss_ms(node, checked.spans, keep),
     )
     verified = [node.newest] if node.newest.path in evidence.intact else []
@@ -95,7 +95,7 @@ def _plan_each_live(
     live = find_possibly_live(holdings, evidence.intact)
     intact = {*evidence.intact}
     plans = []
-    own = dict[str, Reason]()
+    own_reasons = dict[str, Reason]()
     verified = list[DatedBackup]()
     for holding in live:
         backups = list_checked_backups(holding, intact)
@@ -105,10 +105,10 @@ def _plan_each_live(
         newest = backups[-1].path if backups else None
         running = {each.name for each in live}
         plans.append(plan_pruning(holdings, keep, replace(evidence, verified=newest, intact=intact, running=running)))
-        own |= {each.path: plans[-1][each.path] for each in holding.backups + holding.archives}
+        own_reasons |= {each.path: plans[-1][each.path] for each in holding.backups + holding.archives}
     plans = plans or [plan_pruning(holdings, keep, evidence)]
-    cautious = {path: min((each[path] for each in plans), key=lambda reason: reason.deletes) for path in plans[0]}
-    return cautious | own, verified
+    cautious = {path: min((plan[path] for plan in plans), key=lambda reason: reason.deletes) for path in plans[0]}
+    return cautious | own_reasons, verified
 
 
 def _list_cluster(

@@ -48,7 +48,9 @@ class Folder(StrEnum):
 def has_mark(folder: Path, member_id: str, now_ms: int, within_ms: float = RECENT_MS) -> bool:
     """Whether the member has recently written to the folder. Blocks on the disk."""
     with suppress(OSError, ValueError):
-        descriptor = at(_mark(folder, member_id), lambda it: os.open(it, os.O_RDONLY | os.O_NOFOLLOW | os.O_NONBLOCK))
+        descriptor = at(
+            _mark(folder, member_id), lambda path: os.open(path, os.O_RDONLY | os.O_NOFOLLOW | os.O_NONBLOCK)
+        )
         try:
             return abs(now_ms - int(os.read(descriptor, 20))) < within_ms
         finally:
@@ -61,12 +63,12 @@ def _mark(folder: Path, member_id: str) -> Path:
 
 
 def _renew_mark(mark: Path, now_ms: int) -> None:
-    beside = mark.with_suffix(".new")
-    beside.unlink(missing_ok=True)
-    with beside.open("xb", buffering=0) as file:
+    temporary = mark.with_suffix(".new")
+    temporary.unlink(missing_ok=True)
+    with temporary.open("xb", buffering=0) as file:
         file.write(b"%d\n" % now_ms)
         os.fsync(file.fileno())
-    beside.replace(mark)
+    temporary.replace(mark)
 
 
 def check_folder(
@@ -96,7 +98,7 @@ def is_being_set_up(state: State, now_ms: int) -> bool:
     """Whether the cluster is new, and a join code still waits for nodes whose marks may prove the folder shared."""
     codes = filter(None, (state.read(JOIN_CODES, key) for key in state.keys(JOIN_CODES)))
     return now_ms < state.identity.created_ms + NEW_CLUSTER_MS and any(
-        each.with_node and now_ms < each.expires_ms and len(each.admitted) < each.machines for each in codes
+        code.with_node and now_ms < code.expires_ms and len(code.admitted) < code.machines for code in codes
     )
 
 
@@ -112,17 +114,17 @@ class Sharing:
 
     async def watch(self) -> None:
         consensus = self._consensus
-        own = self._consensus.opened.member_id
+        own_id = self._consensus.opened.member_id
         while not consensus.failed:
-            others = member_reads.members(consensus.state).keys() - {own}
+            others = member_reads.members(consensus.state).keys() - {own_id}
             # Without a quorum the others may all be off, and can't renew their marks.
             within_ms = RECENT_MS if consensus.engine.status().quorum else math.inf
-            check = partial(check_folder, self._path, own, others, consensus.clock.wall_ms(), within_ms)
+            check = partial(check_folder, self._path, own_id, others, consensus.clock.wall_ms(), within_ms)
             checking = run_in(self._worker, check)
             if not (await asyncio.wait({checking}, timeout=ANSWER_S))[0]:
                 self.folder = Folder.UNWRITABLE
             folder = await checking
-            is_open = folder is Folder.LOCAL and is_being_set_up(consensus.state, consensus.clock.wall_ms())
-            self.folder = Folder.UNPROVEN if is_open else folder
+            is_undecided = folder is Folder.LOCAL and is_being_set_up(consensus.state, consensus.clock.wall_ms())
+            self.folder = Folder.UNPROVEN if is_undecided else folder
             self.was_shared = folder is Folder.SHARED or (self.was_shared and folder is Folder.UNWRITABLE)
             await asyncio.sleep(CHECK_S)

@@ -78,17 +78,17 @@ class TokenExport:
 
 def _cells(token: Token) -> tuple[str | int, ...]:
     """TOTP tokens have no counter; HOTP tokens have no interval, last step or drift. Those cells stay empty."""
-    timed = token.type is TokenType.TOTP
+    is_timed = token.type is TokenType.TOTP
     return (
         escaped(token.user_id),
         token.type.name.lower(),
         b32encode(token.secret).decode("ascii").rstrip("="),
         token.algorithm.name.lower(),
         token.digits,
-        token.period_s if timed else "",
-        "" if timed else token.counter,
-        token.last_step if timed and token.last_step != STEP_NONE else "",
-        token.drift_steps if timed else "",
+        token.period_s if is_timed else "",
+        "" if is_timed else token.counter,
+        token.last_step if is_timed and token.last_step != STEP_NONE else "",
+        token.drift_steps if is_timed else "",
         escaped(token.serial),
     )
 

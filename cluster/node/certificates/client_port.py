@@ -84,9 +84,9 @@ class ClientPort:
         identity = TlsIdentity(key_pem=tls.key_pem, chain_pem=tls.chain_pem, root_pem=tls.root_pem)
         first, *others = self._bound
         server.add_secure_port(str(first), server_credentials(identity))
-        for each in others:
+        for address in others:
             with suppress(RuntimeError):  # a name may also have addresses that this machine lacks
-                server.add_secure_port(str(each), server_credentials(identity))
+                server.add_secure_port(str(address), server_credentials(identity))
         await server.start()
         self._servers.append(server)
 

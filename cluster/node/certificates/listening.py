@@ -93,12 +93,12 @@ def explain_loopback(address: Address) -> str | None:
     if address.host in {"localhost", ALL_ADDRESSES}:
         return None
     try:
-        found = bound_addresses(address)[0].host
+        resolved = bound_addresses(address)[0].host
     except OSError:
         return None  # `listen` reports it
-    if found == address.host or not found.startswith("127."):
+    if resolved == address.host or not resolved.startswith("127."):
         return None
-    return f"{address.host} is {found} on this machine, and other machines cannot reach that; correct /etc/hosts"
+    return f"{address.host} is {resolved} on this machine, and other machines cannot reach that; correct /etc/hosts"
 
 
 def try_listening(address: Address, option: str, advice: str, *, everywhere: bool) -> None:

@@ -31,21 +31,21 @@ class PresentedCertificates:
     def note(self, identity: str, certificate: bytes) -> None:
         until_ms = _valid_until_ms(certificate)
         now_ms = self._wall_ms()
-        own = self._kept.get(identity, {})
-        for older_ms in own:
+        kept_until = self._kept.get(identity, {})
+        for older_ms in kept_until:
             if older_ms < until_ms:
-                own[older_ms] = min(own[older_ms], now_ms + SUCCEEDED_MS)
-        if until_ms < now_ms + ENDS_SOON_MS and (own or len(self._kept) < CLIENTS_MAX):
-            own[until_ms] = now_ms + KEPT_MS
-            self._kept[identity] = dict(sorted(own.items())[:OF_A_CLIENT_MAX])
+                kept_until[older_ms] = min(kept_until[older_ms], now_ms + SUCCEEDED_MS)
+        if until_ms < now_ms + ENDS_SOON_MS and (kept_until or len(self._kept) < CLIENTS_MAX):
+            kept_until[until_ms] = now_ms + KEPT_MS
+            self._kept[identity] = dict(sorted(kept_until.items())[:OF_A_CLIENT_MAX])
 
     def outdated(self, state: State) -> Iterator[OutdatedCertificate]:
         """Each client's oldest one, if it was renewed. Otherwise the state itself shows that it expires."""
         now_ms = self._wall_ms()
         self._kept = {
             identity: left
-            for identity, own in self._kept.items()
-            if (left := {until_ms: kept_ms for until_ms, kept_ms in own.items() if now_ms < kept_ms})
+            for identity, kept_until in self._kept.items()
+            if (left := {until_ms: kept_ms for until_ms, kept_ms in kept_until.items() if now_ms < kept_ms})
         }
         for identity, own in sorted(self._kept.items()):
             client = get_client(state, identity)

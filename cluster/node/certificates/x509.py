@@ -138,12 +138,12 @@ def sign_client(
     until_ms: int,
 ) -> bytes:
     """A certificate for a client that keeps its private key; returns it, followed by the authority's (PEM)."""
-    parsed = parse_identity(identity)
-    assert parsed is not None, "the state has identities of this form only"
+    holder = parse_identity(identity)
+    assert holder is not None, "the state has identities of this form only"
     return _sign(
         issuing,
         public_key,
-        subject=_name(f"{parsed.kind} {parsed.name}"[:64]),
+        subject=_name(f"{holder.kind} {holder.name}"[:64]),
         alternatives=[x509.UniformResourceIdentifier(identity)],
         usages=[ExtendedKeyUsageOID.CLIENT_AUTH],
         validity=Validity(issued_ms, until_ms),
@@ -208,8 +208,8 @@ def site_names_of(certificate: bytes) -> list[str]:
 
 def validity(certificate: bytes) -> Validity:
     """When a certificate (DER, or the first one of PEM) is valid."""
-    found = parsed(certificate)
-    return Validity(_ms(found.not_valid_before_utc), _ms(found.not_valid_after_utc))
+    decoded = parsed(certificate)
+    return Validity(_ms(decoded.not_valid_before_utc), _ms(decoded.not_valid_after_utc))
 
 
 def valid_until_ms(certificate: bytes) -> int:
@@ -218,9 +218,9 @@ def valid_until_ms(certificate: bytes) -> int:
 
 def identity_of(certificate: bytes) -> CertificateIdentity | None:
     """The identity in a certificate (DER, or the first one of PEM); None unless there is exactly one."""
-    uris = parsed(certificate).extensions.get_extension_for_class(x509.SubjectAlternativeName).value
-    found = [parse_identity(uri) for uri in uris.get_values_for_type(x509.UniformResourceIdentifier)]
-    return found[0] if len(found) == 1 else None
+    alternatives = parsed(certificate).extensions.get_extension_for_class(x509.SubjectAlternativeName).value
+    identities = [parse_identity(uri) for uri in alternatives.get_values_for_type(x509.UniformResourceIdentifier)]
+    return identities[0] if len(identities) == 1 else None
 
 
 def days_left(certificate: bytes, now_ms: int) -> int:
@@ -282,9 +282,11 @@ def _sign_again(issuing: Credential, chain_pem: bytes, site_names: Sequence[str]
 
 def _alternatives_of(certificate: bytes) -> tuple[list[x509.GeneralName], list[x509.GeneralName]]:
     """The subject alternative names: the holder's own, and those from the site file."""
-    found = parsed(certificate)
-    names = list(found.extensions.get_extension_for_class(x509.SubjectAlternativeName).value)
-    units = "".join(str(each.value) for each in found.subject.get_attributes_for_oid(NameOID.ORGANIZATIONAL_UNIT_NAME))
+    decoded = parsed(certificate)
+    names = list(decoded.extensions.get_extension_for_class(x509.SubjectAlternativeName).value)
+    units = "".join(
+        str(each.value) for each in decoded.subject.get_attributes_for_oid(NameOID.ORGANIZATIONAL_UNIT_NAME)
+    )
     count = re.fullmatch(f"{_SITE_NAMES}([0-9]{{1,3}})", units)
     first = max(len(names) - int(count[1]), 0) if count else len(names)
     return names[:first], names[first:]

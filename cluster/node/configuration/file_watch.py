@@ -64,8 +64,8 @@ class FileWatch:
         """Check for as long as the node runs."""
         while True:
             self._changed.clear()
-            for each in checks:
-                await each.check()
+            for file_check in checks:
+                await file_check.check()
             at_rest = all(each.at_rest for each in checks)
             await self._wait(self.interval_s if at_rest else SETTLE_S, until_changed=at_rest)
 

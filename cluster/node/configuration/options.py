@@ -306,29 +306,29 @@ def load_configuration(path: Path) -> LoadedConfiguration:
         raise ConfigurationError(f"{path}: can't be read ({error.strerror}); check its permissions") from error
     except UnusableFile as error:
         raise ConfigurationError(f"{path}: {error}; {error.advice}") from error
-    own = parse_configuration(text, path)
-    return own if own.backups is not None else _with_site_backups(own)
+    configuration = parse_configuration(text, path)
+    return configuration if configuration.backups is not None else _with_site_backups(configuration)
 
 
 class _SiteBackups(Struct, forbid_unknown_fields=True):
     backups: BackupOptions
 
 
-def _with_site_backups(own: LoadedConfiguration) -> LoadedConfiguration:
+def _with_site_backups(configuration: LoadedConfiguration) -> LoadedConfiguration:
     """The configuration with the site's table [backups], if the agent has written one."""
-    path = own.path.with_name(SITE_BACKUPS)
+    path = configuration.path.with_name(SITE_BACKUPS)
     advice = "delete this file and restart the agent, which writes it again"
     try:
         backups = msgspec.convert(exact_toml_of(path.read_bytes()), _SiteBackups, strict=True).backups
         for recipient in backups.recipients:
             parse_recipient("backups.recipients", recipient)
     except FileNotFoundError:
-        return own
+        return configuration
     except OSError as error:
         raise ConfigurationError(f"{path}: can't be read ({error.strerror}); {advice}") from error
     except (UnusableFile, UnusableKey, msgspec.ValidationError) as error:
         raise ConfigurationError(f"{path}: {error}; {advice}") from error
-    return _resolve(msgspec.structs.replace(own.options, backups=backups), own.path)
+    return _resolve(msgspec.structs.replace(configuration.options, backups=backups), configuration.path)
 
 
 def parse_configuration(text: str, path: Path) -> LoadedConfiguration:
@@ -350,42 +350,42 @@ def _resolve(options: NodeConfiguration, path: Path) -> LoadedConfiguration:
     if options.location and not LOCATION.fullmatch(options.location):
         raise ConfigurationError(f"{path}: location is not a valid name; use {LOCATION_FORM}")
 
-    def wrong(problem: str) -> ConfigurationError:
+    def make_error(problem: str) -> ConfigurationError:
         return ConfigurationError(f"{path}: {problem}; see {MANUAL}")
 
-    def address(option: str, value: str) -> Address:
+    def check_address(option: str, value: str) -> Address:
         try:
             return parse_address(value)
         except ValueError as error:
-            raise wrong(f'{option} is "{value}"; expected "HOST:PORT", such as "127.0.0.1:7400"') from error
+            raise make_error(f'{option} is "{value}"; expected "HOST:PORT", such as "127.0.0.1:7400"') from error
 
-    def key(option: str, source: str) -> str:
+    def resolve_key_source(option: str, source: str) -> str:
         kind, _, name = source.partition(":")
         if kind not in {"file", "environment", "credential"} or not name:  # never quoted: it may be the key itself
-            raise wrong(f'{option}: expected "file:PATH", "environment:NAME" or "credential:NAME"')
+            raise make_error(f'{option}: expected "file:PATH", "environment:NAME" or "credential:NAME"')
         return f"{kind}:{base / name}" if kind == "file" else source
 
     if NODE_NAME.fullmatch(options.name) is None:
-        raise wrong("name must be 1 to 64 letters, digits or any of . _ : -, the first a letter or a digit")
-    client = address("client_address", options.client_address)
-    peer = address("peer_address", options.peer_address)
-    metrics = address("metrics_address", options.metrics_address) if options.metrics_address else None
+        raise make_error("name must be 1 to 64 letters, digits or any of . _ : -, the first a letter or a digit")
+    client = check_address("client_address", options.client_address)
+    peer = check_address("peer_address", options.peer_address)
+    metrics = check_address("metrics_address", options.metrics_address) if options.metrics_address else None
     if client == peer or metrics in (client, peer):
-        raise wrong("client_address, peer_address and metrics_address must differ; choose another port")
+        raise make_error("client_address, peer_address and metrics_address must differ; choose another port")
     if options.listen not in {"", ALL_ADDRESSES} and not is_ip_address(options.listen):
-        raise wrong(f'listen must be "{ALL_ADDRESSES}" or an IP address')
+        raise make_error(f'listen must be "{ALL_ADDRESSES}" or an IP address')
     raft = options.raft
     if raft.election_timeout_min_ms <= 3 * raft.heartbeat_ms:
         least = f"more than 3 heartbeats, {3 * raft.heartbeat_ms}"
-        raise wrong(f"raft.election_timeout_min_ms is {raft.election_timeout_min_ms}; it must be {least}")
+        raise make_error(f"raft.election_timeout_min_ms is {raft.election_timeout_min_ms}; it must be {least}")
     if raft.election_timeout_max_ms <= raft.election_timeout_min_ms:
         least = f"more than election_timeout_min_ms, {raft.election_timeout_min_ms}"
-        raise wrong(f"raft.election_timeout_max_ms is {raft.election_timeout_max_ms}; it must be {least}")
+        raise make_error(f"raft.election_timeout_max_ms is {raft.election_timeout_max_ms}; it must be {least}")
     for recipient in options.backups.recipients:
         try:
             parse_recipient("it", recipient)
         except UnusableKey as error:
-            raise wrong(f"backups.recipients: {error}") from error
+            raise make_error(f"backups.recipients: {error}") from error
     return LoadedConfiguration(
         options=options,
         path=path.absolute(),
@@ -397,8 +397,8 @@ def _resolve(options: NodeConfiguration, path: Path) -> LoadedConfiguration:
         certificate_file=base / options.certificates.certificate_file,
         key_file=base / options.certificates.key_file,
         log_file=base / options.log.file if options.log.file else None,
-        kek=key("kek", options.kek),
-        next_kek=key("next_kek", options.next_kek) if options.next_kek else None,
+        kek=resolve_key_source("kek", options.kek),
+        next_kek=resolve_key_source("next_kek", options.next_kek) if options.next_kek else None,
         backups=base / options.backups.directory if options.backups.directory else None,
     )
 

@@ -34,16 +34,16 @@ Listener = Callable[[LoadedConfiguration], Awaitable[None]]
 
 def changed_options(before: NodeConfiguration, after: NodeConfiguration) -> tuple[str, ...]:
     """The dotted names of the options that differ, in the order of their definitions."""
-    found = []
+    changed = []
     for field in msgspec.structs.fields(NodeConfiguration):
         old = getattr(before, field.name)
         new = getattr(after, field.name)
         if isinstance(old, msgspec.Struct) and isinstance(new, msgspec.Struct):
             names = (inner.name for inner in msgspec.structs.fields(type(old)))
-            found += [f"{field.name}.{name}" for name in names if getattr(old, name) != getattr(new, name)]
+            changed += [f"{field.name}.{name}" for name in names if getattr(old, name) != getattr(new, name)]
         elif old != new:
-            found.append(field.name)
-    return tuple(found)
+            changed.append(field.name)
+    return tuple(changed)
 
 
 def is_followed(option: str) -> bool:

@@ -91,13 +91,13 @@ class Comparisons:
         status = self._status()
         if not status.quorum or not status.caught_up or state.identity.command_version < BeginComparison.SINCE:
             return
-        own = comparisons.findings(state).get(self._member_id)
-        is_awaited = own is not None and not own.records_hash
+        own_finding = comparisons.findings(state).get(self._member_id)
+        is_awaited = own_finding is not None and not own_finding.records_hash
         snapshot = self._snapshot
         self._snapshot = None
         if is_awaited and snapshot is not None:
-            hashed = partial(self._hashed, self._begun_ms, snapshot.position.index)
-            self._worker.begin(partial(hash_of, snapshot), hashed, self._failed)
+            on_hashed = partial(self._hashed, self._begun_ms, snapshot.position.index)
+            self._worker.begin(partial(hash_of, snapshot), on_hashed, self._failed)
         elif is_awaited and self._report is not None and self._report.begun_ms == self._begun_ms:
             self._next_at = now + ANSWER_S
             self._node_commands.submit(self._report, "records", lambda _outcome: None)

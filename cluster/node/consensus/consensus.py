@@ -185,7 +185,7 @@ class Consensus:
         )
 
     def _make_engine(self, random: SystemRandom) -> Engine:
-        at = self.opened.state.position
+        position = self.opened.state.position
         raft = self.options.raft
         voters, learners = member_reads.configuration(self.opened.state)
         engine = Engine(
@@ -195,7 +195,7 @@ class Consensus:
             incarnation=self.opened.identity.incarnation_id,
             journal=self.journal,
             state_machine=self.replica,
-            applied=Applied(at.index, at.stamp_ms, at.running_digest),
+            applied=Applied(position.index, position.stamp_ms, position.running_digest),
             clock=self.clock,
             random=random,
             outbound=self.links,
@@ -421,12 +421,12 @@ class Consensus:
         missing.
         """
         state = self.state
-        events = self.observation.events
-        moved = state.position.index > self.data_files.current.position.index
-        if self.failed or events.trouble or not (moved or again or aside):
+        event_writer = self.observation.events
+        has_changed = state.position.index > self.data_files.current.position.index
+        if self.failed or event_writer.trouble or not (has_changed or again or aside):
             return False
         if begun := self.data_files.write(state.snapshot(), aside):
-            events.position(state.position.index)
+            event_writer.position(state.position.index)
         return begun
 
     async def written_out(self) -> None:

@@ -110,9 +110,9 @@ class FileKeys:
             return
         self._next_at = now + INTERVAL_S
         wanted = rotation(state)
-        missing = is_missing(wanted, self._held)
-        self._problem(KEK_MISSING, _missing_text(wanted) if missing else None)
-        if missing:
+        is_kek_missing = is_missing(wanted, self._held)
+        self._problem(KEK_MISSING, _missing_text(wanted) if is_kek_missing else None)
+        if is_kek_missing:
             # Go on with the keys in use: files can still be opened, and this node does not report the new rotation.
             held = tuple(kek for kek in self._held if kek not in self.ring.wrapping)
             self._take(replace(self.ring, held=held))
@@ -176,7 +176,7 @@ class FileKeys:
         segments = self._journal.hold_segments()
         skipped = frozenset(self._skipped)
 
-        def sealed(path: str | None) -> None:
+        def on_sealed(path: str | None) -> None:
             self._sealing = False
             self._journal.release_segments()
             self._next_at = -math.inf
@@ -186,7 +186,7 @@ class FileKeys:
             else:
                 self._log.info("kept_file_sealed_anew", path=path, number=number)
 
-        def failed(error: Exception) -> None:
+        def on_failure(error: Exception) -> None:
             self._sealing = False
             self._journal.release_segments()
             if isinstance(error, StorageFailed) or not isinstance(error, DatastoreError):
@@ -200,7 +200,7 @@ class FileKeys:
             if isinstance(error, WrongKey):
                 self._problem(FILE_LEFT_BEHIND, str(error))
 
-        self._worker(lambda: self._data_files.seal_next(segments, ring, skipped), sealed, failed)
+        self._worker(lambda: self._data_files.seal_next(segments, ring, skipped), on_sealed, on_failure)
 
     def _finished(self, _outcome: Result | Unavailable) -> None:
         self._finishing = False  # if the command had no effect, the next tick proposes it again

@@ -28,11 +28,11 @@ class LocalReplicatedState:
     async def propose(self, command: bytes, timeout_s: float, client: str = "") -> Result:
         answer: asyncio.Future[Result | Unavailable] = asyncio.get_running_loop().create_future()
 
-        def answered(outcome: Result | Unavailable) -> None:
+        def on_answer(outcome: Result | Unavailable) -> None:
             if not answer.done():  # it is done if the caller was cancelled
                 answer.set_result(outcome)
 
-        self.submit(command, timeout_s, answered, client)
+        self.submit(command, timeout_s, on_answer, client)
         outcome = await answer
         if isinstance(outcome, Unavailable):
             raise outcome

@@ -121,8 +121,8 @@ class Members:
             return
         if transfer.to_member == self._member_id or self._clock.wall_ms() - transfer.asked_ms > TRANSFER_ASKED_MS_MAX:
             return
-        able = [peer.member_id for peer in self._able()]
-        if transfer.to_member in able or (able and not transfer.to_member):
+        candidates = [peer.member_id for peer in self._able()]
+        if transfer.to_member in candidates or (candidates and not transfer.to_member):
             self.driver.hand_on(transfer.to_member or next(iter(self.preferred_successors()), None))
 
     def _able(self) -> list[PeerStatus]:
@@ -170,7 +170,7 @@ class Members:
     def _settle(self, member_id: str, gone: bool) -> None:
         self._log.warning("removal_over" if gone else "removal_given_up", member=member_id, reason=self.driver.refused)
 
-        def settled(_outcome: Result | Unavailable) -> None:
+        def on_outcome(_outcome: Result | Unavailable) -> None:
             self._settling = False  # if the command had no effect, the driver asks again
 
-        self._settling = self._proposals.submit(SettleMember(member_id, gone), f"settle-{member_id}", settled)
+        self._settling = self._proposals.submit(SettleMember(member_id, gone), f"settle-{member_id}", on_outcome)

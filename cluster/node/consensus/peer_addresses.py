@@ -26,13 +26,13 @@ def addresses_in(entries: Iterable[JournalEntry], vocabulary: Vocabulary) -> dic
     A wrong address does no harm: the certificate of the node that answers there proves its identity. The entries come
     from the journal, which has verified them.
     """
-    found: dict[str, PeerAddress] = {}
+    addresses: dict[str, PeerAddress] = {}
     for entry in entries:
         for group in envelopes.unpack(entry.data).groups:
             for packed in codec.unpack_group(group.payload) or ():
                 if codec.kind_of(packed) in (AddMember.KIND, Join.KIND):
-                    found |= _address_in(packed, vocabulary)
-    return found
+                    addresses |= _address_in(packed, vocabulary)
+    return addresses
 
 
 def own_address(state: State, member_id: str, unapplied: Mapping[str, PeerAddress], listening: str) -> PeerAddress:
@@ -40,10 +40,10 @@ def own_address(state: State, member_id: str, unapplied: Mapping[str, PeerAddres
 
     Behind NAT they differ.
     """
-    own = member_reads.members(state).get(member_id)
-    if own is None and member_id in unapplied:
+    member = member_reads.members(state).get(member_id)
+    if member is None and member_id in unapplied:
         return unapplied[member_id]
-    return PeerAddress(*parse_address(listening if own is None else own.peer_address))
+    return PeerAddress(*parse_address(listening if member is None else member.peer_address))
 
 
 def _address_in(packed: bytes, vocabulary: Vocabulary) -> dict[str, PeerAddress]:

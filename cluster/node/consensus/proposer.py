@@ -270,8 +270,8 @@ class Proposer(Generic[R]):
     def _fill(self, now: float) -> None:
         """Pack waiting commands into groups, up to the number that may be in flight."""
         while self._waiting:
-            collects = self._batching.wait_s(now, unsent=len(self._waiting), unanswered=self._unanswered) > 0
-            if collects or len(self._groups) >= self._limits.groups_in_flight_max:
+            is_collecting = self._batching.wait_s(now, unsent=len(self._waiting), unanswered=self._unanswered) > 0
+            if is_collecting or len(self._groups) >= self._limits.groups_in_flight_max:
                 return
             if commands := self._take():
                 self._batching.sent(now, unsent=len(self._waiting))
@@ -307,11 +307,15 @@ class Proposer(Generic[R]):
         if now < self._earliest_deadline:
             return
         unanswered = [command for command in self._all() if command.resolve is not None]
-        self._earliest_deadline = min((c.deadline for c in unanswered if c.deadline > now), default=math.inf)
+        self._earliest_deadline = min(
+            (command.deadline for command in unanswered if command.deadline > now), default=math.inf
+        )
         for command in unanswered:
             if command.deadline <= now:
                 self._answer(command, Unavailable(Cause.DEADLINE))
-        for group in [g for g in self._groups.values() if all(c.resolve is None for c in g.commands)]:
+        for group in [
+            flight for flight in self._groups.values() if all(command.resolve is None for command in flight.commands)
+        ]:
             del self._groups[group.group.group_id]
             self._forget(group)
         while self._waiting and self._waiting[0].resolve is None:

@@ -51,8 +51,8 @@ def files_of(directory: Path, end: tuple[int, int] | None = None) -> Iterator[li
 
     `end` is a file's number and an offset in it. What comes after it is left out.
     """
-    found = (number_of(name) for name in os.listdir(directory))
-    for number in sorted((number for number in found if number is not None), reverse=True):
+    numbers = (number_of(name) for name in os.listdir(directory))
+    for number in sorted((number for number in numbers if number is not None), reverse=True):
         if end and number > end[0]:
             continue
         try:

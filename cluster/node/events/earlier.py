@@ -40,9 +40,9 @@ def kept_name(counter: int, incarnation_id: str) -> str:
 
 def earlier_trails(node_directory: Path) -> dict[str, Path]:
     """The trails that can be read, by `N-ID`, newest first."""
-    found = {each.name.removeprefix(KEPT_PREFIX): each / DIRECTORY for each in node_directory.glob(f"{KEPT_PREFIX}*")}
-    names = sorted(filter(EARLIER.fullmatch, found), key=_order, reverse=True)
-    return {name: found[name] for name in names if _is_readable(found[name])}
+    trails = {each.name.removeprefix(KEPT_PREFIX): each / DIRECTORY for each in node_directory.glob(f"{KEPT_PREFIX}*")}
+    names = sorted(filter(EARLIER.fullmatch, trails), key=_order, reverse=True)
+    return {name: trails[name] for name in names if _is_readable(trails[name])}
 
 
 def _is_readable(trail: Path) -> bool:
@@ -88,8 +88,8 @@ class History:
 
     def _trails(self) -> dict[str, list[Path]]:
         """The trails of each incarnation, newest first. Its first trail is the one that reaches furthest."""
-        found = {name: [trail] for name, trail in earlier_trails(self.directory.parent).items()}
-        names = {name.partition("-")[2]: name for name in (*map(_replaced, self.origins.values()), *found)}
+        earlier = {name: [trail] for name, trail in earlier_trails(self.directory.parent).items()}
+        names = {name.partition("-")[2]: name for name in (*map(_replaced, self.origins.values()), *earlier)}
         present = [self.directory]
         for trail, incarnation in imported_trails(self.directory.parent).items():
             if not _is_readable(trail):
@@ -98,10 +98,10 @@ class History:
                 present.append(trail)
             else:  # an unknown incarnation is one that a restore has undone
                 name = names.get(incarnation, f"{self.identity.incarnation_counter - 1}-{incarnation}")
-                found.setdefault(name, []).append(trail)
-        for trails in (each for each in found.values() if len(each) > 1):
+                earlier.setdefault(name, []).append(trail)
+        for trails in (each for each in earlier.values() if len(each) > 1):
             trails.sort(key=self._last_ms, reverse=True)
-        return {"": present} | {name: found[name] for name in sorted(found, key=_order, reverse=True)}
+        return {"": present} | {name: earlier[name] for name in sorted(earlier, key=_order, reverse=True)}
 
     def _old_sides(self, trails: Mapping[str, Sequence[Path]], since_ms: int, until_ms: int) -> Iterator[Missing]:
         """For each replaced cluster, the period after its last event that is known here, if it overlaps this one."""
@@ -122,9 +122,9 @@ class History:
     ) -> EventPage:
         first = before.earlier if before else ""
         until_s = time.monotonic() + within_s
-        newest = self._latest(self.directory).newest_index if first else 0
+        newest_index = self._latest(self.directory).newest_index if first else 0
         if first not in trails:  # the previous page came from another node
-            return EventPage([], None, newest, [Missing(0, 0, 0)])
+            return EventPage([], None, newest_index, [Missing(0, 0, 0)])
         names = [*trails][[*trails].index(first) :]
         events = list[EventRecord]()
         missing = list[Missing]()
@@ -137,10 +137,10 @@ class History:
             origin = self.origins.get(_counter(name) if name else max(self.origins, default=0))
             inherited = origin.index if origin and _replaced(origin) == previous else -1
             missing += [each for each in page.missing if each.to_index > inherited]  # the rest is the old side's
-            newest = newest if name else page.newest_index
+            newest_index = newest_index if name else page.newest_index
             if page.older is not None:
-                return EventPage(events, page.older._replace(earlier=name), newest, missing, page.older_ms)
-        return EventPage(events, None, newest, missing)
+                return EventPage(events, page.older._replace(earlier=name), newest_index, missing, page.older_ms)
+        return EventPage(events, None, newest_index, missing)
 
     def _search(
         self, first: Path, known_until_ms: int, trail: Path, wanted: Wanted, before: EventPlace | None

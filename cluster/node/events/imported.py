@@ -57,9 +57,9 @@ def filled_page(
     pages = [page]
     missing = list[Missing]()
     for gap in gaps:
-        within = replace(wanted, after_index=max(wanted.after_index, search.entry_before(gap)))
+        wanted_in_gap = replace(wanted, after_index=max(wanted.after_index, search.entry_before(gap)))
         end = EventPlace(gap.to_index + 1, 0)
-        pages.append(filled_page(searching, trails[1:], within, min(before or end, end), limit, until_s))
+        pages.append(filled_page(searching, trails[1:], wanted_in_gap, min(before or end, end), limit, until_s))
         missing += (_common(gap, each) for each in pages[-1].missing)
     by_place = {event.place: event for each in pages for event in each.events}
     events = [by_place[place] for place in sorted(by_place, reverse=True)]

@@ -185,7 +185,7 @@ def lines_of(
     result of `methods_of`.
     """
     time = timestamp(stamp_ms)
-    found = with_changes(events, pseudonym)
+    expanded = with_changes(events, pseudonym)
     return [
         Line(
             index=index,
@@ -200,7 +200,7 @@ def lines_of(
             application=_without_name(event.application, event.user_id),
             request_id=event.request_id,
             number=number,
-            of=len(found),
+            of=len(expanded),
             step=isinstance(event, StepEvent),
             changed=getattr(event, "changed", ()),
             rule=_without_name(getattr(event, "rule", ""), event.user_id),
@@ -211,7 +211,7 @@ def lines_of(
             method=methods[position] if methods else "",
             sealed_address=key.seal(event.address, index, number, time) if key and event.address else b"",
         )
-        for number, (position, event, changes) in enumerate(found, 1)
+        for number, (position, event, changes) in enumerate(expanded, 1)
     ]
 
 
@@ -241,5 +241,5 @@ def _client(client: str, pseudonym: Callable[[str], str]) -> str:
 
 def _without_name(text: str, user_id: str) -> str:
     """Free text, or WITHHELD if it contains the user's name: the trail is not encrypted."""
-    named = len(user_id) >= NAME_CHARACTERS_MIN and user_id in text.casefold()
-    return WITHHELD if named else text
+    has_name = len(user_id) >= NAME_CHARACTERS_MIN and user_id in text.casefold()
+    return WITHHELD if has_name else text

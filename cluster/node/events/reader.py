@@ -179,17 +179,19 @@ class TrailReader:
             users = (*tables[FORMER_USERS.name], *tables[USERS.name])
             self._names = await asyncio.to_thread(_named, users, state.pseudonyms.digest)
             self._named_at = self._monotonic()
-        found = ((text, self._names.get(digest)) for digest, text in wanted.items())
+        resolved = ((text, self._names.get(digest)) for digest, text in wanted.items())
         # Resolve only current or former users: an unknown name typed at sign-in may be anything, even a password.
         return {
-            text: key.decode() for text, key in found if key is not None and former_users.is_named(self._state(), key)
+            text: key.decode()
+            for text, key in resolved
+            if key is not None and former_users.is_named(self._state(), key)
         }
 
     # In threads
 
     def _numbers(self) -> list[int]:
-        found = (number_of(name) for name in os.listdir(self._directory))
-        return sorted(number for number in found if number is not None)
+        numbers = (number_of(name) for name in os.listdir(self._directory))
+        return sorted(number for number in numbers if number is not None)
 
     def _end(self, key: AddressKey) -> _Cursor:
         """The end of the trail's last complete line."""
@@ -279,12 +281,12 @@ def _parts(records: Sequence[EventRecord | GapRecord]) -> list[EventBatch]:
 
 
 def _named(users: Frozen, digest: Callable[[bytes], bytes]) -> dict[bytes, bytes]:
-    named: dict[bytes, bytes] = {}
+    names: dict[bytes, bytes] = {}
     keys = chain.from_iterable(users)
-    while some := list(islice(keys, NAMES_A_SLICE)):
-        named.update((digest(key), key) for key in some)
+    while batch := list(islice(keys, NAMES_A_SLICE)):
+        names.update((digest(key), key) for key in batch)
         time.sleep(PAUSE_S)
-    return named
+    return names
 
 
 def _is_hex(text: str) -> bool:

@@ -58,52 +58,52 @@ class Scan:
 def raw_lines(read_at: ReadAt, offset: int = 0) -> Iterator[RawLine]:
     """The lines from `offset` on. Only the beginning of a line is kept if it is too long."""
     rest = b""
-    at = offset
+    read_until = offset
     end = offset
-    while chunk := read_at(at, CHUNK_BYTES):
-        at += len(chunk)
+    while chunk := read_at(read_until, CHUNK_BYTES):
+        read_until += len(chunk)
         pieces = (rest + chunk).split(b"\n")
         rest = pieces.pop()
         # The dropped part of a line that is too long still counts for the offset of the next one.
-        dropped = at - len(rest) - end - sum(len(piece) + 1 for piece in pieces)
+        dropped = read_until - len(rest) - end - sum(len(piece) + 1 for piece in pieces)
         for piece in pieces:
             end += len(piece) + 1 + dropped
             dropped = 0
             yield RawLine(piece, end, complete=True)
         if len(rest) > LINE_BYTES_MAX:
             rest = rest[: LINE_BYTES_MAX + 1]
-    if at > end:
-        yield RawLine(rest, at, complete=False)
+    if read_until > end:
+        yield RawLine(rest, read_until, complete=False)
 
 
 def scan(read_at: ReadAt, on_chain: Callable[[bytes], None] = lambda _chain: None) -> Scan:
     """Verify a file line by line, up to the first damaged one. `on_chain` gets the chain value of each intact line."""
-    found = Scan()
+    result = Scan()
     for raw in raw_lines(read_at):
         try:
-            read = _read(raw, found)
+            verified = _read(raw, result)
         except DamagedLine as error:
-            found.problem = error.what
-            return found
-        found.begin = found.begin or read.line
-        found.last = read.line
-        found.chain = read.chain
-        found.oldest = max(found.oldest, read.line.oldest)
-        on_chain(read.chain)
-        found.lines += 1
-        found.good_bytes = raw.end
-    return found
+            result.problem = error.what
+            return result
+        result.begin = result.begin or verified.line
+        result.last = verified.line
+        result.chain = verified.chain
+        result.oldest = max(result.oldest, verified.line.oldest)
+        on_chain(verified.chain)
+        result.lines += 1
+        result.good_bytes = raw.end
+    return result
 
 
-def _read(raw: RawLine, found: Scan) -> Chained:
+def _read(raw: RawLine, so_far: Scan) -> Chained:
     """Verify the line that follows the part in `found`. Raises DamagedLine."""
     if not raw.complete:
         raise DamagedLine(CUT)
-    read = unchained(raw.data, None if found.last is None else found.chain)
-    if found.last is None:
-        return read
-    if read.line.kind == Note.BEGIN:
+    verified = unchained(raw.data, None if so_far.last is None else so_far.chain)
+    if so_far.last is None:
+        return verified
+    if verified.line.kind == Note.BEGIN:
         raise DamagedLine("is a first line in the middle of a file")
-    if read.line.index < place_of(found.last).entry:
+    if verified.line.index < place_of(so_far.last).entry:
         raise DamagedLine("goes back in the log")
-    return read
+    return verified

@@ -140,27 +140,27 @@ class Trail:
             return
         self.number = self._numbers[-1]
         self._file = file = self._files.open(self._path(self.number))
-        found = scan(file.read_at)
-        if found.begin is None and (found.torn or not found.problem):
+        scanned = scan(file.read_at)
+        if scanned.begin is None and (scanned.torn or not scanned.problem):
             self._replace_unfinished(data_file_index)
             return
-        if found.begin is not None:
-            self._oldest = found.oldest
+        if scanned.begin is not None:
+            self._oldest = scanned.oldest
             self._remove_below_oldest()
-        if found.problem and not found.torn:
-            self._after_damage(found, data_file_index)
+        if scanned.problem and not scanned.torn:
+            self._after_damage(scanned, data_file_index)
             return
-        assert found.begin is not None, "an intact file has its first line"
-        self.chain, self.place = found.chain, found.place
-        if not self._is_own(found.begin):
+        assert scanned.begin is not None, "an intact file has its first line"
+        self.chain, self.place = scanned.chain, scanned.place
+        if not self._is_own(scanned.begin):
             self.place = Place(data_file_index, WHOLE)
             self._begin("the files before this one are of another member or incarnation")
             return
-        if found.torn:
-            file.truncate(found.good_bytes)
+        if scanned.torn:
+            file.truncate(scanned.good_bytes)
         file.sync()
-        self._size = found.good_bytes
-        self._begun_ms = found.begin.at_ms
+        self._size = scanned.good_bytes
+        self._begun_ms = scanned.begin.at_ms
 
     def _replace_unfinished(self, data_file_index: int) -> None:
         """Remove the last file, whose first line is incomplete, and open the one before it."""
@@ -170,8 +170,8 @@ class Trail:
         self._numbers.pop()
         self._open_last(data_file_index)
 
-    def _after_damage(self, found: Scan, data_file_index: int) -> None:
-        self.trouble = f"{file_name(self.number)}, line {found.lines + 1}, {found.problem}"
+    def _after_damage(self, scanned: Scan, data_file_index: int) -> None:
+        self.trouble = f"{file_name(self.number)}, line {scanned.lines + 1}, {scanned.problem}"
         self.chain = CHAIN_START
         # Events after the data file are written again: those in the damaged file can't be trusted.
         self.place = Place(data_file_index, WHOLE)

@@ -54,26 +54,26 @@ def with_changes(events: Sequence[Event], pseudonym: Callable[[str], str]) -> li
     The state can't read the site file, so a new one is followed by a further event for each application that differs.
     If the same request has already had an event for that application, as in the console, that one gets the changes.
     """
-    found: list[Found] = []
+    expanded: list[Found] = []
     for position, event in enumerate(events):
-        found.append((position, event, ()))
+        expanded.append((position, event, ()))
         if not isinstance(event, ValuesEvent):
             continue
         try:
             if event.kind == "site_changed":
-                _add_applications(found, position, event)
+                _add_applications(expanded, position, event)
             else:
                 old, new = (_options(event, data, pseudonym) for data in (event.before, event.after))
-                found[-1] = position, event, _changes(old, new)
+                expanded[-1] = position, event, _changes(old, new)
         except Exception:  # noqa: BLE001 - every node would stop at this entry, and again after each restart
-            found[-1] = *found[-1][:2], (Change(MORE, omitted=1),)
-    return found
+            expanded[-1] = *expanded[-1][:2], (Change(MORE, omitted=1),)
+    return expanded
 
 
-def _add_applications(found: list[Found], position: int, event: ValuesEvent) -> None:
+def _add_applications(expanded: list[Found], position: int, event: ValuesEvent) -> None:
     earlier = {
         getattr(each, "subject", ""): place
-        for place, (_, each, _) in enumerate(found)
+        for place, (_, each, _) in enumerate(expanded)
         if each.kind in _IN_CONSOLE and (each.client, each.request_id) == (event.client, event.request_id)
     }
     old = applications_in(event.before)
@@ -81,10 +81,10 @@ def _add_applications(found: list[Found], position: int, event: ValuesEvent) -> 
     for name in sorted(old.keys() | new.keys())[: 2 * APPLICATIONS_MAX]:
         changes = _changes(old.get(name, {}), new.get(name, {}))
         if name in earlier:
-            found[earlier[name]] = *found[earlier[name]][:2], changes
+            expanded[earlier[name]] = *expanded[earlier[name]][:2], changes
         elif changes:
             kind = "application_applied" if name in new else "application_dropped"
-            found.append((position, replace(event, kind=kind, subject=_cut(name, VALUE_BYTES_MAX)), changes))
+            expanded.append((position, replace(event, kind=kind, subject=_cut(name, VALUE_BYTES_MAX)), changes))
 
 
 def _options(event: ValuesEvent, data: bytes, pseudonym: Callable[[str], str]) -> Options:
@@ -171,13 +171,13 @@ def _text(field: str, value: object) -> str:
 
 def _fitting(texts: Sequence[str], room_bytes: int) -> tuple[str, ...]:
     """The first texts that fit. The very first is shortened if necessary."""
-    found: list[str] = []
+    fitting: list[str] = []
     for text in texts[:ENTRIES_MAX]:
-        cut = _cut(text, VALUE_BYTES_MAX if found else min(VALUE_BYTES_MAX, room_bytes))
+        cut = _cut(text, VALUE_BYTES_MAX if fitting else min(VALUE_BYTES_MAX, room_bytes))
         if (room_bytes := room_bytes - len(cut.encode())) < 0:
             break
-        found.append(cut)
-    return tuple(found)
+        fitting.append(cut)
+    return tuple(fitting)
 
 
 def _cut(text: str, bytes_max: int) -> str:

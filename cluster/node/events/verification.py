@@ -42,13 +42,13 @@ def files_of(paths: Sequence[Path]) -> list[Path]:
     Raises:
         OSError: a path is missing or can't be read.
     """
-    found: list[Path] = []
+    files: list[Path] = []
     for path in paths:
         if path.is_dir():
-            found += [path / name for name in sorted(os.listdir(path)) if number_of(name) is not None]
+            files += [path / name for name in sorted(os.listdir(path)) if number_of(name) is not None]
         else:
-            found.append(path)
-    return found
+            files.append(path)
+    return files
 
 
 def verify(paths: Sequence[Path], *, whole: bool = False, chains: Sequence[bytes] = ()) -> Verification:
@@ -64,18 +64,18 @@ def verify(paths: Sequence[Path], *, whole: bool = False, chains: Sequence[bytes
     scans = sorted(((path, _scan(path, unseen.discard)) for path in paths), key=_order)
     findings: list[Finding] = []
     before: tuple[Path, Scan] | None = None
-    for path, found in scans:
+    for path, scanned in scans:
         if before is not None:
-            findings += _between(before[0], before[1], path, found)
-        if found.problem:
-            findings.append(Finding(str(path), found.lines + 1, found.problem))
-        elif found.begin is None:
+            findings += _between(before[0], before[1], path, scanned)
+        if scanned.problem:
+            findings.append(Finding(str(path), scanned.lines + 1, scanned.problem))
+        elif scanned.begin is None:
             findings.append(Finding(str(path), 0, "is empty: its first line is missing"))
-        before = path, found
-    begins = [found.begin for _, found in scans if found.begin is not None]
+        before = path, scanned
+    begins = [scanned.begin for _, scanned in scans if scanned.begin is not None]
     first = min((begin.file for begin in begins), default=0)
-    last = max((found.last.index for _, found in scans if found.last is not None), default=0)
-    oldest = next((found.oldest for _, found in reversed(scans) if found.begin is not None), first)
+    last = max((scanned.last.index for _, scanned in scans if scanned.last is not None), default=0)
+    oldest = next((scanned.oldest for _, scanned in reversed(scans) if scanned.begin is not None), first)
     if whole and oldest < first:
         missing = _numbers(oldest, first - 1)
         findings.insert(0, Finding(str(scans[0][0]), 0, f"{missing}, which the node kept"))
@@ -84,13 +84,13 @@ def verify(paths: Sequence[Path], *, whole: bool = False, chains: Sequence[bytes
         findings.append(
             Finding(str(scans[-1][0]), 0, f"{what}: the trail was rewritten or truncated, or is another node's")
         )
-    return Verification(len(scans), sum(found.lines for _, found in scans), first, last, tuple(findings))
+    return Verification(len(scans), sum(scanned.lines for _, scanned in scans), first, last, tuple(findings))
 
 
 def _order(scanned: tuple[Path, Scan]) -> tuple[int, str]:
     """Sort by the number in the first line; if that can't be read, by the number in the file's name."""
-    path, found = scanned
-    number = found.begin.file if found.begin is not None else number_of(path.name)
+    path, result = scanned
+    number = result.begin.file if result.begin is not None else number_of(path.name)
     return number or 0, str(path)
 
 

@@ -265,8 +265,8 @@ class EventWriter:
         for item in batch:
             match item:
                 case _Entry(index, stamp_ms, events, key, methods):
-                    made = lines_of(index, stamp_ms, events, self.pseudonym, self._prefix, key, methods)
-                    lines += [line for line in made if (line.index, line.number) > trail.place]
+                    entry_lines = lines_of(index, stamp_ms, events, self.pseudonym, self._prefix, key, methods)
+                    lines += [line for line in entry_lines if (line.index, line.number) > trail.place]
                 case _Position(index):
                     flush()
                     trail.note_position(index)

@@ -70,15 +70,15 @@ def counter(name: str, value: float, about: str) -> Metric:
 
 def counters(name: str, about: str, labels: Sequence[str], values: Iterable[tuple[Sequence[str], float]]) -> Metric:
     family = CounterMetricFamily(f"watchword_{name}", about, labels=labels)
-    for own, value in values:
-        family.add_metric(own, value)
+    for label_values, value in values:
+        family.add_metric(label_values, value)
     return family
 
 
 def gauges(name: str, about: str, labels: Sequence[str], values: Iterable[tuple[Sequence[str], float]]) -> Metric:
     family = GaugeMetricFamily(f"watchword_{name}", about, labels=labels)
-    for own, value in values:
-        family.add_metric(own, value)
+    for label_values, value in values:
+        family.add_metric(label_values, value)
     return family
 
 
@@ -252,8 +252,8 @@ def _phones(consensus: Consensus, status: GetStatusResponse) -> Iterator[Metric]
     )
     hour_ms = consensus.clock.wall_ms() // HOUR_MS * HOUR_MS
     ended = [
-        ((method.name, outcome.name), each)
-        for begun_ms, method, outcome, each in challenge_reads.outcomes(state)
+        ((method.name, outcome.name), tally)
+        for begun_ms, method, outcome, tally in challenge_reads.outcomes(state)
         if begun_ms == hour_ms
     ]
     labels = ("method", "outcome")
@@ -261,13 +261,13 @@ def _phones(consensus: Consensus, status: GetStatusResponse) -> Iterator[Metric]
         "phone_outcomes",
         "Outcomes of calls, text messages and app approvals in the current clock hour.",
         labels,
-        [(own, each.begun) for own, each in ended],
+        [(label_values, tally.begun) for label_values, tally in ended],
     )
     yield gauges(
         "phone_outcome_seconds",
         "Total duration of these sign-ins.",
         labels,
-        [(own, each.ms / 1000) for own, each in ended],
+        [(label_values, tally.ms / 1000) for label_values, tally in ended],
     )
 
 
@@ -362,10 +362,10 @@ def _state(consensus: Consensus) -> Iterator[Metric]:
     yield gauge("tokens", state.count(TOKENS), "Tokens.")
     yield gauge("request_ids", state.requests_remembered, "Requests that are remembered.")
     yield gauge("request_ids_max", state.settings.request_ids_max, "Requests that may be remembered.")
-    most = table_limits(state.identity.command_version)
-    counts = [((table.name,), state.count(table)) for table in most]
+    limit_by_table = table_limits(state.identity.command_version)
+    counts = [((table.name,), state.count(table)) for table in limit_by_table]
     yield gauges("table_records", "Records in a replicated table that has a limit.", ("table",), counts)
-    limits = [((table.name,), limit) for table, limit in most.items()]
+    limits = [((table.name,), limit) for table, limit in limit_by_table.items()]
     yield gauges("table_records_max", "Records that a replicated table may hold.", ("table",), limits)
 
 
@@ -377,14 +377,14 @@ def _events(consensus: Consensus) -> Iterator[Metric]:
     yield gauge("events_index", events.durable_index, "The entry up to which the audit trail is durable.")
 
 
-def _archive(now: BackupStatus) -> Iterator[Metric]:
+def _archive(status: BackupStatus) -> Iterator[Metric]:
     known = (
-        ("archive_index", now.archived_index, "The last archived entry, according to this node."),
-        ("archive_lag_seconds", now.archive_lag_s, "How long the oldest entry that is not archived has waited."),
-        ("backup_age_seconds", now.backup_age_s, "Age of the newest verified backup in the directory."),
-        ("recovery_point_seconds", now.recovery_point_s, "Seconds of changes at risk if all nodes were lost now."),
+        ("archive_index", status.archived_index, "The last archived entry, according to this node."),
+        ("archive_lag_seconds", status.archive_lag_s, "How long the oldest entry that is not archived has waited."),
+        ("backup_age_seconds", status.backup_age_s, "Age of the newest verified backup in the directory."),
+        ("recovery_point_seconds", status.recovery_point_s, "Seconds of changes at risk if all nodes were lost now."),
     )
     yield from (gauge(name, value, about) for name, value, about in known if value is not None)
-    yield gauge("archive_failing", now.archive_failing, "1 while this node cannot write the archive.")
-    yield gauge("backup_failing", now.backup_failing, "1 while this node cannot write scheduled backups.")
-    yield counter("backups_written", now.backups_written, "Scheduled backups that this node wrote and verified.")
+    yield gauge("archive_failing", status.archive_failing, "1 while this node cannot write the archive.")
+    yield gauge("backup_failing", status.backup_failing, "1 while this node cannot write scheduled backups.")
+    yield counter("backups_written", status.backups_written, "Scheduled backups that this node wrote and verified.")

@@ -30,17 +30,17 @@ def metrics_responder(sources: Sources, monotonic: Callable[[], float] = time.mo
     made_at = float("-inf")
     page = b""
 
-    def metrics() -> Page:
+    def metrics_page() -> Page:
         nonlocal made_at, page
         if monotonic() - made_at >= CACHED_S:
             page, made_at = exposition.page(), monotonic()
         return Page(HTTPStatus.OK, page, CONTENT_TYPE)
 
-    def refused() -> None:
+    def on_refused() -> None:
         measures.scrapes_refused += 1
 
-    pages = {"/metrics": metrics, "/healthz": lambda: healthz(sources), "/readyz": lambda: readyz(sources)}
-    return HttpResponder(pages, refused)
+    pages = {"/metrics": metrics_page, "/healthz": lambda: healthz(sources), "/readyz": lambda: readyz(sources)}
+    return HttpResponder(pages, on_refused)
 
 
 def healthz(sources: Sources) -> Page:

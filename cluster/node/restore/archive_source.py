@@ -114,11 +114,11 @@ def _from_chosen(
                 problems += apply_archives(files, holding, copy, keys, directory, target, on_entry)
             if target.index is None:
                 _check_not_behind(holding, copy, unread)
-            found = _build_recovered(holdings, holding, backup, copy, problems)
+            recovered = _build_recovered(holdings, holding, backup, copy, problems)
             if origin is not None and origin.index == copy.state.position.index:
-                found = replace(found, resumed_ms=origin.at_ms, has_next_entry=False)
-            found = replace(found, unrecognized=tuple(renamed.unrecognized(files, directory, listing)))
-            return replace(found, hiding=tuple(renamed.hiding(files, directory, holding, found, until, choice)))
+                recovered = replace(recovered, resumed_ms=origin.at_ms, has_next_entry=False)
+            recovered = replace(recovered, unrecognized=tuple(renamed.unrecognized(files, directory, listing)))
+            return replace(recovered, hiding=tuple(renamed.hiding(files, directory, holding, recovered, until, choice)))
     if wrong_key is not None:
         raise wrong_key
     raise no_good_backup(holdings, directory, until, problems)
@@ -268,22 +268,22 @@ def apply_archives(
     proven = copy.state.position
     has_mismatch = False
 
-    def check(reader: ArchiveReader) -> None:
+    def check_digest(reader: ArchiveReader) -> None:
         nonlocal proven, has_mismatch
         summary = reader.summary
-        at = copy.state.position
-        if at.index != summary.last_index:
+        position = copy.state.position
+        if position.index != summary.last_index:
             return
-        if has_mismatch := at.running_digest != summary.running_digest:
+        if has_mismatch := position.running_digest != summary.running_digest:
             on_mismatch(reader.path)
             raise DataRefusedError(
                 f"{reader.path}, written {moment(summary.created_ms)}, does not continue"
                 f" {os.path.basename(copy.path)}, whose history ends at {moment(proven.stamp_ms)}: they have different"
                 f" histories; restore that one with --index {proven.index}, or name a later backup of the other one"
             )
-        proven = at
+        proven = position
 
-    def check_rest() -> None:
+    def check_unproven_entries() -> None:
         if not has_mismatch and (path := _possibly_forged(files, holding, copy, keys, proven.index)):
             on_mismatch(path)
             raise DataRefusedError(
@@ -292,11 +292,11 @@ def apply_archives(
             )
 
     try:
-        problems = _apply_readable(files, holding, copy, keys, directory, until, on_entry, check)
+        problems = _apply_readable(files, holding, copy, keys, directory, until, on_entry, check_digest)
     except (DatastoreError, NodeError):
-        check_rest()
+        check_unproven_entries()
         raise
-    check_rest()
+    check_unproven_entries()
     return problems
 
 
@@ -311,9 +311,9 @@ def _possibly_forged(files: Files, holding: IncarnationFiles, copy: StateCopy, k
         return ""
     used = [each for each in holding.archives if each.first_index <= reached and each.last_index > proven_index]
     path = next((each.path for each in used if not _opens(files, each, OpeningKeys(keys.keks), copy)), "")
-    for each in used if path else ():
-        with suppress(DatastoreError, NodeError), read_archive(files, each.path, keys, copy.identity) as reader:
-            replay(state := copy.state.copy(), reader.entries(), each.path)
+    for archive in used if path else ():
+        with suppress(DatastoreError, NodeError), read_archive(files, archive.path, keys, copy.identity) as reader:
+            replay(state := copy.state.copy(), reader.entries(), archive.path)
             if state.running_digest == reader.summary.running_digest:
                 return ""
     return path
@@ -351,7 +351,7 @@ def _apply_readable(
             failure = error
         reached = copy.state.position.index
         if reached != until.index and reach(archives, reached) == reached:
-            failure = next((error for each, error in skipped.items() if each.last_index > reached), failure)
+            failure = next((error for archive, error in skipped.items() if archive.last_index > reached), failure)
         if failure is None:
             return [error.problem for error in skipped.values()]
         if isinstance(failure, StorageFailed):

@@ -89,13 +89,13 @@ def check_directory(
     total = sum(len(holding.archives) + len(holding.backups) for holding in listing.holdings)
     done = 0
 
-    def count() -> None:
+    def count_file() -> None:
         nonlocal done
         done += 1
         on_file(done, total)
 
     checked = [
-        _Incarnation(files, directory, keys, holding, count).check(is_latest=holding is listing.holdings[-1])
+        _Incarnation(files, directory, keys, holding, count_file).check(is_latest=holding is listing.holdings[-1])
         for holding in listing.holdings
     ]
     unreadable = tuple(error.problem for _, error in listing.unreadable)
@@ -129,7 +129,7 @@ def _try_restore(files: Files, directory: str, keys: Opens, latest: Identity) ->
 
 def _read_identity(files: Files, holding: IncarnationFiles) -> Identity | None:
     """Return the identity in the first readable header. All other files must have the same identity."""
-    for path in (*(one.path for one in holding.backups), *(one.path for one in holding.archives)):
+    for path in (*(backup.path for backup in holding.backups), *(archive.path for archive in holding.archives)):
         try:
             return header_of(files, path).identity
         except (Damaged, NotFound):
@@ -168,8 +168,8 @@ class _Incarnation:
             which = f"incarnation {holding.incarnation_counter}"
             self._problems.append(f"{self._directory} holds no good backup of {which}: make one, or copy one there")
         oldest = backups[0].index if backups else None
-        leads_on = bool(archives) and oldest is not None and oldest < archives[0].first_index
-        gaps = find_gaps(archives, oldest if leads_on else None)
+        begins_after_backup = bool(archives) and oldest is not None and oldest < archives[0].first_index
+        gaps = find_gaps(archives, oldest if begins_after_backup else None)
         return CheckedIncarnation(
             holding.incarnation_counter,
             holding.prefix,

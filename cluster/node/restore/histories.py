@@ -67,8 +67,8 @@ class History:
 
     def origin_after(self, earlier: History) -> Origin | None:
         """The restore or failover by which this history, or one before it, took over from `earlier`."""
-        found = (it for it in self.origins.values() if _taken_over(it) == earlier.incarnation)
-        return next(found, None)
+        origins = (origin for origin in self.origins.values() if _taken_over(origin) == earlier.incarnation)
+        return next(origins, None)
 
 
 def _taken_over(origin: Origin) -> str:
@@ -81,21 +81,23 @@ def histories_of(incarnation: History, pieces: Sequence[Piece]) -> list[History]
     Files from before two histories parted belong to both. `incarnation` has what is known without these files.
     """
     ordered = sorted(pieces, key=lambda each: (each.end.stamp_ms or 0, each.end.index), reverse=True)
-    own = incarnation.origins.get(incarnation.counter)
+    origin = incarnation.origins.get(incarnation.counter)
     stamps = [it.stamp_ms for each in pieces for it in each.points if it.stamp_ms is not None]
-    began_ms = own.at_ms if own else min([*stamps, *filter(None, [incarnation.began_ms])], default=None)
-    found: list[History] = []
+    began_ms = origin.at_ms if origin else min([*stamps, *filter(None, [incarnation.began_ms])], default=None)
+    histories: list[History] = []
     placed: set[str] = set()
     for place, last in enumerate(ordered):
         if last.path not in placed:
             line = Line()
             joined = tuple(each for each in ordered[place:] if line.add(each))
             placed.update(each.path for each in joined)
-            written_ms = max(filter(None, (last.end.stamp_ms, None if found else incarnation.written_ms)), default=None)
-            found.append(replace(incarnation, began_ms=began_ms, written_ms=written_ms, pieces=joined, line=line))
-    if len(found) > 1:
-        return [replace(each, branch=hash_to_show(each.pieces[0].end.digest or b"")[:3].hex()) for each in found]
-    return found or [incarnation]
+            written_ms = max(
+                filter(None, (last.end.stamp_ms, None if histories else incarnation.written_ms)), default=None
+            )
+            histories.append(replace(incarnation, began_ms=began_ms, written_ms=written_ms, pieces=joined, line=line))
+    if len(histories) > 1:
+        return [replace(each, branch=hash_to_show(each.pieces[0].end.digest or b"")[:3].hex()) for each in histories]
+    return histories or [incarnation]
 
 
 @dataclass(frozen=True, slots=True)
@@ -179,18 +181,18 @@ def in_order(
     that was restored, with the origin at which it must stop. A target index refers to the history in use last.
     """
     at_ms = until.stamp_ms if until.index is None else None
-    left = [each for each in histories if _had_begun(each, at_ms)]
+    remaining = [each for each in histories if _had_begun(each, at_ms)]
     live = None
     if choice.incarnation:
         chosen = named(histories, choice)
         if _had_begun(chosen, at_ms):
             yield (live := chosen), None
-        left = [each for each in left if each.counter < chosen.counter and at_ms is not None]
-    while left:
-        chosen = _newest([each for each in left if live and live.origin_after(each)] or left)
+        remaining = [each for each in remaining if each.counter < chosen.counter and at_ms is not None]
+    while remaining:
+        chosen = _newest([each for each in remaining if live and live.origin_after(each)] or remaining)
         yield chosen, live.origin_after(chosen) if live else None
         live = live if live and live.origins else chosen
-        left = [each for each in left if each.incarnation != chosen.incarnation and at_ms is not None]
+        remaining = [each for each in remaining if each.incarnation != chosen.incarnation and at_ms is not None]
 
 
 def until_origin(until: Until, origin: Origin | None) -> Until:
@@ -203,14 +205,14 @@ def _had_begun(history: History, at_ms: int | None) -> bool:
 
 def named(histories: Sequence[History], choice: Choice) -> History:
     """The history that the choice names. Raises Undecided."""
-    found = [each for each in histories if choice.incarnation in {each.name, each.incarnation}]
+    candidates = [each for each in histories if choice.incarnation in {each.name, each.incarnation}]
     if choice.through is not None:
-        found = [each for each in found if each.passes(choice.through)]
-    if not found:
+        candidates = [each for each in candidates if each.passes(choice.through)]
+    if not candidates:
         raise Undecided(f"there are no copies of {choice.incarnation}, but of these incarnations", histories)
-    if len(found) > 1 and not choice.is_running and choice.through is None:
-        raise _two_histories(found)
-    return max(found, key=lambda each: each.written_ms or 0)
+    if len(candidates) > 1 and not choice.is_running and choice.through is None:
+        raise _two_histories(candidates)
+    return max(candidates, key=lambda each: each.written_ms or 0)
 
 
 def _newest(histories: Sequence[History]) -> History:
@@ -249,6 +251,8 @@ def _is_replaced(other: History, newest: History) -> bool:
     A failover fences the incarnation that it takes over from, and the earlier failovers from that incarnation.
     """
     fenced = {_taken_over(each) for each in newest.origins.values() if each.is_failover}
-    own = other.origins.get(other.counter)
-    is_undone = own is not None and own.is_failover and _taken_over(own) in fenced and not newest.origin_after(other)
+    origin = other.origins.get(other.counter)
+    is_undone = (
+        origin is not None and origin.is_failover and _taken_over(origin) in fenced and not newest.origin_after(other)
+    )
     return other.incarnation in fenced or is_undone

@@ -105,12 +105,12 @@ def list_folder_histories(
     """The histories of the choice's cluster, including those of damaged and renamed backups. Raises DatastoreError."""
     listing = list_directory(files, str(folder), choice.cluster_id)
     holdings = surveyed or survey(files, listing.holdings, keys, choice)
-    found = []
+    histories = []
     for history, holding in holdings.items():
         if history.cluster_id in {"", choice.cluster_id}:
             ends = [backup.index for backup in holding.backups]
             ends += [archive.last_index for archive in holding.archives]
-            found.append(HistoryFiles(files, folder, history, holding, max(ends)))
+            histories.append(HistoryFiles(files, folder, history, holding, max(ends)))
 
     # A backup that can't be read, or that was renamed, still shows by its name that an incarnation has existed.
     unreadable_names = [os.path.basename(path) for path, _ in listing.unreadable]
@@ -118,9 +118,9 @@ def list_folder_histories(
         name = parse_backup_name(backup_name_within(file_name) or "")
         if name is None or not choice.cluster_id.startswith(name.cluster_prefix):
             continue
-        if all(known.history.counter != name.incarnation_counter for known in found):
-            found.append(HistoryFiles.from_name(files, folder, History("", name.incarnation_counter, "")))
-    return found
+        if all(known.history.counter != name.incarnation_counter for known in histories):
+            histories.append(HistoryFiles.from_name(files, folder, History("", name.incarnation_counter, "")))
+    return histories
 
 
 def list_node_history(files: Files, directory: Path, keys: Opens, choice: Choice) -> Iterator[HistoryFiles]:

@@ -88,22 +88,22 @@ class PeriodReplay(Generic[ObserverT]):
         if not any(each.backups for each in holdings.values()):
             raise no_good_backup(holdings, self.directory, EVERYTHING, problems)
         problems += (f"{path} does not continue the history before it" for path in sorted(self._foreign))
-        found = Replayed(self.new_observer(), problems=problems)
+        result = Replayed(self.new_observer(), problems=problems)
         histories = [named([*holdings], self.choice)] if self.choice.incarnation else [*holdings]
         used: list[History] = []
         for history in sorted(histories, key=lambda each: (each.counter, each.written_ms or 0)):
             has_ended = bool(history.pieces) and (history.written_ms or END_MS) < self.since_ms
-            if not has_ended and self._history(history, holdings[history], found):
+            if not has_ended and self._history(history, holdings[history], result):
                 rivals = [each.name for each in used if is_rival(each, history)]
-                found.rivals = sorted({*found.rivals, *rivals, history.name}) if rivals else found.rivals
+                result.rivals = sorted({*result.rivals, *rivals, history.name}) if rivals else result.rivals
                 used.append(history)
-        if found.refusal and not used:
-            raise found.refusal
-        periods = (*found.missing, *_uncovered(found.covered))
-        found.missing = [(first, last) for first, last in periods if first <= self.last_ms and last >= self.since_ms]
-        return found
+        if result.refusal and not used:
+            raise result.refusal
+        periods = (*result.missing, *_uncovered(result.covered))
+        result.missing = [(first, last) for first, last in periods if first <= self.last_ms and last >= self.since_ms]
+        return result
 
-    def _history(self, history: History, holding: IncarnationFiles, found: Replayed[ObserverT]) -> bool:
+    def _history(self, history: History, holding: IncarnationFiles, result: Replayed[ObserverT]) -> bool:
         """Replay one history. Returns whether it has a usable backup."""
         origin = history.origins.get(history.counter)
         is_used = False
@@ -111,17 +111,17 @@ class PeriodReplay(Generic[ObserverT]):
         for backup in self._in_order(history, holding):
             if at_ms > self.last_ms:
                 break
-            if (is_used and backup.index <= index) or (copy := self._load(backup, found)) is None:
+            if (is_used and backup.index <= index) or (copy := self._load(backup, result)) is None:
                 continue
             if backup.index > index:
                 began_ms = copy.state.position.stamp_ms
-                found.missing.append((at_ms if is_used or origin else began_ms, began_ms))
+                result.missing.append((at_ms if is_used or origin else began_ms, began_ms))
                 at_ms = began_ms
-            found.observer.began(copy.state, min(self.last_ms, history.written_ms or END_MS))
-            has_passed = self._follow(history, holding, copy, found)
-            found.observer.ended(copy.state)
+            result.observer.began(copy.state, min(self.last_ms, history.written_ms or END_MS))
+            has_passed = self._follow(history, holding, copy, result)
+            result.observer.ended(copy.state)
             end_ms = max(copy.state.position.stamp_ms, self.last_ms + 1 if has_passed else at_ms)
-            found.covered.append((at_ms, end_ms))
+            result.covered.append((at_ms, end_ms))
             index = copy.state.position.index
             at_ms = end_ms
             is_used = True
@@ -134,25 +134,27 @@ class PeriodReplay(Generic[ObserverT]):
         before = [each for each in reversed(holding.backups) if each.path in early]
         return before + [each for each in holding.backups if each.path not in early]
 
-    def _load(self, backup: BackupFile, found: Replayed[ObserverT]) -> StateCopy | None:
+    def _load(self, backup: BackupFile, result: Replayed[ObserverT]) -> StateCopy | None:
         try:
             copy = read_copy(self.files, backup.path, self.keys, EVERYTHING)
             self.check(copy)
         except (NodeError, DatastoreError) as error:
-            found.problems.append(error.problem)
-            found.refusal = error.with_traceback(None)  # the traceback would keep the state in memory
+            result.problems.append(error.problem)
+            result.refusal = error.with_traceback(None)  # the traceback would keep the state in memory
             return None
         return copy
 
-    def _follow(self, history: History, holding: IncarnationFiles, copy: StateCopy, found: Replayed[ObserverT]) -> bool:
+    def _follow(
+        self, history: History, holding: IncarnationFiles, copy: StateCopy, result: Replayed[ObserverT]
+    ) -> bool:
         """Apply the archive as far as it can be read. Returns whether it has reached the end of the period."""
         until = Until(stamp_ms=self.last_ms)
         archives = holding.archives
-        on_entry = found.observer.applied
+        on_entry = result.observer.applied
         while True:
             holding = replace(holding, archives=tuple(each for each in archives if each.path not in self._foreign))
             try:
-                found.problems += apply_archives(
+                result.problems += apply_archives(
                     self.files, holding, copy, self.keys, self.directory, until, on_entry, self._leave_out
                 )
             except (DatastoreError, DataRefusedError, NewerDataError) as error:
@@ -161,10 +163,10 @@ class PeriodReplay(Generic[ObserverT]):
                 is_merged = (isinstance(error, NotFound) or is_stale) and not history.branch
                 if is_merged and archives != (archives := list_archives(self.files, self.directory, copy.identity)):
                     continue
-                found.problems.append(error.problem)
+                result.problems.append(error.problem)
                 return False
             finally:
-                found.used.update((copy.path, *applied_archives(holding, copy)))
+                result.used.update((copy.path, *applied_archives(holding, copy)))
             return holding.reach(copy.state.position.index) > copy.state.position.index
 
     def _leave_out(self, path: str) -> None:

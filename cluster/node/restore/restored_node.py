@@ -60,9 +60,9 @@ def restore(
     files: Files, recovered: Recovered, plan: Plan, random: Random, now_ms: int, on_progress: OnProgress = no_progress
 ) -> Restoration:
     """Creates the node. If NodeError or DatastoreError is raised, the directory holds no node."""
-    made = restore_in_memory(recovered, plan, random, now_ms)
-    write_restored(files, plan, made, random, now_ms, on_progress)
-    return made
+    restoration = restore_in_memory(recovered, plan, random, now_ms)
+    write_restored(files, plan, restoration, random, now_ms, on_progress)
+    return restoration
 
 
 @without_collections()
@@ -74,10 +74,10 @@ def restore_in_memory(recovered: Recovered, plan: Plan, random: Random, now_ms: 
     if plan.operator is not None:
         certificate = IssuedCertificate(random(SERIAL_BYTES), now_ms, now_ms + FIRST_LIFETIME_MS)
         operator = operators(recovered.state)[plan.operator], certificate
-    made = begin_incarnation(recovered, member, plan.incarnation, plan.options, random, now_ms, operator)
+    restoration = begin_incarnation(recovered, member, plan.incarnation, plan.options, random, now_ms, operator)
     if plan.new_keys is not None:
-        made = replace(made, state=rekey(made.state, plan.new_keys, recovered.later))
-    return made
+        restoration = replace(restoration, state=rekey(restoration.state, plan.new_keys, recovered.later))
+    return restoration
 
 
 def begin_incarnation(
@@ -108,18 +108,31 @@ def begin_incarnation(
 
 
 def write_restored(
-    files: Files, plan: Plan, made: Restoration, random: Random, now_ms: int, on_progress: OnProgress = no_progress
+    files: Files,
+    plan: Plan,
+    restoration: Restoration,
+    random: Random,
+    now_ms: int,
+    on_progress: OnProgress = no_progress,
 ) -> None:
     """The second half of `restore`."""
     check_free(files, plan.directory)
-    issuing = client_reads.issuing_key(made.state)
+    issuing = client_reads.issuing_key(restoration.state)
     keys = KeyRing.generate(plan.kek, random)
     temporary = plan.directory.with_name(f".{plan.directory.name}.restoring")
     lock = _new_directory(files, temporary)
     try:
-        _write_configuration(files, temporary, plan, made, issuing, now_ms)
+        _write_configuration(files, temporary, plan, restoration, issuing, now_ms)
         bootstrap.write_state(
-            files, temporary, made.identity, made.state, made.member_id, keys, random, now_ms, on_progress
+            files,
+            temporary,
+            restoration.identity,
+            restoration.state,
+            restoration.member_id,
+            keys,
+            random,
+            now_ms,
+            on_progress,
         )
         bootstrap.rename_into_place(files, temporary, plan.directory)
     except BaseException:
@@ -144,19 +157,19 @@ def _new_directory(files: Files, temporary: Path) -> Lock:
 
 
 def _write_configuration(
-    files: Files, directory: Path, plan: Plan, made: Restoration, issuing: IssuingKey, now_ms: int
+    files: Files, directory: Path, plan: Plan, restoration: Restoration, issuing: IssuingKey, now_ms: int
 ) -> None:
     authority = Credential(issuing.certificate, issuing.private_key)
-    node = node_identity(made.identity.cluster_id, made.member_id)
-    own = issue_node(authority, node, plan.node.hosts, now_ms, site_names_in(file_with_names(made.state)))
+    node = node_identity(restoration.identity.cluster_id, restoration.member_id)
+    credential = issue_node(authority, node, plan.node.hosts, now_ms, site_names_in(file_with_names(restoration.state)))
     write_file(files, directory / bootstrap.CA_FILE, issuing.root_certificate)
-    write_file(files, directory / bootstrap.CERTIFICATE_FILE, own.chain_pem)
-    key = sealed_key(own.key_pem, plan.kek) if plan.seals_key else own.key_pem
+    write_file(files, directory / bootstrap.CERTIFICATE_FILE, credential.chain_pem)
+    key = sealed_key(credential.key_pem, plan.kek) if plan.seals_key else credential.key_pem
     write_file(files, directory / bootstrap.KEY_FILE, key)
     if plan.operator is not None:
-        identity = parse_identity(operators(made.state)[plan.operator])
+        identity = parse_identity(operators(restoration.state)[plan.operator])
         assert identity is not None, "the state holds valid identities only"
-        client = get_client(made.state, identity.uri)
+        client = get_client(restoration.state, identity.uri)
         assert client is not None, "it was found a moment ago"
         serial = int.from_bytes(client.certificates[-1].serial, "big")
         _write_profile(files, directory, plan, plan.operator, issue_client(authority, identity, now_ms, serial))

@@ -63,9 +63,11 @@ def recover_source(
         raise DirectoryError(f"{source}: the node's files are in its subfolder; specify {source / NODE}")
     else:
         recovered = retry_if_removed(partial(from_archive, files, str(source), keys, until, on_progress, choice))
-    own = recovered.identity.name
-    if recovered.kind != ARCHIVE and choice.incarnation not in {"", own}:
-        raise DirectoryError(f"{source}: is of incarnation {own}; leave out --from-incarnation, or specify a folder")
+    source_incarnation = recovered.identity.name
+    if recovered.kind != ARCHIVE and choice.incarnation not in {"", source_incarnation}:
+        raise DirectoryError(
+            f"{source}: is of incarnation {source_incarnation}; leave out --from-incarnation, or specify a folder"
+        )
     reached = recovered.state.position.index
     if until.index is not None and reached < until.index:
         raise DataRefusedError(
@@ -137,12 +139,12 @@ def read_node(
     log: RecoveredLog | None = None
     problems: list[str] = []
     wrong_key: WrongKey | None = None
-    newer_copies = False
+    has_newer_copies = False
     for path in data_files_of(files, directory):
         try:
             copy = read_copy(files, path, keys, until, on_progress)
         except AfterMomentError:
-            newer_copies = True
+            has_newer_copies = True
             continue
         except NewerDataError:
             raise
@@ -160,7 +162,7 @@ def read_node(
         problems.append(problem)
     if wrong_key is not None:
         raise wrong_key
-    if newer_copies:
+    if has_newer_copies:
         problems.append("its newer data files were written after the recovery target")
     raise DataRefusedError(
         f"{directory}: no data file of this node can be used with its journal"
@@ -202,20 +204,20 @@ def _without_journal(copy: StateCopy, log: RecoveredLog, journal_path: str, prob
 def data_files_of(files: Files, directory: Path) -> list[str]:
     """The paths of the data files, newest first: a received one, the current one, and the generations before it."""
     current = str(directory / DATA_FILE)
-    found = [path for path in (received_path(directory), current) if files.exists(path)]
-    return found + [older.path for older in Generations(files, str(directory)).older()]
+    newest = [path for path in (received_path(directory), current) if files.exists(path)]
+    return newest + [older.path for older in Generations(files, str(directory)).older()]
 
 
 def _gap_between(copy: StateCopy, log: RecoveredLog) -> str | None:
     """The problem if the journal does not continue the data file; None if it does."""
-    at = copy.state.position
+    position = copy.state.position
     (last_index, _) = log.last
-    if not log.base_index <= at.index <= last_index:
-        return f"{copy.path} ends at entry {at.index}, the journal holds entries {log.base_index + 1} to {last_index}"
-    held = at.index - log.base_index
+    if not log.base_index <= position.index <= last_index:
+        return f"{copy.path} ends at entry {position.index}, the journal holds entries {log.base_index + 1} to {last_index}"
+    held = position.index - log.base_index
     term = log.entries[held - 1].term if held else log.base_term
-    if term != at.term:
-        return f"{copy.path} and the journal have different histories at entry {at.index}"
+    if term != position.term:
+        return f"{copy.path} and the journal have different histories at entry {position.index}"
     return None
 
 

@@ -26,18 +26,18 @@ def survey(
     files: Files, holdings: Iterable[IncarnationFiles], keys: Opens, choice: Choice = NO_CHOICE
 ) -> dict[History, IncarnationFiles]:
     """The histories, each with its files. A file that can't be read stays with all histories of its incarnation."""
-    found: dict[History, IncarnationFiles] = {}
+    histories: dict[History, IncarnationFiles] = {}
     for holding in holdings:
-        found |= _Incarnation(files, holding, keys).histories(choice)
-    return found
+        histories |= _Incarnation(files, holding, keys).histories(choice)
+    return histories
 
 
 def origins_in(files: Files, backups: Iterable[Piece], keys: Opens) -> dict[int, Origin]:
     """The restores and failovers that the first intact backup records. Releases before 0.5.0 recorded none."""
     for backup in backups:
         with suppress(*UNREADABLE, msgspec.DecodeError), read_data_file(files, backup.path, keys, None) as reader:
-            own = ((key, packed) for table, key, packed in reader.records() if table == ORIGINS.name)
-            return {int.from_bytes(key, "big"): ORIGINS.decode(packed) for key, packed in own}
+            origins = ((key, packed) for table, key, packed in reader.records() if table == ORIGINS.name)
+            return {int.from_bytes(key, "big"): ORIGINS.decode(packed) for key, packed in origins}
     return {}
 
 
@@ -51,11 +51,15 @@ class _Incarnation:
     def histories(self, choice: Choice) -> dict[History, IncarnationFiles]:
         holding = self.holding
         identity = self._identity()
-        backups = self._read(partial(backup_piece, self.files, it.path, self.keys, identity) for it in holding.backups)
+        backups = self._read(
+            partial(backup_piece, self.files, backup.path, self.keys, identity) for backup in holding.backups
+        )
         from_index = min((each.end.index for each in backups[-2:]), default=0)
         pieces = backups + self._archives(_telling(holding.archives, from_index), identity)
         opened = {each.path for each in backups}
-        names = (parse_backup_name(os.path.basename(it.path)) for it in holding.backups if it.path not in opened)
+        names = (
+            parse_backup_name(os.path.basename(backup.path)) for backup in holding.backups if backup.path not in opened
+        )
         named = [(each.index, each.created_ms) for each in names if each is not None]
         last = find_last_by_name(named, choice)
         known = History(
@@ -67,8 +71,8 @@ class _Incarnation:
             origins_in(self.files, backups, self.keys) if holding.incarnation_counter > 1 else {},
             needs_key=self.has_other_key and not pieces,
         )
-        if len(found := histories_of(known, pieces)) == 1:
-            return {found[0]: holding}
+        if len(histories := histories_of(known, pieces)) == 1:
+            return {histories[0]: holding}
         pieces = backups + self._archives(holding.archives, identity)
         return {each: self._files_of(each, pieces) for each in histories_of(known, pieces)}
 
@@ -109,13 +113,13 @@ def _telling(archives: Sequence[ArchiveFile], from_index: int) -> list[ArchiveFi
     These are the files with entries from `from_index` on, and all files that have an entry number in common with
     another one. `archives` must be sorted.
     """
-    found = set()
+    selected = set()
     furthest = None
-    for each in archives:
-        if furthest is not None and each.first_index <= furthest.last_index:
-            found |= {furthest, each}
-        if each.last_index >= from_index:
-            found.add(each)
-        if furthest is None or each.last_index > furthest.last_index:
-            furthest = each
-    return sorted(found)
+    for archive in archives:
+        if furthest is not None and archive.first_index <= furthest.last_index:
+            selected |= {furthest, archive}
+        if archive.last_index >= from_index:
+            selected.add(archive)
+        if furthest is None or archive.last_index > furthest.last_index:
+            furthest = archive
+    return sorted(selected)

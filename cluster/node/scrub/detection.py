@@ -124,7 +124,7 @@ class DamageDetector:
         Raises:
             StorageFailed: the disk can't be read.
         """
-        found: list[Finding] = []
+        findings: list[Finding] = []
         good: dict[tuple[Kind, int], Stamp] = {}
         for item in self.items(expected):
             key = (item.kind, item.number)
@@ -134,11 +134,11 @@ class DamageDetector:
                 continue
             finding = self.check(item, pace)
             if finding is not None:
-                found.append(finding)
+                findings.append(finding)
             elif stamp is not None:
                 good[key] = stamp
         self._good = good
-        return ScanResult((*found, *self._strays(expected)), self._set_aside(expected))
+        return ScanResult((*findings, *self._strays(expected)), self._set_aside(expected))
 
     def _is_due(self, item: Item, stamp: Stamp, expected: ExpectedFiles) -> bool:
         before = self._good.get((item.kind, item.number))
@@ -177,12 +177,12 @@ class DamageDetector:
 
         May run in another thread than `scan`.
         """
-        bad: list[str] = []
+        damaged_paths: list[str] = []
         for item in self.items(expected):
             self._files.forget_cached(item.path)
             if self.check(item, pace) is not None:
-                bad.append(item.path)
-        return bad
+                damaged_paths.append(item.path)
+        return damaged_paths
 
     def _strays(self, expected: ExpectedFiles) -> Iterator[Finding]:
         directory, name = os.path.split(expected.data_file)
@@ -204,8 +204,13 @@ class DamageDetector:
 
     def _set_aside(self, expected: ExpectedFiles) -> tuple[str, ...]:
         directories = (os.path.dirname(expected.data_file), expected.journal.directory)
-        found = [os.path.join(where, name) for where in directories for name in self._names(where) if ASIDE in name]
-        return tuple(sorted(found, key=lambda path: path.rpartition(ASIDE)[2]))
+        paths = [
+            os.path.join(directory, name)
+            for directory in directories
+            for name in self._names(directory)
+            if ASIDE in name
+        ]
+        return tuple(sorted(paths, key=lambda path: path.rpartition(ASIDE)[2]))
 
     def _names(self, directory: str) -> list[str]:
         try:

@@ -45,18 +45,18 @@ class FileRepair:
                 case _, Fault.OPEN:
                     continue
                 case Kind.DATA_FILE, _:
-                    done = await self._data_file(aside)
+                    is_repaired = await self._data_file(aside)
                 case Kind.GENERATION, _:
-                    done = await self._generation(finding, aside)
+                    is_repaired = await self._generation(finding, aside)
                 case Kind.SEGMENT, Fault.STRAY:
-                    done = self._stray_segment(finding, aside)
+                    is_repaired = self._stray_segment(finding, aside)
                 case _:
                     continue
-            if done:
+            if is_repaired:
                 repaired.append(finding)
         segments = [each for each in findings if each.kind is Kind.SEGMENT and each.fault not in _NO_REBUILD]
-        broken = any(each.kind is Kind.DATA_FILE and each not in repaired for each in findings)
-        if segments and not broken and await self._journal(aside):
+        is_data_file_damaged = any(each.kind is Kind.DATA_FILE and each not in repaired for each in findings)
+        if segments and not is_data_file_damaged and await self._journal(aside):
             repaired += segments
         return repaired
 

@@ -194,14 +194,14 @@ class DataFiles:
         created_ms = self._wall_ms()
         keys = self._keys
 
-        def work() -> _Published | None:
+        def write_in_worker() -> _Published | None:
             try:
                 return self._write(snapshot, path, created_ms, keys, aside)
             finally:
                 if self._is_awaited:
                     self._end_report()
 
-        def written(published: _Published | None) -> None:
+        def on_written(published: _Published | None) -> None:
             self._is_awaited = False
             if published is None:
                 self.busy = False
@@ -211,20 +211,20 @@ class DataFiles:
                 self._published(published)
             self.journal_synced(self._synced)  # a peer's snapshot may have been installed meanwhile
 
-        self._worker(work, written, self._on_failure)
+        self._worker(write_in_worker, on_written, self._on_failure)
         return True
 
     def _write(
         self, snapshot: Snapshot, path: str, created_ms: int, keys: KeyRing, aside: str | None
     ) -> _Published | None:
-        at = snapshot.position
+        position = snapshot.position
         report = self._report_if_awaited
         write_snapshot(self._files, path, self._identity, keys, self._random, snapshot, created_ms, self._pause, report)
         size = size_of(self._files, path)
-        if not self._may_publish(at.index):
+        if not self._may_publish(position.index):
             self._remove(path)
             return None
-        return self._publish(path, DataFile(at, created_ms, size, keys.active.number), aside)
+        return self._publish(path, DataFile(position, created_ms, size, keys.active.number), aside)
 
     def _publish(self, path: str, data_file: DataFile, aside: str | None = None) -> _Published:
         """Runs in the worker thread."""
@@ -286,11 +286,11 @@ class DataFiles:
             done(False)
             return
 
-        def stored(now: _Download) -> None:
-            self._download = now
+        def on_stored(progress: _Download) -> None:
+            self._download = progress
             done(True)
 
-        self._transfers(lambda: self._store(meta, offset, chunk), stored, self._on_failure)
+        self._transfers(lambda: self._store(meta, offset, chunk), on_stored, self._on_failure)
 
     def _store(self, meta: SnapshotMeta, offset: int, chunk: bytes) -> _Download:
         if offset == 0:
@@ -315,14 +315,14 @@ class DataFiles:
             done(None)
             return
 
-        def settle(verified: VerifiedSnapshot | None) -> None:
+        def on_verified(verified: VerifiedSnapshot | None) -> None:
             done(verified)  # the engine may call `take_over` here, and begin a new journal
             self._publish_at = self._written()
             if verified is not None and self._installed is not verified:
                 self._log.info("snapshot_not_needed", index=meta.index)
                 self._transfers(lambda: self._remove(received_path(self._directory)), lambda _: None, self._on_failure)
 
-        self._transfers(lambda: self._verify(download), settle, self._on_failure)
+        self._transfers(lambda: self._verify(download), on_verified, self._on_failure)
 
     def _verify(self, download: _Download) -> VerifiedSnapshot | None:
         download.file.sync()
@@ -344,8 +344,8 @@ class DataFiles:
             return None
         finally:
             self._end_report()
-        at = state.position
-        if (at.index, at.term, at.running_digest) != (meta.index, meta.term, meta.running_digest):
+        position = state.position
+        if (position.index, position.term, position.running_digest) != (meta.index, meta.term, meta.running_digest):
             self._log.warning("snapshot_refused", reason="its position is not the announced one")
             self._remove(download.path)
             return None
@@ -367,22 +367,29 @@ class DataFiles:
             return
         self.busy = self._is_awaited = True
 
-        def work() -> _Published:
+        def publish_in_worker() -> _Published:
             # Wait for the audit trail, and publish in any case: the journal begins after this snapshot already. The
             # trail marks the missing events with a `gap`.
             self._may_publish(verified.data_file.position.index)
             return self._publish(received_path(self._directory), verified.data_file)
 
-        def published(current: _Published) -> None:
+        def on_published(current: _Published) -> None:
             self._installed = None
             self._is_awaited = False
             self._published(current)
 
-        self._worker(work, published, self._on_failure)
+        self._worker(publish_in_worker, on_published, self._on_failure)
 
     def _meta_of(self, data_file: DataFile) -> SnapshotMeta:
-        at = data_file.position
-        return SnapshotMeta(at.index, at.term, at.stamp_ms, at.running_digest, data_file.size_bytes, self._new_name())
+        position = data_file.position
+        return SnapshotMeta(
+            position.index,
+            position.term,
+            position.stamp_ms,
+            position.running_digest,
+            data_file.size_bytes,
+            self._new_name(),
+        )
 
     def _close_in_turn(self, file: File) -> None:
         self._transfers(file.close, lambda _: None, self._on_failure)

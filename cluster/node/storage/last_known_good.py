@@ -68,9 +68,9 @@ def examine(files: Files, directory: Path, keys: Opens) -> Examined:
     received = [Path(received_path(directory))] if files.exists(received_path(directory)) else []
     # If a crash came between the renames of two data files, a start uses the newest of the older ones.
     first = older[0] if older and not files.exists(str(current)) else current
-    read = {path: _read(files, path, keys) for path in (*received, *{current: 0, first: 0}, *older)}
-    copies = [copy for copy in read.values() if isinstance(copy, Copy)]
-    problems = [each for each in (read[first],) if isinstance(each, str)]
+    outcomes = {path: _read(files, path, keys) for path in (*received, *{current: 0, first: 0}, *older)}
+    copies = [copy for copy in outcomes.values() if isinstance(copy, Copy)]
+    problems = [each for each in (outcomes[first],) if isinstance(each, str)]
     copies.sort(key=lambda copy: -copy.index)
     log = _log(files, directory, keys, copies, problems)
     is_alone = False
@@ -92,8 +92,8 @@ def _read(files: Files, path: Path, keys: Opens) -> Copy | str:
     try:
         with read_data_file(files, str(path), keys, None, SCHEMA_VERSION) as reader:
             members = sum(1 for record in reader.records() if record[0] == MEMBERS.name)
-            at = reader.summary.position
-            return Copy(path, at.index, at.term, reader.created_ms, members, reader.identity)
+            position = reader.summary.position
+            return Copy(path, position.index, position.term, reader.created_ms, members, reader.identity)
     except (Damaged, NotFound, ForeignFile) as error:
         return error.problem
 
@@ -194,8 +194,8 @@ def interrupted(directory: Path, configuration: Path) -> list[str]:
 
 def explained(error: Exception, files: Files, directory: Path, keys: Opens, configuration: Path) -> str:
     """One line: the error, the last known good copy, and the command that lists the recovery options."""
-    if begun := interrupted(directory, configuration):
-        return f"{error}. {begun[0]}"
+    if instructions := interrupted(directory, configuration):
+        return f"{error}. {instructions[0]}"
     what = f"{error}."
     if isinstance(error, Damaged | DataRefusedError):
         what = f"{error.problem}; nothing was changed."

@@ -96,8 +96,8 @@ def last_stamp_ms(opened: OpenedNode) -> int:
         DataRefusedError: this version can't read an entry of the journal.
     """
     journal = opened.journal
-    at = opened.state.position
-    for index in range(journal.last_index, max(at.index, journal.base_index), -1):
+    position = opened.state.position
+    for index in range(journal.last_index, max(position.index, journal.base_index), -1):
         entry = journal.entry(index)
         assert entry is not None, "entries above the base are held"
         try:
@@ -108,8 +108,8 @@ def last_stamp_ms(opened: OpenedNode) -> int:
                 " release that wrote it, or let the node join as a new one"
             ) from error
         if stamp_ms is not None:
-            return max(stamp_ms, at.stamp_ms)
-    return at.stamp_ms
+            return max(stamp_ms, position.stamp_ms)
+    return position.stamp_ms
 
 
 def check_reconciled(at: Position, journal: Journal, path: str) -> None:

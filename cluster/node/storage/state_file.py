@@ -49,18 +49,18 @@ def write_snapshot(
 
     `pause` lets other threads run, and may raise an error to abandon the file. `on_progress` counts records.
     """
-    at = snapshot.position
-    position = datafile.Position(at.index, at.term, at.stamp_ms, at.running_digest)
+    reached = snapshot.position
+    position = datafile.Position(reached.index, reached.term, reached.stamp_ms, reached.running_digest)
     written = itertools.count(0, datafile.RECORDS_PER_PAUSE)
     total = snapshot.count
 
-    def next_records() -> None:
+    def before_next_records() -> None:
         pause()
         on_progress(min(next(written), total), total, "writing")
 
     records = snapshot.records(pause)
     return write_data_file(
-        files, path, identity, keys, random, SCHEMA_VERSION, position, created_ms, records, next_records
+        files, path, identity, keys, random, SCHEMA_VERSION, position, created_ms, records, before_next_records
     )
 
 
