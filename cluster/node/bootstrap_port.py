@@ -73,11 +73,12 @@ class BootstrapPort:
 
     async def _answer(self, line: bytes, host: str) -> bytes:
         now = time.monotonic()
-        self._failures = [each for each in self._failures if now < each[0] + FAILURES_S]
-        if sum(each == host for _, each in self._failures) >= FAILURES_MAX:
+        self._failures = [(failed_at, other) for failed_at, other in self._failures if now < failed_at + FAILURES_S]
+        if sum(other == host for _, other in self._failures) >= FAILURES_MAX:
             return _refused(CallError(ErrorKind.TOO_MANY_JOIN_ATTEMPTS))
         try:
-            return msgspec.json.encode(await self._redemption.answer(msgspec.json.decode(line, type=Request)))
+            request = msgspec.json.decode(line, type=Request)
+            return msgspec.json.encode(await self._redemption.answer(request))
         except (msgspec.DecodeError, UnicodeDecodeError, RecursionError):
             error = CallError(ErrorKind.MALFORMED_MESSAGE)
         except CallError as refusal:

@@ -113,7 +113,7 @@ class ConnectionWatch:
             await asyncio.sleep(CHECK_S)
 
     def on_failure(self, error: OSError) -> None:
-        """Without a count, a problem neither begins nor ends."""
+        """Note that the count is unknown. Without a count, a problem neither begins nor ends."""
         self.count = None
         if not self._has_logged_failure:
             self._has_logged_failure = True

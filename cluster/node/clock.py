@@ -51,7 +51,10 @@ class NodeClock:
         return self._wall_ms()
 
     def trusted(self) -> bool:
-        """False after a jump of more than 5 s, even if the clock jumps back, until `agree` or `accept`."""
+        """Whether the wall clock has not jumped by more than 5 s.
+
+        After a jump it stays untrusted, even if it jumps back, until `agree` or `accept`.
+        """
         deviation_ms = self._difference_ms() - self._baseline_ms
         if abs(deviation_ms) > JUMP_MS_MIN:
             self._trusted = False
@@ -97,8 +100,7 @@ def check_lone_start(last_stamp_ms: int, wall_ms: int, *, accepted: bool) -> Non
 
     Raises:
         ClockError: the clock is more than 30 days ahead, and no operator has confirmed it (`accepted`); or it is
-        behind.
-            The time in the log never goes back, so no user could sign in until the clock reaches it.
+            behind. The time in the log never goes back, so no user could sign in until the clock reaches it.
     """
     ahead_ms = wall_ms - last_stamp_ms
     if ahead_ms < -BEHIND_MAX_MS:

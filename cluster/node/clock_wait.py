@@ -44,14 +44,20 @@ class Wait(NamedTuple):
 def for_time_service(
     uptime_s: float | None, service: Callable[[], TimeService], is_confirmed: Callable[[], bool]
 ) -> Wait | None:
-    """`uptime_s` is None where a node never waits for a time service. The functions are called only if needed."""
+    """Return the wait for a time service that has yet to set the clock after a boot, or None.
+
+    `uptime_s` is None where a node never waits for a time service. The functions are called only if needed.
+    """
     if uptime_s is None or uptime_s >= BOOT_S or service() in {TimeService.NONE, TimeService.SYNCHRONIZED}:
         return None
     return None if is_confirmed() else Wait("time_service", FOR_TIME_SERVICE)
 
 
 def plan_wait_for_slow_clock(wall_ms: int, valid_from_ms: int, stamp_ms: int) -> Wait | None:
-    """`valid_from_ms` is the beginning of the node's certificate, and `stamp_ms` the last time in its data."""
+    """Return the wait for a clock that is behind the node's certificate or its data, or None.
+
+    `valid_from_ms` is the beginning of the certificate, and `stamp_ms` the last time in the data.
+    """
     says = f"this machine's clock says {at(wall_ms):%Y-%m-%d %H:%M} UTC"
     then = "correct the clock, and the node starts by itself"
     if wall_ms < valid_from_ms:
@@ -73,7 +79,7 @@ def wait_for_clock(
     on_wait: Callable[[], None],
 ) -> None:
     """Return when the node may start. `say` gets each new reason. SIGTERM and SIGINT end the process meanwhile."""
-    others = [each.client_address for key, each in opened.members.items() if key != opened.member_id]
+    others = [member.client_address for member_id, member in opened.members.items() if member_id != opened.member_id]
     # A node with peers starts although it is behind its data. It serves when its clock allows, and `status` says why.
     stamp_ms = 0 if others else last_stamp_ms(opened)
     is_confirmed = partial(time_service.is_confirmed_by, others, tls)
@@ -86,9 +92,8 @@ def wait_for_clock(
         # Only a service starts with the boot: a demo or a drill doesn't wait.
         uptime_s = time_service.uptime_s() if manager.is_present else None
         waiting = for_time_service(uptime_s, time_service.time_service, is_confirmed)
-        slow = plan_wait_for_slow_clock(
-            system_wall_ms(), valid_from_ms, stamp_ms
-        )  # last, as asking the others takes time
+        # The clock is read last, since asking the other nodes takes time.
+        slow = plan_wait_for_slow_clock(system_wall_ms(), valid_from_ms, stamp_ms)
         return slow or waiting
 
     # The handler only takes a note, because Python ignores an exception that interrupts a finalizer.

@@ -71,9 +71,11 @@ class Check:
 
 
 def exit_code(checks: list[Check]) -> int:
-    """0: all checks passed; 1: a check has a warning; 2: the node would not start, or not serve."""
+    """Return 0 if all checks passed, 1 if one has a warning, and 2 if the node would not start, or not serve."""
     verdicts = {check.verdict for check in checks}
-    return 2 if Verdict.FAIL in verdicts else 1 if Verdict.WARN in verdicts else 0
+    if Verdict.FAIL in verdicts:
+        return 2
+    return 1 if Verdict.WARN in verdicts else 0
 
 
 def check_files(
@@ -155,12 +157,11 @@ def _check_keys(
     except DatastoreError as error:
         return None, [Check("key", Verdict.FAIL, str(error))]
     source = Path(configuration.kek.removeprefix("file:"))
-    beside = configuration.kek.startswith("file:") and source.resolve().is_relative_to(
-        configuration.directory.resolve()
-    )
+    is_file = configuration.kek.startswith("file:")
+    is_beside_data = is_file and source.resolve().is_relative_to(configuration.directory.resolve())
     further = f"; {others[0].id} from {configuration.next_kek}" if others else ""
     key = Check("key", Verdict.OK, f"key-encryption key {kek.id} from {configuration.kek}{further}")
-    if beside:
+    if is_beside_data:
         what = f"{source} is in the data directory, so a copy of the data includes its key; keep the key elsewhere"
         key = Check("key", Verdict.WARN, what)
     path = str(configuration.directory / DATA_FILE)

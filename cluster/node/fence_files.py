@@ -19,7 +19,7 @@ LIFTED: Final = "fences-lifted"
 
 
 def read_fence(directory: Path) -> Fence | None:
-    """Raises DataRefusedError if the file can't be read, since the node may then be fenced."""
+    """Return the node's fence, or None. Raises DataRefusedError if its file is unreadable: it may be fenced."""
     try:
         return msgspec.json.decode((directory / FENCED).read_bytes(), type=Fence)
     except FileNotFoundError:

@@ -69,6 +69,10 @@ def fence_for(notice: Notice, state: State, member_id: str, lifted: Collection[s
 def takeover(
     fence: Fence | None, lifted: Mapping[str, int], counters: Iterable[int] = (), peers: Iterable[str] = ()
 ) -> Takeover:
-    """A failover outranks every incarnation that its node has heard of. `counters`, `peers`: from reachable nodes."""
+    """Plan a failover, which outranks every incarnation that its node has heard of.
+
+    `counters` and `peers` come from the nodes that can be reached.
+    """
     known = [*counters, *lifted.values(), fence.notice.counter if fence else 0]
-    return Takeover(max(known) + 1, (*([fence.notice.peer_address] if fence else []), *peers))
+    fencing_peers = [fence.notice.peer_address] if fence else []
+    return Takeover(max(known) + 1, (*fencing_peers, *peers))

@@ -44,9 +44,10 @@ async def announce(
 ) -> NoReturn:
     """Send the current notice again and again, since a node may return, or be reverted to a snapshot, at any time."""
     while True:
-        if found := current():
-            frame = encode_frame(encode_notice(found[0]))
-            await asyncio.gather(*(_send(frame, address, tls()) for address in found[1]))
+        if announcement := current():
+            notice, addresses = announcement
+            frame = encode_frame(encode_notice(notice))
+            await asyncio.gather(*(_send(frame, address, tls()) for address in addresses))
         await asyncio.sleep(AGAIN_S)
 
 

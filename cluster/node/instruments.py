@@ -28,7 +28,7 @@ class Histogram:
         self.total += value
 
     def buckets(self) -> list[tuple[str, float]]:
-        """In the form of Prometheus: each upper bound, up to +Inf, with the number of values that do not exceed it."""
+        """Each upper bound, up to +Inf, with the number of values that do not exceed it, as Prometheus wants them."""
         buckets = []
         below = 0
         for bound, count in zip((*map(str, self.bounds), "+Inf"), self.counts, strict=True):
@@ -42,9 +42,8 @@ class Measures:
 
     def __init__(self) -> None:
         self.decisions = Counter[str]()  # by reason
-        self.challenges = Counter[
-            tuple[str, str]
-        ]()  # calls and text messages that ended in the cluster, by method and reason
+        # Calls and text messages that ended in the cluster, by method and reason.
+        self.challenges = Counter[tuple[str, str]]()
         self.unanswered = Counter[str]()  # by cause
         self.commit_seconds = Histogram(SECONDS)
         self.call_seconds: dict[str, Histogram] = {}  # by method

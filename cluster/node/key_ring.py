@@ -28,7 +28,9 @@ def load_keks(
         UnusableKey, NotFound, InsecurePermissions: one of them can't be read.
     """
     specs = (sources.kek, sources.next_kek) if sources.next_kek else (sources.kek,)
-    return tuple({kek.id: kek for kek in (load_kek(spec, files, environment) for spec in specs)}.values())
+    keks = [load_kek(spec, files, environment) for spec in specs]
+    by_id = {kek.id: kek for kek in keks}  # both may name the same key
+    return tuple(by_id.values())
 
 
 def ring_of(wanted: KeyRotation, active: DataKey, held: Sequence[KeyEncryptionKey], in_use: Collection[str]) -> KeyRing:

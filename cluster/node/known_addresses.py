@@ -19,7 +19,8 @@ async def keep_addresses(directory: Path, hosts: Callable[[], Collection[str]]) 
     """Look up the hosts regularly, and write the file when their addresses change. A failed write is repeated."""
     written = lookups.export(())
     while True:
-        for host in (current := hosts()):
+        current = hosts()
+        for host in current:
             lookups.begin(host, AGAIN_S)
         await asyncio.sleep(CHECK_S)
         if (contents := lookups.export(current)) != written:
@@ -37,11 +38,14 @@ class DnsWatch:
 
     def problem(self, hosts: Iterable[str]) -> str | None:
         """Describe lookups that keep failing. Call this regularly. A name without any address is reported at once."""
-        failing = sorted((bool(lookups.recall(each)), why) for each in hosts if (why := lookups.failure(each)))
+        failing = []  # the least is a name without a known address, if there is one
+        for host in hosts:
+            if why := lookups.failure(host):
+                failing.append((bool(lookups.recall(host)), why))
         if not failing:
             self._worked_at = self._monotonic()
             return None
-        is_known, why = failing[0]
+        is_known, why = min(failing)
         if is_known and self._monotonic() - self._worked_at < FAILING_S:
             return None
         effect = "its last known address is used" if is_known else "it can't be reached"

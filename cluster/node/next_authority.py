@@ -26,8 +26,9 @@ async def follow_authority(
     recipients: Callable[[], Sequence[str]],
     log: FilteringBoundLogger,
 ) -> NoReturn:
-    """`is_settled()`: the node's state is current, and it has closed the connections of roots that it has dropped.
+    """Install the node's new certificates, and report its progress, whenever the authority is being replaced.
 
+    `is_settled()`: the node's state is current, and it has closed the connections of roots that it has dropped.
     `recipients()` returns those for which the node seals its next file.
     """
     logged = ""
@@ -38,11 +39,15 @@ async def follow_authority(
         status = authority_message(consensus.state, authority.NODE + consensus.opened.member_id)
         held = Held(certificate.tls.root_pem, (certificate.tls.chain_pem,))
         now_ms = consensus.clock.wall_ms()
-        if (wanted := due(status, held, now_ms)) != held:
+        wanted = due(status, held, now_ms)
+        if wanted != held:
             await certificate.install(wanted.roots, wanted.chains[0])
         elif request := report(status, held, now_ms):
-            if request.certificates and (fingerprint := request_fingerprint(request.certificates)) != logged:
-                log.warning("authority_request", fingerprint=(logged := fingerprint))
+            if request.certificates:
+                fingerprint = request_fingerprint(request.certificates)
+                if fingerprint != logged:
+                    logged = fingerprint
+                    log.warning("authority_request", fingerprint=fingerprint)
             consensus.own_proposals.submit(report_command(request), "holder", lambda _outcome: None)
         elif new_keys.forbids_recipients(consensus.state) and not recipients() and not status.own.has_no_recipients:
             command = ReportNoRecipients(status.root_certificate)

@@ -39,7 +39,7 @@ from cluster.node.consensus.refused_frames import look_for_refusals
 from cluster.node.container import SERVICES_STARTING, control_file
 from cluster.node.errors import EXIT_STOPPED, AddressError, errno_of, exit_code_of_failure
 from cluster.node.events.reader import TrailReader
-from cluster.node.events.trail import DIRECTORY
+from cluster.node.events.trail import DIRECTORY, TrailLimits
 from cluster.node.fence_files import lifted, read_fence, write_fence
 from cluster.node.fence_rules import RIVALS_KEPT, Fence, fence_for, notice_of
 from cluster.node.instruments import Measures
@@ -142,11 +142,13 @@ async def _run(prepared: Prepared, manager: ServiceManager, log: FilteringBoundL
     terminated: asyncio.Future[None] = loop.create_future()
     with handling_signals(lambda: None if terminated.done() else terminated.set_result(None), log):
         await _wait_for_names(prepared, manager, log, terminated)
-        ended, fence = Ended(EXIT_STOPPED), read_fence(prepared.configuration.directory)
+        ended = Ended(EXIT_STOPPED)
+        fence = read_fence(prepared.configuration.directory)
         if fence is None and not terminated.done():
             node = Node(prepared, log, threshold)
             terminated.add_done_callback(lambda _: node.stop())
-            ended, fence = await _serve(node, manager), node.fence
+            ended = await _serve(node, manager)
+            fence = node.fence
         if fence is not None and ended.code == EXIT_STOPPED and not terminated.done():
             manager.ready()
             feeding = asyncio.create_task(manager.feed())
@@ -171,7 +173,10 @@ async def _wait_for_names(
 
     waiting = asyncio.ensure_future(wait_for_names(hosts, on_wait))
     terminated.add_done_callback(lambda _: waiting.cancel())
-    while not (await asyncio.wait({waiting}, timeout=NAME_RETRY_S))[0]:
+    while True:
+        finished, _ = await asyncio.wait({waiting}, timeout=NAME_RETRY_S)
+        if finished:
+            return
         if why:
             manager.wait(why)
 
@@ -183,7 +188,10 @@ async def _serve(node: Node, manager: ServiceManager) -> Ended:
     code = await node.until_stopped()
     if node.fence is None:
         manager.tell("STOPPING=1")
-    await (node.end() if code == EXIT_STOPPED else node.abandon())
+    if code == EXIT_STOPPED:
+        await node.end()
+    else:
+        await node.abandon()
     feeding.cancel()
     return Ended(code, node.reason, node.errno)
 
@@ -211,60 +219,82 @@ class Node:
     """
 
     def __init__(self, prepared: Prepared, log: FilteringBoundLogger, threshold: Threshold) -> None:
-        configuration = prepared.configuration
-        self._configuration = configuration
-        self._options = configuration.options
-        self._opened, self._is_temporary = prepared.opened, prepared.is_temporary
+        self._configuration = prepared.configuration
+        self._options = prepared.configuration.options
+        self._opened = prepared.opened
+        self._is_temporary = prepared.is_temporary
         self._clock = prepared.clock
         self._clock_trusted = True
         self._log = log
         self._loop = asyncio.get_running_loop()
         self._stopped: asyncio.Future[int] = self._loop.create_future()
-        self.reason, self.errno = "", 0  # why the node failed
+        self.reason = ""  # why the node failed
+        self.errno = 0
         self.fence: Fence | None = None
         self._rivals: deque[Notice] = deque(maxlen=RIVALS_KEPT)
         self._wide_intake = False
-        measures, limits = Measures(), trail_limits(self._options.events)
+        self._automatic_backups: AutomaticBackups | None = None
+        self._backups_task: asyncio.Task[None] | None = None
+        self._tasks: list[asyncio.Task[None]] = []
+        limits = trail_limits(self._options.events)
+        # Each step uses parts that the steps before it have created.
+        self._create_consensus(limits)
+        self._create_services()
+        self._create_client_port()
+        self._create_maintenance(prepared, threshold, limits)
+        self._metrics = metrics_responder(self._metric_sources())
+        self._health = Health(HEALTH_NAMES)
+
+    def _create_consensus(self, limits: TrailLimits) -> None:
+        """Create the consensus, the audit trail that it writes to, and the two views of it that the services use."""
         self._events = event_writer(
             RealFiles(),
-            prepared.opened,
+            self._opened,
             limits,
-            wall_ms=prepared.clock.wall_ms,
-            log=log,
+            wall_ms=self._clock.wall_ms,
+            log=self._log,
             on_defect=self._events_failed,
         )
         self._consensus = Consensus(
             files=RealFiles(),
-            opened=prepared.opened,
-            options=configuration.options,
-            tls=peer_contexts(*configuration.tls_files, prepared.opened.keys.keks),
-            clock=prepared.clock,
+            opened=self._opened,
+            options=self._options,
+            tls=peer_contexts(*self._configuration.tls_files, self._opened.keys.keks),
+            clock=self._clock,
             random=SystemRandom(),
-            observation=Observation(self._events, measures, Problems(prepared.clock.wall_ms)),
+            observation=Observation(self._events, Measures(), Problems(self._clock.wall_ms)),
             on_failure=self._failed,
-            log=log,
+            log=self._log,
         )
         self._gateway = StateGateway(LocalReplicatedState(self._consensus))
         self._views = ClusterViews(self._consensus)
+
+    def _create_services(self) -> None:
+        """Create the services that outlast a gRPC server, which is replaced with each new certificate."""
         self._hashes = HashPool()
         self._sign_ins = SignIns(self._gateway, self._hashes, os.urandom)
         self._authentication, self._phones, self._self_service = self._user_servicers()
-        self._automatic_backups: AutomaticBackups | None = None
-        self._backups_task: asyncio.Task[None] | None = None
         self._status = StatusWithReports(self._views, self._clock.wall_ms)
-        self._policy = SnapshotPolicy(
-            self._consensus.journal, self._options.snapshots, prepared.opened.data_file.position.index
-        )
-        self._backups = backups_of(self._consensus, log, self._backup_recipients)
+        self._backups = backups_of(self._consensus, self._log, self._backup_recipients)
         self._trail = self._trail_reader()
         self._site = SiteWithProblems(self._gateway, IssuingAuthority(), self._status, self._clock.wall_ms)
         self._views.offsite = self._site.offsite_copy
         self._console = self._console_service()
         self._call_streams = Streams()
-        self._gate = self._make_gate(measures)
-        self._connections = ConnectionWatch(connections_max(raise_limit()), self._consensus.observation.problems, log)
+
+    def _create_client_port(self) -> None:
+        """Create the port for clients, with the check of its callers and the limit of its connections."""
+        observation = self._consensus.observation
+        self._gate = self._make_gate(observation.measures)
+        self._connections = ConnectionWatch(connections_max(raise_limit()), observation.problems, self._log)
         self._client_port = ClientPort(
-            configuration.ports["client_address"], self._build_server, drain_s=float(self._options.limits.drain_s)
+            self._configuration.ports["client_address"], self._build_server, drain_s=float(self._options.limits.drain_s)
+        )
+
+    def _create_maintenance(self, prepared: Prepared, threshold: Threshold, limits: TrailLimits) -> None:
+        """Create the parts that look after the node's files: new data files, reloading, and the scrub."""
+        self._policy = SnapshotPolicy(
+            self._consensus.journal, self._options.snapshots, self._opened.data_file.position.index
         )
         self._files = FileReloader(
             prepared,
@@ -274,12 +304,9 @@ class Node:
             threshold=threshold,
             trail_limits=limits,
             follow_backups=self._follow_backups,
-            log=log,
+            log=self._log,
         )
-        self._scrub = Scrub(self._consensus, RealFiles(), log)
-        self._metrics = metrics_responder(self._metric_sources())
-        self._health = Health(HEALTH_NAMES)
-        self._tasks: list[asyncio.Task[None]] = []
+        self._scrub = Scrub(self._consensus, RealFiles(), self._log)
 
     def _trail_reader(self) -> TrailReader:
         return TrailReader(
@@ -311,10 +338,11 @@ class Node:
 
     def _user_servicers(self) -> tuple[AuthenticationService, PhoneServicers, SelfService]:
         passkeys = Passkeys(self._gateway, self._hashes, os.urandom, self._clock.wall_ms)
-        room, own = self._consensus.observation.waiting_room, self._consensus.own_proposals
+        room = self._consensus.observation.waiting_room
+        own_proposals = self._consensus.own_proposals
 
         def return_lease(name: str, epoch: int, until_ms: int) -> None:
-            own.submit(ReturnLease(name, epoch, until_ms), f"return-{name}-{epoch}", lambda _outcome: None)
+            own_proposals.submit(ReturnLease(name, epoch, until_ms), f"return-{name}-{epoch}", lambda _outcome: None)
 
         beginner = Beginner(self._gateway, self._hashes, os.urandom)
         challenges = ChallengesService(self._gateway, beginner, room, self._clock.wall_ms, self._views.is_cut_off)
@@ -331,7 +359,7 @@ class Node:
         return AuthenticationService(self._gateway, self._sign_ins, passkeys), phones, portal
 
     def _backup_recipients(self) -> Sequence[str]:
-        """Those of the scheduled backups. A node that makes none takes those in the site file."""
+        """The recipients of the scheduled backups. A node that makes none takes those in the site file."""
         state = self._consensus.state
         if self._automatic_backups is not None:
             return permitted_recipients(state, self._automatic_backups.options.recipients)
@@ -352,7 +380,9 @@ class Node:
             self._backups_task = self._loop.create_task(backups.watch())
             self._backups_task.add_done_callback(self._task_ended)
             self._tasks.append(self._backups_task)
-        self._automatic_backups = self._consensus.archiving = self._views.archiving = backups
+        self._automatic_backups = backups
+        self._consensus.archiving = backups
+        self._views.archiving = backups
 
     # Start
 
@@ -364,7 +394,8 @@ class Node:
         """
         if reason := await intake.failure():
             self._log.warning("wide_intake_off", reason=reason)
-        self._wide_intake, ports = not reason, self._configuration.ports
+        self._wide_intake = not reason
+        ports = self._configuration.ports
         peers = listen(ports["peer_address"], "peer_address")
         if "metrics_address" in ports:
             await self._metrics.start(listen(ports["metrics_address"], "metrics_address"))
@@ -377,28 +408,7 @@ class Node:
         self._lifted = lifted(self._configuration.directory)
         self._consensus.links.told_of_failover = self._told_of_failover
         self._consensus.start(peers)
-        loop = asyncio.get_running_loop()
-        self._tasks = [
-            loop.create_task(work)
-            for work in (
-                *(self._watch_health(), self._maintain(), self._files.watch(), self._scrub.run()),
-                self._console.keep_up(),
-                self._connections.run(self._client_port.addresses, self._clock.monotonic),
-                keep_addresses(self._configuration.directory, self._known_hosts),
-                DiskForecast(self._opened.directory, self._clock.monotonic).run(self._consensus.observation.problems),
-                follow_authority(
-                    self._consensus, self._files.certificate, self._is_settled, self._backup_recipients, self._log
-                ),
-                follow_site_names(self._consensus, self._files.certificate, self._views.is_ready),
-                self._bootstrap_port().run(),
-                fencing.announce(
-                    lambda: notice_of(self._consensus.state, self._clock.wall_ms(), self._rivals),
-                    lambda: self._consensus.links.client_tls,
-                ),
-            )
-        ]
-        for task in self._tasks:
-            task.add_done_callback(self._task_ended)
+        self._start_tasks()
         self._follow_backups(self._options.backups)
         days = days_left(self._files.certificate.tls.chain_pem, self._clock.wall_ms())
         self._log.info(
@@ -412,6 +422,30 @@ class Node:
         )
         if days < DAYS_LOW:
             self._log.warning("certificate_ends_soon", days_left=days, file=str(self._configuration.certificate_file))
+
+    def _start_tasks(self) -> None:
+        """Start the background tasks, except that of the backups. If one of them fails, the node stops."""
+        certificate = self._files.certificate
+        coroutines = (
+            self._watch_health(),
+            self._maintain(),
+            self._files.watch(),
+            self._scrub.run(),
+            self._console.keep_up(),
+            self._connections.run(self._client_port.addresses, self._clock.monotonic),
+            keep_addresses(self._configuration.directory, self._known_hosts),
+            DiskForecast(self._opened.directory, self._clock.monotonic).run(self._consensus.observation.problems),
+            follow_authority(self._consensus, certificate, self._is_settled, self._backup_recipients, self._log),
+            follow_site_names(self._consensus, certificate, self._views.is_ready),
+            self._bootstrap_port().run(),
+            fencing.announce(
+                lambda: notice_of(self._consensus.state, self._clock.wall_ms(), self._rivals),
+                lambda: self._consensus.links.client_tls,
+            ),
+        )
+        self._tasks = [self._loop.create_task(coroutine) for coroutine in coroutines]
+        for task in self._tasks:
+            task.add_done_callback(self._task_ended)
 
     def _needed_hosts(self) -> set[str]:
         """The hosts that this node listens on, or connects to."""
@@ -511,7 +545,10 @@ class Node:
 
     def _task_ended(self, task: asyncio.Task[None]) -> None:
         """Stop the node if a background task has failed."""
-        if not task.cancelled() and isinstance(error := task.exception(), Exception):
+        if task.cancelled():
+            return
+        error = task.exception()
+        if isinstance(error, Exception):
             self._consensus.fail(error)
 
     def _set_serving(self, *, serving: bool) -> None:
@@ -589,7 +626,8 @@ class Node:
         reason = str(error) if isinstance(error, DatastoreError | RaftError) else type(error).__name__
         self._log.error("stopped_on_failure", reason=reason, exc_info=error)
         if not self._stopped.done():
-            self.reason, self.errno = reason, errno_of(error)
+            self.reason = reason
+            self.errno = errno_of(error)
             self._stopped.set_result(exit_code_of_failure(error))
 
     def _events_failed(self, error: Exception) -> None:

@@ -29,7 +29,8 @@ class PeerProblems:
         members = member_reads.members(consensus.state)
         self._found = {each: self._found.get(each) or Problems(consensus.clock.wall_ms) for each in members}
         for member_id, problems in self._found.items():
-            older = unreachable = None
+            older = None
+            unreachable = None
             if member_id in consensus.engine.older_copies:
                 older = (
                     "its data is an older copy, as after reverting to a VM snapshot, so it is refused; on its machine,"
@@ -53,6 +54,7 @@ class PeerProblems:
             problems.set(ADDRESS_UNREACHABLE, unreachable)
 
     def of(self, member_id: str) -> list[Problem]:
+        """The problems of one peer. A connection in only one direction counts after ONE_WAY_MS."""
         problems = self._found[member_id].all() if member_id in self._found else ()
         settled_ms = self._consensus.clock.wall_ms() - ONE_WAY_MS
         return [each for each in problems if each.name != ADDRESS_UNREACHABLE or each.since_ms <= settled_ms]

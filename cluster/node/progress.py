@@ -27,7 +27,7 @@ def no_progress(_done: int, _total: int, _step: str) -> None:
 
 
 class ProgressFile:
-    """The node's side. It uses the disk, so keep it out of the event loop. A failure to write is ignored."""
+    """Writes the progress file, in the node. It uses the disk, so keep it out of the event loop. Errors are ignored."""
 
     def __init__(self, directory: Path, monotonic: Callable[[], float] = time.monotonic) -> None:
         self._path = directory / PROGRESS
@@ -38,7 +38,8 @@ class ProgressFile:
         now_s = self._monotonic()
         self._due_s = min(self._due_s, now_s + INTERVAL_S)
         if now_s >= self._due_s:
-            self._due_s, flags = now_s + INTERVAL_S, os.O_WRONLY | os.O_CREAT | os.O_NOFOLLOW
+            self._due_s = now_s + INTERVAL_S
+            flags = os.O_WRONLY | os.O_CREAT | os.O_NOFOLLOW
             with suppress(OSError), open(os.open(self._path, flags, 0o600), "wb") as file:
                 file.write(f"{step} {WHOLE * done // max(total, 1)}".ljust(_LINE_BYTES).encode())
 
@@ -72,8 +73,10 @@ class Patience:
         self._left_over = directory and read_progress(directory)  # by a node that was killed
 
     def has_run_out(self) -> bool:
-        if self._directory and (progress := read_progress(self._directory)) and progress != self._left_over:
+        progress = read_progress(self._directory) if self._directory else None
+        if progress and progress != self._left_over:
             step, done = progress
             if done > self._reached.get(step, -1):
-                self._reached[step], self._moved_s = done, self._monotonic()
+                self._reached[step] = done
+                self._moved_s = self._monotonic()
         return self._monotonic() - self._moved_s >= self._limit_s

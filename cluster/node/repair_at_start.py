@@ -27,7 +27,10 @@ from datastore.wrapping import Opens
 def open_repairing(
     open_files: Callable[[], OpenedNode], files: Files, directory: Path, keys: Opens, now_ms: int
 ) -> tuple[OpenedNode, Path | None]:
-    """Returns the node, and the copy that it uses if its data file was damaged. Raises what `open_files` raises."""
+    """Open the node, and return it with the copy that has replaced a damaged data file, if any.
+
+    Raises what `open_files` raises.
+    """
     try:
         return open_files(), None
     except (Damaged, DataRefusedError):
@@ -49,12 +52,14 @@ def use_last_known_good(files: Files, directory: Path, keys: Opens, now_ms: int)
         return None
     if copy is None:
         return None
-    for path in (*(each.path for each in generations.older() if each.index > copy.index), generations.path):
+    newer_paths = [generation.path for generation in generations.older() if generation.index > copy.index]
+    for path in (*newer_paths, generations.path):
         generations.set_aside(path, aside_suffix(now_ms))
     return copy.path
 
 
 def _lossless_copy(files: Files, directory: Path, keys: Opens, generations: Generations) -> Copy | None:
+    """Return the copy for which the module's proof holds, or None."""
     examined = examine(files, directory, keys)
     paths = [str(each.path) for each in examined.copies]
     if not paths or generations.path in paths or files.exists(str(directory / RECOVERING)):
@@ -74,7 +79,8 @@ def _reached(files: Files, directory: Path, identity: Identity) -> int | None:
     with suppress(Damaged):
         named, index = data_file_place(files, str(directory / DATA_FILE))
         return index if named == identity else None
-    last = max(filter(None, map(number_of, files.list(str(directory / EVENTS)))), default=0)
+    numbers = [number_of(name) for name in files.list(str(directory / EVENTS))]
+    last = max(filter(None, numbers), default=0)
     with closing(files.open(str(directory / EVENTS / file_name(last)), writable=False)) as file:
         scanned = scan(file.read_at)
     is_own = scanned.begin is not None and scanned.begin.incarnation == identity.incarnation_id

@@ -52,7 +52,10 @@ class ServiceManager:
 
     def ready(self) -> None:
         """Say that the node has started."""
-        self.tell("READY=1", *(["STATUS="] if self._is_waiting else []))
+        if self._is_waiting:
+            self.tell("READY=1", "STATUS=")
+        else:
+            self.tell("READY=1")
         self._is_waiting = False
 
     async def feed(self) -> None:

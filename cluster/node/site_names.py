@@ -18,7 +18,10 @@ LOOK_S: Final = 0.5
 async def follow_site_names(
     consensus: Consensus, certificate: NodeCertificate, is_current: Callable[[], bool]
 ) -> NoReturn:
-    """`is_current()`: the node's state has caught up. An older state would take a new name away again."""
+    """Give the certificate the site file's names whenever they differ.
+
+    `is_current()`: the node's state has caught up. An older state would take a new name away again.
+    """
     revision = 0
     names: tuple[str, ...] = ()
     while True:

@@ -119,7 +119,10 @@ def _is_alone(opened: OpenedNode) -> bool:
 
 
 def check_trial(state: State, configuration: LoadedConfiguration) -> None:
-    """A client that reached a rehearsal would learn its incarnation, and then refuse the live site."""
+    """Refuse a rehearsal's node that listens beyond loopback.
+
+    A client that reached a rehearsal would learn its incarnation, and then refuse the live site.
+    """
     if trial_of(state) is None:
         return
     if not all(is_loopback(each.host) for each in configuration.ports.values()):

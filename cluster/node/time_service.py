@@ -79,11 +79,13 @@ def is_confirmed_by(endpoints: Iterable[str], tls: TlsFiles) -> bool:
     with ExitStack() as stack:
         channels = []
         for endpoint in endpoints:
-            lookups.begin(host := host_of(endpoint))  # if it hangs, the next call uses the remembered addresses
+            host = host_of(endpoint)
+            lookups.begin(host)  # if it hangs, the next call uses the remembered addresses
             target, options = channel_to(endpoint, lookups.fallback(host))
             channels.append(stack.enter_context(grpc.secure_channel(target, credentials, options)))
         asked_ms = system_wall_ms()
-        for call in [ClusterStub(each).GetStatus.future(GetStatusRequest(), timeout=NODES_S) for each in channels]:
+        calls = [ClusterStub(channel).GetStatus.future(GetStatusRequest(), timeout=NODES_S) for channel in channels]
+        for call in calls:
             with suppress(grpc.RpcError):
                 if confirms(call.result(), asked_ms, system_wall_ms()):
                     return True

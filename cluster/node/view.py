@@ -66,7 +66,10 @@ class ClusterViews:
 
     def is_ready(self) -> bool:
         """Whether this node may serve: there is a quorum, its state has caught up, and nothing forbids it."""
-        return self._is_fit() and (status := self._consensus.engine.status()).quorum and status.caught_up
+        if not self._is_fit():
+            return False
+        status = self._consensus.engine.status()
+        return status.quorum and status.caught_up
 
     def awaits_election(self) -> bool:
         """Whether this node lacks nothing but a leader, and no longer than an election takes. Calls wait for that."""
@@ -195,7 +198,9 @@ def _archive(
     status = archiving.status()
     offsite = None if status.is_stopped else offsite
     # A share that is full still has its files.
-    kept_in = Folder.SHARED if status.was_shared and status.restorable and status.restorable.periods else status.folder
+    kept_in = status.folder
+    if status.was_shared and status.restorable and status.restorable.periods:
+        kept_in = Folder.SHARED
     request = state.read(BACKUP_REQUEST, SINGLE) or BackupRequest(0, 0)
     return cluster_pb2.ArchiveStatus(
         archived_index=status.archived_index,
@@ -263,8 +268,10 @@ def _peer(
 ) -> cluster_pb2.NodeStatus:
     if peer.connected is False:
         role = cluster_pb2.NODE_ROLE_UNREACHABLE
+    elif not votes:
+        role = ROLES["non-voter"]
     else:
-        role = ROLES["non-voter" if not votes else "leader" if peer.member_id == status.leader else "follower"]
+        role = ROLES["leader" if peer.member_id == status.leader else "follower"]
     return cluster_pb2.NodeStatus(
         id=member.name,
         member_id=peer.member_id,

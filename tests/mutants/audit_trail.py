@@ -62,7 +62,7 @@ AUDIT_TRAIL: tuple[Mutant, ...] = (
     ),
     _row(
         "replay_without_naming_what_is_missing",
-        editing(period_replay.PeriodReplay._run, "*found.missing, *_uncovered(found.covered)", ""),
+        editing(period_replay.PeriodReplay._run, "*result.missing, *_uncovered(result.covered)", ""),
         f"{_REPLAYED}the_off_site_copies_answer_across_a_gap_and_a_failover",
         "missing without notice",
     ),

@@ -59,7 +59,7 @@ _ROWS = (
         "history_takes_the_newest",
         LIVE,
         histories._newest,
-        "is_rival(it, newest)",
+        "is_rival(other, newest)",
         "False",
         "a_copy_that_wrote_beside_the_live_site_needs_a_choice",
         _RAISES,

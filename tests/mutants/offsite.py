@@ -36,7 +36,7 @@ _ROWS = (
         ("copies", "a_file_that_is_replaced_during_the_restore_stops_it", _RAISES),
     ),
     (
-        ("offsite_prefer_a_trial_restore", TRUST, histories._newest, "is_rival(it, newest)", "False"),
+        ("offsite_prefer_a_trial_restore", TRUST, histories._newest, "is_rival(other, newest)", "False"),
         ("copies", "a_trial_restore_does_not_replace_the_cluster_that_went_on", _RAISES),
     ),
     (

@@ -91,22 +91,26 @@ class Archiver:
         self._applied = applied
         self._work = work
         self._problems = problems
-        self._sleep = pause
+        self._yield_to_others = pause
         self._interval_s = interval_s
         self._monotonic = monotonic
         self._log = log
         self.seen: DirectoryContents | None = None
-        self._begun: int | None = None  # this node has started the archive over after this entry
-        self._began_at = math.inf  # the time of the first listing
+        self._started_over_after: int | None = None  # this node has started the archive over after this entry
+        self._first_listed_at = math.inf
         self._seen_at = -math.inf  # when the listing began that `seen` comes from
-        self._listed_at = self._wrote_at = self._not_before = -math.inf
+        self._listed_at = -math.inf
+        self._wrote_at = -math.inf
+        self._not_before = -math.inf
         self._still_since: float | None = None  # since when entries have been waiting without a new file appearing
-        self._took_over = self._writes_fail = False
+        self._took_over = False
+        self._writes_fail = False
         self._continuity = Continuity(applied, monotonic)
-        self._parted_ms: int | None = None
+        self._parted_ms: int | None = None  # when this log and the folder's foreign files went separate ways
         self._logged_gap = (0, 0)
         self._idle = IdleEntries(lambda: applied.state, applied.stamp_after)
-        self.wants_backup = self.lacks_space = False
+        self.wants_backup = False
+        self.lacks_space = False
 
     @property
     def needed_index(self) -> int | None:
@@ -115,10 +119,10 @@ class Archiver:
             return None
         if self.seen is None:
             return self._applied.base_index
-        return start_after(self.seen, self._begun, self._applied.base_index)
+        return start_after(self.seen, self._started_over_after, self._applied.base_index)
 
     def through(self, index: int) -> int:
-        """The last entry whose data a copy up to `index` has: see `idle_entries`."""
+        """The last entry whose data is in a copy that ends at `index`. Idle entries add no data: see `idle_entries`."""
         if self.seen is not None:
             self._idle.note(self.seen.tip)
         return self._idle.through(index)
@@ -132,9 +136,10 @@ class Archiver:
             return None
         after = self.through(max(self.seen.tip, self.needed_index or 0))
         age_s = seconds_behind(after, self._applied.applied_index, now_ms, self._applied.stamp_after)
-        return min(age_s, self._monotonic() - self._began_at)
+        return min(age_s, self._monotonic() - self._first_listed_at)
 
     def tick(self) -> None:
+        """Take the next step if the worker is free: report a foreign entry, list the directory, or write a file."""
         if self._work.busy:
             if self._work.hangs:
                 self._problems.set(HANGING, not_responding(self._directory.path))
@@ -148,7 +153,8 @@ class Archiver:
                 self._record(self._continuity.foreign, now)
         if now < self._not_before or self._work.busy:
             return
-        if self.seen is None or now - self._listed_at >= (LIST_WHILE_LEADING_S if self._applied.leads else LIST_S):
+        list_every_s = LIST_WHILE_LEADING_S if self._applied.leads else LIST_S
+        if self.seen is None or now - self._listed_at >= list_every_s:
             self._list(now)
         elif self.is_own_since(-math.inf) and self._is_responsible(now) and now - self._wrote_at >= self._interval_s:
             self._write(self.seen, now)
@@ -192,7 +198,10 @@ class Archiver:
         return self._seen_at >= at and self._continuity.is_own and not self.is_stopped
 
     def _record(self, foreign: Point, now: float) -> None:
-        """Tell the cluster about the entry. Until all nodes know that command, only this node reports it."""
+        """Tell the cluster about a foreign entry. Until all nodes know that command, only this node reports it.
+
+        The first call only begins to find out when the two histories parted. Later calls propose the command.
+        """
         if self._parted_ms is None:
             entries = self._applied.applied_after(self._applied.base_index)
             own_ms = self._applied.state.position.stamp_ms
@@ -210,18 +219,25 @@ class Archiver:
             self._problems.set(AHEAD, explained(self._directory.path, foreign.index))
         elif now >= self._not_before:
             self._not_before = now + RETRY_S
-            where = foreign.index, foreign.term, foreign.stamp_ms or 0, foreign.digest or b""
-            self._applied.propose(RecordForeignEntry(*where, self._parted_ms), lambda: None)
+            command = RecordForeignEntry(
+                foreign.index, foreign.term, foreign.stamp_ms or 0, foreign.digest or b"", self._parted_ms
+            )
+            self._applied.propose(command, lambda: None)
 
     def _report_other_writers(self, names: Sequence[str]) -> None:
-        """The nodes that a failover has replaced go on writing until they are fenced, which is expected.
+        """Report the other incarnations that write to the folder, unless a failover has replaced them.
 
-        A failover skips the numbers of the earlier failovers that it undoes.
+        Replaced nodes go on writing until they are fenced, which is expected. A failover skips the numbers of the
+        earlier failovers that it undoes.
         """
-        origins = [(counter, each) for counter, each in origins_of(self._applied.state).items() if each.is_failover]
-        fenced = {incarnation_name(each.from_counter, each.from_incarnation) for _, each in origins}
-        undone = tuple(f"{skipped}-" for counter, each in origins for skipped in range(each.from_counter + 1, counter))
-        if listed := ", ".join(each for each in names if each not in fenced and not each.startswith(undone)):
+        fenced = set[str]()
+        undone_prefixes = list[str]()
+        for counter, origin in origins_of(self._applied.state).items():
+            if origin.is_failover:
+                fenced.add(incarnation_name(origin.from_counter, origin.from_incarnation))
+                undone_prefixes += [f"{skipped}-" for skipped in range(origin.from_counter + 1, counter)]
+        unexpected = [name for name in names if name not in fenced and not name.startswith(tuple(undone_prefixes))]
+        if listed := ", ".join(unexpected):
             self._problems.set(
                 SECOND_COPY,
                 f"another running copy of this cluster, incarnation {listed}, writes to {self._directory.path}; stop"
@@ -232,7 +248,7 @@ class Archiver:
             self._problems.clear(SECOND_COPY)
 
     def _pause(self) -> None:
-        self._sleep()
+        self._yield_to_others()
         self._work.progressed()
 
     # Listing
@@ -263,7 +279,7 @@ class Archiver:
         else:
             self._problems.clear(SUSPECT)
         if before is None:
-            self._began_at = self._monotonic()
+            self._first_listed_at = self._monotonic()
         if before is not None and max(seen.tip, seen.oldest or 0) < before.tip:
             self._log.warning("archive_shorter", was=before.tip, is_now=seen.tip, directory=self._directory.path)
         if before is not None and seen.tip > before.tip:  # another node is archiving
@@ -278,13 +294,16 @@ class Archiver:
     # Writing
 
     def _write(self, seen: DirectoryContents, now: float) -> None:
-        after = start_after(seen, self._begun, self._applied.base_index)
+        """Archive the entries that the folder lacks, and ask for a backup if the archive has a gap."""
+        after = start_after(seen, self._started_over_after, self._applied.base_index)
         if after is None:
-            self._begun = after = self._applied.applied_index
+            after = self._applied.applied_index
+            self._started_over_after = after
             self.wants_backup = True
         if after > seen.tip:
             self._log_gap(seen.tip, after)
-        self.wants_backup |= seen.tip > 0 and not seen.reaches_tip
+        if seen.tip > 0 and not seen.reaches_tip:
+            self.wants_backup = True
         if self._interval_s and self.through(after) >= self._applied.applied_index:
             return
         entries = self._applied.applied_after(after)
@@ -295,7 +314,7 @@ class Archiver:
         self._work.begin(lambda: self._directory.append(entries, running_digest), self._written, self._write_failed)
 
     def _log_gap(self, tip: int, after: int) -> None:
-        """The journal begins after the last archived entry, so entries are missing. A full backup bridges the gap."""
+        """Log once that the journal begins after the last archived entry. A full backup bridges that gap."""
         if (tip, after) == self._logged_gap:
             return
         self._logged_gap = tip, after
@@ -305,6 +324,7 @@ class Archiver:
             self._log.info("archive_begins", after_index=after, directory=self._directory.path)
 
     def _written(self, summary: ArchiveSummary | None) -> None:
+        """Note a new archive file. None: the folder had changed, so it is listed again before the next attempt."""
         if summary is None:
             self._wrote_at = -math.inf
             self.list_again()
@@ -315,7 +335,8 @@ class Archiver:
         self._log.debug("archived", first_index=summary.first_index, last_index=summary.last_index)
 
     def _succeeded(self) -> None:
-        self._writes_fail = self.lacks_space = False
+        self._writes_fail = False
+        self.lacks_space = False
         self._problems.clear(FAILING)
         self._problems.clear(HANGING)
 

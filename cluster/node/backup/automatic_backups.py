@@ -79,9 +79,8 @@ class NodeLog:
         self.update_recipients()
 
     def update_recipients(self) -> None:
-        self.recipients = tuple(
-            self._configured[word] for word in permitted_recipients(self.state, [*self._configured])
-        )
+        permitted = permitted_recipients(self.state, list(self._configured))
+        self.recipients = tuple(self._configured[word] for word in permitted)
 
     @property
     def leads(self) -> bool:
@@ -171,8 +170,9 @@ class AutomaticBackups:
             consensus.pace.pause()
             self._backup_work.progressed()
 
-        self._workers = [*map(WorkerThread, ("archive", "backups", "sharing", "inventory"))]
-        self._archive_work, self._backup_work = (SingleTaskWorker(each, self._monotonic) for each in self._workers[:2])
+        self._workers = [WorkerThread(name) for name in ("archive", "backups", "sharing", "inventory")]
+        self._archive_work = SingleTaskWorker(self._workers[0], self._monotonic)
+        self._backup_work = SingleTaskWorker(self._workers[1], self._monotonic)
         self._sharing = Sharing(consensus, path, self._workers[2])
         directory = BackupDirectory(
             BackupFiles(),
@@ -242,7 +242,7 @@ class AutomaticBackups:
 
     @property
     def needed_index(self) -> int | None:
-        """The archive still needs the journal's entries after this one, as far as memory allows."""
+        """The index after which the archive still needs the journal's entries, as far as memory allows."""
         return self._archiver.needed_index
 
     async def watch(self) -> None:
@@ -262,10 +262,16 @@ class AutomaticBackups:
         # The retention may have been lowered since the last backup. An attempt applies it, even if it fails.
         may_free_space = self._archiver.lacks_space and not self._schedule.written_count
         self._schedule.tick(self._archiver.seen, wanted=self._archiver.wants_backup or may_free_space)
-        if (seen := self._archiver.seen) is not None and not self._archiver.is_stopped and self._node_log.trusts_clock:
+        seen = self._archiver.seen
+        if seen is not None and not self._archiver.is_stopped and self._node_log.trusts_clock:
             self._period.tick(self._sharing.folder, seen.newest)
+        self._report_lag()
+
+    def _report_lag(self) -> None:
+        """Report an archive that is behind, unless another of its problems explains that."""
         lag_s = self._archiver.lag_s(self._wall_ms())
-        if lag_s is not None and lag_s >= BEHIND_S and not set(self._archive_problems.names) - {BEHIND, SECOND_COPY}:
+        other_problems = set(self._archive_problems.names) - {BEHIND, SECOND_COPY}
+        if lag_s is not None and lag_s >= BEHIND_S and not other_problems:
             text = f"committed entries have waited {lag_s:.0f} s to be archived: check whether the disk is too slow"
             self._archive_problems.set(BEHIND, text)
         else:
@@ -278,11 +284,12 @@ class AutomaticBackups:
         is_stopped = self._archiver.is_stopped
         # A file beyond the log is normal for a moment on a follower, but a leader has all entries.
         is_own = not is_stopped and (not node_log.leads or self._archiver.is_own_since(-math.inf))
-        covered = self._archiver.through(seen.covered) if is_own and seen and seen.covered is not None else None
-        point_s = (
-            None if covered is None else seconds_behind(covered, node_log.applied_index, now_ms, node_log.stamp_after)
-        )
-        point_ms = None if point_s is None else now_ms - round(1000 * point_s) - 1
+        point_s = None
+        point_ms = None
+        if is_own and seen is not None and seen.covered is not None:
+            covered = self._archiver.through(seen.covered)
+            point_s = seconds_behind(covered, node_log.applied_index, now_ms, node_log.stamp_after)
+            point_ms = now_ms - round(1000 * point_s) - 1
         archived = self._archiver.through(seen.tip) if seen else 0
         return BackupStatus(
             archived_index=seen.tip if seen else None,
@@ -301,7 +308,7 @@ class AutomaticBackups:
         )
 
     async def last_turn(self, within_s: float) -> None:
-        """Before the node stops: archives the remaining entries if this node leads, for at most `within_s`."""
+        """Archive the remaining entries before the node stops, if it leads. This takes at most `within_s`."""
         deadline = self._monotonic() + within_s
         self._archiver.hurry()
         while self._node_log.leads and self._monotonic() < deadline and not self._consensus.failed:

@@ -36,7 +36,7 @@ class Continuity:
         self._log = log
         self._monotonic = monotonic
         self._known: frozenset[Point] = frozenset()
-        self._beyond: set[Point] = set()
+        self._beyond: set[Point] = set()  # not judged yet, because this node has not applied their entries
         self._barrier_at = math.inf
         self.foreign: Point | None = None
 
@@ -52,6 +52,7 @@ class Continuity:
         self.tick()
 
     def tick(self) -> None:
+        """Judge the files that the log has reached, and propose a barrier if others stay beyond it."""
         self._compare()
         now = self._monotonic()
         if not self._beyond or self.foreign is not None:
@@ -59,17 +60,20 @@ class Continuity:
         elif self._barrier_at == math.inf:
             self._barrier_at = now + BARRIER_AFTER_S
         elif now >= self._barrier_at:
-            self._barrier_at, seen_before = now + ASK_AGAIN_S, frozenset(self._beyond)
+            self._barrier_at = now + ASK_AGAIN_S
+            seen_before = frozenset(self._beyond)
             self._log.propose(Barrier(), lambda: self._caught_up(seen_before))
 
     def _compare(self) -> None:
         applied_index = self._log.applied_index
-        for end in sorted((each for each in self._beyond if each.index <= applied_index), key=lambda it: it.index):
+        reached = [end for end in self._beyond if end.index <= applied_index]
+        for end in sorted(reached, key=lambda point: point.index):
             self._beyond.remove(end)
             if self.foreign is None and end.contradicts(self._log.point_from(end.index)):
                 self.foreign = end
 
     def _caught_up(self, seen_before: frozenset[Point]) -> None:
+        """Declare a file foreign if it was seen before the barrier, and the log still hasn't reached it."""
         self._compare()
         if self.foreign is None:
-            self.foreign = min(self._beyond & seen_before, key=lambda each: each.index, default=None)
+            self.foreign = min(self._beyond & seen_before, key=lambda point: point.index, default=None)

@@ -11,20 +11,25 @@ T = TypeVar("T")
 
 
 class Readings(Generic[T]):
-    """One result for each path. Errors are not remembered. Threads that share it may read a file twice."""
+    """Caches one result for each path, but no errors. Threads that share it may read a file twice."""
 
     def __init__(self, files: Files) -> None:
         self._files = files
         self._known: dict[str, tuple[tuple[int, int, int], T]] = {}
 
     def of(self, path: str, read: Callable[[], T], *, again: bool = False) -> T:
-        """Call `read` if the file is new or has changed, or with `again`. Raises DatastoreError."""
+        """Return the cached result, or call `read` if the file is new or has changed, or with `again`.
+
+        Raises DatastoreError.
+        """
         if (status := self._files.stamp(path)) is None:
             raise NotFound(path)
         version = status.mode, status.size_bytes, status.modified_ns  # some shares make up new inode numbers
-        if (known := self._known.get(path)) is None or known[0] != version or again:
+        known = self._known.get(path)
+        if known is None or known[0] != version or again:
             result = reads_again_if_stale(read)()  # what was read beside a stale file must not be remembered
-            known = self._known[path] = version, result
+            known = version, result
+            self._known[path] = known
         return known[1]
 
     def keep(self, paths: Iterable[str]) -> None:

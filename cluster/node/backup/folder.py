@@ -121,8 +121,8 @@ class BackupDirectory:
         self._pause = pause
         self._removed_temporary = False
         self._places = Readings[tuple[Identity, int]](files)  # the cluster and the log index of backups
-        self._ends = Readings[Point](files)
-        self._verdicts = Readings[Intact | None](files)
+        self._ends = Readings[Point](files)  # where in the log each file ends
+        self._verdicts = Readings[Intact | None](files)  # shared by all inventories
         self.damaged: frozenset[str] = frozenset()  # the paths of the files that `inventory` has found damaged
         self._names: frozenset[str] | None = None  # at the last listing
         self._expected: set[str] = set()  # this incarnation's archive files among them, and those written since
@@ -148,15 +148,18 @@ class BackupDirectory:
         backups = [backup for backup in backups if backup.path in ends or backup.index <= applied_index]
         # Ignore backups dated in the future. One that a wrong clock dated years ahead would count as the newest until
         # then. The times inside the backups count too, since this node's clock may be behind.
-        until_ms = max([self._wall_ms(), *(end.stamp_ms or 0 for end in ends.values())]) + CLOCK_DIFFERENCE_MS_MAX
+        stamps_ms = [end.stamp_ms or 0 for end in ends.values()]
+        until_ms = max([self._wall_ms(), *stamps_ms]) + CLOCK_DIFFERENCE_MS_MAX
         dated = [backup for backup in backups if backup.created_ms <= until_ms]
         dated.sort(key=lambda backup: (backup.index, backup.created_ms), reverse=True)
-        newest = next(iter(dated), None)
+        newest = dated[0] if dated else None
         newest_index = 0 if newest is None else newest.index
-        archives, suspect = self._archives(min(newest_index, max(opened_index, base_index)), newest_index, ends, pause)
+        read_after = min(newest_index, max(opened_index, base_index))
+        archives, suspect = self._archives(read_after, newest_index, ends, pause)
         other_writers = self._other_writers(names)
         self._ends.keep(ends)
-        self._names, self._expected = names, self._own_archives(names)
+        self._names = names
+        self._expected = self._own_archives(names)
         return DirectoryContents(
             tip=max((archive.last_index for archive in archives), default=0),
             newest=newest,
@@ -212,14 +215,14 @@ class BackupDirectory:
         """
         now_ms = self._wall_ms()
         wrote_ms = dict(self._others_wrote_ms)
-        known = dict(self._tips)
+        earlier_tips = dict(self._tips)
         for name in names - (self._names or frozenset()):
             if (parsed := parse_archive_name(name)) is None:
                 continue
             writer = incarnation_name(parsed.incarnation_counter, parsed.incarnation_prefix)
             self._tips[writer] = max(self._tips.get(writer, 0), parsed.last_index)
             is_expected = self._names is None or parsed.incarnation_counter < self._identity.incarnation_counter
-            has_grown = parsed.last_index > known[writer] if writer in known else not is_expected
+            has_grown = parsed.last_index > earlier_tips[writer] if writer in earlier_tips else not is_expected
             if has_grown and writer != self._identity.name:
                 with suppress(NotFound, *UNREADABLE):
                     other = header_of(self._files, os.path.join(self.path, name)).identity
@@ -237,16 +240,22 @@ class BackupDirectory:
         """The stamp of the last of these entries that the archive has too, before it differs. None without any."""
         common: JournalEntry | None = None
         after = entries[0].index - 1 if entries else 0
+        last_index = after + len(entries)
         for archive in list_archives(self._files, self.path, self._identity):
-            if archive.last_index > (common.index if common else after) and archive.first_index <= after + len(entries):
-                with (
-                    suppress(NotFound, *UNREADABLE),
-                    read_archive(self._files, archive.path, self._keys(), self._identity) as reader,
-                ):
-                    for entry in (each for each in paced(reader.entries(), pause) if each.index > after):
-                        if entry.index > after + len(entries) or entry != entries[entry.index - after - 1]:
-                            return stamp_of(common.data) if common else None
-                        common = entry if entry.data != NO_OP else common
+            compared_index = common.index if common else after
+            if archive.last_index <= compared_index or archive.first_index > last_index:
+                continue
+            with (
+                suppress(NotFound, *UNREADABLE),
+                read_archive(self._files, archive.path, self._keys(), self._identity) as reader,
+            ):
+                for entry in paced(reader.entries(), pause):
+                    if entry.index <= after:
+                        continue
+                    if entry.index > last_index or entry != entries[entry.index - after - 1]:
+                        return stamp_of(common.data) if common else None
+                    if entry.data != NO_OP:
+                        common = entry
         return stamp_of(common.data) if common else None
 
     def backups(self) -> list[DatedBackup]:
@@ -266,6 +275,7 @@ class BackupDirectory:
             return None  # this file is ignored; a disk that fails shows when the next file is written
 
     def _named(self) -> Iterator[tuple[int, DatedBackup]]:
+        """Yield each file that is named like a backup of this cluster, with the number of its incarnation."""
         for file_name in self._files.list(self.path):
             name = parse_backup_name(file_name)
             if name is not None and name.cluster_prefix == self._identity.cluster_id[:8]:

@@ -14,12 +14,14 @@ WAIT_MS: Final = 30 * 60_000
 
 
 class IdleEntries:
-    """`stamp_after` is that of `archiver.AppliedLog`. All times are those of the log."""
+    """Tracks the entries that may wait. `stamp_after` is that of `archiver.AppliedLog`. Times are those of the log."""
 
     def __init__(self, state: Callable[[], State], stamp_after: Callable[[int], int | None]) -> None:
         self._state = state
         self._stamp_after = stamp_after
-        self._changed_index = self._last_index = 0  # the entries after the first, up to the last, may wait
+        # The entries after the first of these indexes, up to the second, may wait.
+        self._changed_index = 0
+        self._last_index = 0
 
     def note(self, archived_index: int) -> None:
         """Let the entries applied so far wait, if the archive has the latest change."""
@@ -28,8 +30,13 @@ class IdleEntries:
         if state.changed_index > archived_index or position.stamp_ms < state.changed_ms + IDLE_AFTER_MS:
             return
         if archived_index < position.index and position.stamp_ms < (self._stamp_after(archived_index) or 0) + WAIT_MS:
-            self._changed_index, self._last_index = state.changed_index, position.index
+            self._changed_index = state.changed_index
+            self._last_index = position.index
 
     def through(self, index: int) -> int:
-        """The last entry whose data a copy up to `index` has."""
+        """The last entry whose data is in a copy that ends at `index`.
+
+        For example, if entry 10 changed a token and 11 to 14 only renewed leases, a copy up to 10 is as good as one up
+        to 14.
+        """
         return self._last_index if self._changed_index <= index < self._last_index else index

@@ -35,6 +35,8 @@ NAME_PRECISION_MS = 1000
 
 @dataclass(frozen=True, slots=True)
 class CheckedFiles:
+    """The result of an inventory. `damaged` has the paths of the files that are not intact."""
+
     intact: tuple[Intact, ...]
     damaged: frozenset[str]
     spans: tuple[Span, ...]
@@ -69,7 +71,7 @@ class Inventory:
 
     @reads_again_if_stale
     def take(self, incarnations: Collection[str] | None, again: str = "") -> CheckedFiles:
-        """The files of these incarnations, or of all. The file at `again` is read even if it seems unchanged.
+        """Check the files of these incarnations, or of all. The file at `again` is read even if it seems unchanged.
 
         Raises DatastoreError, also if a file is merged or pruned meanwhile.
         """
@@ -86,13 +88,17 @@ class Inventory:
         self._ends.keep(verdicts)
         intact = tuple(filter(None, verdicts.values()))
         spans = spans_of(intact, lambda file: self._ends.of(file.path, partial(self._end_ms, file)))
-        tips = {each.incarnation_counter: max((it.last_index for it in each.archives), default=0) for each in holdings}
-        return CheckedFiles(
-            intact, frozenset(path for path, each in verdicts.items() if each is None), tuple(spans), tips
-        )
+        tips = {}
+        for holding in holdings:
+            tips[holding.incarnation_counter] = max((archive.last_index for archive in holding.archives), default=0)
+        damaged = frozenset(path for path, verdict in verdicts.items() if verdict is None)
+        return CheckedFiles(intact, damaged, tuple(spans), tips)
 
     def _checks(self, holding: IncarnationFiles) -> Iterator[tuple[str, Callable[[], Intact | None]]]:
-        """Backups that the operator has named don't count, since they are the operator's to delete."""
+        """Yield each file's path, with the function that checks it.
+
+        Backups that the operator has named don't count, since they are the operator's to delete.
+        """
         for archive in holding.archives:
             yield archive.path, partial(self._archive, holding, archive)
         for backup in holding.backups:
@@ -100,7 +106,7 @@ class Inventory:
                 yield backup.path, partial(self._backup, holding, backup, name.created_ms + NAME_PRECISION_MS)
 
     def _archive(self, holding: IncarnationFiles, archive: ArchiveFile) -> Intact | None:
-        (header, is_checked) = self.check(archive.path)
+        header, is_checked = self.check(archive.path)
         place = (archive.first_index, archive.last_index)
         if (
             header

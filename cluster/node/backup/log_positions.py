@@ -63,7 +63,7 @@ class Piece:
 
 
 def backup_piece(files: Files, path: str, keys: Opens, identity: Identity | None) -> Piece:
-    """Reads only the beginning of the file. Raises DatastoreError."""
+    """Read where a backup ends in the log, from the beginning of the file alone. Raises DatastoreError."""
     with read_data_file(files, path, keys, identity) as reader:
         position = reader.position
     return Piece(
@@ -74,14 +74,20 @@ def backup_piece(files: Files, path: str, keys: Opens, identity: Identity | None
 def archive_piece(
     files: Files, archive: ArchiveFile, keys: Opens, identity: Identity | None, pause: Pause = no_pause
 ) -> Piece:
-    """Reads the whole file. Raises DatastoreError, also if the file is not what its name says."""
+    """Read a whole archive file, and return the points at both of its ends.
+
+    Raises DatastoreError, also if the file is not what its name says.
+    """
     with read_archive(files, archive.path, keys, identity) as reader:
         if (reader.first_index, reader.last_index) != (archive.first_index, archive.last_index):
             raise Damaged(archive.path, 0, "its name and its contents state different entries")
         first: list[JournalEntry] = []
         last: deque[JournalEntry] = deque(maxlen=ENTRIES_AT_EACH_END)
         for entry in paced(reader.entries(), pause):
-            (first if len(first) < ENTRIES_AT_EACH_END else last).append(entry)
+            if len(first) < ENTRIES_AT_EACH_END:
+                first.append(entry)
+            else:
+                last.append(entry)
         digest = reader.summary.running_digest
     *points, end = points_of([*first, *last])
     return Piece(archive.path, (*points, Point(end.index, end.term, end.stamp_ms, digest)), is_backup=False)
@@ -108,12 +114,13 @@ class Line:
         self._points: list[Point] = []
 
     def admits(self, point: Point) -> bool:
+        """Whether the point agrees with all others. They are in order, so its neighbors are enough to compare."""
         first = bisect_left(self._points, point.index, key=_index_of)
         last = bisect_right(self._points, point.index, key=_index_of)
         return not any(point.contradicts(each) for each in self._points[max(0, first - 1) : last + 1])
 
     def add(self, piece: Piece) -> bool:
-        """Add the file's points, unless one of them contradicts the line. Returns whether they were added."""
+        """Add the file's points, unless one of them contradicts those here. Returns whether they were added."""
         if not all(map(self.admits, piece.points)):
             return False
         for point in piece.points:

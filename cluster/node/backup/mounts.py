@@ -20,11 +20,11 @@ class Mounts:
 
     def missing_for(self, folder: Path) -> Path | None:
         """A mount point of /etc/fstab that holds the folder, but is not mounted."""
-        above = (each for each in (folder, *folder.parents)[:-1] if each in self.expected)
-        return next((each for each in above if self.mounted.get(each, "autofs") == "autofs"), None)
+        above = (path for path in (folder, *folder.parents)[:-1] if path in self.expected)
+        return next((path for path in above if self.mounted.get(path, "autofs") == "autofs"), None)
 
     def is_on_network(self, folder: Path) -> bool:
-        kinds = (self.mounted[each] for each in (folder, *folder.parents) if each in self.mounted)
+        kinds = (self.mounted[path] for path in (folder, *folder.parents) if path in self.mounted)
         return next(kinds, "") in NETWORK_TYPES
 
 

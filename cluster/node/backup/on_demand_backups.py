@@ -125,9 +125,8 @@ class OnDemandBackups:
         if len(self._jobs) >= limits.BACKUPS_MAX:
             raise TooManyBackups
         expected_bytes = self._data_file_bytes() * 5 // 4
-        if self._free(os.path.dirname(self._generations.path) or ".") < RESERVE_BYTES + expected_bytes * (
-            self.active + 1
-        ):
+        free = self._free(os.path.dirname(self._generations.path) or ".")
+        if free < RESERVE_BYTES + expected_bytes * (self.active + 1):
             raise NoRoom
         job = BackupJob(partial(self.write, snapshot, parsed_recipients), snapshot.count, self._log, self._jobs.discard)
         del snapshot  # its memory is free as soon as it is written
@@ -166,7 +165,7 @@ class OnDemandBackups:
         on_step: Pause,
         on_progress: OnProgress = no_progress,
     ) -> FinishedBackup:
-        """Runs in a worker thread. `on_step` is called after each slice of work, and may raise an error."""
+        """Write a backup, in a worker thread. `on_step` is called after each slice of work, and may raise an error."""
         ring = self._keys()
         position = snapshot.position
         keys = replace(ring, active=new_data_key(self._random, ring.active.number), recipients=recipients)

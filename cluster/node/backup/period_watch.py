@@ -1,7 +1,7 @@
 """Watches the period that this node's backup folder can restore, and tells the cluster when it changes.
 
-A loss counts once two looks in a row have found it. In between, the archiver replaces missing files from the journal,
-and a share that was unmounted is recognized as such.
+A loss counts once two inventories in a row have found it. In between, the archiver replaces missing files from the
+journal, and a share that was unmounted is recognized as such.
 """
 
 from __future__ import annotations
@@ -52,7 +52,7 @@ class Restorable:
 
 
 class PeriodWatch:
-    """Call `tick` a few times a second, from the event loop only."""
+    """Takes inventories of the folder, and reports losses. Call `tick` a few times a second, from the event loop."""
 
     def __init__(
         self,
@@ -82,30 +82,33 @@ class PeriodWatch:
         self._folder = Folder.UNKNOWN
         self._next_at = -math.inf
         self._newest: DatedBackup | None = None
-        self._spans: list[Span] | None = None  # of the last look; None if it has failed
+        self._spans: list[Span] | None = None  # of the last inventory; None if it has failed
         self._opens_from_ms: int | None = 0
         self._backups_ms: Sequence[int] = ()
-        self._tip = 0  # the last entry in this incarnation's archive files, at the last look
+        self._tip = 0  # the last entry in this incarnation's archive files, at the last inventory
         self._known: BackupFolder | None = None  # the cluster's record, with what was archived since
-        self._is_suspicious = self._has_new_loss = False
+        self._is_suspicious = False  # the last inventory has found a loss, which the next one must confirm
+        self._has_new_loss = False  # confirmed, and not yet recorded by the cluster
 
     def tick(self, folder: Folder, newest: DatedBackup | None) -> None:
-        """`newest` is the archiver's latest backup. A new one is a reason to look at once."""
+        """Begin an inventory if one is due, or at once if `newest`, the archiver's latest backup, has changed."""
         self._folder = folder
         if folder in {Folder.UNKNOWN, Folder.UNMOUNTED} or self._work.hangs:
             self._spans = None
             self._is_suspicious = False
-        elif not self._work.busy and (
-            self._monotonic() >= self._next_at or (newest != self._newest and not self._is_suspicious)
-        ):
-            self._newest, names = newest, list_lineage(self._applied.state)
-            key_ids = self._present_keys()
+            return
+        has_new_backup = newest != self._newest and not self._is_suspicious
+        if self._work.busy or not (self._monotonic() >= self._next_at or has_new_backup):
+            return
+        self._newest = newest
+        lineage = list_lineage(self._applied.state)
+        key_ids = self._present_keys()
 
-            def take_inventory() -> tuple[CheckedFiles, int | None]:
-                checked = self._inventory.take(names)
-                return checked, periods.opens_from_ms(checked.intact, key_ids)
+        def take_inventory() -> tuple[CheckedFiles, int | None]:
+            checked = self._inventory.take(lineage)
+            return checked, periods.opens_from_ms(checked.intact, key_ids)
 
-            self._work.begin(take_inventory, lambda found: self._looked(*found), self._failed)
+        self._work.begin(take_inventory, lambda result: self._looked(*result), self._failed)
 
     def _present_keys(self) -> list[str]:
         ring = self._keys()
@@ -116,9 +119,10 @@ class PeriodWatch:
         return [ring.kek.id, *(each.id for each in ring.recipients)]
 
     def restorable(self, point_ms: int | None, archived_index: int) -> Restorable | None:
-        """None without a successful look. `point_ms` is the recovery point, which moves on between two looks.
+        """Return what the folder can restore, or None without a successful inventory.
 
-        By now, the archive has the data of all entries up to `archived_index`.
+        `point_ms` is the recovery point, which moves on between two inventories. By now, the archive has the data of
+        all entries up to `archived_index`.
         """
         if self._spans is None:
             return None
@@ -132,20 +136,18 @@ class PeriodWatch:
         restorable_periods = periods.periods_of(spans)
         keys_ms = self._wall_ms() + 1 if self._opens_from_ms is None else self._opens_from_ms
         before_ms = max(keys_ms, self._authority_ms())
-        return Restorable(
-            self._path,
-            restorable_periods,
-            before_ms if restorable_periods and before_ms > restorable_periods[0][0] else 0,
-            self._backups_ms,
-        )
+        needs_earlier_kit = bool(restorable_periods) and before_ms > restorable_periods[0][0]
+        return Restorable(self._path, restorable_periods, before_ms if needs_earlier_kit else 0, self._backups_ms)
 
     def _authority_ms(self) -> int:
-        """The state forgets this time while the next replacement is under way."""
+        """When the certificate authority was last replaced. The state forgets that during the next replacement."""
         last = replacement(self._applied.state)
-        return last.step_ms if last.step is Step.DONE else self._known.authority_ms if self._known else 0
+        if last.step is Step.DONE:
+            return last.step_ms
+        return self._known.authority_ms if self._known else 0
 
     def _failed(self, error: Exception) -> None:
-        """The archiver reports a folder that fails."""
+        """Try again soon. The failure is not reported here, since the archiver reports a folder that fails."""
         self._next_at = self._monotonic() + CONFIRM_S
         if not isinstance(error, NotFound) or error.path == self._directory.path:
             self._spans = None
@@ -154,14 +156,19 @@ class PeriodWatch:
             self._log.error("archive_failing", reason=describe(error), exc_info=error)
 
     def _looked(self, checked: CheckedFiles, opens_from_ms: int | None) -> None:
+        """Compare an inventory with what the folder had before, and report it unless a new loss needs confirming."""
         self._next_at = self._monotonic() + LOOK_S
         self._opens_from_ms = opens_from_ms
-        self._directory.damaged, state = checked.damaged, self._applied.state
+        self._directory.damaged = checked.damaged
+        state = self._applied.state
         self._backups_ms = sorted(each.backup_ms for each in checked.intact if each.backup_ms)[-BACKUPS_LISTED_MAX:]
         self._tip = checked.tips.get(state.identity.incarnation_counter, 0)
         recorded = folders_of(state).get(self._member_id)
-        known = self._known or (recorded if recorded and recorded.path == self._path else None)
-        self._spans = spans = [*periods.with_known_ends(checked.spans, known.spans if known else ())]
+        known = self._known
+        if known is None and recorded is not None and recorded.path == self._path:
+            known = recorded
+        spans = list(periods.with_known_ends(checked.spans, known.spans if known else ()))
+        self._spans = spans
         if self._folder not in _PRESENT:  # it may be the bare mount point
             self._is_suspicious = False
             return
@@ -174,10 +181,11 @@ class PeriodWatch:
             if newly_lost and self._may_be_away(known):
                 self._is_suspicious = False
                 return
-        self._is_suspicious = bool(newly_lost) and not self._is_suspicious
-        if self._is_suspicious:
+        if newly_lost and not self._is_suspicious:
+            self._is_suspicious = True
             self._next_at = self._monotonic() + CONFIRM_S
             return
+        self._is_suspicious = False
         self._has_new_loss = bool(newly_lost) or (self._has_new_loss and bool(still_lost))
         self._known = BackupFolder(
             self._path,
@@ -199,19 +207,24 @@ class PeriodWatch:
         return known.is_shared and self._folder is not Folder.SHARED and self._wall_ms() < known.seen_ms + AWAY_MS
 
     def _is_accepted(self, known: BackupFolder) -> bool:
-        """Whether a loss was acknowledged since the last look. On a share, another node may have found it first."""
+        """Whether a loss was acknowledged since the last inventory. On a share, another node may have found it."""
         return accepted_ms(self._applied.state) > known.seen_ms and (bool(known.lost) or known.is_shared)
 
     def _pruned_until_ms(self, spans: Sequence[Span]) -> int:
-        """Another node may prune by a shorter retention, which this one gets a moment later."""
-        others = (it for key, it in folders_of(self._applied.state).items() if key != self._member_id and it.is_shared)
-        kept_ms = min(map(horizon_ms, (self._keep, *(KeepNumbers(*each.keep) for each in others))))
+        """The time up to which backups may have been pruned, by the shortest retention of any node on a share.
+
+        Another node may prune by a shorter retention, which this one gets a moment later.
+        """
+        kept_ms = horizon_ms(self._keep)
+        for member_id, folder in folders_of(self._applied.state).items():
+            if member_id != self._member_id and folder.is_shared:
+                kept_ms = min(kept_ms, horizon_ms(KeepNumbers(*folder.keep)))
         now_ms = self._wall_ms()
         newest_ms = min(max((each.backup_ms for each in spans), default=0), now_ms + CLOCK_DIFFERENCE_MS_MAX)
         return max(now_ms, newest_ms) + NAME_PRECISION_MS - kept_ms
 
     def _report(self, known: BackupFolder, recorded: BackupFolder | None) -> None:
-        """A report that gets lost is made again after the next look."""
+        """Propose the record if the cluster's differs. A report that gets lost is repeated after the next inventory."""
 
         def on_applied() -> None:
             self._has_new_loss = False

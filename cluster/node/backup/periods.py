@@ -28,7 +28,11 @@ class Intact:
 
 
 def spans_of(files: Iterable[Intact], end_ms: Callable[[Intact], int | None]) -> list[Span]:
-    """The spans in the order of the log. `end_ms` gives the time of an archive file's last entry, if it is known."""
+    """The spans in the order of the log. `end_ms` gives the time of an archive file's last entry, if it is known.
+
+    A span is a backup and the archive files that follow it without a gap. For example, backups at the entries 10, 30
+    and 90 and archive files from 11 to 50 make two spans: 10 to 50, and 90 alone.
+    """
     ordered = sorted(files)
     spans = list[Span]()
     for backup in ordered:
@@ -36,7 +40,9 @@ def spans_of(files: Iterable[Intact], end_ms: Callable[[Intact], int | None]) ->
             continue
         if spans and (backup.incarnation, backup.last_index) <= (spans[-1].incarnation, spans[-1].last_index):
             # The entries after a backup are younger than it, which tells a time even without their key.
-            until_ms = max(spans[-1].until_ms, (at_ms - APPLIED_WITHIN_MS) * (backup.last_index < spans[-1].last_index))
+            has_later_entries = backup.last_index < spans[-1].last_index
+            proven_ms = at_ms - APPLIED_WITHIN_MS if has_later_entries else 0
+            until_ms = max(spans[-1].until_ms, proven_ms)
             spans[-1] = replace(spans[-1], until_ms=until_ms, backup_ms=max(spans[-1].backup_ms, at_ms))
             continue
         last = backup
@@ -51,17 +57,22 @@ def spans_of(files: Iterable[Intact], end_ms: Callable[[Intact], int | None]) ->
 
 
 def with_known_ends(spans: Iterable[Span], known: Collection[Span]) -> Iterator[Span]:
-    """Keep the times that were read while this node still had a former key."""
+    """Yield the spans with the end times that were read while this node still had a former key."""
     for span in spans:
-        within = (it for it in known if it.incarnation == span.incarnation and it.last_index <= span.last_index)
-        yield replace(span, until_ms=max([span.until_ms, *(each.until_ms for each in within)]))
+        until_ms = span.until_ms
+        for earlier in known:
+            if earlier.incarnation == span.incarnation and earlier.last_index <= span.last_index:
+                until_ms = max(until_ms, earlier.until_ms)
+        yield replace(span, until_ms=until_ms)
 
 
 def missing(known: Iterable[Span], present: Sequence[Span]) -> Iterator[Span]:
     """The parts of the known spans that are not present. Their `backup_ms` is the time by which pruning judges them."""
     for span in known:
         rest = span
-        for part in (it for it in present if it.incarnation == span.incarnation):
+        for part in present:
+            if part.incarnation != span.incarnation:
+                continue
             if max(part.first_index, rest.first_index) > min(part.last_index, rest.last_index):
                 continue
             if part.first_index > rest.first_index:
@@ -72,7 +83,7 @@ def missing(known: Iterable[Span], present: Sequence[Span]) -> Iterator[Span]:
 
 
 def lost(known: Iterable[Span], present: Sequence[Span], pruned_until_ms: int) -> list[Span]:
-    """What is missing, although pruning would have left it. So nodes need not tell each other what they prune.
+    """The missing spans that pruning would have left. So nodes need not tell each other what they prune.
 
     Pruning cuts off only what is older than the retention. Apart from that, it thins out backups that no archive file
     follows, but never the oldest.
@@ -87,7 +98,7 @@ def lost(known: Iterable[Span], present: Sequence[Span], pruned_until_ms: int) -
 
 
 def opens_from_ms(files: Iterable[Intact], key_ids: Collection[str]) -> int | None:
-    """From when on these keys are enough: 0 if they open all files, and None if they don't open the latest state."""
+    """The time from which these keys are enough: 0 if they open all files, None if they don't open the latest state."""
     ordered = sorted(files)
     locked = [each for each in ordered if {*each.key_ids}.isdisjoint(key_ids)]
     if not locked:
@@ -117,6 +128,8 @@ def periods_of(spans: Iterable[Span]) -> list[tuple[int, int]]:
     for span in spans:
         periods = [(first, min(last, span.from_ms - 1)) for first, last in periods if first < span.from_ms]
         if span.from_ms <= span.until_ms:
-            is_seamless = bool(periods) and periods[-1][1] == span.from_ms - 1
-            periods.append((periods.pop()[0] if is_seamless else span.from_ms, span.until_ms))
+            from_ms = span.from_ms
+            if periods and periods[-1][1] == from_ms - 1:  # it continues the previous period
+                from_ms, _ = periods.pop()
+            periods.append((from_ms, span.until_ms))
     return periods

@@ -24,7 +24,7 @@ from datastore.backups.retention import (
     list_checked_backups,
     plan_pruning,
 )
-from datastore.backups.verification_record import read_record, remove_record
+from datastore.backups.verification_record import Takeover, read_record, remove_record
 from datastore.errors import Damaged, DatastoreError, NotFound
 from datastore.files import Files
 from datastore.header import header_of
@@ -60,12 +60,19 @@ def plan_folder(
     """
     checked = retry_if_removed(lambda: inventory.take(node.lineage, node.newest.path) if node else inventory.take(None))
     holdings, unreadable = _list_cluster(inventory.files, inventory.path, inventory.cluster_id)
-    records = {it.path: read_record(inventory.files, it.path) for each in holdings for it in each.backups}
+    records = {}
+    takeovers = set[Takeover]()
+    for holding in holdings:
+        for backup in holding.backups:
+            record = read_record(inventory.files, backup.path)
+            records[backup.path] = record
+            if record is not None:
+                takeovers.update(record.takeovers)
     evidence = Evidence(
         verified=None,
         intact={each.path for each in checked.intact if each.is_checked},
         damaged=checked.damaged,
-        takeovers={it for each in records.values() if each for it in each.takeovers},
+        takeovers=takeovers,
         has_unreadable=unreadable is not None,
     )
     if node is None:
@@ -91,7 +98,10 @@ def _loss_ms(node: NodeFacts, present: Sequence[Span], keep: KeepNumbers) -> int
 def _plan_each_live(
     holdings: Sequence[IncarnationFiles], keep: KeepNumbers, evidence: Evidence, is_valid: Callable[[str], bool]
 ) -> tuple[dict[str, Reason], list[DatedBackup]]:
-    """Each incarnation that may be live keeps its own retention. The others' files stay if any of them needs that."""
+    """Plan for each incarnation that may be live, and return the combined reasons and the verified backups.
+
+    Each of them keeps its own retention. The files of all other incarnations stay if any of these plans needs them.
+    """
     live = find_possibly_live(holdings, evidence.intact)
     intact = {*evidence.intact}
     plans = []
@@ -104,10 +114,15 @@ def _plan_each_live(
         verified += backups[-1:]
         newest = backups[-1].path if backups else None
         running = {each.name for each in live}
-        plans.append(plan_pruning(holdings, keep, replace(evidence, verified=newest, intact=intact, running=running)))
-        own_reasons |= {each.path: plans[-1][each.path] for each in holding.backups + holding.archives}
-    plans = plans or [plan_pruning(holdings, keep, evidence)]
-    cautious = {path: min((plan[path] for plan in plans), key=lambda reason: reason.deletes) for path in plans[0]}
+        plan = plan_pruning(holdings, keep, replace(evidence, verified=newest, intact=intact, running=running))
+        plans.append(plan)
+        own_reasons |= {file.path: plan[file.path] for file in holding.backups + holding.archives}
+    if not plans:
+        plans.append(plan_pruning(holdings, keep, evidence))
+    cautious = {}
+    for path in plans[0]:
+        reasons = [plan[path] for plan in plans]
+        cautious[path] = min(reasons, key=lambda reason: reason.deletes)
     return cautious | own_reasons, verified
 
 
@@ -130,7 +145,9 @@ def _cluster_of_archive(files: Files, holding: IncarnationFiles) -> str | None:
 
 @reads_again_if_stale
 def delete_planned(files: Files, directory: str, plan: Mapping[str, Reason]) -> None:
-    for path in (path for path, reason in plan.items() if reason.deletes):
+    for path, reason in plan.items():
+        if not reason.deletes:
+            continue
         if path.endswith(BACKUP_SUFFIX):
             remove_record(files, path)
         with suppress(NotFound):  # a node has removed it

@@ -96,14 +96,16 @@ def check_folder(
 
 def is_being_set_up(state: State, now_ms: int) -> bool:
     """Whether the cluster is new, and a join code still waits for nodes whose marks may prove the folder shared."""
-    codes = filter(None, (state.read(JOIN_CODES, key) for key in state.keys(JOIN_CODES)))
-    return now_ms < state.identity.created_ms + NEW_CLUSTER_MS and any(
-        code.with_node and now_ms < code.expires_ms and len(code.admitted) < code.machines for code in codes
+    if now_ms >= state.identity.created_ms + NEW_CLUSTER_MS:
+        return False
+    codes = (state.read(JOIN_CODES, key) for key in state.keys(JOIN_CODES))
+    return any(
+        code.with_node and now_ms < code.expires_ms and len(code.admitted) < code.machines for code in codes if code
     )
 
 
 class Sharing:
-    """Keeps `folder` up to date."""
+    """Checks the backup folder every few seconds, and keeps the result in `folder`."""
 
     def __init__(self, consensus: Consensus, path: str, worker: Offload) -> None:
         self._consensus = consensus
@@ -121,7 +123,8 @@ class Sharing:
             within_ms = RECENT_MS if consensus.engine.status().quorum else math.inf
             check = partial(check_folder, self._path, own_id, others, consensus.clock.wall_ms(), within_ms)
             checking = run_in(self._worker, check)
-            if not (await asyncio.wait({checking}, timeout=ANSWER_S))[0]:
+            answered, _ = await asyncio.wait({checking}, timeout=ANSWER_S)
+            if not answered:
                 self.folder = Folder.UNWRITABLE
             folder = await checking
             is_undecided = folder is Folder.LOCAL and is_being_set_up(consensus.state, consensus.clock.wall_ms())

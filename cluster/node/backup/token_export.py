@@ -47,7 +47,8 @@ class TokenExport:
         recipients: tuple[Recipient, ...],
         pause: Callable[[], None],
     ) -> None:
-        self.tokens = self.left_out = 0
+        self.tokens = 0
+        self.left_out = 0
         self.recipient_ids = tuple(recipient.id for recipient in recipients)
         self._pieces = self._seal(tokens, sealing)
         self._pause = pause
@@ -77,7 +78,7 @@ class TokenExport:
 
 
 def _cells(token: Token) -> tuple[str | int, ...]:
-    """TOTP tokens have no counter; HOTP tokens have no interval, last step or drift. Those cells stay empty."""
+    """A token's row. TOTP tokens have no counter; HOTP tokens have no interval, last step or drift."""
     is_timed = token.type is TokenType.TOTP
     return (
         escaped(token.user_id),

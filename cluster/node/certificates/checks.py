@@ -63,7 +63,8 @@ def check_own(chain_pem: bytes, key_pem: bytes, expected: CertificateIdentity, n
 
 def not_yet_valid(chain_pem: bytes, now_ms: int, path: str) -> str | None:
     """What to tell the operator about a certificate from the future; None for any other."""
-    if at(now_ms) >= (begins := parsed(chain_pem).not_valid_before_utc):
+    begins = parsed(chain_pem).not_valid_before_utc
+    if at(now_ms) >= begins:
         return None
     return f"{path}: is not valid before {begins:%Y-%m-%d %H:%M} UTC; check this machine's clock; {RENEW_IF_RIGHT}"
 
@@ -107,7 +108,9 @@ def check_issuer_is_valid(certificate_pem: bytes, now_ms: int) -> None:
     from_ms, until_ms = validity(certificate_pem)
     if from_ms <= now_ms < until_ms:
         return
-    first, last, now = (f"{at(each):%Y-%m-%d}" for each in (from_ms, until_ms, now_ms))
+    first = f"{at(from_ms):%Y-%m-%d}"
+    last = f"{at(until_ms):%Y-%m-%d}"
+    now = f"{at(now_ms):%Y-%m-%d}"
     advice = "correct the clock"
     if now_ms >= until_ms:
         advice += (

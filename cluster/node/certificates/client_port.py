@@ -35,7 +35,7 @@ class ClientPort:
         self._ending: set[asyncio.Task[None]] = set()
 
     async def open(self, tls: TlsFiles) -> None:
-        """Listen.
+        """Begin to listen.
 
         Raises:
             AddressError: the address is in use, or not this machine's.
@@ -60,7 +60,8 @@ class ClientPort:
         grace_s = self.drain_s if distrusted else limits.CONNECTION_AGE_GRACE_MS / 1000
         if distrusted:
             self._distrusted = self._servers[:-1]
-        for server in self._distrusted if distrusted else self._servers[-2:-1]:
+        retiring = self._distrusted if distrusted else self._servers[-2:-1]
+        for server in retiring:
             ending = asyncio.ensure_future(self._end(server, grace_s))
             self._ending.add(ending)  # the loop itself does not keep tasks
             ending.add_done_callback(self._ending.discard)

@@ -22,7 +22,7 @@ _valid_until_ms: Final = lru_cache(maxsize=CLIENTS_MAX)(valid_until_ms)
 
 
 class PresentedCertificates:
-    """The certificates of authorized calls that expire soon."""
+    """Remembers the certificates of authorized calls that expire soon."""
 
     def __init__(self, wall_ms: Callable[[], int]) -> None:
         self._wall_ms = wall_ms
@@ -40,17 +40,24 @@ class PresentedCertificates:
             self._kept[identity] = dict(sorted(kept_until.items())[:OF_A_CLIENT_MAX])
 
     def outdated(self, state: State) -> Iterator[OutdatedCertificate]:
-        """Each client's oldest one, if it was renewed. Otherwise the state itself shows that it expires."""
+        """Yield the oldest certificate in use of each client that has been given a newer one.
+
+        For any other client, the state itself shows that its certificate expires.
+        """
         now_ms = self._wall_ms()
-        self._kept = {
-            identity: left
-            for identity, kept_until in self._kept.items()
-            if (left := {until_ms: kept_ms for until_ms, kept_ms in kept_until.items() if now_ms < kept_ms})
-        }
-        for identity, own in sorted(self._kept.items()):
+        self._forget_unused(now_ms)
+        for identity, kept_until in sorted(self._kept.items()):
             client = get_client(state, identity)
-            until_ms = min(own)
+            until_ms = min(kept_until)
             if client is None or client.revoked_ms:
                 continue
             if any(each.valid_until_ms >= until_ms + 1000 for each in client.certificates):  # X.509 has whole seconds
                 yield OutdatedCertificate(client=client.name, valid_until_ms=until_ms)
+
+    def _forget_unused(self, now_ms: int) -> None:
+        still_kept = {}
+        for identity, kept_until in self._kept.items():
+            remaining = {until_ms: kept_ms for until_ms, kept_ms in kept_until.items() if now_ms < kept_ms}
+            if remaining:
+                still_kept[identity] = remaining
+        self._kept = still_kept

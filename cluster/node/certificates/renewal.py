@@ -126,14 +126,13 @@ class NodeCertificate:
         """Write and use the files of a step in the replacement of the authority. A failure is reported as a problem."""
         configuration = self._configuration
         async with self._turn:
-            changes = [
-                (path, contents)
-                for path, contents, present in (
-                    (configuration.ca_file, root_pem, self.tls.root_pem),
-                    (configuration.certificate_file, chain_pem, self.tls.chain_pem),
-                )
-                if contents != present and not self._refused
-            ]
+            if self._refused:
+                return
+            changes = []
+            if root_pem != self.tls.root_pem:
+                changes.append((configuration.ca_file, root_pem))
+            if chain_pem != self.tls.chain_pem:
+                changes.append((configuration.certificate_file, chain_pem))
             for path, contents in changes:
                 try:
                     await run_in(self._worker, partial(replace_file, path, contents))
@@ -179,7 +178,8 @@ class NodeCertificate:
         return None
 
     async def _check(self) -> None:
-        changed = self._changes.completed(await run_in(self._worker, lambda: stamp_of(self.paths)))
+        stamp = await run_in(self._worker, lambda: stamp_of(self.paths))
+        changed = self._changes.completed(stamp)
         now_ms = self._clock.wall_ms()
         # Refused files are read again: the cause may have been a wrong clock or a lack of file descriptors.
         if changed or (self._refused and now_ms >= self._read_at_ms):
@@ -213,7 +213,7 @@ class NodeCertificate:
         path = self._configuration.key_file
 
         def seal() -> bool:
-            """False if the path is a symbolic link: then another program manages the key."""
+            """Write the encrypted key. Returns False for a symbolic link: then another program manages the key."""
             if path.is_symlink():
                 return False
             replace_file(path, sealed_key(tls.key_pem, kek))
@@ -329,9 +329,14 @@ def _difference(chain_pem: bytes, names: Sequence[str]) -> str:
     """How a certificate differs from the site file's names, or an empty string. Another CA may issue a wildcard."""
     of_site = site_names_of(chain_pem)
     present = {each.lower() for each in (*hosts_of(chain_pem), *of_site)}
-    if lacking := [each for each in names if present.isdisjoint({each, f"*.{each.partition('.')[2]}"})]:
-        return f"lacks the name {lacking[0]}"
-    return next((f"still has the name {each}" for each in of_site if each not in names), "")
+    for name in names:
+        wildcard = f"*.{name.partition('.')[2]}"
+        if name not in present and wildcard not in present:
+            return f"lacks the name {name}"
+    for name in of_site:
+        if name not in names:
+            return f"still has the name {name}"
+    return ""
 
 
 def is_due(chain_pem: bytes, now_ms: int) -> bool:

@@ -61,8 +61,14 @@ def report(status: messages.GetAuthorityResponse, in_use: Held, now_ms: int) -> 
     if own.holder.startswith("node/") and not roots_in(root) <= roots_in(in_use.roots):
         return None
     old = [each for each in in_use.chains if not is_under(each, root)]
-    step = TRUST if old else SWITCH if _trusts_replaced(status, in_use) else RETIRE
-    wanted = [leaf_of(each) for each in old] if not all(_new_chain(status, each, now_ms) for each in old) else []
+    if old:
+        step = TRUST
+    elif _trusts_replaced(status, in_use):
+        step = SWITCH
+    else:
+        step = RETIRE
+    are_all_issued = all(_new_chain(status, chain, now_ms) for chain in old)
+    wanted = [] if are_all_issued else [leaf_of(chain) for chain in old]
     if step == own.step and (not wanted or wanted == list(own.certificates)):
         return None
     return messages.ReportHolderRequest(root_certificate=root, step=step, certificates=wanted)

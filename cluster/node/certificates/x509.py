@@ -260,7 +260,7 @@ def _sign_node(
     site_names: Sequence[str],
     validity: Validity,
 ) -> bytes:
-    """`own` includes the identity. A name that is both the node's own and the site's counts as its own."""
+    """Sign a node's certificate. `own` includes its identity. A name that the site has too counts as the node's own."""
     added = [name for name in map(_host, site_names) if name not in own]
     count = [x509.NameAttribute(NameOID.ORGANIZATIONAL_UNIT_NAME, f"{_SITE_NAMES}{len(added)}")] if added else []
     return _sign(
@@ -275,7 +275,7 @@ def _sign_node(
 
 def _sign_again(issuing: Credential, chain_pem: bytes, site_names: Sequence[str], validity: Validity) -> bytes:
     identity = identity_of(chain_pem)
-    (own, _) = _alternatives_of(chain_pem)
+    own, _ = _alternatives_of(chain_pem)
     assert identity is not None, "the node's certificate was checked when it was read"
     return _sign_node(issuing, _certificate(chain_pem).public_key(), identity.uri, own, site_names, validity)
 
@@ -399,6 +399,7 @@ def _ms(moment: datetime) -> int:
 
 
 def parsed(certificate: bytes) -> x509.Certificate:
+    """Parse a certificate in DER, or the first one of PEM."""
     return _certificate(certificate) if b"-----BEGIN" in certificate else x509.load_der_x509_certificate(certificate)
 
 

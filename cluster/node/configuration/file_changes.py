@@ -26,7 +26,7 @@ class FileChanges:
         self._reported: Stamp | None = None
 
     def completed(self, stamp: Stamp) -> bool:
-        """Take in the latest stamp. True once per change, when the files have stopped changing."""
+        """Record the latest stamp. Returns True once per change, when the files have stopped changing."""
         stable = stamp == self._latest
         self._latest = stamp
         if not stable or stamp == self._reported:

@@ -82,7 +82,7 @@ class FileWatch:
                 await self._changed.wait()
 
     def _reported(self, paths: frozenset[str], _written: bool) -> None:
-        """Called in the observer's thread."""
+        """Wake the checks if one of the watched files has changed. Runs in the observer's thread."""
         if not paths & self._names:
             return
         with contextlib.suppress(RuntimeError):  # the loop has ended
@@ -131,11 +131,9 @@ def places_of(paths: Iterable[Path]) -> dict[str, set[str]]:
     places: dict[str, set[str]] = {}
     for path in paths:
         step = path.absolute()
-        links = 0
-        while links < LINKS_MAX:
+        for _ in range(LINKS_MAX):
             places.setdefault(str(step.parent), set()).add(str(step))
             if not step.is_symlink():
                 break
             step = step.parent / step.readlink()
-            links = links + 1
     return places

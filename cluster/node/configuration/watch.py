@@ -104,7 +104,8 @@ class ConfigurationWatch:
 
     async def check(self) -> None:
         paths = self.paths
-        if not self._changes.completed(await run_in(self._worker, lambda: stamp_of(paths))):
+        stamp = await run_in(self._worker, lambda: stamp_of(paths))
+        if not self._changes.completed(stamp):
             return
         try:
             configuration = await run_in(self._worker, lambda: load_configuration(self._path))

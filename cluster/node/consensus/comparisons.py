@@ -37,7 +37,8 @@ def hash_of(snapshot: Snapshot) -> bytes:
 
     def pause() -> None:
         nonlocal resumed_s
-        time.sleep(min(PAUSE_S_MAX, max(PAUSE_S_MIN, PAUSE_FACTOR * (time.thread_time() - resumed_s))))
+        worked_s = time.thread_time() - resumed_s
+        time.sleep(min(PAUSE_S_MAX, max(PAUSE_S_MIN, PAUSE_FACTOR * worked_s)))
         resumed_s = time.thread_time()
 
     return state_digest(comparisons.comparable(paced(snapshot.records(pause), pause)))
@@ -76,10 +77,12 @@ class Comparisons:
         self._report: ReportRecords | None = None
 
     def applied(self) -> None:
-        """Call this after each entry, so that all nodes take their snapshots at the same index."""
+        """Take a snapshot if a comparison has just begun. Call this after each entry, so all nodes use one index."""
         state = self._state()
         if (begun_ms := comparisons.begun_ms(state)) != self._begun_ms:
-            self._begun_ms, self._snapshot, self._next_at = begun_ms, state.snapshot(), -math.inf
+            self._begun_ms = begun_ms
+            self._snapshot = state.snapshot()
+            self._next_at = -math.inf
 
     def tick(self) -> None:
         """Take the next step. Called every few milliseconds."""
@@ -106,7 +109,8 @@ class Comparisons:
             self._node_commands.submit(BeginComparison(), "compare", lambda _outcome: None)
 
     def _hashed(self, begun_ms: int, index: int, records_hash: bytes) -> None:
-        self._report, self._next_at = ReportRecords(begun_ms, records_hash), -math.inf
+        self._report = ReportRecords(begun_ms, records_hash)
+        self._next_at = -math.inf
         self._log.info("records_hashed", index=index)
 
     def _failed(self, error: Exception) -> None:

@@ -95,7 +95,9 @@ class Consensus:
         self.opened = opened
         self.clock = clock
         self.journal = opened.journal
-        self.failed = self._turn_due = self._more_to_forget = False
+        self.failed = False
+        self._turn_due = False
+        self._more_to_forget = False
         self._timer: asyncio.TimerHandle | None = None
         self._sync_worker = WorkerThread("sync")
         self._file_worker = WorkerThread("files")
@@ -122,16 +124,15 @@ class Consensus:
             self.journal, self._sync_worker, self._synced, self.fail, observation.measures.sync_seconds.observe
         )
         self.data_files = self._make_data_files(files, random)
-        after = self.journal.between(opened.state.position.index, self.journal.last_index)
-        unapplied = addresses_in(after, opened.state.vocabulary)
+        unapplied_entries = self.journal.between(opened.state.position.index, self.journal.last_index)
+        unapplied = addresses_in(unapplied_entries, opened.state.vocabulary)
         self.links = self._make_links(tls, random, unapplied)
         self.engine = self._make_engine(random)
         self.own_proposals = NodeCommands(self.opened.member_id, self.proposer, lambda: self.state, clock.monotonic)
         self.file_keys = self._make_file_keys(random)
         self.versions = self._make_versions()
         self._comparisons = self._make_comparisons()
-        own = self.opened.member_id, self.engine, self.links, self.own_proposals
-        self.members = Members(*own, state=lambda: self.state, clock=clock, log=log, unapplied=unapplied)
+        self.members = self._make_members(unapplied)
         self.engine.on_configuration_changed = self._configuration_changed
 
     def _pack(self, commands: Sequence[bytes]) -> bytes:
@@ -255,6 +256,18 @@ class Consensus:
             wall_ms=self.clock.wall_ms,
             monotonic=self.clock.monotonic,
             log=self._log,
+        )
+
+    def _make_members(self, unapplied: Mapping[str, PeerAddress]) -> Members:
+        return Members(
+            self.opened.member_id,
+            self.engine,
+            self.links,
+            self.own_proposals,
+            state=lambda: self.state,
+            clock=self.clock,
+            log=self._log,
+            unapplied=unapplied,
         )
 
     @property
@@ -425,9 +438,10 @@ class Consensus:
         has_changed = state.position.index > self.data_files.current.position.index
         if self.failed or event_writer.trouble or not (has_changed or again or aside):
             return False
-        if begun := self.data_files.write(state.snapshot(), aside):
+        has_begun = self.data_files.write(state.snapshot(), aside)
+        if has_begun:
             event_writer.position(state.position.index)
-        return begun
+        return has_begun
 
     async def written_out(self) -> None:
         """Finish the data file that is being written, if there is one, at full speed."""

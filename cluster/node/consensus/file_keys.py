@@ -77,15 +77,15 @@ class FileKeys:
         self._random = random
         self._monotonic = monotonic
         self._on_failure = on_failure
-        self._problem = problems.set
+        self._set_problem = problems.set
         self._log = log
         self._next_at = -math.inf
         self._asked_of_journal = 0  # the number of the data key that the journal's next segment is to use
         self._sealing = False
         self._sealed = 0  # the rotation for which the current key opens all older files
-        self._skipped: set[str] = set()
+        self._skipped: set[str] = set()  # the paths of older files that no key opens
         self._finishing = False
-        self._reached: int | None = None
+        self._reached: int | None = None  # the rotation that this node reports
 
     def report(self) -> MemberReport:
         """This node's report to the cluster: its version, the keys that it holds, and the rotation it has reached."""
@@ -104,6 +104,7 @@ class FileKeys:
         self._next_at = -math.inf
 
     def tick(self) -> None:
+        """Use the keys that the cluster wants, and take the next step toward files that need no others."""
         now = self._monotonic()
         state = self._state()
         if now < self._next_at or not state.position.index:
@@ -111,7 +112,7 @@ class FileKeys:
         self._next_at = now + INTERVAL_S
         wanted = rotation(state)
         is_kek_missing = is_missing(wanted, self._held)
-        self._problem(KEK_MISSING, _missing_text(wanted) if is_kek_missing else None)
+        self._set_problem(KEK_MISSING, _missing_text(wanted) if is_kek_missing else None)
         if is_kek_missing:
             # Go on with the keys in use: files can still be opened, and this node does not report the new rotation.
             held = tuple(kek for kek in self._held if kek not in self.ring.wrapping)
@@ -144,7 +145,7 @@ class FileKeys:
         self._journal.use_keys(self.ring)
 
     def _followed(self, wanted: KeyRotation) -> bool:
-        """Whether all files use the wanted keys. If not, begin the next step."""
+        """Begin the next step of the rotation, if there is one. Returns whether all files use the wanted keys."""
         number = wanted.number
         if self.ring.active.number < number:
             return False  # the current key is missing
@@ -163,6 +164,7 @@ class FileKeys:
         return False
 
     def _number_behind(self, wanted: KeyRotation) -> int:
+        """The rotation to report while the wanted one is unfinished: an earlier one that all files have reached."""
         return max(0, min(self._journal.key_number, self._data_files.current.key_number, wanted.number - 1))
 
     # Older files whose data key is encrypted with a key-encryption key that is being withdrawn
@@ -182,7 +184,7 @@ class FileKeys:
             self._next_at = -math.inf
             if path is None:  # none was left
                 self._sealed = number
-                self._problem(FILE_LEFT_BEHIND, None)
+                self._set_problem(FILE_LEFT_BEHIND, None)
             else:
                 self._log.info("kept_file_sealed_anew", path=path, number=number)
 
@@ -198,7 +200,7 @@ class FileKeys:
                 return
             self._next_at = self._monotonic() + RETRY_S
             if isinstance(error, WrongKey):
-                self._problem(FILE_LEFT_BEHIND, str(error))
+                self._set_problem(FILE_LEFT_BEHIND, str(error))
 
         self._worker(lambda: self._data_files.seal_next(segments, ring, skipped), on_sealed, on_failure)
 

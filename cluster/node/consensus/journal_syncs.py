@@ -41,7 +41,8 @@ class JournalSyncing:
         self._monotonic = monotonic
         self.running = False
         self._recent_s = deque([0.0] * RECENT_SYNCS, RECENT_SYNCS)
-        self._began = self._ended_at = monotonic()
+        self._began = monotonic()
+        self._ended_at = self._began
         self._slow: tuple[float, float] | None = None  # when the first and the latest sync of a slow period ended
 
     def problem(self) -> str | None:
@@ -61,7 +62,8 @@ class JournalSyncing:
         pending = self._journal.begin_sync()
         if pending is None:
             return
-        self.running, self._began = True, self._monotonic()
+        self.running = True
+        self._began = self._monotonic()
         self._worker(
             lambda: self._timed(pending), lambda seconds: self._finish_sync(pending, seconds), self._on_failure
         )
@@ -83,9 +85,11 @@ class JournalSyncing:
         self._on_synced()
 
     def _note_duration(self, seconds: float) -> None:
-        now = self._ended_at = self._monotonic()
+        now = self._monotonic()
+        self._ended_at = now
         self._recent_s.append(seconds)
         if median(self._recent_s) < SLOW_S:
             self._slow = None
         elif seconds >= SLOW_S:
-            self._slow = self._slow[0] if self._slow else now, now
+            slow_since = self._slow[0] if self._slow else now
+            self._slow = slow_since, now

@@ -71,19 +71,19 @@ class Members:
         self._clock = clock
         self._log = log
         self._unapplied = unapplied
-        self._looked_at = -math.inf
-        self._settling = False
+        self._checked_at = -math.inf
+        self._settling = False  # a `SettleMember` command waits for its answer
         self._fulfilled: Transfer | None = None
         self._followed_ms = clock.wall_ms()  # when this node last was not the leader
         self._return = ReturnOfLeadership()
         self.driver = MembershipDriver(engine, lambda: member_reads.members(state()), clock.monotonic, self._settle)
 
     def tick(self) -> None:
-        """Call every few milliseconds."""
+        """Update the connections and, on the leader, take the next step. Call this every few milliseconds."""
         now = self._clock.monotonic()
-        if now - self._looked_at < LOOK_S:
+        if now - self._checked_at < LOOK_S:
             return
-        self._looked_at = now
+        self._checked_at = now
         self.follow()
         if not self._engine.leads:
             self._fulfilled = member_reads.transfer(self._state())
@@ -116,6 +116,7 @@ class Members:
         }
 
     def _hand_on_if_asked(self) -> None:
+        """Transfer leadership if an operator has recently asked this leader to, and the target is able to lead."""
         transfer = member_reads.transfer(self._state())
         if transfer is None or transfer == self._fulfilled or transfer.from_member != self._member_id:
             return
@@ -139,7 +140,12 @@ class Members:
         state = self._state()
         preferred = locations.preferred(state)
         members = member_reads.members(state)
-        there = {key for key, each in locations.of_voters(state).items() if each == preferred and members[key].settled}
+        voter_locations = locations.of_voters(state)
+        there = {
+            member_id
+            for member_id, location in voter_locations.items()
+            if location == preferred and members[member_id].settled
+        }
         return [
             peer.member_id
             for peer in self._able()
@@ -148,6 +154,7 @@ class Members:
         ]
 
     def _hand_back(self, now: float) -> None:
+        """Return leadership to the preferred location, once a voter there has been fit for long enough."""
         state = self._state()
         preferred = locations.preferred(state)
         if not preferred or locations.of_voters(state).get(self._member_id) == preferred or self._was_asked_to_lead():
@@ -168,6 +175,7 @@ class Members:
         )
 
     def _settle(self, member_id: str, gone: bool) -> None:
+        """Propose to end a removal, which is complete if the member is `gone`, and abandoned otherwise."""
         self._log.warning("removal_over" if gone else "removal_given_up", member=member_id, reason=self.driver.refused)
 
         def on_outcome(_outcome: Result | Unavailable) -> None:

@@ -116,6 +116,7 @@ class MembershipDriver:
         self._handed_on_at = -math.inf
 
     def _give_up(self, members: Mapping[str, Member]) -> bool:
+        """End a removal that has lasted for GIVE_UP_S. Returns whether it did."""
         leaving = next((member_id for member_id in sorted(members) if members[member_id].leaving), None)
         now = self._monotonic()
         if leaving is None or leaving != self._leaving:

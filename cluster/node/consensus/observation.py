@@ -72,7 +72,8 @@ class Observation:
         """Count elections that this node began: those in whose term it has voted for itself (`own_vote`)."""
         if term != self._term:
             self._term = term
-            self.measures.elections += own_vote
+            if own_vote:
+                self.measures.elections += 1
 
     def leader_changed(self, leader: str | None) -> None:
         if leader is not None and leader != self._leader:

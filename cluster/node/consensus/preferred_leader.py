@@ -19,7 +19,7 @@ CALM_S: Final = 60.0
 
 
 class ReturnOfLeadership:
-    """The memory of one node, across its terms as a leader. Times are monotonic seconds."""
+    """Chooses when, and to which voter, a leader hands back. It lasts across terms. Times are monotonic seconds."""
 
     def __init__(self) -> None:
         self._fit_since: dict[str, float] = {}
@@ -31,13 +31,17 @@ class ReturnOfLeadership:
         self._fit_since = {}
 
     def target(self, fit: Sequence[str], now: float) -> str | None:
-        """The member that should lead now, which counts as an attempt. `fit`: the preferred voters that could lead."""
+        """Return the member that should lead now, and count that as an attempt, or return None.
+
+        `fit` are the voters at the preferred location that could lead.
+        """
         if now - self._needed_at > CALM_S:
             self._attempts.clear()
         self._needed_at = now
         self._fit_since = {each: self._fit_since.get(each, now) for each in fit}
         for member_id in sorted(fit, key=self._attempts.__getitem__):
-            if now - self._fit_since[member_id] >= min(STEADY_S * 2 ** self._attempts[member_id], STEADY_S_MAX):
+            steady_s = min(STEADY_S * 2 ** self._attempts[member_id], STEADY_S_MAX)
+            if now - self._fit_since[member_id] >= steady_s:
                 self._attempts[member_id] += 1
                 self.pause()
                 return member_id

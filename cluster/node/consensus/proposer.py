@@ -287,7 +287,8 @@ class Proposer(Generic[R]):
         """Take the commands for the next group. A command that exceeds a group's cost limit is sent alone."""
         limits = self._limits
         taken: list[_Command[R]] = []
-        size = cost = 0
+        size = 0
+        cost = 0
         while self._waiting and len(taken) < limits.group_commands_max:
             command = self._waiting[0]
             fits = size + len(command.data) <= limits.group_bytes_max and cost + command.cost <= limits.group_cost_max

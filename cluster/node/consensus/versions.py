@@ -95,8 +95,10 @@ class Versions:
         report = report_due(state, self._member_id, self._own())
         if report is not None:
             self._propose(report, "report")
-        elif (located := location_due(state, self._member_id, self._location())) is not None:
-            self._propose(located, "location")
+            return
+        location = location_due(state, self._member_id, self._location())
+        if location is not None:
+            self._propose(location, "location")
         elif status.role == "leader" and (rise := rise_due(state)) is not None:
             self._log.info("cluster_version_rises", command_version=rise.command_version)
             self._propose(rise, "raise", version=rise.command_version)

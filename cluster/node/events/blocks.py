@@ -52,7 +52,7 @@ def files_of(directory: Path, end: tuple[int, int] | None = None) -> Iterator[li
     `end` is a file's number and an offset in it. What comes after it is left out.
     """
     numbers = (number_of(name) for name in os.listdir(directory))
-    for number in sorted((number for number in numbers if number is not None), reverse=True):
+    for number in sorted((each for each in numbers if each is not None), reverse=True):
         if end and number > end[0]:
             continue
         try:
@@ -93,12 +93,14 @@ class Summary(NamedTuple):
 
 
 def hashes_of(wanted: Wanted) -> dict[str, frozenset[str]]:
+    """The hashes of the wanted values, by search term. The index can find an address, but not a network."""
     is_indexed = wanted.address and network_in(wanted.address) is None
     terms = {"address": {comparable(wanted.address)}, **wanted.terms} if is_indexed else wanted.terms
     return {term: frozenset(_hashed(values)) for term, values in terms.items()}
 
 
 def _hashed(values: Iterable[str]) -> str:
+    """One character for each value: its 16-bit hash."""
     return "".join([chr(hash(value) & 0xFFFF) for value in values])
 
 
@@ -123,6 +125,7 @@ def _indexed(data: bytes, key: AddressKey) -> Summary:
 
 
 def _outline(lines: Sequence[Line | None]) -> list[Line | None]:
+    """Leave out each event that stands between two others."""
     is_event = [False, *(bool(line and line.of) for line in lines), False]
     return [line for number, line in enumerate(lines) if not all(is_event[number : number + 3])]
 

@@ -61,6 +61,7 @@ def _order(name: str) -> tuple[int, str]:
 
 
 def _replaced(origin: Origin) -> str:
+    """The `N-ID` of the incarnation that this restore or failover has replaced."""
     return kept_name(origin.from_counter, origin.from_incarnation).removeprefix(KEPT_PREFIX)
 
 
@@ -78,7 +79,7 @@ class History:
     reading: Reading | None = None
 
     def page(self, wanted: Wanted, before: EventPlace | None, limit: int, within_s: float) -> EventPage:
-        """As `Search.page`. `after_index` refers to the present log, so it leaves the earlier trails out."""
+        """Read one page of all trails, like `Search.page`. With `after_index`, only the present trail is read."""
         trails = {"": [self.directory]} if wanted.after_index else self._trails()
         page = self._page(trails, wanted, before, limit, within_s)
         if wanted.after_index:
@@ -99,18 +100,21 @@ class History:
             else:  # an unknown incarnation is one that a restore has undone
                 name = names.get(incarnation, f"{self.identity.incarnation_counter - 1}-{incarnation}")
                 earlier.setdefault(name, []).append(trail)
-        for trails in (each for each in earlier.values() if len(each) > 1):
-            trails.sort(key=self._last_ms, reverse=True)
+        for trails in earlier.values():
+            if len(trails) > 1:
+                trails.sort(key=self._last_ms, reverse=True)
         return {"": present} | {name: earlier[name] for name in sorted(earlier, key=_order, reverse=True)}
 
     def _old_sides(self, trails: Mapping[str, Sequence[Path]], since_ms: int, until_ms: int) -> Iterator[Missing]:
         """For each replaced cluster, the period after its last event that is known here, if it overlaps this one."""
         for origin in self.origins.values():
-            if not 0 < (end_ms := old_side_until_ms(origin, self.now_ms)) < since_ms:
-                kept = trails.get(_replaced(origin))
-                last_ms = self._last_ms(kept[0]) if kept else origin.last_ms
-                if not 0 < until_ms <= last_ms:
-                    yield Missing(min(last_ms, end_ms or last_ms), end_ms, 0, old_side=True)
+            end_ms = old_side_until_ms(origin, self.now_ms)
+            if 0 < end_ms < since_ms:
+                continue
+            kept = trails.get(_replaced(origin))
+            last_ms = self._last_ms(kept[0]) if kept else origin.last_ms
+            if not 0 < until_ms <= last_ms:
+                yield Missing(min(last_ms, end_ms or last_ms), end_ms, 0, old_side=True)
 
     def _page(
         self,
@@ -120,12 +124,14 @@ class History:
         limit: int,
         within_s: float,
     ) -> EventPage:
+        """Search one incarnation after another, from where the previous page has ended. The present one is named ""."""
         first = before.earlier if before else ""
         until_s = time.monotonic() + within_s
         newest_index = self._latest(self.directory).newest_index if first else 0
         if first not in trails:  # the previous page came from another node
             return EventPage([], None, newest_index, [Missing(0, 0, 0)])
-        names = [*trails][[*trails].index(first) :]
+        names = list(trails)
+        names = names[names.index(first) :]
         events = list[EventRecord]()
         missing = list[Missing]()
         for name, previous in zip(names, [*names[1:], None], strict=True):
@@ -133,11 +139,14 @@ class History:
             searching = partial(self._search, trails[name][0], known_until_ms)
             start = before._replace(earlier="") if before and name == first else None
             page = filled_page(searching, trails[name], wanted, start, limit - len(events), until_s)
-            events += [replace(each, earlier=name) for each in page.events] if name else page.events
+            if name:
+                events += [replace(event, earlier=name) for event in page.events]
+            else:
+                events += page.events
+                newest_index = page.newest_index
             origin = self.origins.get(_counter(name) if name else max(self.origins, default=0))
             inherited = origin.index if origin and _replaced(origin) == previous else -1
             missing += [each for each in page.missing if each.to_index > inherited]  # the rest is the old side's
-            newest_index = newest_index if name else page.newest_index
             if page.older is not None:
                 return EventPage(events, page.older._replace(earlier=name), newest_index, missing, page.older_ms)
         return EventPage(events, None, newest_index, missing)
@@ -145,7 +154,7 @@ class History:
     def _search(
         self, first: Path, known_until_ms: int, trail: Path, wanted: Wanted, before: EventPlace | None
     ) -> Search:
-        """Only an incarnation's `first` trail is taken to reach its end."""
+        """Create the search of one trail. Only an incarnation's `first` trail is taken to reach its end."""
         is_own = trail == self.directory
         return Search(
             trail,

@@ -30,12 +30,13 @@ def imported_name(begin: Line) -> str:
 def imported_trails(node_directory: Path) -> dict[Path, str]:
     """The imported trails, each with the beginning of its incarnation's ID."""
     matches = (IMPORTED.fullmatch(each.name) for each in sorted(node_directory.glob("imported-*")))
-    return {node_directory / each[0] / DIRECTORY: each["incarnation"] for each in matches if each}
+    return {node_directory / match[0] / DIRECTORY: match["incarnation"] for match in matches if match}
 
 
 def file_parts(folder: Path) -> Iterator[FilePart]:
     """The files of a trail, or of all trails in a node's directory. Raises OSError."""
-    for path in sorted(each for depth in ("*", "*/*", f"*/{DIRECTORY}/*") for each in folder.glob(depth)):
+    paths = [path for pattern in ("*", "*/*", f"*/{DIRECTORY}/*") for path in folder.glob(pattern)]
+    for path in sorted(paths):
         if number_of(path.name) is not None and path.is_file():
             with open(path, "rb", opener=lambda name, flags: os.open(name, flags | os.O_NOFOLLOW)) as file:
                 offset = 0
@@ -61,7 +62,7 @@ def filled_page(
         end = EventPlace(gap.to_index + 1, 0)
         pages.append(filled_page(searching, trails[1:], wanted_in_gap, min(before or end, end), limit, until_s))
         missing += (_common(gap, each) for each in pages[-1].missing)
-    by_place = {event.place: event for each in pages for event in each.events}
+    by_place = {event.place: event for part in pages for event in part.events}
     events = [by_place[place] for place in sorted(by_place, reverse=True)]
     # The page ends where the first of these searches has stopped, or where it is full.
     ends = [(each.older, each.older_ms) for each in pages if each.older]
@@ -74,6 +75,7 @@ def filled_page(
 
 
 def _common(one: Missing, other: Missing) -> Missing:
+    """The period that both trails lack. An `until_ms` of 0 means that it has no known end."""
     since_ms = max(one.since_ms, other.since_ms)
     ends = filter(None, (one.until_ms, other.until_ms))
     until_ms = min(ends, default=0)

@@ -94,6 +94,7 @@ class Chained(NamedTuple):
 
 
 def place_of(line: Line) -> Place:
+    """How far a trail goes that ends with this line."""
     if line.kind in set(Note) or line.number >= line.of:
         return Place(line.index, WHOLE)
     return Place(line.index, line.number)

@@ -84,7 +84,8 @@ class Search:
             if notes is not None:
                 notes += (line for line in reversed(summary.outline) if line and line.kind == Note.GAP)
             self._newest = self._newest or max((line.index for line in summary.outline if line), default=0)
-            if (first := summary.first) is None or self._is_later(first):
+            first = summary.first
+            if first is None or self._is_later(first):
                 continue
             for record in self._matching(self._candidates(block, summary, data)):
                 self._found.append(record)
@@ -99,7 +100,7 @@ class Search:
 
     def entry_before(self, gap: Missing) -> int:
         """The log entry of the last event before one of the page's gaps."""
-        return min(after.entry for after, each in self._gaps.found if each == gap)
+        return min(place.entry for place, missing in self._gaps.found if missing == gap)
 
     def _blocks(self) -> Iterator[Block]:
         """Yield the blocks, newest first. If a file begins too late, only its beginning matters, for a gap."""
@@ -108,7 +109,10 @@ class Search:
                 blocks and self._newest and (self._before or self._wanted.until_ms) and self._reading.notes is None
             )
             first = self._summary(blocks[-1])[0].first if may_skip else None
-            yield from blocks[-1:] if first and self._is_later(first) else blocks
+            if first and self._is_later(first):
+                yield blocks[-1]
+            else:
+                yield from blocks
 
     def _summary(self, block: Block) -> tuple[Summary, bytes]:
         """Return a block's summary, and its contents if they had to be read."""
@@ -118,10 +122,12 @@ class Search:
         return outlined(data), data
 
     def _is_later(self, event: EventRecord) -> bool:
+        """Whether the event is too new for this page."""
         is_on_earlier_page = self._before is not None and EventPlace(event.index, event.number) >= self._before
         return is_on_earlier_page or 0 < self._wanted.until_ms <= event.at_ms
 
     def _candidates(self, block: Block, summary: Summary, data: bytes) -> Sequence[bytes]:
+        """The lines of a block that may match, by its index or else by a search for the needles."""
         if not summary.hashes:
             return list(filter(self._has_needles, data.split(b"\n"))) if self._has_needles(data) else ()
         numbers = summary.candidates(self._hashes)
@@ -134,7 +140,9 @@ class Search:
     def _matching(self, lines: Sequence[bytes]) -> Iterator[EventRecord]:
         for data in reversed(lines):
             line = peek(data)
-            if line and not self._is_later(line) and (record := matched(line, data, self._wanted, self._key)):
+            if line is None or self._is_later(line):
+                continue
+            if record := matched(line, data, self._wanted, self._key):
                 yield record
 
     def _up_to(self, last: EventRecord | None) -> EventPage:
@@ -185,23 +193,28 @@ class _Gaps:
             self.found.append((EventPlace(0, 0), self._open._replace(since_ms=since_ms)))
 
     def _lacks(self) -> None:
-        line = self._following
-        self._open = self._open or (Missing(0, line.at_ms, line.index) if line else Missing(0, 0, WHOLE))
+        """Begin a gap that ends at the line that was read last, unless one is open already."""
+        if self._open is None:
+            line = self._following
+            self._open = Missing(0, line.at_ms, line.index) if line else Missing(0, 0, WHOLE)
 
 
 def matched(line: Line, data: bytes, wanted: Wanted, key: AddressKey) -> EventRecord | None:
     """Return the event with its address and chain value if it matches. `data` are the line's bytes."""
-    if line.of and wanted.fits(line) and wanted.fits_address(address := address_of(line, key)):
-        return msgspec.structs.replace(line, address=address, chain=chain_of(data))
-    return None
+    if not line.of or not wanted.fits(line):
+        return None
+    address = address_of(line, key)
+    if not wanted.fits_address(address):
+        return None
+    return msgspec.structs.replace(line, address=address, chain=chain_of(data))
 
 
 def _needles(wanted: Wanted) -> list[tuple[bytes, ...]]:
     """Return the byte strings that a matching line must contain: one alternative from each tuple."""
     exact = {field: [value] for field in ("request_id", "token_id", "subject") if (value := getattr(wanted, field))}
     terms = {term: wanted.terms.get(term, ()) for term in ("pseudonym", "reason", "decision", "kind")}
-    return [
-        tuple(b'"%s":%s' % (field.encode(), _text(value)) for value in values)
-        for field, values in (exact | terms).items()
-        if 0 < len(values) <= NEEDLES_MAX
-    ]
+    needles = []
+    for field, values in (exact | terms).items():
+        if 0 < len(values) <= NEEDLES_MAX:
+            needles.append(tuple(b'"%s":%s' % (field.encode(), _text(value)) for value in values))
+    return needles

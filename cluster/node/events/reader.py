@@ -140,8 +140,11 @@ class TrailReader:
         after = page.older.entry - 1 if page.older and not page.older.earlier else wanted.after_index
         gaps = self._since_origin([each for each in reversed(notes) if each.index > after])
         present: list[EventRecord | GapRecord] = [each for each in events if not each.earlier]
-        earlier = EventBatch([each for each in events if each.earlier], missing=page.missing)
-        return [earlier] * wanted.whole_history + _parts([*heapq.merge(present, gaps, key=_last_entry)])
+        batches = _parts(list(heapq.merge(present, gaps, key=_last_entry)))
+        if wanted.whole_history:
+            earlier = [event for event in events if event.earlier]
+            batches.insert(0, EventBatch(earlier, missing=page.missing))
+        return batches
 
     def _history(self, reading: Reading | None = None) -> History:
         state = self._state()
@@ -199,8 +202,10 @@ class TrailReader:
         if not numbers:
             return _Cursor(key, 1, 0)
         with (self._directory / file_name(numbers[-1])).open("rb") as file:
-            begin = file.seek(max(0, file.seek(0, os.SEEK_END) - LINE_BYTES_MAX))
-            return _Cursor(key, numbers[-1], begin + file.read(LINE_BYTES_MAX).rfind(b"\n") + 1)
+            size = file.seek(0, os.SEEK_END)
+            begin = file.seek(max(0, size - LINE_BYTES_MAX))
+            tail = file.read(LINE_BYTES_MAX)
+            return _Cursor(key, numbers[-1], begin + tail.rfind(b"\n") + 1)
 
     def _next(self, wanted: Wanted, cursor: _Cursor) -> list[EventBatch]:
         """Return the events after `cursor`, and advance it."""
@@ -281,6 +286,7 @@ def _parts(records: Sequence[EventRecord | GapRecord]) -> list[EventBatch]:
 
 
 def _named(users: Frozen, digest: Callable[[bytes], bytes]) -> dict[bytes, bytes]:
+    """The names of these users by the digests of their pseudonyms. It pauses often, so call it in a thread."""
     names: dict[bytes, bytes] = {}
     keys = chain.from_iterable(users)
     while batch := list(islice(keys, NAMES_A_SLICE)):

@@ -69,7 +69,11 @@ def remove_beyond_limit(files: Files, directory: str, keep_files: int) -> list[i
     if not keep_files:
         return numbers
     paths = {number: f"{directory}/{file_name(number)}" for number in numbers}
-    last = next((each for each in reversed(numbers) if b"\n" in read_file(files, paths[each], LINE_BYTES_MAX)), 0)
+    last = 0
+    for number in reversed(numbers):
+        if b"\n" in read_file(files, paths[number], LINE_BYTES_MAX):
+            last = number
+            break
     return _remove_below(files, directory, numbers, last - keep_files + 1)
 
 
@@ -139,7 +143,8 @@ class Trail:
             self._begin("")
             return
         self.number = self._numbers[-1]
-        self._file = file = self._files.open(self._path(self.number))
+        file = self._files.open(self._path(self.number))
+        self._file = file
         scanned = scan(file.read_at)
         if scanned.begin is None and (scanned.torn or not scanned.problem):
             self._replace_unfinished(data_file_index)
@@ -151,7 +156,8 @@ class Trail:
             self._after_damage(scanned, data_file_index)
             return
         assert scanned.begin is not None, "an intact file has its first line"
-        self.chain, self.place = scanned.chain, scanned.place
+        self.chain = scanned.chain
+        self.place = scanned.place
         if not self._is_own(scanned.begin):
             self.place = Place(data_file_index, WHOLE)
             self._begin("the files before this one are of another member or incarnation")
@@ -195,7 +201,8 @@ class Trail:
         assert self._file is not None, "an open trail has a file"
         self._file.append(data)
         self._size += len(data)
-        self.chain, self.place = chain, place_of(lines[-1])
+        self.chain = chain
+        self.place = place_of(lines[-1])
 
     def sync(self) -> None:
         """Make the appended lines durable. Also fails if the file was removed meanwhile."""
@@ -236,7 +243,8 @@ class Trail:
     def note_gap(self, from_index: int, index: int, why: str) -> None:
         """Note that the events of the entries `from_index` to `index` are missing."""
         if self.place < (index, WHOLE):
-            missing = max(from_index, self.place.entry + (self.place.number == WHOLE))
+            first_incomplete = self.place.entry + 1 if self.place.number == WHOLE else self.place.entry
+            missing = max(from_index, first_incomplete)
             self.append([Line(index, timestamp(self._wall_ms()), Note.GAP, from_index=missing, why=why)])
 
     def close(self) -> None:

@@ -63,31 +63,38 @@ def with_changes(events: Sequence[Event], pseudonym: Callable[[str], str]) -> li
             if event.kind == "site_changed":
                 _add_applications(expanded, position, event)
             else:
-                old, new = (_options(event, data, pseudonym) for data in (event.before, event.after))
+                old = _options(event, event.before, pseudonym)
+                new = _options(event, event.after, pseudonym)
                 expanded[-1] = position, event, _changes(old, new)
         except Exception:  # noqa: BLE001 - every node would stop at this entry, and again after each restart
-            expanded[-1] = *expanded[-1][:2], (Change(MORE, omitted=1),)
+            _set_changes(expanded, -1, (Change(MORE, omitted=1),))
     return expanded
 
 
+def _set_changes(expanded: list[Found], place: int, changes: tuple[Change, ...]) -> None:
+    position, event, _ = expanded[place]
+    expanded[place] = position, event, changes
+
+
 def _add_applications(expanded: list[Found], position: int, event: ValuesEvent) -> None:
-    earlier = {
-        getattr(each, "subject", ""): place
-        for place, (_, each, _) in enumerate(expanded)
-        if each.kind in _IN_CONSOLE and (each.client, each.request_id) == (event.client, event.request_id)
-    }
+    """Record the changes of each application that differs between the event's old and new site file."""
+    earlier = {}  # where in `expanded` this request already has an event, by application
+    for place, (_, other, _) in enumerate(expanded):
+        if other.kind in _IN_CONSOLE and (other.client, other.request_id) == (event.client, event.request_id):
+            earlier[getattr(other, "subject", "")] = place
     old = applications_in(event.before)
     new = applications_in(event.after)
     for name in sorted(old.keys() | new.keys())[: 2 * APPLICATIONS_MAX]:
         changes = _changes(old.get(name, {}), new.get(name, {}))
         if name in earlier:
-            expanded[earlier[name]] = *expanded[earlier[name]][:2], changes
+            _set_changes(expanded, earlier[name], changes)
         elif changes:
             kind = "application_applied" if name in new else "application_dropped"
             expanded.append((position, replace(event, kind=kind, subject=_cut(name, VALUE_BYTES_MAX)), changes))
 
 
 def _options(event: ValuesEvent, data: bytes, pseudonym: Callable[[str], str]) -> Options:
+    """Decode the old or new data of an event about a setting or a rule."""
     if event.kind == "settings_changed":
         return {event.subject.partition("=")[0]: data.decode()}
     if not data:
@@ -106,10 +113,7 @@ def _rule_options(rule: Rule, pseudonym: Callable[[str], str]) -> dict[str, Any]
     unit = next(unit for unit, size in _UNITS_MS.items() if rule.remember_ms % size == 0)
     never = rule_file.NEVER if REMEMBER in rule.stated else ""
     return options_of(rule) | {
-        USERS_FIELD: [
-            DELETED * each.startswith(DELETED) + PSEUDONYM_MARK + pseudonym(each.removeprefix(DELETED))
-            for each in rule.users
-        ],
+        USERS_FIELD: [_hide_user(user, pseudonym) for user in rule.users],
         "networks": [str(ip_network(each, strict=False)) for each in rule.networks],
         "until": _last_day(rule.until_ms) if rule.until_ms else "",
         "action": _WORDS["action"][rule.action],
@@ -118,6 +122,12 @@ def _rule_options(rule: Rule, pseudonym: Callable[[str], str]) -> dict[str, Any]
         "unenrolled": _WORDS["unenrolled"][rule.unenrolled] if rule.states(UNENROLLED) else "",
         "schedule": rule_file.schedule_text(rule.schedule) if rule.schedule else "",
     }
+
+
+def _hide_user(user: str, pseudonym: Callable[[str], str]) -> str:
+    """Replace a rule's user by a pseudonym, keeping the mark of a deleted user."""
+    prefix = DELETED if user.startswith(DELETED) else ""
+    return prefix + PSEUDONYM_MARK + pseudonym(user.removeprefix(DELETED))
 
 
 def _last_day(until_ms: int) -> str:
@@ -137,17 +147,20 @@ def _changes(old: Options, new: Options) -> tuple[Change, ...]:
 
 
 def _sorted(value: object) -> object:
-    """The order of a table's keys means nothing."""
+    """Return the value with all its tables sorted, since the order of their keys means nothing."""
     return sorted((key, _sorted(each)) for key, each in value.items()) if isinstance(value, dict) else value
 
 
 def _change(field: str, old: object, new: object, share_bytes: int) -> Change:
     before = _entries(field, old)
     after = _entries(field, new)
-    staying = before.keys() & after.keys() if max(len(before), len(after)) > WHOLE_MAX or isinstance(new, dict) else ()
-    sides = [[text for key, text in side.items() if key not in staying] for side in (before, after)]
-    removed, added = (_fitting(side, share_bytes) for side in sides)
-    omitted = sum(map(len, sides)) - len(removed) - len(added)
+    omits_staying = max(len(before), len(after)) > WHOLE_MAX or isinstance(new, dict)
+    staying = before.keys() & after.keys() if omits_staying else set()
+    all_removed = [text for key, text in before.items() if key not in staying]
+    all_added = [text for key, text in after.items() if key not in staying]
+    removed = _fitting(all_removed, share_bytes)
+    added = _fitting(all_added, share_bytes)
+    omitted = len(all_removed) + len(all_added) - len(removed) - len(added)
     return Change(_cut(field, FIELD_BYTES_MAX), removed, added, len(staying), omitted)
 
 
@@ -158,8 +171,11 @@ def _entries(field: str, value: object) -> dict[str, str]:
     """
     if isinstance(value, dict):
         return {repr((key, _sorted(each))): f"{key} = {WITHHELD}" for key, each in value.items()}
-    values = value if isinstance(value, list | tuple) else () if value in (None, "") else (value,)
-    return {repr(each): _text(field, each) for each in values}
+    if isinstance(value, list | tuple):
+        return {repr(entry): _text(field, entry) for entry in value}
+    if value in (None, ""):
+        return {}
+    return {repr(value): _text(field, value)}
 
 
 def _text(field: str, value: object) -> str:
@@ -174,7 +190,8 @@ def _fitting(texts: Sequence[str], room_bytes: int) -> tuple[str, ...]:
     fitting: list[str] = []
     for text in texts[:ENTRIES_MAX]:
         cut = _cut(text, VALUE_BYTES_MAX if fitting else min(VALUE_BYTES_MAX, room_bytes))
-        if (room_bytes := room_bytes - len(cut.encode())) < 0:
+        room_bytes -= len(cut.encode())
+        if room_bytes < 0:
             break
         fitting.append(cut)
     return tuple(fitting)

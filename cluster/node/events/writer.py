@@ -114,8 +114,8 @@ class EventWriter:
         self._durable_changed = threading.Condition()
         self._wake = threading.Event()
         self._closing = threading.Event()
-        self._taken = 0
-        self._settled = 0
+        self._taken = 0  # events since the start
+        self._settled = 0  # those of them that are durable
         self.lines_written = 0
         self.trouble = ""  # why the trail can't be written at the moment
         self._thread = threading.Thread(target=self._run, name="events", daemon=True)

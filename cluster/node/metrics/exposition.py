@@ -218,7 +218,7 @@ def _health(health: Health) -> Iterator[Metric]:
 
 
 def _site_problems(problems: Iterable[SiteProblem]) -> Metric:
-    """Subjects are left out, since the page needs no certificate."""
+    """Count the site's problems. Their subjects are left out, since the page needs no certificate."""
     counts = Counter((each.name, severity_of(each), each.machine) for each in problems if not each.acknowledged)
     about = "Problems of the whole site that are not acknowledged."
     return gauges("site_problems", about, ("name", "severity", "machine"), counts.items())
@@ -327,7 +327,9 @@ def _queues(sources: Sources) -> Iterator[Metric]:
     yield gauge("groups_in_flight", proposer.groups_in_flight, "Groups handed to the leader and not applied here yet.")
     in_flight = [((service,), float(sources.gate.in_flight(service))) for service in sorted(CALLS_IN_FLIGHT_MAX)]
     yield gauges("calls_in_flight", "Calls that are not answered yet.", ("service",), in_flight)
-    used = [((each.client, table), ratio) for each in sources.loads() for table, ratio in each.used_ratios.items()]
+    used = []
+    for load in sources.loads():
+        used += [((load.client, table), ratio) for table, ratio in load.used_ratios.items()]
     yield gauges("front_end_table_used_ratio", "How full a front end's table has been.", ("client", "table"), used)
 
 

@@ -33,7 +33,8 @@ def metrics_responder(sources: Sources, monotonic: Callable[[], float] = time.mo
     def metrics_page() -> Page:
         nonlocal made_at, page
         if monotonic() - made_at >= CACHED_S:
-            page, made_at = exposition.page(), monotonic()
+            page = exposition.page()
+            made_at = monotonic()
         return Page(HTTPStatus.OK, page, CONTENT_TYPE)
 
     def on_refused() -> None:

@@ -85,12 +85,14 @@ def from_archive(
 def _from_chosen(
     files: Files, directory: str, keys: Opens, until: Until, on_progress: OnProgress, choice: Choice
 ) -> Recovered:
+    """Try the backups of the chosen histories, newest first, and recover from the first one that can be used."""
     listing = list_directory(files, directory)
     holdings, problems = histories_in(files, listing, keys, choice)
     wrong_key: WrongKey | None = None
     # The newest backup that another key or a retry might open: its incarnation, log index and problem.
     unread = (0, 0, "")
-    for history, origin in in_order([*holdings], choice, until) if holdings else ():
+    candidates = in_order(list(holdings), choice, until) if holdings else ()
+    for history, origin in candidates:
         holding = holdings[history]
         passed_over = ""
         target = until_origin(until, origin)
@@ -104,10 +106,12 @@ def _from_chosen(
                 problems.append(f"{os.path.basename(backup.path)}{_AFTER_MOMENT}")
                 continue
             except COPY_ERRORS as error:
-                wrong_key = wrong_key or (error if isinstance(error, WrongKey) else None)
-                problems.append(passed_over := error.problem)
+                if wrong_key is None and isinstance(error, WrongKey):
+                    wrong_key = error
+                passed_over = error.problem
+                problems.append(passed_over)
                 if isinstance(error, WrongKey | StorageFailed):
-                    unread = max(unread, (holding.incarnation_counter, backup.index, problems[-1]))
+                    unread = max(unread, (holding.incarnation_counter, backup.index, passed_over))
                 continue
             with _naming(passed_over):
                 on_entry = count_entries(holding, copy, on_progress)
@@ -117,14 +121,17 @@ def _from_chosen(
             recovered = _build_recovered(holdings, holding, backup, copy, problems)
             if origin is not None and origin.index == copy.state.position.index:
                 recovered = replace(recovered, resumed_ms=origin.at_ms, has_next_entry=False)
+            # `renamed.hiding` looks among the unrecognized files.
             recovered = replace(recovered, unrecognized=tuple(renamed.unrecognized(files, directory, listing)))
-            return replace(recovered, hiding=tuple(renamed.hiding(files, directory, holding, recovered, until, choice)))
+            hiding = tuple(renamed.hiding(files, directory, holding, recovered, until, choice))
+            return replace(recovered, hiding=hiding)
     if wrong_key is not None:
         raise wrong_key
     raise no_good_backup(holdings, directory, until, problems)
 
 
 def count_entries(holding: IncarnationFiles, copy: StateCopy, on_progress: OnProgress) -> OnEntry:
+    """Return a callback that reports how far the replay from this copy has got."""
     first = copy.state.position.index
     total = holding.reach(first) - first
     return lambda state, _stamp_ms, _results: on_progress(state.position.index - first, total, "replaying")
@@ -274,7 +281,8 @@ def apply_archives(
         position = copy.state.position
         if position.index != summary.last_index:
             return
-        if has_mismatch := position.running_digest != summary.running_digest:
+        has_mismatch = position.running_digest != summary.running_digest
+        if has_mismatch:
             on_mismatch(reader.path)
             raise DataRefusedError(
                 f"{reader.path}, written {moment(summary.created_ms)}, does not continue"
@@ -284,7 +292,9 @@ def apply_archives(
         proven = position
 
     def check_unproven_entries() -> None:
-        if not has_mismatch and (path := _possibly_forged(files, holding, copy, keys, proven.index)):
+        if has_mismatch:
+            return
+        if path := _possibly_forged(files, holding, copy, keys, proven.index):
             on_mismatch(path)
             raise DataRefusedError(
                 f"{path} can't be verified to its end, and no key-encryption key opens it, so it may be forged; replace"
@@ -311,9 +321,13 @@ def _possibly_forged(files: Files, holding: IncarnationFiles, copy: StateCopy, k
         return ""
     used = [each for each in holding.archives if each.first_index <= reached and each.last_index > proven_index]
     path = next((each.path for each in used if not _opens(files, each, OpeningKeys(keys.keks), copy)), "")
-    for archive in used if path else ():
+    if not path:
+        return ""
+    # The entries are genuine after all if the rest of any of these files leads to its digest.
+    for archive in used:
         with suppress(DatastoreError, NodeError), read_archive(files, archive.path, keys, copy.identity) as reader:
-            replay(state := copy.state.copy(), reader.entries(), archive.path)
+            state = copy.state.copy()
+            replay(state, reader.entries(), archive.path)
             if state.running_digest == reader.summary.running_digest:
                 return ""
     return path
@@ -335,6 +349,10 @@ def _apply_readable(
     on_entry: OnEntry | None,
     check: Callable[[ArchiveReader], None],
 ) -> list[str]:
+    """Apply the archive, leaving out each file that turns out to be unreadable. Returns the problems of those files.
+
+    The restore is refused if entries before the target are then missing, or if files differ.
+    """
     archives = holding.archives
     skipped = dict[ArchiveFile, DatastoreError]()
     while True:
@@ -343,10 +361,12 @@ def _apply_readable(
         try:
             replay(copy.state, entries, directory, until, on_entry)
         except (Damaged, ForeignFile, StorageFailed) as error:
-            if damaged := [each for each in archives if each.path == error.path]:
-                skipped[damaged[0]], archives = error, tuple(each for each in archives if each not in damaged)
-                continue
-            raise
+            damaged = [archive for archive in archives if archive.path == error.path]
+            if not damaged:
+                raise
+            skipped[damaged[0]] = error
+            archives = tuple(archive for archive in archives if archive not in damaged)
+            continue
         except (ArchiveGap, ArchivesDiffer) as error:
             failure = error
         reached = copy.state.position.index

@@ -45,7 +45,7 @@ def check_free(files: Files, directory: Path) -> None:
 
 
 def check_not_trial(state: State) -> None:
-    """Raises DataRefusedError. A rehearsal lacks the live site's later changes, and has some that were only tests."""
+    """Raises DataRefusedError for a rehearsal's data, which lacks the live site's later changes, and has tests."""
     if trial_of(state) is not None:
         raise DataRefusedError(
             f"this is the data of a rehearsal, which can't become the live site; {how_to_end_rehearsal()}, and"

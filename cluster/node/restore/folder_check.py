@@ -104,8 +104,10 @@ def check_directory(
     if unreadable:
         checked[-1] = replace(checked[-1], problems=checked[-1].problems + unreadable)
     if all(each.ok for each in checked):
-        identities = (_read_identity(files, each) for each in listing.holdings)
-        latest = {each.cluster_id: (place, each) for place, each in enumerate(identities) if each}
+        latest: dict[str, tuple[int, Identity]] = {}  # by cluster
+        for place, holding in enumerate(listing.holdings):
+            if identity := _read_identity(files, holding):
+                latest[identity.cluster_id] = place, identity
         for place, identity in latest.values():
             if checked[place].reach is not None:  # otherwise, it is another cluster with its own key
                 checked[place] = replace(checked[place], problems=_try_restore(files, directory, keys, identity))
@@ -117,7 +119,8 @@ def _try_restore(files: Files, directory: str, keys: Opens, latest: Identity) ->
 
     def find_damage(choice: Choice) -> tuple[str, ...]:
         try:
-            return (*describe_damage(retry_if_removed(partial(from_archive, files, directory, keys, choice=choice))),)
+            recovered = retry_if_removed(partial(from_archive, files, directory, keys, choice=choice))
+            return tuple(describe_damage(recovered))
         except NOT_GOOD as error:
             return (str(error),)
 
@@ -129,7 +132,8 @@ def _try_restore(files: Files, directory: str, keys: Opens, latest: Identity) ->
 
 def _read_identity(files: Files, holding: IncarnationFiles) -> Identity | None:
     """Return the identity in the first readable header. All other files must have the same identity."""
-    for path in (*(backup.path for backup in holding.backups), *(archive.path for archive in holding.archives)):
+    paths = [backup.path for backup in holding.backups] + [archive.path for archive in holding.archives]
+    for path in paths:
         try:
             return header_of(files, path).identity
         except (Damaged, NotFound):
@@ -138,6 +142,8 @@ def _read_identity(files: Files, holding: IncarnationFiles) -> Identity | None:
 
 
 class _Incarnation:
+    """Checks the files of one incarnation, and collects their problems."""
+
     def __init__(
         self, files: Files, directory: str, keys: Opens, holding: IncarnationFiles, count: Callable[[], None]
     ) -> None:
@@ -147,7 +153,7 @@ class _Incarnation:
         self._holding = holding
         self._count = count
         self._problems: list[str] = []
-        self._locked: dict[str, WrongKey] = {}
+        self._locked: dict[str, WrongKey] = {}  # the files that need another key, by path
 
     def check(self, *, is_latest: bool) -> CheckedIncarnation:
         holding = self._holding
@@ -156,11 +162,9 @@ class _Incarnation:
         newest = self._check_backups()
         self._check_archives()
         after = newest.summary.position.index if newest is not None else -1
-        needed = [
-            *(it.path for it in backups if it.index > after),
-            *(it.path for it in archives if it.last_index > after),
-        ]
-        wrong_key = next(filter(None, map(self._locked.get, needed)), None)
+        needed = [backup.path for backup in backups if backup.index > after]
+        needed += [archive.path for archive in archives if archive.last_index > after]
+        wrong_key = next((self._locked[path] for path in needed if path in self._locked), None)
         if wrong_key is not None and is_latest:
             raise wrong_key
         reach = self._apply_archives(newest) if newest is not None and wrong_key is None else None
@@ -189,7 +193,7 @@ class _Incarnation:
         return FoundGap(gap.first_index, gap.last_index, bridged_at(gap, self._holding.backups))
 
     def _check_backups(self) -> StateCopy | None:
-        """Returns the newest good backup."""
+        """Verify all backups, and return the newest good one."""
         newest = None
         for backup in self._holding.backups:
             self._count()
@@ -213,10 +217,11 @@ class _Incarnation:
             return
         for section in sections([each for each in self._holding.archives if each.path not in self._locked]):
             before = section[0].first_index - 1
-            self._note(partial(deque, read_entries(self._files, section, self._keys, identity, before), maxlen=0))
+            entries = read_entries(self._files, section, self._keys, identity, before)
+            self._note(partial(deque, entries, maxlen=0))  # reading them all makes the comparison
 
     def _note(self, work: Callable[[], object]) -> None:
-        """Adds the error of `work` to the problems."""
+        """Run `work`, and add its error to the problems."""
         try:
             work()
         except NotFound:
@@ -233,7 +238,7 @@ class _Incarnation:
             self._problems.append(problem)
 
     def _apply_archives(self, newest: StateCopy) -> int:
-        """Returns the log index that a restore reaches."""
+        """Replay the archive from this backup, and return the log index that a restore reaches."""
         try:
             apply_archives(self._files, self._holding, newest, self._keys, self._directory, EVERYTHING)
         except NotFound:

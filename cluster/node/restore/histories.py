@@ -72,6 +72,7 @@ class History:
 
 
 def _taken_over(origin: Origin) -> str:
+    """The name of the incarnation that this restore or failover has continued."""
     return incarnation_name(origin.from_counter, origin.from_incarnation)
 
 
@@ -82,22 +83,44 @@ def histories_of(incarnation: History, pieces: Sequence[Piece]) -> list[History]
     """
     ordered = sorted(pieces, key=lambda each: (each.end.stamp_ms or 0, each.end.index), reverse=True)
     origin = incarnation.origins.get(incarnation.counter)
-    stamps = [it.stamp_ms for each in pieces for it in each.points if it.stamp_ms is not None]
-    began_ms = origin.at_ms if origin else min([*stamps, *filter(None, [incarnation.began_ms])], default=None)
+    if origin is not None:
+        began_ms: int | None = origin.at_ms
+    else:
+        began_ms = _find_earliest_ms(incarnation, pieces)
     histories: list[History] = []
     placed: set[str] = set()
     for place, last in enumerate(ordered):
-        if last.path not in placed:
-            line = Line()
-            joined = tuple(each for each in ordered[place:] if line.add(each))
-            placed.update(each.path for each in joined)
-            written_ms = max(
-                filter(None, (last.end.stamp_ms, None if histories else incarnation.written_ms)), default=None
-            )
-            histories.append(replace(incarnation, began_ms=began_ms, written_ms=written_ms, pieces=joined, line=line))
+        if last.path in placed:
+            continue
+        # The latest file that no history has yet ends a new one. All earlier files that agree with it join it.
+        line = Line()
+        joined = []
+        for piece in ordered[place:]:
+            if line.add(piece):
+                joined.append(piece)
+                placed.add(piece.path)
+        known_times_ms = [last.end.stamp_ms] if histories else [last.end.stamp_ms, incarnation.written_ms]
+        written_ms = max(filter(None, known_times_ms), default=None)
+        histories.append(
+            replace(incarnation, began_ms=began_ms, written_ms=written_ms, pieces=tuple(joined), line=line)
+        )
     if len(histories) > 1:
-        return [replace(each, branch=hash_to_show(each.pieces[0].end.digest or b"")[:3].hex()) for each in histories]
+        return [replace(history, branch=_name_branch(history)) for history in histories]
     return histories or [incarnation]
+
+
+def _find_earliest_ms(incarnation: History, pieces: Sequence[Piece]) -> int | None:
+    """The earliest time in these files, or in the names of the incarnation's other files."""
+    times_ms = [incarnation.began_ms] if incarnation.began_ms else []
+    for piece in pieces:
+        times_ms += [point.stamp_ms for point in piece.points if point.stamp_ms is not None]
+    return min(times_ms, default=None)
+
+
+def _name_branch(history: History) -> str:
+    """Six hex digits that tell a history from the others of its incarnation, derived from its last digest."""
+    last_digest = history.pieces[0].end.digest or b""
+    return hash_to_show(last_digest)[:3].hex()
 
 
 @dataclass(frozen=True, slots=True)
@@ -165,7 +188,8 @@ def of_cluster(histories: Sequence[History], choice: Choice) -> list[History]:
     present = {each.cluster_id for each in histories} - {""}
     opened = {each.cluster_id for each in histories if each.pieces}
     named = {each.cluster_id for each in histories if choice.incarnation in {each.name, each.incarnation}}
-    clusters = present & {choice.cluster_id} or present & named or opened
+    # The first of these that is not empty decides.
+    clusters = (present & {choice.cluster_id}) or (present & named) or opened
     if len(clusters) > 1:
         why = f"the key opens the backups of {len(clusters)} clusters, with these incarnations"
         raise Undecided(why, [each for each in histories if each.pieces])
@@ -182,20 +206,28 @@ def in_order(
     """
     at_ms = until.stamp_ms if until.index is None else None
     remaining = [each for each in histories if _had_begun(each, at_ms)]
-    live = None
+    live = None  # the history whose origins say from which earlier ones it descends
     if choice.incarnation:
         chosen = named(histories, choice)
         if _had_begun(chosen, at_ms):
-            yield (live := chosen), None
-        remaining = [each for each in remaining if each.counter < chosen.counter and at_ms is not None]
+            live = chosen
+            yield chosen, None
+        if at_ms is None:
+            return
+        remaining = [history for history in remaining if history.counter < chosen.counter]
     while remaining:
-        chosen = _newest([each for each in remaining if live and live.origin_after(each)] or remaining)
-        yield chosen, live.origin_after(chosen) if live else None
-        live = live if live and live.origins else chosen
-        remaining = [each for each in remaining if each.incarnation != chosen.incarnation and at_ms is not None]
+        ancestors = [history for history in remaining if live and live.origin_after(history)]
+        chosen = _newest(ancestors or remaining)
+        yield chosen, (live.origin_after(chosen) if live else None)
+        if at_ms is None:
+            return
+        if live is None or not live.origins:
+            live = chosen
+        remaining = [history for history in remaining if history.incarnation != chosen.incarnation]
 
 
 def until_origin(until: Until, origin: Origin | None) -> Until:
+    """The target, limited to the entry from which a later incarnation has gone on."""
     return until if origin is None else replace(until, index=origin.index)
 
 
@@ -218,17 +250,24 @@ def named(histories: Sequence[History], choice: Choice) -> History:
 def _newest(histories: Sequence[History]) -> History:
     """The history that began last. Raises Undecided unless all others had ended by then."""
     # A restore with an earlier clock begins before the history that it continues.
-    last_ones = [each for each in histories if not any(other.origin_after(each) for other in histories)] or histories
+    last_ones = [history for history in histories if not _is_continued(history, histories)] or histories
     newest = max(last_ones, key=lambda each: (each.began_ms or 0, each.counter, each.written_ms or 0))
     undated = [each for each in histories if each.written_ms is None and each.counter > newest.counter]
     newest = max(undated, key=lambda each: each.counter, default=newest)
     if newest.needs_key and any(each.pieces for each in histories):
         raise Undecided("the key does not open the newest incarnation", histories, needs_key=True)
-    if len(branches := [each for each in histories if each.incarnation == newest.incarnation]) > 1:
+    branches = [history for history in histories if history.incarnation == newest.incarnation]
+    if len(branches) > 1:
         raise _two_histories(branches)
-    if newest.pieces and (rivals := [it for it in histories if it is not newest and is_rival(it, newest)]):
+    rivals = [other for other in histories if other is not newest and is_rival(other, newest)]
+    if newest.pieces and rivals:
         raise Undecided("it is not clear which incarnation was in use, since these ran side by side", [newest, *rivals])
     return newest
+
+
+def _is_continued(history: History, histories: Sequence[History]) -> bool:
+    """Whether one of the histories has taken over from this one."""
+    return any(other.origin_after(history) for other in histories)
 
 
 def _two_histories(branches: Sequence[History]) -> Undecided:

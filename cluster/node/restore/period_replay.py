@@ -28,13 +28,13 @@ END_MS: Final = 1 << 62
 
 class Observer(Protocol):
     def began(self, state: State, last_ms: int) -> None:
-        """A backup was loaded. Its history will be replayed up to the time `last_ms` at most."""
+        """Called when a backup was loaded. Its history will be replayed up to the time `last_ms` at most."""
 
     def applied(self, state: State, stamp_ms: int, results: Sequence[Sequence[Result]]) -> None:
-        """An entry was applied. It may be from before the period, or one that two histories have in common."""
+        """Called after each entry. It may be from before the period, or one that two histories have in common."""
 
     def ended(self, state: State) -> None:
-        """No further entry follows this state."""
+        """Called when no further entry follows this state."""
 
 
 ObserverT = TypeVar("ObserverT", bound=Observer)
@@ -42,7 +42,7 @@ ObserverT = TypeVar("ObserverT", bound=Observer)
 
 @dataclass(slots=True)
 class Replayed(Generic[ObserverT]):
-    """`missing` has the first and last time of each period that was left out. The periods may overlap."""
+    """The result of a replay. `missing` has the first and last time of each period left out; these may overlap."""
 
     observer: ObserverT
     missing: list[tuple[int, int]] = field(default_factory=list)
@@ -72,7 +72,7 @@ class PeriodReplay(Generic[ObserverT]):
     _foreign: set[str] = field(default_factory=set)
 
     def run(self) -> Replayed[ObserverT]:
-        """Raises NodeError or DatastoreError if no backup can be used."""
+        """Replay the period. Raises NodeError or DatastoreError if no backup can be used."""
         while True:
             try:
                 return self._run()
@@ -93,10 +93,11 @@ class PeriodReplay(Generic[ObserverT]):
         used: list[History] = []
         for history in sorted(histories, key=lambda each: (each.counter, each.written_ms or 0)):
             has_ended = bool(history.pieces) and (history.written_ms or END_MS) < self.since_ms
-            if not has_ended and self._history(history, holdings[history], result):
-                rivals = [each.name for each in used if is_rival(each, history)]
-                result.rivals = sorted({*result.rivals, *rivals, history.name}) if rivals else result.rivals
-                used.append(history)
+            if has_ended or not self._history(history, holdings[history], result):
+                continue
+            if rivals := [earlier.name for earlier in used if is_rival(earlier, history)]:
+                result.rivals = sorted({*result.rivals, *rivals, history.name})
+            used.append(history)
         if result.refusal and not used:
             raise result.refusal
         periods = (*result.missing, *_uncovered(result.covered))
@@ -107,11 +108,16 @@ class PeriodReplay(Generic[ObserverT]):
         """Replay one history. Returns whether it has a usable backup."""
         origin = history.origins.get(history.counter)
         is_used = False
-        index, at_ms = (origin.index, origin.at_ms) if origin else (GENESIS_INDEX, 0)
+        # How far the replay has got:
+        index = origin.index if origin else GENESIS_INDEX
+        at_ms = origin.at_ms if origin else 0
         for backup in self._in_order(history, holding):
             if at_ms > self.last_ms:
                 break
-            if (is_used and backup.index <= index) or (copy := self._load(backup, result)) is None:
+            if is_used and backup.index <= index:
+                continue
+            copy = self._load(backup, result)
+            if copy is None:
                 continue
             if backup.index > index:
                 began_ms = copy.state.position.stamp_ms
@@ -161,8 +167,11 @@ class PeriodReplay(Generic[ObserverT]):
                 # During a long replay, a running cluster merges the newest files into larger ones.
                 is_stale = isinstance(error, StorageFailed) and error.errno == errno.ESTALE
                 is_merged = (isinstance(error, NotFound) or is_stale) and not history.branch
-                if is_merged and archives != (archives := list_archives(self.files, self.directory, copy.identity)):
-                    continue
+                if is_merged:
+                    listed_before = archives
+                    archives = list_archives(self.files, self.directory, copy.identity)
+                    if archives != listed_before:
+                        continue
                 result.problems.append(error.problem)
                 return False
             finally:
@@ -175,6 +184,7 @@ class PeriodReplay(Generic[ObserverT]):
 
 
 def _uncovered(covered: Sequence[tuple[int, int]]) -> Iterator[tuple[int, int]]:
+    """Yield the periods before, between and after the covered ones."""
     reached_ms = 0
     for first_ms, last_ms in sorted(covered):
         if first_ms > reached_ms:

@@ -37,12 +37,14 @@ class _Trace(NamedTuple):
 
 
 def unrecognized(files: Files, directory: str, listing: Listing) -> Iterator[str]:
-    """The names of the files that no node has given."""
+    """Yield the names of the folder's files that are not named as a node names them."""
     for name in listing.others:
-        if not name.startswith(".") and not name.endswith(_EXPECTED):
-            with suppress(DatastoreError):
-                if (stamp := files.stamp(os.path.join(directory, name))) and not stat.S_ISDIR(stamp.mode):
-                    yield name
+        if name.startswith(".") or name.endswith(_EXPECTED):
+            continue
+        with suppress(DatastoreError):
+            status = files.stamp(os.path.join(directory, name))
+            if status and not stat.S_ISDIR(status.mode):
+                yield name
 
 
 def hiding(
@@ -54,22 +56,27 @@ def hiding(
     if index == until.index or holding.reach(index) > index:
         return  # the target was reached
     for name in recovered.unrecognized:
-        trace = _trace(files, directory, name, recovered.identity)
-        if trace is None or (trace.counter, trace.last_index) <= (counter, index):
+        end = _trace(files, directory, name, recovered.identity)
+        if end is None or (end.counter, end.last_index) <= (counter, index):
             continue
-        is_wanted = until == EVERYTHING or (trace.created_ms is not None and until.admits(0, trace.created_ms))
-        if (is_wanted or trace.is_archive) if trace.counter == counter else (is_wanted and not choice.incarnation):
+        is_before_target = until == EVERYTHING or (end.created_ms is not None and until.admits(0, end.created_ms))
+        if end.counter == counter:
+            if is_before_target or end.is_archive:
+                yield name
+        elif is_before_target and not choice.incarnation:
             yield name
 
 
 def _trace(files: Files, directory: str, name: str, own: Identity) -> _Trace | None:
-    """None unless the file is of this cluster."""
+    """Find out where a file ended, from the rest of its name or from its header. None unless it is of this cluster."""
     former = archive_name_within(name) or backup_name_within(name) or ""
     if former and files.exists(os.path.join(directory, former)):
         return None  # a copy, or another program's checksum
-    if (backup := parse_backup_name(former)) and backup.cluster_prefix == own.cluster_id[:8]:
+    backup = parse_backup_name(former)
+    if backup and backup.cluster_prefix == own.cluster_id[:8]:
         return _Trace(backup.incarnation_counter, backup.index, is_archive=False, created_ms=backup.created_ms)
-    if (archive := parse_archive_name(former)) and incarnation_name(*archive[:2]) == own.name:
+    archive = parse_archive_name(former)
+    if archive and incarnation_name(archive.incarnation_counter, archive.incarnation_prefix) == own.name:
         return _Trace(archive.incarnation_counter, archive.last_index, is_archive=True)
     with suppress(DatastoreError, msgspec.DecodeError):
         header = header_of(files, os.path.join(directory, name))

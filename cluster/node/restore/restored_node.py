@@ -67,7 +67,7 @@ def restore(
 
 @without_collections()
 def restore_in_memory(recovered: Recovered, plan: Plan, random: Random, now_ms: int) -> Restoration:
-    """The first half of `restore`, with all its checks of the data. A dry run ends after it. Raises NodeError."""
+    """Check the data and build the new state: the first half of `restore`. A dry run ends here. Raises NodeError."""
     check_restore(recovered, plan, now_ms)
     member = Member(plan.node.name, str(plan.node.peer), str(plan.node.client))
     operator = None
@@ -115,7 +115,7 @@ def write_restored(
     now_ms: int,
     on_progress: OnProgress = no_progress,
 ) -> None:
-    """The second half of `restore`."""
+    """Write the node's files: the second half of `restore`."""
     check_free(files, plan.directory)
     issuing = client_reads.issuing_key(restoration.state)
     keys = KeyRing.generate(plan.kek, random)
@@ -175,9 +175,8 @@ def _write_configuration(
         _write_profile(files, directory, plan, plan.operator, issue_client(authority, identity, now_ms, serial))
     if plan.writes_kek:
         write_kek_file(files, str(directory / KEK_FILE), key_text(plan.kek))
-    text = bootstrap.configuration_text(
-        plan.node, plan.kek_spec, **{k: dict(v) for k, v in (plan.tables or {}).items()}
-    )
+    tables = {name: dict(options) for name, options in (plan.tables or {}).items()}
+    text = bootstrap.configuration_text(plan.node, plan.kek_spec, **tables)
     write_file(files, directory / bootstrap.CONFIGURATION_FILE, text.encode())
 
 

@@ -134,7 +134,7 @@ def _held(files: Files, journal_path: str) -> Iterator[None]:
 def read_node(
     files: Files, directory: Path, keys: Opens, until: Until = EVERYTHING, on_progress: OnProgress = no_progress
 ) -> Recovered:
-    """As `from_node`, without a lock. It may fail if the node runs."""
+    """Recover the state from a node's directory without locking it. This may fail if the node runs."""
     journal_path = journal_directory(directory)
     log: RecoveredLog | None = None
     problems: list[str] = []
@@ -149,7 +149,8 @@ def read_node(
         except NewerDataError:
             raise
         except COPY_ERRORS as error:
-            wrong_key = wrong_key or (error if isinstance(error, WrongKey) else None)
+            if wrong_key is None and isinstance(error, WrongKey):
+                wrong_key = error
             problems.append(error.problem)
             continue
         if log is None:
@@ -171,7 +172,7 @@ def read_node(
 
 
 def _log(files: Files, journal_path: str, copy: StateCopy, keys: Opens) -> RecoveredLog:
-    """The journal. If it is damaged or lost, the error says that the copy can be restored without it."""
+    """Read the journal. If it is damaged or lost, the error says that the copy can be restored without it."""
     remedy = (
         f"restore from {copy.path} alone (entry {copy.state.position.index}), or from a backup or an archive that is"
         " newer; all later changes are lost"
@@ -211,9 +212,12 @@ def data_files_of(files: Files, directory: Path) -> list[str]:
 def _gap_between(copy: StateCopy, log: RecoveredLog) -> str | None:
     """The problem if the journal does not continue the data file; None if it does."""
     position = copy.state.position
-    (last_index, _) = log.last
+    last_index, _ = log.last
     if not log.base_index <= position.index <= last_index:
-        return f"{copy.path} ends at entry {position.index}, the journal holds entries {log.base_index + 1} to {last_index}"
+        return (
+            f"{copy.path} ends at entry {position.index}, the journal holds entries {log.base_index + 1} to"
+            f" {last_index}"
+        )
     held = position.index - log.base_index
     term = log.entries[held - 1].term if held else log.base_term
     if term != position.term:
@@ -222,6 +226,7 @@ def _gap_between(copy: StateCopy, log: RecoveredLog) -> str | None:
 
 
 def _replayed(copy: StateCopy, log: RecoveredLog, journal_path: str, until: Until, problems: list[str]) -> Recovered:
+    """Apply the journal to the copy, up to the target."""
     replay(copy.state, log.entries, journal_path, until)
     newest_ms = None
     for entry in reversed(log.entries):

@@ -43,12 +43,15 @@ def origins_in(files: Files, backups: Iterable[Piece], keys: Opens) -> dict[int,
 
 @dataclass(slots=True)
 class _Incarnation:
+    """Reads the files of one incarnation. `has_other_key`: one of them was sealed under another key."""
+
     files: Files
     holding: IncarnationFiles
     keys: Opens
     has_other_key: bool = False
 
     def histories(self, choice: Choice) -> dict[History, IncarnationFiles]:
+        """Divide the files into histories. The whole archive is read only if a few files show more than one."""
         holding = self.holding
         identity = self._identity()
         backups = self._read(
@@ -57,30 +60,38 @@ class _Incarnation:
         from_index = min((each.end.index for each in backups[-2:]), default=0)
         pieces = backups + self._archives(_telling(holding.archives, from_index), identity)
         opened = {each.path for each in backups}
-        names = (
-            parse_backup_name(os.path.basename(backup.path)) for backup in holding.backups if backup.path not in opened
-        )
-        named = [(each.index, each.created_ms) for each in names if each is not None]
-        last = find_last_by_name(named, choice)
+        named = []  # the index and the date of the other backups, according to their names
+        for backup in holding.backups:
+            name = parse_backup_name(os.path.basename(backup.path))
+            if backup.path not in opened and name is not None:
+                named.append((name.index, name.created_ms))
+        written_ms = None
+        if last_named := find_last_by_name(named, choice):
+            last_index, last_ms = last_named
+            if all(piece.end.index < last_index for piece in pieces):
+                written_ms = last_ms
         known = History(
             identity.cluster_id if identity else "",
             holding.incarnation_counter,
             holding.prefix,
             min((at_ms for _, at_ms in named), default=None),
-            last[1] if last and all(each.end.index < last[0] for each in pieces) else None,
+            written_ms,
             origins_in(self.files, backups, self.keys) if holding.incarnation_counter > 1 else {},
             needs_key=self.has_other_key and not pieces,
         )
-        if len(histories := histories_of(known, pieces)) == 1:
+        histories = histories_of(known, pieces)
+        if len(histories) == 1:
             return {histories[0]: holding}
         pieces = backups + self._archives(holding.archives, identity)
         return {each: self._files_of(each, pieces) for each in histories_of(known, pieces)}
 
     def _identity(self) -> Identity | None:
         """The identity in the first header that agrees with the names."""
-        for path in (*(each.path for each in self.holding.backups), *(each.path for each in self.holding.archives)):
+        paths = [backup.path for backup in self.holding.backups] + [archive.path for archive in self.holding.archives]
+        for path in paths:
             with suppress(*UNREADABLE):
-                if self.holding.is_of(identity := header_of(self.files, path).identity):
+                identity = header_of(self.files, path).identity
+                if self.holding.is_of(identity):
                     return identity
         return None
 

@@ -38,7 +38,7 @@ class FileRepair:
         self._consensus = consensus
 
     async def repair(self, findings: list[Finding], aside: str) -> list[Finding]:
-        """Returns the findings that were repaired. `aside` is the suffix for files that are set aside."""
+        """Repair what is possible now, and return those findings. `aside` is the suffix for files set aside."""
         repaired: list[Finding] = []
         for finding in findings:
             match finding.kind, finding.fault:
@@ -117,6 +117,7 @@ class FileRepair:
         return sum(len(entry.data) for entry in journal.entries(first, 2 * REBUILT_BYTES_MAX))
 
     async def _settle(self) -> bool:
+        """Wait until no data file is being written or installed. Returns False if that takes too long."""
         await self._consensus.written_out()
         return await self._until(lambda: self._consensus.data_files.settled)
 

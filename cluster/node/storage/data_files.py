@@ -120,13 +120,15 @@ class DataFiles:
         self._log = log
         self._pace = pause
         self._progress = progress
-        self._is_awaited = self._is_abandoned = False
+        self._is_awaited = False  # urgent work waits for the data file, so it is written without pauses
+        self._is_abandoned = False
         self._may_publish = may_publish
         self._download: _Download | None = None
         # A snapshot that the engine has installed in memory. It becomes the current data file once the journal has
         # synced `_publish_at` changes: then the journal that begins with the snapshot is on disk.
         self._installed: VerifiedSnapshot | None = None
-        self._publish_at = self._synced = 0
+        self._publish_at = 0
+        self._synced = 0
         self.busy = False  # a data file is being written or published
         self.written_count = 0
         self.current = opened.data_file
@@ -227,7 +229,7 @@ class DataFiles:
         return self._publish(path, DataFile(position, created_ms, size, keys.active.number), aside)
 
     def _publish(self, path: str, data_file: DataFile, aside: str | None = None) -> _Published:
-        """Runs in the worker thread."""
+        """Make the file at `path` the current data file, in the worker thread."""
         index = data_file.position.index
         file = self.kept.publish(path, index, self._wall_ms(), aside)
         return _Published(data_file, self.kept.expected.oldest_index, file)
@@ -365,7 +367,8 @@ class DataFiles:
         self._synced = synced
         if verified is None or self.busy or synced < self._publish_at:
             return
-        self.busy = self._is_awaited = True
+        self.busy = True
+        self._is_awaited = True
 
         def publish_in_worker() -> _Published:
             # Wait for the audit trail, and publish in any case: the journal begins after this snapshot already. The

@@ -44,7 +44,8 @@ def daily_growth(samples: Sequence[int]) -> float | None:
     days = [max(samples[first:][:DAY]) for first in range(-SAMPLES, 0, DAY)]
     losses = [before - after for before, after in pairwise(days)]
     usual_max = sorted(losses)[-1 - UNUSUAL_DAYS]
-    return min(sum(losses), sum(max(0, min(each, usual_max)) for each in losses)) / WEEK
+    capped_losses = [max(0, min(loss, usual_max)) for loss in losses]
+    return min(sum(losses), sum(capped_losses)) / WEEK
 
 
 def filling_problem(samples: Sequence[int], free_bytes: int, *, is_reported: bool = False) -> str | None:

@@ -75,6 +75,6 @@ class KeptDataFiles:
         self.forget(index)
 
     def forget(self, index: int) -> None:
-        """The generation at that index is no longer expected."""
+        """Stop expecting the generation at that index."""
         left = tuple(each for each in self.expected.generations if each != index)
         self.expected = ExpectedDataFiles(self.expected.current, left)

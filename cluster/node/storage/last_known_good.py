@@ -68,9 +68,11 @@ def examine(files: Files, directory: Path, keys: Opens) -> Examined:
     received = [Path(received_path(directory))] if files.exists(received_path(directory)) else []
     # If a crash came between the renames of two data files, a start uses the newest of the older ones.
     first = older[0] if older and not files.exists(str(current)) else current
-    outcomes = {path: _read(files, path, keys) for path in (*received, *{current: 0, first: 0}, *older)}
-    copies = [copy for copy in outcomes.values() if isinstance(copy, Copy)]
-    problems = [each for each in (outcomes[first],) if isinstance(each, str)]
+    paths = (*received, *dict.fromkeys((current, first)), *older)
+    outcomes = {path: _read(files, path, keys) for path in paths}
+    copies = [outcome for outcome in outcomes.values() if isinstance(outcome, Copy)]
+    first_outcome = outcomes[first]
+    problems = [first_outcome] if isinstance(first_outcome, str) else []
     copies.sort(key=lambda copy: -copy.index)
     log = _log(files, directory, keys, copies, problems)
     is_alone = False
@@ -79,8 +81,8 @@ def examine(files: Files, directory: Path, keys: Opens) -> Examined:
         last_index = log.base_index + len(log.entries)
         copies = [_with_log(copy, log) for copy in copies]
         is_alone = _is_alone(copies[0], log)
-        starts = [copy.goes_on for copy in copies if copy.path in (first, *received)]
-        if not problems and not any(starts):
+        can_start = any(copy.goes_on for copy in copies if copy.path in (first, *received))
+        if not problems and not can_start:
             problems.append(f"{first} and the journal do not belong together")
     if problems:  # the empty state with which a node joined is of no use for recovery
         copies = [copy for copy in copies if copy.index]
@@ -88,7 +90,7 @@ def examine(files: Files, directory: Path, keys: Opens) -> Examined:
 
 
 def _read(files: Files, path: Path, keys: Opens) -> Copy | str:
-    """The copy, or the problem with it."""
+    """Read a data file to its end. Returns the copy, or the problem with it."""
     try:
         with read_data_file(files, str(path), keys, None, SCHEMA_VERSION) as reader:
             members = sum(1 for record in reader.records() if record[0] == MEMBERS.name)
@@ -99,7 +101,7 @@ def _read(files: Files, path: Path, keys: Opens) -> Copy | str:
 
 
 def _log(files: Files, directory: Path, keys: Opens, copies: list[Copy], problems: list[str]) -> RecoveredLog | None:
-    """The journal's entries. None if it is damaged, or if no good data file tells which cluster it should be of."""
+    """Read the journal. None if it is damaged, which is added to `problems`, or if no copy tells its cluster."""
     if not copies:
         return None
     try:
@@ -110,6 +112,7 @@ def _log(files: Files, directory: Path, keys: Opens, copies: list[Copy], problem
 
 
 def _with_log(copy: Copy, log: RecoveredLog) -> Copy:
+    """Return the copy with `goes_on` set if the journal continues it."""
     held = copy.index - log.base_index
     if not 0 <= held <= len(log.entries):
         return copy

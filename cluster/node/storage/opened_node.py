@@ -113,7 +113,7 @@ def last_stamp_ms(opened: OpenedNode) -> int:
 
 
 def check_reconciled(at: Position, journal: Journal, path: str) -> None:
-    """The journal must hold the entry that the data file at `path` ends at. It may also hold earlier and later ones.
+    """Check that the journal holds the entry at which the data file at `path` ends. It may hold others too.
 
     Raises:
         DataRefusedError: the journal does not continue the data file.

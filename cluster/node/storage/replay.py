@@ -46,7 +46,8 @@ def replay(
         DataRefusedError: an entry is missing or unreadable. `state` must not be used then.
         NewerDataError: an entry holds a command that this version does not know.
     """
-    first = index = state.position.index
+    first = state.position.index
+    index = first
     stamp_ms = state.position.stamp_ms
     if first == until.index:
         return  # the next entry may be missing

@@ -33,12 +33,13 @@ class SharedDataFiles:
 
     def publish(self, file: File, meta: SnapshotMeta) -> None:
         """Make `file` the current one, and close the older files that are no longer needed."""
-        before = self._files[-1]
-        older = [each for each in self._files[:-1] if each[1].name in self._requested][2 - OPEN_MAX :]
-        for each in self._files[:-1]:
-            if each not in older:
-                self._close(each[0])
-        self._files = [*older, before, (file, meta)]
+        *older, previous = self._files
+        requested = [(old_file, old_meta) for old_file, old_meta in older if old_meta.name in self._requested]
+        kept = requested[2 - OPEN_MAX :]  # the newest, leaving room for the previous file and the new one
+        for old_file, old_meta in older:
+            if (old_file, old_meta) not in kept:
+                self._close(old_file)
+        self._files = [*kept, previous, (file, meta)]
         self._requested.clear()
 
     def find(self, meta: SnapshotMeta) -> File | None:

@@ -16,13 +16,16 @@ class SnapshotPolicy:
     def __init__(self, journal: Journal, options: SnapshotOptions, data_file_index: int) -> None:
         self._journal = journal
         self.options = options
-        self._from = self._to = data_file_index  # the entries after `_from` up to `_to` are counted
+        # The entries after `_from` up to `_to` are counted.
+        self._from = data_file_index
+        self._to = data_file_index
         self._bytes = 0
 
     def count(self, data_file_index: int) -> None:
         """Counts the entries that were synced since the last call. The current data file ends at `data_file_index`."""
         if data_file_index > self._from:
-            self._from = self._to = data_file_index
+            self._from = data_file_index
+            self._to = data_file_index
             self._bytes = 0
         for index in range(max(self._to, self._journal.base_index) + 1, self._journal.synced_index + 1):
             entry = self._journal.entry(index)
