@@ -120,7 +120,7 @@ class AdministrationService(
         users: list[messages.User] = []
         for _ in range(PARTS_A_PAGE):
             part = user_reads.list_users(self._gateway.state, after, limit - len(users), self._wall_ms(), wanted)
-            users += (with_unreviewed(user_message(each), self._gateway.state) for each in part.users)
+            users += (with_unreviewed(user_message(user), self._gateway.state) for user in part.users)
             if part.next_after is None:
                 return messages.ListUsersResponse(users=users)
             after = part.next_after

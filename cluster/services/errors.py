@@ -858,8 +858,8 @@ class CallError(Exception):
 
 def filled(text: str, values: Iterable[object]) -> str:
     """Replace the placeholders in the text with the values, in order."""
-    rest = iter(values)
-    return PLACE.sub(lambda _: str(next(rest, "?")), text)
+    remaining = iter(values)
+    return PLACE.sub(lambda _: str(next(remaining, "?")), text)
 
 
 def _details(row: Row, reason: str, subject: str, text: str) -> list[Message]:

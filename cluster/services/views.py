@@ -57,8 +57,10 @@ def with_block(user: administration_pb2.User, state: State, now_ms: int) -> admi
     block = challenge_reads.get_block(state, user.user_id, now_ms)
     if block is not None:
         by = client_reads.full_client(state, block.by)
-        kept = administration_pb2.Block(since_ms=block.since_ms, until_ms=block.until_ms, by=by, reason=block.reason)
-        user.block.CopyFrom(kept)
+        block_message = administration_pb2.Block(
+            since_ms=block.since_ms, until_ms=block.until_ms, by=by, reason=block.reason
+        )
+        user.block.CopyFrom(block_message)
     staff = state.read(STAFF, user.user_id.encode())
     if staff is not None:
         user.role = administration_pb2.Role.Value(f"ROLE_{staff.role.name}")
@@ -79,8 +81,8 @@ def with_block(user: administration_pb2.User, state: State, now_ms: int) -> admi
 
 def group_messages(state: State, user_id: str) -> list[GroupName]:
     """If the field `group` lists several names, only its parts are returned."""
-    found = memberships.with_sources(state, user_id.encode(), get_details(state, user_id))
-    return [GroupName(source=source, name=name) for source, name in found if source != LOCAL or is_name(name)]
+    groups = memberships.with_sources(state, user_id.encode(), get_details(state, user_id))
+    return [GroupName(source=source, name=name) for source, name in groups if source != LOCAL or is_name(name)]
 
 
 def details_message(details: UserDetails) -> people_pb2.Person:

@@ -228,8 +228,8 @@ class State:
         for record in requests:
             memory.insert(*record)
         memory.check()
-        at = Position(position.index, position.term, position.stamp_ms, position.running_digest)
-        state = cls(at, store, memory, vocabulary)
+        own_position = Position(position.index, position.term, position.stamp_ms, position.running_digest)
+        state = cls(own_position, store, memory, vocabulary)
         if state.identity.command_version > vocabulary.version:
             known = f"and this program knows commands up to {vocabulary.version}"
             raise NewerState(f"is of a cluster at command version {state.identity.command_version}, {known}")
@@ -320,10 +320,10 @@ class State:
 
     def supposing(self, transaction: Transaction) -> "State":
         """The state as it would be after a transaction on this one. It is only for reading, and for further trials."""
-        found = copy(self)
-        found._store = Overlay(self._store, transaction)  # noqa: SLF001 - it is a State too
-        found._refresh()  # noqa: SLF001
-        return found
+        preview = copy(self)
+        preview._store = Overlay(self._store, transaction)  # noqa: SLF001 - it is a State too
+        preview._refresh()  # noqa: SLF001
+        return preview
 
     def supposed_keys(self, table: Table[Any]) -> set[bytes]:
         """The keys that the transaction of `supposing` has changed. A real state has none."""
@@ -427,12 +427,14 @@ class State:
         contents = self._requests.digest(envelope.kind, envelope.contents)
         if isinstance(command, retries.WITH_FINDINGS):
             forms = retries.forms_of(envelope, command, self._identity.command_version)
-            first = self._requests.find(key, contents, *(self._requests.digest(envelope.kind, each) for each in forms))
+            first_result = self._requests.find(
+                key, contents, *(self._requests.digest(envelope.kind, each) for each in forms)
+            )
         else:
             forms = None
-            first = self._requests.find(key, contents)
-        if first is not None:
-            return first
+            first_result = self._requests.find(key, contents)
+        if first_result is not None:
+            return first_result
         if not self._requests.admits(client, self._settings.request_ids_max):
             return RESULT_RESOURCE_EXHAUSTED
         result = self._execute(envelope, command, now_ms)

@@ -228,13 +228,13 @@ class TokenAdvancer:
                 yield record_key, UsedCodes(claimed=max((*record.positions, record.claimed)))
 
     def _apply(self, token: Token, use: LaterToken) -> Token:
-        own = used_codes.progress_of(token, used_codes.read_record(self._restored, token, VERSION))
+        progress = used_codes.progress_of(token, used_codes.read_record(self._restored, token, VERSION))
         if not self._is_proven:
-            return used_codes.with_progress(token, own.merge(use.progress._replace(accepted=own.accepted)))
-        if use.progress.claimed > own.claimed:
+            return used_codes.with_progress(token, progress.merge(use.progress._replace(accepted=progress.accepted)))
+        if use.progress.claimed > progress.claimed:
             token = replace(token, drift_steps=use.token.drift_steps)
         token = replace(token, last_used_ms=max(token.last_used_ms, use.last_used_ms))
-        return used_codes.with_progress(token, own.merge(use.progress))
+        return used_codes.with_progress(token, progress.merge(use.progress))
 
     def _list_uses_of_successors(self, key: bytes, token: Token) -> Iterator[LaterToken]:
         twin_keys = {*self._restored_tokens.find(token), *self._later.twins.get(key, ())} - {key}

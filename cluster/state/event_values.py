@@ -65,7 +65,7 @@ def add(before: Reads, after: Reads, command: Command, result: Result, context: 
     is_by_user = command.effect is Effect.OWN_USE or command.ACCESS.roles <= _FOR_USERS
     finders = cache(lambda finder: (finder(before), finder(after)))
 
-    def detailed(event: Event) -> Event:
+    def add_details(event: Event) -> Event:
         if event.kind not in _KINDS:
             return event
         if EVENT_KINDS[event.kind].own:
@@ -73,4 +73,4 @@ def add(before: Reads, after: Reads, command: Command, result: Result, context: 
         old, new = finders(_FINDERS[event.kind])
         return ValuesEvent(**asdict(event), before=old(event), after=new(event))
 
-    return replace(result, events=tuple(map(detailed, result.events)))
+    return replace(result, events=tuple(map(add_details, result.events)))

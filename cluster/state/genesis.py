@@ -47,13 +47,13 @@ def genesis(
         (SETTINGS.name, SINGLE, encode(settings)),
         *((MEMBERS.name, member_id.encode(), encode(member)) for member_id, member in members.items()),
         *(
-            (ROLES.name, identity.encode(), ROLES.encode(Roles(tuple(sorted(set(own))))))
-            for identity, own in roles.items()
+            (ROLES.name, identity.encode(), ROLES.encode(Roles(tuple(sorted(set(client_roles))))))
+            for identity, client_roles in roles.items()
         ),
     ]
     records.sort()
-    first = sha256(encode(records)).digest()
-    return State.load(Position(GENESIS_INDEX, GENESIS_TERM, cluster.created_ms, first), records)
+    first_digest = sha256(encode(records)).digest()
+    return State.load(Position(GENESIS_INDEX, GENESIS_TERM, cluster.created_ms, first_digest), records)
 
 
 def unfilled(*, cluster: ClusterIdentity, members: Mapping[str, Member], root_certificate: bytes) -> State:

@@ -150,10 +150,10 @@ def violations(
 
 def _of_the_whole(state: State) -> Iterator[Violation]:
     identity = state.identity
-    at = state.position
-    if at.index == UNFILLED_INDEX:
+    position = state.position
+    if position.index == UNFILLED_INDEX:
         yield Violation(IDENTITY.name, "the node had joined and was not filled yet with the data of the cluster")
-    if at.index < 0 or at.term < 0 or at.stamp_ms < 0 or len(at.running_digest) != DIGEST_BYTES:
+    if position.index < 0 or position.term < 0 or position.stamp_ms < 0 or len(position.running_digest) != DIGEST_BYTES:
         yield Violation(IDENTITY.name, "the position in the log is impossible")
     if not (_ID.fullmatch(identity.cluster_id) and _ID.fullmatch(identity.incarnation_id)):
         yield Violation(IDENTITY.name, "an id is not 32 hexadecimal digits")
@@ -164,9 +164,9 @@ def _of_the_whole(state: State) -> Iterator[Violation]:
     request_key = state.read(REQUEST_KEY, SINGLE)
     if request_key is None or len(request_key.key) != REQUEST_KEY_BYTES:
         yield Violation(REQUEST_KEY.name, f"the key does not have {REQUEST_KEY_BYTES} bytes")
-    for table, most in RECORDS_MAX:
-        if state.count(table) > most:
-            yield Violation(table.name, f"the table has more than {most} records")
+    for table, records_max in RECORDS_MAX:
+        if state.count(table) > records_max:
+            yield Violation(table.name, f"the table has more than {records_max} records")
 
 
 def _of_members(state: State) -> Iterator[Violation]:
@@ -284,28 +284,34 @@ def _challenge(state: State, key: bytes, challenge: Challenge) -> str | None:
         return "a challenge lasts too long"
     if not challenge.state.is_open or not challenge.user_id:
         return None
-    own = state.read(USER_CHALLENGES, challenge.user_id.encode())
-    return None if own is not None and own.latest == key else "a user has two open challenges, or there is no such user"
+    user_challenges = state.read(USER_CHALLENGES, challenge.user_id.encode())
+    return (
+        None
+        if user_challenges is not None and user_challenges.latest == key
+        else "a user has two open challenges, or there is no such user"
+    )
 
 
 def _session(state: State, key: bytes, session: Session) -> str | None:
-    own = state.read(OWN_ACCESS, session.user_id.encode())
-    return None if own is not None and key in own.sessions else "a session is not in the list of its user"
+    own_access = state.read(OWN_ACCESS, session.user_id.encode())
+    return None if own_access is not None and key in own_access.sessions else "a session is not in the list of its user"
 
 
 def _link(state: State, key: bytes, link: Link) -> str | None:
-    own = state.read(OWN_ACCESS, link.user_id.encode())
-    return None if own is not None and own.link == key else "a user has two links, or there is no such user"
+    own_access = state.read(OWN_ACCESS, link.user_id.encode())
+    return (
+        None if own_access is not None and own_access.link == key else "a user has two links, or there is no such user"
+    )
 
 
-def _browsers(state: State, key: bytes, own: Browsers) -> str | None:
-    is_fine = state.packed(USERS, key) is not None and len(own.browsers) <= BROWSERS_MAX
+def _browsers(state: State, key: bytes, browsers: Browsers) -> str | None:
+    is_fine = state.packed(USERS, key) is not None and len(browsers.browsers) <= BROWSERS_MAX
     return None if is_fine else "a user has too many remembered browsers, or there is no such user"
 
 
-def _web_sessions(state: State, key: bytes, own: WebSessions) -> str | None:
-    is_fine = state.packed(USERS, key) is not None and len(own.sessions) <= WEB_SESSIONS_MAX
-    is_fine = is_fine and len(own.spent) <= SPENT_SESSIONS_MAX
+def _web_sessions(state: State, key: bytes, web_sessions: WebSessions) -> str | None:
+    is_fine = state.packed(USERS, key) is not None and len(web_sessions.sessions) <= WEB_SESSIONS_MAX
+    is_fine = is_fine and len(web_sessions.spent) <= SPENT_SESSIONS_MAX
     return None if is_fine else "a user has too many sessions of single sign-on, or there is no such user"
 
 
@@ -322,8 +328,8 @@ def _app_device(state: State, key: bytes, device: AppDevice) -> str | None:
 
 
 def _activation(state: State, key: bytes, activation: Activation) -> str | None:
-    own = state.read(OWN_ACCESS, activation.user_id.encode())
-    is_listed = own is not None and key in own.activations
+    own_access = state.read(OWN_ACCESS, activation.user_id.encode())
+    is_listed = own_access is not None and key in own_access.activations
     return None if is_listed else "an activation code is not in the list of its user"
 
 
@@ -367,8 +373,8 @@ def _secret(state: State, key: bytes, secret: site.Secret) -> str | None:
 
 
 def _need(state: State, key: bytes, need: site.Need) -> str | None:
-    most = site.SERVICE_ROLES.get(key.decode(errors="replace"))
-    if most is None or not set(need.roles) <= most:
+    allowed_roles = site.SERVICE_ROLES.get(key.decode(errors="replace"))
+    if allowed_roles is None or not set(need.roles) <= allowed_roles:
         return "a service is unknown, or has a role that it may not have"
     return (
         "a secret is missing" if any(not state.packed(site.SECRETS, each.encode()) for each in need.secrets) else None

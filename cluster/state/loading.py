@@ -33,16 +33,16 @@ def fill_store(store: Store, records: Iterable[Record], foreign: frozenset[str])
     Raises NewerState or DamagedState.
     """
     columns: defaultdict[str, Columns] = defaultdict(lambda: ([], []))
-    others: list[Record] = []
+    foreign_records: list[Record] = []
     owners = _Owners()
-    for held in (USERS, TOKENS):
-        for piece in filter(None, store.pieces(held)):
-            owners.add(held.name, list(piece), _decoded(held.name, piece, piece.values()))
+    for table in (USERS, TOKENS):
+        for piece in filter(None, store.pieces(table)):
+            owners.add(table.name, list(piece), _decoded(table.name, piece, piece.values()))
     records = iter(records)
     while batch := list(islice(records, AT_ONCE)):
         for name, group in groupby(batch, itemgetter(0)):
             if name in foreign:
-                others += group
+                foreign_records += group
                 continue
             _, keys, values = zip(*group, strict=True)
             owners.add(name, keys, _decoded(name, keys, values))
@@ -61,7 +61,7 @@ def fill_store(store: Store, records: Iterable[Record], foreign: frozenset[str])
     if (setting := settings_out_of_range(store.single(SETTINGS))) is not None:
         raise DamagedState(SETTINGS.name, f"{setting} is out of range")
     owners.check(store)
-    return others
+    return foreign_records
 
 
 def _decoded(name: str, keys: Iterable[bytes], values: Iterable[bytes]) -> list[Any]:
@@ -102,12 +102,12 @@ class _Owners:
         """Check that users, tokens and serial numbers are consistent. Raises DamagedState."""
         if self._by_users != self._by_tokens:
             raise DamagedState(TOKENS.name, "users and tokens do not belong together")
-        numbered = 0
+        numbered_without_user = 0
         for piece in store.pieces(SERIAL_NUMBERS):
             for key, packed in piece.items():
                 token = store.read(TOKENS, SERIAL_NUMBERS.decode(packed).encode())
                 if token is None or serial_key(token.serial) != key:
                     raise DamagedState(SERIAL_NUMBERS.name, "a serial number belongs to no token")
-                numbered += not token.user_id
-        if numbered != self._without_user:
+                numbered_without_user += not token.user_id
+        if numbered_without_user != self._without_user:
             raise DamagedState(TOKENS.name, "a token has neither a user nor a serial number")

@@ -92,15 +92,17 @@ def _record_break_in(state: State, draft: Transaction, now_ms: int) -> None:
     draft.write(BREAK_IN, SINGLE, BreakIn(now_ms, has_new_kek=True, keys_ms=now_ms, needs_kit=True))
     site_secrets.note_exposed(state, draft)
 
-    def dated(token: Token) -> Token:
+    def with_plausible_date(token: Token) -> Token:
         return replace(token, created_ms=min(max(token.created_ms, 0), now_ms))
 
     for key in state.keys(TOKENS):
-        if (token := state.read(TOKENS, key)) and dated(token) != token:
-            draft.write(TOKENS, key, dated(token))
+        if (token := state.read(TOKENS, key)) and with_plausible_date(token) != token:
+            draft.write(TOKENS, key, with_plausible_date(token))
     for key in state.keys(DELETED_USERS):
         if deleted := draft.read(DELETED_USERS, key):
-            devices = tuple(replace(each, token=each.token and dated(each.token)) for each in deleted.devices)
+            devices = tuple(
+                replace(each, token=each.token and with_plausible_date(each.token)) for each in deleted.devices
+            )
             records = tuple(each for each in deleted.records if each[0] != RECOVERIES.name)
             draft.write(DELETED_USERS, key, replace(deleted, devices=devices, records=records))
     for key in state.keys(SECRETS):

@@ -154,15 +154,17 @@ def reincarnate(
     """
     assert successor.incarnation_counter > state.identity.incarnation_counter, "a restore begins a new incarnation"
     assert 0 <= options.counter_jump <= COUNTER_JUMP_MAX, "the jump is within its bounds"
-    work = _Work(state, successor, options, later or LaterTokenUse())
-    tables: dict[str, list[Record]] = {name: [] for name in work.tables}
-    for record in work.records():
+    converter = _Work(state, successor, options, later or LaterTokenUse())
+    tables: dict[str, list[Record]] = {name: [] for name in converter.tables}
+    for record in converter.records():
         tables[record[0]].append(record)
     changed = [name for name, records in tables.items() if name not in TABLES or _differs(state, name, records)]
-    at = state.position
-    running = digest.reincarnated(at.running_digest, successor.incarnation_counter, successor.incarnation_id)
+    position = state.position
+    running = digest.reincarnated(position.running_digest, successor.incarnation_counter, successor.incarnation_id)
     records = (record for name in changed for record in tables[name])
-    return state.copy(Position(at.index, at.term, work.now_ms, running), changed, records), work.closed
+    return state.copy(
+        Position(position.index, position.term, converter.now_ms, running), changed, records
+    ), converter.closed
 
 
 def _differs(state: State, name: str, records: list[Record]) -> bool:
@@ -372,8 +374,8 @@ class _Work:
         claimed = self._unproven.advance(key, token)
         reached = self._limit(key, claimed.counter, token.counter + UNPROVEN_CODES_MAX)
         counter = min(max(token.counter + self.closed.counter_jump, reached + self._unproven_jump), COUNTER_MAX + 1)
-        used = claimed if reached == claimed.counter else token
-        return replace(used, counter=counter, closed=used.closed + counter - used.counter)
+        base = claimed if reached == claimed.counter else token
+        return replace(base, counter=counter, closed=base.closed + counter - base.counter)
 
     def _limit(self, key: bytes, claimed: int, limit: int) -> int:
         if claimed > limit:
@@ -383,13 +385,13 @@ class _Work:
     def _time_based(self, key: bytes, token: Token) -> Token:
         """Move the token past every step that may have been used, by a clock with the known drift or without any."""
         drift = max(token.drift_steps, 0)
-        used = step_at(self.now_ms, token.period_s) + drift + self._around + _BETWEEN_STEPS
-        if self._earlier and (token.last_used_ms > self.now_ms or token.last_step > used):
+        last_possible_step = step_at(self.now_ms, token.period_s) + drift + self._around + _BETWEEN_STEPS
+        if self._earlier and (token.last_used_ms > self.now_ms or token.last_step > last_possible_step):
             self.closed.shut.append((token.user_id, key.decode()))
             return replace(token, status=TokenStatus.DISABLED, last_step=COUNTER_MAX, closed=0)
-        last_step, claimed = max(token.last_step, used), self._unproven.advance(key, token).last_step
+        last_step, claimed = max(token.last_step, last_possible_step), self._unproven.advance(key, token).last_step
         last_step = max(last_step, self._limit(key, claimed, last_step + UNPROVEN_STEPS_MAX))
-        if token.last_used_ms > self.now_ms and token.last_step > used:
+        if token.last_used_ms > self.now_ms and token.last_step > last_possible_step:
             self.closed.ahead.append(key.decode())
         elif token.status is not TokenStatus.DISABLED and last_step < COUNTER_MAX:
             from_ms = (last_step + 1 - min(token.drift_steps, 0)) * token.period_s * 1000
@@ -439,8 +441,8 @@ class _Work:
 
     def _pin(self, key: bytes, packed: bytes) -> Iterator[Record]:
         pin = PINS.decode(packed)
-        later = pin.changed_ms > self.now_ms
-        yield PINS.name, key, _encode(replace(pin, changed_ms=self.now_ms)) if later else packed
+        is_in_future = pin.changed_ms > self.now_ms
+        yield PINS.name, key, _encode(replace(pin, changed_ms=self.now_ms)) if is_in_future else packed
 
     def _request(self, key: bytes, packed: bytes) -> Iterator[Record]:
         yield REQUESTS, self._generation(key), packed
@@ -457,8 +459,12 @@ class _Work:
 
 def _replacement(key: bytes, packed: bytes) -> Iterator[Record]:
     """An unfinished replacement of the authority returns to its first step: the new node has an old certificate."""
-    found = REPLACEMENT.decode(packed)
-    yield REPLACEMENT.name, key, _encode(replace(found, step=Step.TRUST) if found.is_under_way else found)
+    replacement = REPLACEMENT.decode(packed)
+    yield (
+        REPLACEMENT.name,
+        key,
+        _encode(replace(replacement, step=Step.TRUST) if replacement.is_under_way else replacement),
+    )
 
 
 def _keep_record(table: str, key: bytes, packed: bytes) -> Iterator[Record]:

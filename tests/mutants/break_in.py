@@ -37,8 +37,8 @@ MUTANTS = tuple(
         ("other-ids", state._replace_request_key, "state.keys(USERS)", "()", *_USERS),
         ("other-ids-of-deleted", state._replace_request_key, " | kept", "", *_USERS),
         ("earlier-revisions", cleaning.clean_site, "(REVISIONS)", "(REVISIONS)[-1:]", _SITE, "recipient back"),
-        ("forged-date", state._record_break_in, "dated(token) != token", "False", "root_hides_nothing_from_the_list",
-         "it is off the list"),
+        ("forged-date", state._record_break_in, "with_plausible_date(token) != token", "False",
+         "root_hides_nothing_from_the_list", "it is off the list"),
         ("confirmed-already", clean_site_file, "= False", "= True", _SITE, "it would run"),
         ("runs-unconfirmed", drop_unconfirmed, "del parent[service]", "pass", _SITE, "it would run"),
     )

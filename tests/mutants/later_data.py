@@ -62,7 +62,7 @@ MUTANTS = (
     ),
     _row(
         "later_trusts_forged_codes",
-        (_ADVANCER._apply, "._replace(accepted=own.accepted)", ""),
+        (_ADVANCER._apply, "._replace(accepted=progress.accepted)", ""),
         f"{_RECOVERY}data_that_may_be_forged_skips_codes_and_the_cure_gives_them_back[False]",
     ),
     _row(

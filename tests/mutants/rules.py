@@ -94,7 +94,7 @@ _admitted, _required = requirements._of_admitted_user, requirements.requirement_
 RULES = (
     _row("codes_ignore_them", BINDS, _codes_ignore_rules, _DENIAL),
     Mutant("rules_simulated_ignored", BINDS, _codes_ignore_rules, Simulation(site=True), "against the rules"),
-    _row("any_code", BINDS, _never(authentication._decide_by_rule, "found.reason is Reason.ACCEPTED"), _LISTED),
+    _row("any_code", BINDS, _never(authentication._decide_by_rule, "finding.reason is Reason.ACCEPTED"), _LISTED),
     _row(
         "any_open_bypass", BINDS, _always(exemptions._exemption, "not enforcement.refusal(rule, Proof.BYPASS)"), _LISTED
     ),

@@ -36,7 +36,7 @@ MUTANTS = (
     Mutant(
         "one_client_fills_a_table",
         SHARED,
-        editing(shares.has_room, "is_within_share(own,", "is_within_share(0,"),
+        editing(shares.has_room, "is_within_share(client_count,", "is_within_share(0,"),
         Test("tests/state/test_portal_limits.py::test_a_portal_leaves_sessions_and_passkey_challenges_for_the_console"),
         "more than its share",
     ),

@@ -54,11 +54,11 @@ class BackupService(backup_pb2_grpc.BackupServicer):
         # From here on the state has every change that was acknowledged before this call.
         state = await self._gateway.fresh(context)
         try:
-            with self._source.make(state.snapshot(), recipients) as making:
-                backup = await self._made(making, context)
+            with self._source.make(state.snapshot(), recipients) as in_progress:
+                backup = await self._made(in_progress, context)
                 # Record it before sending the first byte: a client that disconnects at the end still has the backup.
                 await self._record(backup, request_id)
-                await self._send(making, backup, context)
+                await self._send(in_progress, backup, context)
             if not request.needs_confirmation:
                 with suppress(CallError):  # the client has its backup, even if the cluster can't count it now
                     await self._confirm(backup.index, backup.digest, f"sent-{backup.sha256[:16].hex()}")
@@ -106,8 +106,8 @@ class BackupService(backup_pb2_grpc.BackupServicer):
                 await self._propose(RecordTokenExport(export.recipient_ids), request_id)
                 while data := await export.next():
                     current_caller().authorize()
-                    for at in range(0, len(data), limits.BACKUP_PART_BYTES_MAX):
-                        part = data[at : at + limits.BACKUP_PART_BYTES_MAX]
+                    for start in range(0, len(data), limits.BACKUP_PART_BYTES_MAX):
+                        part = data[start : start + limits.BACKUP_PART_BYTES_MAX]
                         await self._write(context, backup_pb2.ExportTokensResponse(data=part))
                 end = backup_pb2.TokenExportEnd(tokens=export.tokens, left_out=export.left_out)
                 await self._write(context, backup_pb2.ExportTokensResponse(end=end))
@@ -118,18 +118,18 @@ class BackupService(backup_pb2_grpc.BackupServicer):
         except TimeoutError:
             raise CallError(ErrorKind.ANSWERS_NOT_READ) from None
 
-    async def _made(self, making: Making, context: Context) -> BackupView:
-        while (backup := await making.made(limits.BACKUP_PROGRESS_S)) is None:
+    async def _made(self, in_progress: Making, context: Context) -> BackupView:
+        while (backup := await in_progress.made(limits.BACKUP_PROGRESS_S)) is None:
             current_caller().authorize()
-            done, of = making.progress
+            done, of = in_progress.progress
             await self._write(context, Response(progress=backup_pb2.BackupProgress(done=done, of=of)))
         return backup
 
     async def _record(self, backup: BackupView, request_id: str) -> None:
-        made = msgspec.msgpack.encode(BackupMade(backup.index, backup.digest))
+        generated = msgspec.msgpack.encode(BackupMade(backup.index, backup.digest))
         ids = backup.recipient_ids
         command = AnnounceBackup(ids) if self._has_confirmations else RecordBackup(ids[: limits.BACKUP_RECIPIENTS_MAX])
-        await self._propose(command, request_id, made)
+        await self._propose(command, request_id, generated)
 
     async def _propose(self, command: Command, request_id: str, generated: bytes = b"") -> None:
         """Propose with the default deadline: the call's own deadline covers the transfer of the whole file."""
@@ -137,16 +137,16 @@ class BackupService(backup_pb2_grpc.BackupServicer):
         result = await self._gateway.answer(command, request_id, caller, limits.DEADLINE_S_DEFAULT, generated)
         check(result)
 
-    async def _send(self, making: Making, backup: BackupView, context: Context) -> None:
+    async def _send(self, in_progress: Making, backup: BackupView, context: Context) -> None:
         await self._write(context, Response(description=description_of(backup)))
         offset = 0
         while offset < backup.size_bytes:
             current_caller().authorize()
-            data = await making.read(offset, limits.BACKUP_READ_BYTES)
+            data = await in_progress.read(offset, limits.BACKUP_READ_BYTES)
             if not data:
                 raise BackupFailed
-            for at in range(0, len(data), limits.BACKUP_PART_BYTES_MAX):
-                await self._write(context, Response(data=data[at : at + limits.BACKUP_PART_BYTES_MAX]))
+            for start in range(0, len(data), limits.BACKUP_PART_BYTES_MAX):
+                await self._write(context, Response(data=data[start : start + limits.BACKUP_PART_BYTES_MAX]))
             offset += len(data)
         await self._write(context, Response(end=backup_pb2.BackupEnd(sha256=backup.sha256)))
 
@@ -160,8 +160,10 @@ class BackupService(backup_pb2_grpc.BackupServicer):
 def _recipients(request: backup_pb2.CreateBackupRequest | backup_pb2.ExportTokensRequest) -> tuple[str, ...]:
     if len(request.recipients) > limits.BACKUP_RECIPIENTS_MAX:
         raise invalid("recipients", f"must be at most {limits.BACKUP_RECIPIENTS_MAX}")
-    given = (fields.bounded("recipients", each, limits.RECIPIENT_BYTES_MAX) for each in request.recipients)
-    return tuple(dict.fromkeys(given))
+    recipients = (
+        fields.bounded("recipients", recipient, limits.RECIPIENT_BYTES_MAX) for recipient in request.recipients
+    )
+    return tuple(dict.fromkeys(recipients))
 
 
 def _no_recipient(error: NoRecipient) -> CallError:

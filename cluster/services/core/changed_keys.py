@@ -17,5 +17,5 @@ def changed_pieces(pieces: Frozen, former: Frozen) -> list[tuple[Piece, Piece]]:
 def changed_keys(piece: Piece, former: Piece) -> Iterable[bytes]:
     """The keys that were written or removed. A key that has only moved to another piece is among those of both."""
     changed = [key for key, record in piece.items() if former.get(key) is not record]
-    new = sum(key not in former for key in changed)
-    return changed if len(piece) - new == len(former) else [*changed, *(former.keys() - piece.keys())]
+    added_count = sum(key not in former for key in changed)
+    return changed if len(piece) - added_count == len(former) else [*changed, *(former.keys() - piece.keys())]

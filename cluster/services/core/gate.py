@@ -157,13 +157,13 @@ class Gate(aio.ServerInterceptor):
         if handler.response_streaming:
             stream = handler.stream_stream or handler.unary_stream
             assert stream is not None, "a streaming handler has a streaming behaviour"
-            make = (
+            make_handler = (
                 grpc.stream_stream_rpc_method_handler
                 if handler.request_streaming
                 else grpc.unary_stream_rpc_method_handler
             )
             guarded = self._guard_stream(method, stream, requests_stream=handler.request_streaming)
-            return make(guarded, deserializer, handler.response_serializer)
+            return make_handler(guarded, deserializer, handler.response_serializer)
         assert handler.unary_unary is not None, "no method of the contract streams only requests"
         behaviour: Callable[..., Any] = handler.unary_unary
         if method == SIGN_IN:
@@ -179,7 +179,7 @@ class Gate(aio.ServerInterceptor):
     def _queued(self, behaviour: Callable[..., Any]) -> Callable[..., Any]:
         """Wrap `behaviour` so that it runs only after the sign-in queue has admitted the call."""
 
-        async def answer(request: object, context: Context) -> object:
+        async def handle(request: object, context: Context) -> object:
             with self._sign_ins.place(current_caller().certificate, self._admission.places):
                 if not await self._admission.enter():
                     raise CallError(ErrorKind.TOO_MANY_CALLS, "sign-ins")
@@ -188,42 +188,42 @@ class Gate(aio.ServerInterceptor):
                 finally:
                     self._admission.leave()
 
-        return answer
+        return handle
 
     def _caught_up(self, behaviour: Callable[..., Any]) -> Callable[..., Any]:
         """Wrap `behaviour` so that a node that lags behind, or is cut off, does not answer a revoked API key."""
 
-        async def answer(request: object, context: Context) -> object:
+        async def handle(request: object, context: Context) -> object:
             caller = current_caller()
             if caller.is_api_key and self._api_keys is not None:
                 await self._api_keys.catch_up(context)
                 caller.authorize()
             return await behaviour(request, context)
 
-        return answer
+        return handle
 
     def _within_scope(self, behaviour: Callable[..., Any]) -> Callable[..., Any]:
         """Wrap `behaviour` so that its answer in a console session has only what that staff member may see."""
 
-        async def answer(request: object, context: Context) -> object:
+        async def handle(request: object, context: Context) -> object:
             response = await behaviour(request, context)
             caller = current_caller()
             if caller.session and self._sessions is not None:
                 await self._sessions.limit(caller.identity, response)
             return response
 
-        return answer
+        return handle
 
     def _guard_unary(self, method: str, behaviour: Callable[..., Any]) -> Callable[..., Any]:
-        async def answer(request: object, context: Context) -> object:
+        async def handle(request: object, context: Context) -> object:
             started = self._monotonic()
             status = grpc.StatusCode.CANCELLED
             context.set_trailing_metadata(self._metadata)
             try:
                 with self._admitted(method, request, context):
-                    answer = await behaviour(request, context)
+                    response = await behaviour(request, context)
                     status = grpc.StatusCode.OK
-                    return answer
+                    return response
             except aio.AbortError:
                 raise
             except Exception as error:  # noqa: BLE001
@@ -233,21 +233,21 @@ class Gate(aio.ServerInterceptor):
             finally:
                 self._on_call(method, status.name, self._monotonic() - started)
 
-        return without_cycle(answer)
+        return without_cycle(handle)
 
     def _guard_stream(self, method: str, behaviour: Callable[..., Any], *, requests_stream: bool) -> Callable[..., Any]:
-        async def answer(request: Any, context: Context) -> None:
+        async def handle(request: Any, context: Context) -> None:
             status = grpc.StatusCode.CANCELLED
             context.set_trailing_metadata(self._metadata)  # an error has no initial metadata
             try:
                 with self._admitted(method, request, context):
                     await context.send_initial_metadata(self._metadata)
-                    answers = behaviour(_decoded(request) if requests_stream else request, context)
-                    if isinstance(answers, AsyncIterator):
-                        async for answer in answers:
-                            await context.write(answer)
+                    responses = behaviour(_decoded(request) if requests_stream else request, context)
+                    if isinstance(responses, AsyncIterator):
+                        async for response in responses:
+                            await context.write(response)
                     else:
-                        await answers  # a behaviour that writes to the context
+                        await responses  # a behaviour that writes to the context
                 status = grpc.StatusCode.OK
             except aio.AbortError:
                 raise
@@ -257,7 +257,7 @@ class Gate(aio.ServerInterceptor):
             finally:
                 self._on_call(method, status.name, None)
 
-        return without_cycle(answer)
+        return without_cycle(handle)
 
     @contextmanager
     def _admitted(self, method: str, request: object, context: Context) -> Iterator[None]:
@@ -297,38 +297,40 @@ class Gate(aio.ServerInterceptor):
         secret = metadata.get(SESSION_KEY)
         if not isinstance(secret, bytes) or (Role.CONSOLE in ALLOWED.get(method, ()) and method not in FOR_STAFF):
             return as_client
-        entered = self._sessions.enter(secret)
+        staff_session = self._sessions.enter(secret)
         if UNATTENDED_KEY not in metadata:
-            self._sessions.note_use(entered, identity.client)
-        return entered.identity, partial(self._authorize_staff, method, identity, secret), entered.key
+            self._sessions.note_use(staff_session, identity.client)
+        return staff_session.identity, partial(self._authorize_staff, method, identity, secret), staff_session.key
 
     def _authorize_key(self, method: str, identity: CertificateIdentity, metadata: Mapping[str, object]) -> str:
         """Authorize a call by its API key alone, and return the key's identity. The certificate's roles don't count."""
         if self._api_keys is None or Role.API not in self._roles_of(identity.uri):
             raise CallError(ErrorKind.API_ROLE_NEEDED) if self._is_current() else CallError(ErrorKind.NOT_FILLED)
         try:
-            entered = self._api_keys.identity_of(str(metadata[KEY_METADATA]), str(metadata.get(ADDRESS_METADATA, "")))
+            key_identity = self._api_keys.identity_of(
+                str(metadata[KEY_METADATA]), str(metadata.get(ADDRESS_METADATA, ""))
+            )
         except CallError:
             if self._is_current():
                 raise
             raise CallError(ErrorKind.NOT_FILLED) from None
         if method not in FOR_KEYS:
             raise CallError(ErrorKind.NOT_WITH_KEY)
-        if not is_allowed(method, roles := self._roles_of(entered)):
-            raise not_allowed(entered, roles, method)
-        return entered
+        if not is_allowed(method, roles := self._roles_of(key_identity)):
+            raise not_allowed(key_identity, roles, method)
+        return key_identity
 
     def _authorize_staff(self, method: str, identity: CertificateIdentity, secret: bytes) -> None:
         assert self._sessions is not None, "it let the person in"
         if Role.CONSOLE not in self._roles_of(identity.uri):
             raise CallError(ErrorKind.CERTIFICATE_REVOKED, f"{identity.kind}/{identity.name}")
-        entered = self._sessions.enter(secret)
-        roles = self._roles_of(entered.identity)
+        staff_session = self._sessions.enter(secret)
+        roles = self._roles_of(staff_session.identity)
         if method not in FOR_STAFF:
             raise CallError(ErrorKind.CERTIFICATE_NEEDED)
         if not is_allowed(method, roles):
-            raise not_allowed(entered.identity, roles, method)
-        if method in WITH_PASSKEY and not entered.has_recent_passkey:
+            raise not_allowed(staff_session.identity, roles, method)
+        if method in WITH_PASSKEY and not staff_session.has_recent_passkey:
             raise CallError(ErrorKind.PASSKEY_NEEDED)
 
     def _authorize(self, method: str, identity: CertificateIdentity) -> None:
@@ -346,15 +348,15 @@ class Gate(aio.ServerInterceptor):
 
     async def _end(self, method: str, request: object, context: Context, error: Exception) -> NoReturn:
         request_id = _request_id(request)
-        raised = error.__traceback__
+        error_traceback = error.__traceback__
         error.__traceback__ = None  # see without_cycle
         if isinstance(error, CallError):
             if error.code in _LOGGED:
                 self._log.info("call_refused", method=method, reason=error.reason, request_id=request_id)
-            del raised
+            del error_traceback
             await abort(context, error)
         # Only the error's type and place are logged. Its text may hold a passcode.
-        frames = traceback.extract_tb(raised)[-FRAMES_LOGGED_MAX:]
+        frames = traceback.extract_tb(error_traceback)[-FRAMES_LOGGED_MAX:]
         where = [f"{frame.filename.rsplit('/', 1)[-1]}:{frame.lineno} {frame.name}" for frame in frames]
         error_type = type(error).__qualname__
         self._log.error("call_failed", method=method, error=error_type, where=where, request_id=request_id)

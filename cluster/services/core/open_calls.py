@@ -41,17 +41,19 @@ class OpenCalls(aio.ServerInterceptor):
     def _count(self, handler: Handler) -> Handler:
         behaviour: Any = handler.unary_unary or handler.unary_stream or handler.stream_stream
 
-        async def answer(request: Any, context: Context) -> object:
+        async def handle(request: Any, context: Context) -> object:
             if (refusal := self._enter(context)) is not None:
                 await abort(context, refusal)
             if not handler.request_streaming:
                 request = await context.read()
             return await behaviour(MALFORMED if request is aio.EOF else request, context)
 
-        make: Any = grpc.stream_unary_rpc_method_handler
+        make_handler: Any = grpc.stream_unary_rpc_method_handler
         if handler.response_streaming:
-            make = grpc.stream_stream_rpc_method_handler
-        counted: Handler = make(without_cycle(answer), handler.request_deserializer, handler.response_serializer)
+            make_handler = grpc.stream_stream_rpc_method_handler
+        counted: Handler = make_handler(
+            without_cycle(handle), handler.request_deserializer, handler.response_serializer
+        )
         return counted
 
     def _enter(self, context: Context) -> CallError | None:

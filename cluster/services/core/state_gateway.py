@@ -131,7 +131,7 @@ class StateGateway:
         If this method raises, it does not call `answer`.
         """
 
-        def answered(outcome: Result | Unavailable) -> None:
+        def on_outcome(outcome: Result | Unavailable) -> None:
             if isinstance(outcome, Unavailable):
                 answer(no_answer(outcome))
             else:
@@ -139,7 +139,7 @@ class StateGateway:
 
         packed = self._packed(command, request_id, client, b"", access)
         try:
-            self._replicated.submit(packed, timeout_s, answered, client)
+            self._replicated.submit(packed, timeout_s, on_outcome, client)
         except QueueFull:
             raise CallError(ErrorKind.QUEUE_FULL, "requests") from None
         except Unavailable as error:

@@ -13,16 +13,16 @@ def refuse_newer(state: State, needed: int) -> None:
 
 def _newer(state: State, needed: int) -> CallError:
     reports = member_reads.member_reports(state)
-    old = []
+    old_members = []
     for member_id, member in member_reads.members(state).items():
         report = reports.get(member_id)
         if not member.leaving and (report is None or report.command_version < needed):
-            known = (
+            version = (
                 f"release {report.release}, commands up to {report.command_version}" if report else "version unknown"
             )
-            old.append(f"{member.name} ({known})")
-    if old:
-        what = f"this needs command version {needed}, and {', '.join(old)} cannot apply it"
+            old_members.append(f"{member.name} ({version})")
+    if old_members:
+        what = f"this needs command version {needed}, and {', '.join(old_members)} cannot apply it"
         advice = "upgrade that node, then try again"
     elif state.settings.version_rise_held:
         what = f"this needs command version {needed}, and the cluster is held at {state.identity.command_version}"

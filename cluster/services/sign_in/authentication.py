@@ -80,18 +80,18 @@ class AuthenticationService(IdentityAuthentication, FirstFactorCalls):
             raise invalid("passkey", "must not be combined with a passcode or a token_id")
         user_id = fields.user_id(request.user_id)
         application, address = client_info(request.client)
-        answer = await self._passkeys.check(request.passkey, origin, Role.FRONTEND)
-        command = VerifyPasskey(user_id, answer.token_id, answer.challenge, application, address)
-        return await self._gateway.change(command, request.request_id, context, answer.facts, origin.access)
+        assertion = await self._passkeys.check(request.passkey, origin, Role.FRONTEND)
+        command = VerifyPasskey(user_id, assertion.token_id, assertion.challenge, application, address)
+        return await self._gateway.change(command, request.request_id, context, assertion.facts, origin.access)
 
     async def IdentifyByPasskey(
         self, request: messages.IdentifyByPasskeyRequest, context: Context
     ) -> IdentifyByPasskeyResponse:
         origin = origin_of(request.request_id, context, access_of(request.client))
-        answer = await self._passkeys.check(request.passkey, origin, Role.FRONTEND)
-        command = IdentifyByPasskey(answer.token_id, answer.challenge, *client_info(request.client))
-        result = await self._gateway.change(command, request.request_id, context, answer.facts, origin.access)
-        return identified(self._gateway.state, result, answer.token_id)
+        assertion = await self._passkeys.check(request.passkey, origin, Role.FRONTEND)
+        command = IdentifyByPasskey(assertion.token_id, assertion.challenge, *client_info(request.client))
+        result = await self._gateway.change(command, request.request_id, context, assertion.facts, origin.access)
+        return identified(self._gateway.state, result, assertion.token_id)
 
     async def IdentifyByCode(
         self, request: messages.IdentifyByCodeRequest, context: Context
@@ -133,13 +133,13 @@ class AuthenticationService(IdentityAuthentication, FirstFactorCalls):
         await self._gateway.fresh(context)  # so that this node knows the log time and the latest used codes
         origin = origin_of(request.request_id, context, access_of(request.client))
         result, typed = await self._sign_ins.verify_ms_chap(command, exchange, origin)
-        answer = messages.VerifyMsChapResponse(
+        response = messages.VerifyMsChapResponse(
             decision=self._respond_to(current_caller().identity)(result, command.user_id)
         )
         if result.decision is Decision.ACCEPT:
-            answer.authenticator_response = ms_chap.authenticator_response(typed, exchange)
-            answer.master_key = ms_chap.master_key(typed, exchange)
-        return answer
+            response.authenticator_response = ms_chap.authenticator_response(typed, exchange)
+            response.master_key = ms_chap.master_key(typed, exchange)
+        return response
 
     async def ChangePin(self, request: messages.ChangePinRequest, context: Context) -> messages.ChangePinResponse:
         confine(self._gateway.state, current_caller().identity, request)
@@ -147,8 +147,8 @@ class AuthenticationService(IdentityAuthentication, FirstFactorCalls):
         result = await self._sign_ins.change_pin(
             change, origin_of(request.request_id, context, access_of(request.client))
         )
-        answer = self._respond_to(current_caller().identity)(result, change.user_id)
-        return messages.ChangePinResponse(decision=answer.decision, reason=answer.reason, advice=answer.advice)
+        response = self._respond_to(current_caller().identity)(result, change.user_id)
+        return messages.ChangePinResponse(decision=response.decision, reason=response.reason, advice=response.advice)
 
     async def BeginPasskey(
         self, request: messages.BeginPasskeyRequest, _context: Context
@@ -239,10 +239,10 @@ class AuthenticationService(IdentityAuthentication, FirstFactorCalls):
     def _respond_to(self, identity: str) -> Callable[[Result, str], messages.VerifyResponse]:
         """Return a function that builds this client's response from a result and the user name in the request."""
         state = self._gateway.state
-        reasons = may_know_reasons(state.roles_of(identity))
+        shows_reasons = may_know_reasons(state.roles_of(identity))
 
         def respond(result: Result, user_id: str) -> messages.VerifyResponse:
-            response = verify_response(result, reasons=reasons)
+            response = verify_response(result, reasons=shows_reasons)
             if result.decision is Decision.ACCEPT:
                 response.method = messages.Proof.ValueType(proof_of(state, result.token_id))
                 if has_details(state):

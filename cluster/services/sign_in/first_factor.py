@@ -80,8 +80,12 @@ class FirstFactorCalls(authentication_pb2_grpc.AuthenticationServicer):
     ) -> messages.FinishPasswordChangeResponse:
         if request.outcome not in [int(each) for each in PasswordChange if each.is_outcome]:
             raise invalid("outcome", "must be one of the outcomes of PasswordChange")
-        begun = fields.visible_ascii("begin_request_id", request.begin_request_id, limits.REQUEST_ID_CHARACTERS_MAX)
-        command = FinishPasswordChange(fields.user_id(request.user_id), begun, PasswordChange(request.outcome))
+        begin_request_id = fields.visible_ascii(
+            "begin_request_id", request.begin_request_id, limits.REQUEST_ID_CHARACTERS_MAX
+        )
+        command = FinishPasswordChange(
+            fields.user_id(request.user_id), begin_request_id, PasswordChange(request.outcome)
+        )
         await self._gateway.change(command, request.request_id, context)
         return messages.FinishPasswordChangeResponse()
 
@@ -126,9 +130,9 @@ def _is_known(state: State, typed: str) -> bool:
 
 
 def identified(state: State, result: Result, token_id: str) -> messages.IdentifyByPasskeyResponse:
-    if (found := IdentifyByPasskey.ANSWER.of(result)) is None:
+    if (identification := IdentifyByPasskey.ANSWER.of(result)) is None:
         return messages.IdentifyByPasskeyResponse()
-    proved_ms, (worth, user_id) = found
+    proved_ms, (worth, user_id) = identification
     return messages.IdentifyByPasskeyResponse(
         user_id=user_id,
         directory_id=bound_account(state, user_id),

@@ -72,9 +72,9 @@ class HashPool:
         loop = asyncio.get_running_loop()
         async with self._background:
             began = loop.time()
-            done = await self.run(work, 1)
+            result = await self.run(work, 1)
             await asyncio.sleep(PAUSE * (loop.time() - began))
-            return done
+            return result
 
     def _done(self, client: str, hashes: int) -> None:
         self.waiting -= hashes
@@ -114,13 +114,15 @@ class Checked(NamedTuple):
 
 def check_splits(splits: Sequence[Split], pin: PinHash | None) -> Checked:
     """Check the PIN of each split. Computes a hash for each split that starts with a possible PIN, and at least one."""
-    kept = pin or _NO_PIN
+    stored = pin or _NO_PIN
     hashed = [
-        (pins.hash_pin(split.pin, kept.salt, kept.cost), split.code) for split in splits if pins.has_shape(split.pin)
+        (pins.hash_pin(split.pin, stored.salt, stored.cost), split.code)
+        for split in splits
+        if pins.has_shape(split.pin)
     ]
-    found = iter([compare_digest(own, kept.hash) and pin is not None for own, _ in hashed])
+    found = iter([compare_digest(own, stored.hash) and pin is not None for own, _ in hashed])
     right = tuple(pins.has_shape(split.pin) and next(found) for split in splits)
-    own, code = hashed[0] if hashed else (pins.hash_pin(splits[0].pin + splits[0].code, kept.salt, kept.cost), "")
+    own, code = hashed[0] if hashed else (pins.hash_pin(splits[0].pin + splits[0].code, stored.salt, stored.cost), "")
     return Checked(right, whole_of(own, code) if pin else b"")
 
 
@@ -136,8 +138,8 @@ def hashes_of(splits: Sequence[Split]) -> int:
 
 def check(typed: str, pin: PinHash | None) -> bool:
     """Whether the typed text is the PIN. Without a PIN it is False after the same work."""
-    kept = pin or _NO_PIN
-    return pins.is_pin(typed, kept.salt, kept.cost, kept.hash) and pin is not None
+    stored = pin or _NO_PIN
+    return pins.is_pin(typed, stored.salt, stored.cost, stored.hash) and pin is not None
 
 
 def new_hash(typed: str, salt: bytes) -> PinHash:

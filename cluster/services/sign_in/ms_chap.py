@@ -28,8 +28,8 @@ def candidates(state: State, user_id: str) -> list[str]:
     user = state.read(USERS, user_id.encode())
     rules = Rules.from_settings(state.settings)
     tokens = [state.read(TOKENS, each.encode()) for each in (user.token_ids if user else ())]
-    found = [each for each in tokens if each is not None and each.type.has_codes and each.status in _SEARCHED]
-    return [code for token in found or [NO_TOKEN] for code in codes_around(token, state.position.stamp_ms, rules)]
+    searched = [each for each in tokens if each is not None and each.type.has_codes and each.status in _SEARCHED]
+    return [code for token in searched or [NO_TOKEN] for code in codes_around(token, state.position.stamp_ms, rules)]
 
 
 def typed_text(codes: Sequence[str], exchange: Exchange) -> str:

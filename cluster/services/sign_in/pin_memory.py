@@ -35,13 +35,13 @@ class PinMemory:
 
         After a wrong PIN, `whole` is provisional: only this process can compute it.
         """
-        verified, digest = self._digests.get(user_id, (b"", b""))
-        if pin is None or verified != pin.hash:
+        verified_hash, digest = self._digests.get(user_id, (b"", b""))
+        if pin is None or verified_hash != pin.hash:
             return None
-        typed = [self._digest(user_id, split.pin) for split in pin_splits]
-        right = tuple(compare_digest(each, digest) for each in typed)
+        typed_digests = [self._digest(user_id, split.pin) for split in pin_splits]
+        right = tuple(compare_digest(each, digest) for each in typed_digests)
         first = next((place for place, split in enumerate(pin_splits) if pins.has_shape(split.pin)), 0)
-        return Checked(right, whole_of(pin.hash if right[first] else typed[first], pin_splits[first].code))
+        return Checked(right, whole_of(pin.hash if right[first] else typed_digests[first], pin_splits[first].code))
 
     def keep(self, user_id: str, typed: str, pin: PinHash) -> None:
         self._digests.pop(user_id, None)

@@ -21,14 +21,14 @@ def confine(
     """Rewrite the request if the client is a program. Returns whether it is one that has checked no password."""
     if Role.PROGRAM not in state.roles_of(client):
         return False
-    said = request.client
+    claimed = request.client
     has_password = not (isinstance(request, VerifyRequest) and request.without_password)
-    access = programs.access_of(state, client, AccessContext("", said.user_address, has_password))
+    access = programs.access_of(state, client, AccessContext("", claimed.user_address, has_password))
     if access is None:
         raise CallError(ErrorKind.NOT_THIS_APPLICATION)
     confined = ClientInfo(
         application=access.key,
-        address=said.user_address or said.address,
+        address=claimed.user_address or claimed.address,
         application_key=access.key,
         user_address=access.user_address,
         password_checked=access.password,

@@ -18,13 +18,13 @@ def command_of(reads: Reads, refusals: Sequence[RefusedSignIn]) -> RecordRefusal
     """Raises CallError (INVALID_ARGUMENT) only if there are too many, since a stranger may have chosen any field."""
     if len(refusals) > REPORTED_REFUSALS_MAX:
         raise invalid("refusals", f"must have at most {REPORTED_REFUSALS_MAX} entries")
-    counted = Counter[tuple[str, str, str, str]]()
-    for each in refusals:
-        cause = each.cause if CAUSE.fullmatch(each.cause) else ""
-        application = _shown(each.application, limits.APPLICATION_BYTES_MAX)
-        address = _shown(each.address, limits.ADDRESS_BYTES_MAX)
-        counted[_user_of(reads, each), cause, application, address] += each.count or 1
-    return RecordRefusals(tuple(ReportedRefusal(*key, min(times, REPEATS_MAX)) for key, times in counted.items()))
+    counts = Counter[tuple[str, str, str, str]]()
+    for refusal in refusals:
+        cause = refusal.cause if CAUSE.fullmatch(refusal.cause) else ""
+        application = _shown(refusal.application, limits.APPLICATION_BYTES_MAX)
+        address = _shown(refusal.address, limits.ADDRESS_BYTES_MAX)
+        counts[_user_of(reads, refusal), cause, application, address] += refusal.count or 1
+    return RecordRefusals(tuple(ReportedRefusal(*key, min(times, REPEATS_MAX)) for key, times in counts.items()))
 
 
 def _user_of(reads: Reads, refusal: RefusedSignIn) -> str:

@@ -170,13 +170,13 @@ class SignIns:
                 else pin_state.code_lengths(self._gateway.state, command.user_id, command.token_id)
             )
             pin_splits = splits(normalise(command.passcode), lengths)
-            if (known := self._check_from_memory(command, pin_splits, current)) is not None:
-                result = await self._decide(command, pin_splits, known, current, origin)
+            if (cached := self._check_from_memory(command, pin_splits, current)) is not None:
+                result = await self._decide(command, pin_splits, cached, current, origin)
                 if result.decision is not Decision.ACCEPT:
                     self._memory.forget(command.user_id)
                     whole = (await self._check_splits(pin_splits, current, origin)).whole
                     with suppress(CallError):
-                        rehash = RehashFailure(command.user_id, command.token_id, known.whole, whole)
+                        rehash = RehashFailure(command.user_id, command.token_id, cached.whole, whole)
                         await self._answer(rehash, self._with_new_id(origin))
                 return result
             checked = await self._check_splits(pin_splits, current, origin)
@@ -193,10 +193,10 @@ class SignIns:
 
     async def _rehash(self, user_id: str, typed: str, salt: bytes, origin: Origin) -> None:
         """Replace an imported hash with a cheaper one. If that fails, the next sign-in tries again."""
-        own = self._with_new_id(origin)
+        rehash_origin = self._with_new_id(origin)
         with suppress(CallError):
-            made = await self._hash(lambda: hashing.new_hash(typed, salt), 1, own)
-            await self._answer(RehashPin(user_id), own, PinGenerated(salt, made))
+            new_hash = await self._hash(lambda: hashing.new_hash(typed, salt), 1, rehash_origin)
+            await self._answer(RehashPin(user_id), rehash_origin, PinGenerated(salt, new_hash))
 
     def _with_new_id(self, origin: Origin) -> Origin:
         return Origin(f"rehash.{self._random_bytes(pins.SALT_BYTES).hex()}", origin.client, origin.deadline)
@@ -217,13 +217,15 @@ class SignIns:
     async def _decide(
         self, command: Verify, pin_splits: Sequence[Split], checked: Checked, current: PinHash | None, origin: Origin
     ) -> Result:
-        kind = _WITH_PIN[type(command)]
-        split = loggable_splits(pin_splits, findings_of(self._gateway.state, pin_splits, checked))
-        made = kind(command.user_id, split, command.token_id, command.application, command.address)
+        command_type = _WITH_PIN[type(command)]
+        logged_splits = loggable_splits(pin_splits, findings_of(self._gateway.state, pin_splits, checked))
+        pin_command = command_type(
+            command.user_id, logged_splits, command.token_id, command.application, command.address
+        )
         state = self._gateway.state
         generated = PinGenerated(version(current))
         generated = add_passcode_facts(state, generated, checked.whole, command.user_id, pin_splits[0].code)
-        return await self._answer(made, origin, generated)
+        return await self._answer(pin_command, origin, generated)
 
     async def verify_code(self, command: OpenForPin, origin: Origin) -> Result:
         """Verify a code without a PIN, although PINs are required, for a user who has no PIN yet."""
@@ -272,7 +274,7 @@ class SignIns:
 
             split = Split(change.old_pin, change.code, LETTERED)
             # Always compute all of these hashes, so that the duration does not reveal whether the old PIN was right.
-            checked, recent, made = await asyncio.gather(
+            checked, recent, new_hash = await asyncio.gather(
                 self._check_splits([split], current, origin),
                 self._is_among(change.new_pin, before, history, origin),
                 self._hash(lambda: hashing.new_hash(change.new_pin, salt), 1, origin),
@@ -282,7 +284,7 @@ class SignIns:
             pin_splits = loggable_code(change.code, lengths, findings_of(state, [split], checked)[0])
             command = ChangePin(change.user_id, pin_splits, "", change.application, change.address)
             generated = add_passcode_facts(
-                state, PinGenerated(version(current), made, recent), checked.whole, change.user_id, change.code
+                state, PinGenerated(version(current), new_hash, recent), checked.whole, change.user_id, change.code
             )
             return await self._answer(command, origin, generated)
 
@@ -294,36 +296,36 @@ class SignIns:
 
         async def decide(pin: Pin | None, current: PinHash | None) -> Result:
             before = used_before(pin)
-            number = min(len(before), self._gateway.state.settings.pin_history)
+            history = min(len(before), self._gateway.state.settings.pin_history)
 
-            recent, made = await asyncio.gather(
-                self._is_among(new_pin, before, number, origin),
+            recent, new_hash = await asyncio.gather(
+                self._is_among(new_pin, before, history, origin),
                 self._hash(lambda: hashing.new_hash(new_pin, salt), 1, origin),
             )
-            generated = PinGenerated(version(current), made, recent)
+            generated = PinGenerated(version(current), new_hash, recent)
             return await self._answer(SetPin(user_id, must_change), origin, generated)
 
         return await repeat_while_stale(self._gateway, user_id, decide)
 
     async def set_own_pin(self, session: bytes, user_id: str, old: str, new: str, origin: Origin) -> PinOutcome:
         """Set the PIN of a user who is signed in to the portal, and knows the old one if there is one."""
-        broken = pins.fault(normalise(new), self._gateway.state.settings.pin_rules, self._phone_numbers(user_id))
-        if broken is not None:
-            return _FAULTS[broken]
+        fault = pins.fault(normalise(new), self._gateway.state.settings.pin_rules, self._phone_numbers(user_id))
+        if fault is not None:
+            return _FAULTS[fault]
         salt = self._random_bytes(pins.SALT_BYTES)
 
         async def decide(pin: Pin | None, current: PinHash | None) -> Result:
             before = used_before(pin)
-            number = min(len(before), self._gateway.state.settings.pin_history)
+            history = min(len(before), self._gateway.state.settings.pin_history)
 
             split = Split(normalise(old), "", LETTERED)
-            checked, recent, made = await asyncio.gather(
+            checked, recent, new_hash = await asyncio.gather(
                 self._check_splits([split], current, origin),
-                self._is_among(normalise(new), before, number, origin),
+                self._is_among(normalise(new), before, history, origin),
                 self._hash(lambda: hashing.new_hash(normalise(new), salt), 1, origin),
             )
             (finding,) = findings_of(self._gateway.state, [split], checked)
-            facts = OwnPinFacts(version(current), finding, recent, made)
+            facts = OwnPinFacts(version(current), finding, recent, new_hash)
             return await self._answer(SetOwnPin(session), origin, _encode(facts))
 
         try:
@@ -354,9 +356,9 @@ class SignIns:
         return pins.fault(new_pin, rules, self._phone_numbers(user_id)) is pins.Fault.PHONE
 
     def _check_rules(self, field: str, new_pin: str, phone_numbers: Sequence[str] = ()) -> None:
-        broken = pins.fault(new_pin, self._gateway.state.settings.pin_rules, phone_numbers)
-        if broken is not None:
-            raise invalid(field, broken.value)
+        fault = pins.fault(new_pin, self._gateway.state.settings.pin_rules, phone_numbers)
+        if fault is not None:
+            raise invalid(field, fault.value)
 
     async def _is_among(self, typed: str, before: Sequence[PinHash], number: int, origin: Origin) -> bool:
         """Return whether the typed text is one of the first `number` PINs. Always computes `number` hashes.

@@ -49,8 +49,12 @@ class VerifyStreams(Streams):
         self._places_of: WeakValueDictionary[str, asyncio.Semaphore] = WeakValueDictionary()  # by identity
 
     async def serve(self, batches: AsyncIterator[messages.VerifyBatch], context: Context) -> None:
-        own = self._places_of.setdefault(current_caller().identity, asyncio.Semaphore(self.limits.in_flight_identity))
-        await self.run(_VerifyStream(self._begin, self._respond_to, own, self._places, self.limits), batches, context)
+        client_places = self._places_of.setdefault(
+            current_caller().identity, asyncio.Semaphore(self.limits.in_flight_identity)
+        )
+        await self.run(
+            _VerifyStream(self._begin, self._respond_to, client_places, self._places, self.limits), batches, context
+        )
 
 
 class _VerifyStream(Stream[messages.VerifyBatch, Answer]):

@@ -45,8 +45,8 @@ class CodeAdministration(administration_pb2_grpc.AdministrationServicer):
         return messages.SetPinResponse()
 
     async def ImportPin(self, request: messages.ImportPinRequest, context: Context) -> messages.ImportPinResponse:
-        given = request.hash
-        hashed = PinHash(given.salt, given.hash, given.memory_kib, given.passes, given.lanes)
+        imported = request.hash
+        hashed = PinHash(imported.salt, imported.hash, imported.memory_kib, imported.passes, imported.lanes)
         if not pins.is_importable(hashed.salt, hashed.hash, hashed.cost):
             raise invalid("hash", "must have the lengths that the contract names, and at most its cost")
         await self._gateway.change(ImportPin(fields.user_id(request.user_id), hashed), request.request_id, context)
@@ -64,11 +64,11 @@ class CodeAdministration(administration_pb2_grpc.AdministrationServicer):
             self._random_bytes(recovery.SALT_BYTES),
         )
         await self._gateway.change(IssueRecoveryCodes(user_id), request.request_id, context, generated)
-        kept = self._gateway.state.read(RECOVERY_CODES, user_id.encode())
-        if kept is None:
+        stored = self._gateway.state.read(RECOVERY_CODES, user_id.encode())
+        if stored is None:
             raise CallError(ErrorKind.CODES_REPLACED)
         codes = issued(
-            self._gateway.state, request.request_id, user_id, recovery.RECOVERY_CODES, kept.salt, kept.fingerprints
+            self._gateway.state, request.request_id, user_id, recovery.RECOVERY_CODES, stored.salt, stored.fingerprints
         )
         return messages.IssueRecoveryCodesResponse(codes=codes)
 
@@ -93,12 +93,12 @@ class CodeAdministration(administration_pb2_grpc.AdministrationServicer):
             self._gateway.state, request.request_id, user_id, 1, self._random_bytes(recovery.SALT_BYTES)
         )
         await self._gateway.change(command, request.request_id, context, generated)
-        kept = self._gateway.state.read(BYPASSES, user_id.encode())
-        if kept is None:
+        bypass = self._gateway.state.read(BYPASSES, user_id.encode())
+        if bypass is None:
             raise CallError(ErrorKind.CODES_REPLACED)
-        (passcode,) = issued(self._gateway.state, request.request_id, user_id, 1, kept.salt, (kept.fingerprint,))
+        (passcode,) = issued(self._gateway.state, request.request_id, user_id, 1, bypass.salt, (bypass.fingerprint,))
         return messages.IssueBypassResponse(
-            passcode=passcode, expires_ms=kept.expires_ms, refused_at=refusing_bypass(self._gateway.state, user_id)
+            passcode=passcode, expires_ms=bypass.expires_ms, refused_at=refusing_bypass(self._gateway.state, user_id)
         )
 
     async def SendEnrolment(
@@ -112,10 +112,10 @@ class CodeAdministration(administration_pb2_grpc.AdministrationServicer):
     ) -> messages.IssueActivationResponse:
         user_id = fields.user_id(request.user_id)
         state = self._gateway.state
-        drawn = activations.generated(state, request.request_id, user_id)
-        await self._gateway.change(IssueActivation(user_id), request.request_id, context, drawn)
-        issued_now = activations.activation_message(self._gateway.state, request.request_id, user_id)
-        return messages.IssueActivationResponse(activation=issued_now)
+        generated = activations.generated(state, request.request_id, user_id)
+        await self._gateway.change(IssueActivation(user_id), request.request_id, context, generated)
+        activation = activations.activation_message(self._gateway.state, request.request_id, user_id)
+        return messages.IssueActivationResponse(activation=activation)
 
 
 def fingerprints(state: State, request_id: str, user_id: str, count: int, salt: bytes) -> bytes:

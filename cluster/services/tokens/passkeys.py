@@ -130,11 +130,15 @@ class Passkeys:
         if not place.password or state.packed(PLUGIN_ORIGINS, place.key.encode()) is None:
             return ""
         rule = enforcement.verdict_at(state, state.access_rules, place, user_id, state.position.stamp_ms).rule
-        own = [each for each in working_factors.passkeys(state, user_id.encode()) if enforcement.counts_for(rule, each)]
-        if not own or enforcement.refusal(rule, Proof.PASSKEY):
+        passkeys = [
+            passkey
+            for passkey in working_factors.passkeys(state, user_id.encode())
+            if enforcement.counts_for(rule, passkey)
+        ]
+        if not passkeys or enforcement.refusal(rule, Proof.PASSKEY):
             return ""
         options, _ = self._server().authenticate_begin(
-            credentials=[AttestedCredentialData(each.secret) for each in own],
+            credentials=[AttestedCredentialData(each.secret) for each in passkeys],
             challenge=self._challenge(_at_plugin(place.key, user_id)),
             user_verification=UserVerificationRequirement.REQUIRED,
         )
@@ -172,10 +176,12 @@ class Passkeys:
         user = state.read(USERS, user_id.encode())
         assert user is not None, "a session belongs to a user"
         tokens = (state.read(TOKENS, each.encode()) for each in user.token_ids)
-        own = [AttestedCredentialData(each.secret) for each in tokens if each and each.type is TokenType.PASSKEY]
+        credentials = [
+            AttestedCredentialData(token.secret) for token in tokens if token and token.type is TokenType.PASSKEY
+        ]
         options, _ = self._server().register_begin(
             PublicKeyCredentialUserEntity(id=handle_of(state, user_id, user), name=user_id, display_name=user_id),
-            credentials=own,
+            credentials=credentials,
             resident_key_requirement=ResidentKeyRequirement.REQUIRED,
             user_verification=UserVerificationRequirement.REQUIRED,
             challenge=self._challenge(session),
@@ -194,7 +200,7 @@ class Passkeys:
         server = self._server(in_app=in_app, in_console=role is Role.CONSOLE, plugin=plugin)
         parsed = _parsed(text)
 
-        def work() -> Answer:
+        def verify() -> Answer:
             response = AuthenticationResponse.from_dict(parsed)
             challenge = response.response.client_data.challenge
             token_id = token_id_of(response.raw_id)
@@ -215,7 +221,7 @@ class Passkeys:
             facts = PasskeyFacts(right, digest_of(token.secret), response.response.authenticator_data.counter)
             return Answer(token_id, expiring.key_of(challenge), _encode(facts))
 
-        return await self._run(work, origin)
+        return await self._run(verify, origin)
 
     async def check_approval(
         self, text: str, token: Token, signed: tuple[str, str, str], origin: Origin
@@ -224,7 +230,7 @@ class Passkeys:
         server = self._server(in_app=True)
         parsed = _parsed(text)
 
-        def work() -> PasskeyFacts:
+        def verify() -> PasskeyFacts:
             response = AuthenticationResponse.from_dict(parsed)
             expected = _expected(approval_challenge(*signed))
             try:
@@ -233,7 +239,7 @@ class Passkeys:
                 return PasskeyFacts(False, digest_of(token.secret))
             return PasskeyFacts(True, digest_of(token.secret), response.response.authenticator_data.counter)
 
-        return await self._run(work, origin)
+        return await self._run(verify, origin)
 
     async def check_new(self, text: str, session: bytes, origin: Origin, *, in_app: bool = False) -> NewPasskey | None:
         """Verify a registration response. Returns None if it is invalid; raises INVALID_ARGUMENT if malformed.
@@ -244,20 +250,22 @@ class Passkeys:
         domain = self._gateway.state.settings.passkey_domain
         parsed = _parsed(text)
 
-        def work() -> NewPasskey | None:
+        def verify() -> NewPasskey | None:
             response = RegistrationResponse.from_dict(parsed)
             challenge = response.response.client_data.challenge
             try:
-                made: AuthenticatorData = server.register_complete(_expected(challenge), response)
+                authenticator_data: AuthenticatorData = server.register_complete(_expected(challenge), response)
             except (ValueError, InvalidSignature):
                 return None
-            if made.credential_data is None or not self._is_own(challenge, session):
+            if authenticator_data.credential_data is None or not self._is_own(challenge, session):
                 return None
-            synced = bool(made.flags & AuthenticatorData.FLAG.BS)
-            facts = bytes([bool(made.flags & AuthenticatorData.FLAG.BE)])
-            return NewPasskey(bytes(made.credential_data), domain, expiring.key_of(challenge), synced, facts)
+            synced = bool(authenticator_data.flags & AuthenticatorData.FLAG.BS)
+            facts = bytes([bool(authenticator_data.flags & AuthenticatorData.FLAG.BE)])
+            return NewPasskey(
+                bytes(authenticator_data.credential_data), domain, expiring.key_of(challenge), synced, facts
+            )
 
-        return await self._run(work, origin)
+        return await self._run(verify, origin)
 
     async def _run(self, work: Callable[[], T], origin: Origin) -> T:
         try:
@@ -330,8 +338,8 @@ def origins_of(settings: Settings, *, in_app: bool) -> frozenset[str]:
     its origin with another page: what a passkey signs in the app must not sign in anywhere else.
     """
     pages = settings.passkey_origins.split() or [f"https://{settings.passkey_domain}"]
-    own, others = ([settings.app_address], pages) if in_app else (pages, [settings.app_address])
-    return frozenset({*own} | ({*map(as_origin, own)} - {*map(as_origin, others)})) - {""}
+    own_urls, other_urls = ([settings.app_address], pages) if in_app else (pages, [settings.app_address])
+    return frozenset({*own_urls} | ({*map(as_origin, own_urls)} - {*map(as_origin, other_urls)})) - {""}
 
 
 def approval_challenge(question_id: str, application: str, number: str) -> bytes:

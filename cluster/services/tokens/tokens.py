@@ -44,8 +44,8 @@ class TokenAdministration(administration_pb2_grpc.AdministrationServicer):
 
     async def PutTokens(self, request: messages.PutTokensRequest, context: Context) -> messages.PutTokensResponse:
         _check_count(request)
-        most = limits.BATCH_REQUEST_ID_CHARACTERS_MAX
-        request_id = fields.visible_ascii("request_id", request.request_id, most)
+        characters_max = limits.BATCH_REQUEST_ID_CHARACTERS_MAX
+        request_id = fields.visible_ascii("request_id", request.request_id, characters_max)
         put = partial(self._put, client=current_caller().identity, timeout_s=budget_s(context.time_remaining))
         answers = [put(token, f"{request_id}.{place}") for place, token in enumerate(request.tokens)]
         return messages.PutTokensResponse(results=await asyncio.gather(*answers))
@@ -78,13 +78,13 @@ class TokenAdministration(administration_pb2_grpc.AdministrationServicer):
         except CallError as error:
             return messages.TokenResult(error=status_of_one(error))
         stored = self._token(result)
-        answer = self._result(command, result, token_id=result.token_id if stored else "")
-        if stored and not answer.HasField("error"):
-            answer.stored.CopyFrom(stored)
+        token_result = self._result(command, result, token_id=result.token_id if stored else "")
+        if stored and not token_result.HasField("error"):
+            token_result.stored.CopyFrom(stored)
         state = self._gateway.state
         otp = Otp(command.secret, command.algorithm, command.digits)
-        answer.was_deleted = not stored and deleted_tokens.was_deleted(state, otp, state.identity.command_version)
-        return answer
+        token_result.was_deleted = not stored and deleted_tokens.was_deleted(state, otp, state.identity.command_version)
+        return token_result
 
     def _token_command(self, token: messages.AddTokenRequest) -> PutToken:
         command = put_token_command(token)
@@ -122,10 +122,10 @@ class TokenAdministration(administration_pb2_grpc.AdministrationServicer):
             return await self._list_unassigned(request, context)
         if request.serial:
             serial = fields.serial_number(request.serial)
-            found = token_reads.find_token(await self._gateway.fresh(context), serial)
-            if found is None:
+            numbered = token_reads.find_token(await self._gateway.fresh(context), serial)
+            if numbered is None:
                 raise CallError(ErrorKind.NO_SUCH_SERIAL_NUMBER, serial)
-            return messages.ListTokensResponse(tokens=[token_message(found)])
+            return messages.ListTokensResponse(tokens=[token_message(numbered)])
         user_id = fields.user_id(request.user_id)
         tokens = token_reads.list_tokens(await self._gateway.fresh(context), user_id)
         if tokens is None:

@@ -39,19 +39,19 @@ class CopyOnWriteDict:
     @classmethod
     def of(cls, keys: Sequence[bytes], values: Sequence[bytes]) -> "CopyOnWriteDict":
         """Build a dict from these records. If a key occurs twice, the dict is shorter than `keys`."""
-        made = cls()
+        result = cls()
         if not keys:
-            return made
+            return result
         count = PIECES_MIN
         while count * PIECE < len(keys):
             count *= 2
-        made._mask, made._wider = count - 1, 2 * count - 1
-        made._shared = bytearray(count)
-        pieces = made._pieces = [{} for _ in range(count)]
-        for place, key, value in zip(map(made._mask.__and__, map(hash, keys)), keys, values, strict=True):
+        result._mask, result._wider = count - 1, 2 * count - 1
+        result._shared = bytearray(count)
+        pieces = result._pieces = [{} for _ in range(count)]
+        for place, key, value in zip(map(result._mask.__and__, map(hash, keys)), keys, values, strict=True):
             pieces[place][key] = value
-        made._count = sum(map(len, pieces))
-        return made
+        result._count = sum(map(len, pieces))
+        return result
 
     def __len__(self) -> int:
         return self._count
@@ -93,9 +93,9 @@ class CopyOnWriteDict:
 
     def copy(self) -> "CopyOnWriteDict":
         """Return an independent dict, which shares each piece until one of the two writes to it."""
-        made = copy(self)
-        made._pieces, made._shared = list(self.freeze()), self._shared.copy()  # noqa: SLF001 - of the same class
-        return made
+        duplicate = copy(self)
+        duplicate._pieces, duplicate._shared = list(self.freeze()), self._shared.copy()  # noqa: SLF001 - of the same class
+        return duplicate
 
     def _place(self, key: bytes) -> int:
         number = hash(key)

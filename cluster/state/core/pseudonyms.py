@@ -24,6 +24,6 @@ class Pseudonyms:
 
     def digest(self, user_key: bytes) -> bytes:
         """Return the pseudonym as bytes. `user_key` is the encoded user id."""
-        concerned = self._hash.copy()
-        concerned.update(user_key)
-        return concerned.digest()
+        hasher = self._hash.copy()
+        hasher.update(user_key)
+        return hasher.digest()

@@ -54,15 +54,15 @@ class RequestMemory:
 
     def identify(self, client: str, request_id: str) -> bytes:
         """Return the digest under which a request is remembered. A length prefix separates the id from the client."""
-        known = self._key_hash.copy()
-        known.update(f"{len(request_id)} {request_id}{client}".encode())
-        return known.digest()
+        hasher = self._key_hash.copy()
+        hasher.update(f"{len(request_id)} {request_id}{client}".encode())
+        return hasher.digest()
 
     def digest(self, kind: int, contents: bytes) -> bytes:
         """The digest of a command's kind and contents."""
-        asked = self._contents_hash.copy()
-        asked.update(b"%d " % kind + contents)
-        return asked.digest()
+        hasher = self._contents_hash.copy()
+        hasher.update(b"%d " % kind + contents)
+        return hasher.digest()
 
     def advance(self, now_ms: int, kept_ms: int) -> None:
         """Forget the generations whose requests are all at least `kept_ms` old."""
@@ -84,15 +84,15 @@ class RequestMemory:
                 return _answer(remembered) if remembered[:CONTENTS_BYTES] in contents else RESULT_REQUEST_ID_REUSED
         return None
 
-    def admits(self, client: str, most: int) -> bool:
+    def admits(self, client: str, requests_max: int) -> bool:
         """Whether another request of this client can be remembered. `most` is the limit for all clients."""
-        if self._count >= most:
+        if self._count >= requests_max:
             return False
-        if 2 * self._count < most:
+        if 2 * self._count < requests_max:
             return True
-        own = self._clients.get(client, 0)
-        active = len(self._clients) + (own == 0)
-        return own < most // active
+        client_count = self._clients.get(client, 0)
+        active_clients = len(self._clients) + (client_count == 0)
+        return client_count < requests_max // active_clients
 
     def remember(self, now_ms: int, client: str, key: bytes, contents: bytes, result: Result) -> None:
         """Remember the result of a new request. `now_ms` never decreases."""

@@ -20,5 +20,5 @@ def has_room(transaction: Transaction, table: Table[Any], limit: int, context: C
     """Whether the command's client may add a record to this table, which must be indexed by client."""
     if context.command_version < features.SHARED_TABLES:
         return transaction.count(table) < limit
-    own = transaction.count_before(table, context.client_short.encode())
-    return is_within_share(own, transaction.count(table), limit)
+    client_count = transaction.count_before(table, context.client_short.encode())
+    return is_within_share(client_count, transaction.count(table), limit)

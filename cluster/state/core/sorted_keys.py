@@ -29,18 +29,18 @@ class SortedKeys(Sequence[bytes]):
     def of(cls, keys: list[bytes]) -> "SortedKeys":
         """Build the sequence from `keys`, which are sorted in place. That is very fast if they are already in order."""
         keys.sort()
-        made = cls()
-        made._count = len(keys)
-        made._pieces = [tuple(keys[at : at + PIECE_MAX]) for at in range(0, len(keys), PIECE_MAX)]
-        made._lasts = keys[PIECE_MAX - 1 :: PIECE_MAX]
+        result = cls()
+        result._count = len(keys)
+        result._pieces = [tuple(keys[at : at + PIECE_MAX]) for at in range(0, len(keys), PIECE_MAX)]
+        result._lasts = keys[PIECE_MAX - 1 :: PIECE_MAX]
         if len(keys) % PIECE_MAX:
-            made._lasts.append(keys[-1])
-        return made
+            result._lasts.append(keys[-1])
+        return result
 
     def copy(self) -> "SortedKeys":
-        made = SortedKeys()
-        made._pieces, made._lasts, made._count = self._pieces.copy(), self._lasts.copy(), self._count
-        return made
+        duplicate = SortedKeys()
+        duplicate._pieces, duplicate._lasts, duplicate._count = self._pieces.copy(), self._lasts.copy(), self._count
+        return duplicate
 
     def add(self, key: bytes) -> None:
         """Add a key that is not there yet."""
@@ -54,8 +54,8 @@ class SortedKeys(Sequence[bytes]):
         else:
             place = bisect_left(self._lasts, key)
             piece = self._pieces[place]
-            at = bisect_left(piece, key)
-            piece = self._pieces[place] = (*piece[:at], key, *piece[at:])
+            offset = bisect_left(piece, key)
+            piece = self._pieces[place] = (*piece[:offset], key, *piece[offset:])
             if len(piece) > PIECE_MAX:
                 half = len(piece) // 2
                 self._pieces[place : place + 1] = [piece[:half], piece[half:]]
@@ -65,8 +65,8 @@ class SortedKeys(Sequence[bytes]):
         """Remove a key that is there."""
         self._count -= 1
         place = bisect_left(self._lasts, key)
-        at = bisect_left(self._pieces[place], key)
-        piece = self._pieces[place] = self._pieces[place][:at] + self._pieces[place][at + 1 :]
+        offset = bisect_left(self._pieces[place], key)
+        piece = self._pieces[place] = self._pieces[place][:offset] + self._pieces[place][offset + 1 :]
         if piece:
             self._lasts[place] = piece[-1]
         else:

@@ -212,11 +212,11 @@ class Store:
 
     def copy_without(self, names: Collection[str]) -> "Store":
         """Return an independent store in which these tables are empty. It shares the records of the others."""
-        made = Store()
-        made._tables |= {name: each.copy() for name, each in self._tables.items() if name not in names}
-        made._orders |= {name: each.copy() for name, each in self._orders.items() if name not in names}
-        made._indexes |= {name: each.copy() for name, each in self._indexes.items() if name not in names}
-        return made
+        duplicate = Store()
+        duplicate._tables |= {name: each.copy() for name, each in self._tables.items() if name not in names}
+        duplicate._orders |= {name: each.copy() for name, each in self._orders.items() if name not in names}
+        duplicate._indexes |= {name: each.copy() for name, each in self._indexes.items() if name not in names}
+        return duplicate
 
     def commit(self, writes: Mapping[tuple[str, bytes], bytes | None]) -> None:
         """Apply a transaction's writes. None deletes a record."""

@@ -15,30 +15,30 @@ class TermIndex:
         self._keys: dict[bytes, bytes | set[bytes]] = {}
 
     def copy(self) -> "TermIndex":
-        made = TermIndex(self._terms)
-        made._keys = self._keys | {term: set(keys) for term, keys in self._keys.items() if isinstance(keys, set)}
-        return made
+        duplicate = TermIndex(self._terms)
+        duplicate._keys = self._keys | {term: set(keys) for term, keys in self._keys.items() if isinstance(keys, set)}
+        return duplicate
 
     def find(self, term: bytes) -> list[bytes]:
-        found = self._keys.get(term, ())
-        return [found] if isinstance(found, bytes) else sorted(found)
+        keys = self._keys.get(term, ())
+        return [keys] if isinstance(keys, bytes) else sorted(keys)
 
     def count(self, term: bytes) -> int:
-        found = self._keys.get(term, ())
-        return 1 if isinstance(found, bytes) else len(found)
+        keys = self._keys.get(term, ())
+        return 1 if isinstance(keys, bytes) else len(keys)
 
     def add(self, key: bytes, packed: bytes) -> None:
         for term in self._terms(key, packed):
-            if isinstance(found := self._keys.get(term), set):
-                found.add(key)
+            if isinstance(keys := self._keys.get(term), set):
+                keys.add(key)
             else:
-                self._keys[term] = key if found is None else {found, key}
+                self._keys[term] = key if keys is None else {keys, key}
 
     def replace(self, key: bytes, before: bytes | None, after: bytes | None) -> None:
         """Follow a change of a record. None stands for no record."""
         for term in () if before is None else self._terms(key, before):
-            if isinstance(found := self._keys.pop(term), set):
-                found.remove(key)
-                self._keys[term] = found if len(found) > 1 else found.pop()
+            if isinstance(keys := self._keys.pop(term), set):
+                keys.remove(key)
+                self._keys[term] = keys if len(keys) > 1 else keys.pop()
         if after is not None:
             self.add(key, after)

@@ -46,9 +46,9 @@ def note_page(transaction: Transaction, key: bytes, latest: Attempt, application
         transaction.write(PAGE_FACTORS, key, factors[-PAGE_FACTORS_KEPT:])
 
 
-def lockout_of(reads: Reads, key: bytes, counted: Table[Failures] = MAIN_FAILURES) -> Lockout:
+def lockout_of(reads: Reads, key: bytes, lockout_table: Table[Failures] = MAIN_FAILURES) -> Lockout:
     """Return the user's lockout state. `counted` is the table of one of the three lockouts."""
-    failures = reads.read(counted, key)
+    failures = reads.read(lockout_table, key)
     return CLEAR if failures is None else Lockout(*astuple(failures))
 
 
@@ -60,11 +60,11 @@ class Lock(NamedTuple):
 
 
 def lock_of(
-    reads: Reads, key: bytes, now_ms: int, counted: Table[Failures] = MAIN_FAILURES, *, after_password: bool
+    reads: Reads, key: bytes, now_ms: int, lockout_table: Table[Failures] = MAIN_FAILURES, *, after_password: bool
 ) -> Lock:
     """Decide which locks apply to a sign-in. Those that a stranger may have caused spare it `after_password`."""
-    lockout = lockout_of(reads, key, counted)
-    streak = long_locks.streak_of(reads, key, counted)
+    lockout = lockout_of(reads, key, lockout_table)
+    streak = long_locks.streak_of(reads, key, lockout_table)
     is_ordinary = is_locked(lockout, now_ms)
     if is_ordinary and after_password:
         is_ordinary = not (streak.suggests_stranger if lockout.spares_passwords is None else lockout.spares_passwords)
@@ -72,9 +72,9 @@ def lock_of(
     return Lock(lockout.locked_until_ms if is_ordinary else 0, streak.locked_until_ms if is_long else 0)
 
 
-def locked_until_ms(reads: Reads, key: bytes, now_ms: int, counted: Table[Failures] = MAIN_FAILURES) -> int:
+def locked_until_ms(reads: Reads, key: bytes, now_ms: int, lockout_table: Table[Failures] = MAIN_FAILURES) -> int:
     """Until when this lockout refuses codes and PINs, with a long lock or an ordinary one; 0 if it doesn't."""
-    return max(lock_of(reads, key, now_ms, counted, after_password=False))
+    return max(lock_of(reads, key, now_ms, lockout_table, after_password=False))
 
 
 def locked_apart_until_ms(reads: Reads, key: bytes, now_ms: int) -> int:
@@ -90,16 +90,16 @@ def locked_anywhere_until_ms(reads: Reads, key: bytes, now_ms: int) -> int:
 
 
 def has_ordinary_lock(
-    reads: Reads, key: bytes, now_ms: int, counted: Table[Failures] = MAIN_FAILURES, *, after_password: bool
+    reads: Reads, key: bytes, now_ms: int, lockout_table: Table[Failures] = MAIN_FAILURES, *, after_password: bool
 ) -> bool:
-    return lock_of(reads, key, now_ms, counted, after_password=after_password).ordinary_until_ms > 0
+    return lock_of(reads, key, now_ms, lockout_table, after_password=after_password).ordinary_until_ms > 0
 
 
 def refuses_guesses(
-    reads: Reads, key: bytes, counted: Table[Failures], now_ms: int, *, after_password: bool = False
+    reads: Reads, key: bytes, lockout_table: Table[Failures], now_ms: int, *, after_password: bool = False
 ) -> bool:
     """Whether a short code or a PIN must be refused without being examined."""
-    return any(lock_of(reads, key, now_ms, counted, after_password=after_password))
+    return any(lock_of(reads, key, now_ms, lockout_table, after_password=after_password))
 
 
 def refused_methods(reads: Reads, key: bytes, now_ms: int) -> frozenset[Proof]:

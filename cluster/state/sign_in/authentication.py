@@ -169,41 +169,43 @@ def _attempt(transaction: Transaction, command: Verify | WithPin, context: Conte
     key = command.user_id.encode()
     user = transaction.read(USERS, key)
     verdict = enforcement.verdict_for(transaction, command, command.user_id, context)
-    is_apart = isinstance(command, VerifyApart | VerifyPinApart) or lacks_password(context)
-    is_over_budget = is_apart and _is_over_budget(transaction, command, context)
+    lacks_first_factor = isinstance(command, VerifyApart | VerifyPinApart) or lacks_password(context)
+    is_over_budget = lacks_first_factor and _is_over_budget(transaction, command, context)
     if user is None or is_over_budget:
         _spend_equal_time(context)
         if user is not None:
             _record(transaction, key, command, context, _Found(Reason.LIMITED))
-        spent = failure_budget.count(transaction, command.application, context) if is_apart else ()
+        spent = failure_budget.count(transaction, command.application, context) if lacks_first_factor else ()
         return _result(
             command, context, _Found(Reason.UNKNOWN_USER if user is None else Reason.LIMITED), verdict, spent
         )
-    counted = FAILURES_WITHOUT_PASSWORD if is_apart else MAIN_FAILURES
-    identifies = isinstance(command, IdentifyByCode | IdentifyByPin)
-    found, more = _examine(transaction, user, counted, command, typed, context, None if identifies else verdict.rule)
-    if found.reason is Reason.ACCEPTED:
-        _spend(transaction, command, found, typed, context)
+    lockout_table = FAILURES_WITHOUT_PASSWORD if lacks_first_factor else MAIN_FAILURES
+    is_identification = isinstance(command, IdentifyByCode | IdentifyByPin)
+    finding, events = _examine(
+        transaction, user, lockout_table, command, typed, context, None if is_identification else verdict.rule
+    )
+    if finding.reason is Reason.ACCEPTED:
+        _spend(transaction, command, finding, typed, context)
         if typed.pin is not None and is_due(typed.pin, context.now_ms, context.rules.pin_max_age_ms):
-            found = replace(found, reason=Reason.PIN_DUE)
-        if identifies and (refused := _refusal(transaction, verdict.rule, key, found.token_id)):
-            found = _Found(refused, found.token_id)
-    note = enforcement.note_of(verdict) if found.reason in enforcement.REFUSALS else ""
-    _record(transaction, key, command, context, replace(found, note=note) if note else found)
-    if found.reason in ACCEPTANCES:
-        more = challenge_ends.end_by_code(transaction, key, context, texted=found.token_id == TEXT_MESSAGE)
+            finding = replace(finding, reason=Reason.PIN_DUE)
+        if is_identification and (refused := _refusal(transaction, verdict.rule, key, finding.token_id)):
+            finding = _Found(refused, finding.token_id)
+    note = enforcement.note_of(verdict) if finding.reason in enforcement.REFUSALS else ""
+    _record(transaction, key, command, context, replace(finding, note=note) if note else finding)
+    if finding.reason in ACCEPTANCES:
+        events = challenge_ends.end_by_code(transaction, key, context, texted=finding.token_id == TEXT_MESSAGE)
         failure_budget.note_address(transaction, key, command.address, context)
-        if found.token_id == TEXT_MESSAGE and context.command_version >= features.ENROLLMENT_BY_PHONE:
+        if finding.token_id == TEXT_MESSAGE and context.command_version >= features.ENROLLMENT_BY_PHONE:
             working_factors.mark_enrolled(transaction, key)
-    elif is_apart:  # every rejection counts, so that the budget does not reveal which users exist
-        more += failure_budget.count(transaction, command.application, context)
-    return _result(command, context, found, verdict, more)
+    elif lacks_first_factor:  # every rejection counts, so that the budget does not reveal which users exist
+        events += failure_budget.count(transaction, command.application, context)
+    return _result(command, context, finding, verdict, events)
 
 
 def _examine(
     transaction: Transaction,
     user: User,
-    counted: Table[Failures],
+    lockout_table: Table[Failures],
     command: Verify | WithPin,
     typed: TypedPasscode,
     context: Context,
@@ -216,40 +218,40 @@ def _examine(
     """
     key = command.user_id.encode()
     now_ms = context.now_ms
-    lockout = attempts.lockout_of(transaction, key, counted)
-    streak = long_locks.streak_of(transaction, key, counted)
+    lockout = attempts.lockout_of(transaction, key, lockout_table)
+    streak = long_locks.streak_of(transaction, key, lockout_table)
     is_short, is_long = map(
-        bool, attempts.lock_of(transaction, key, now_ms, counted, after_password=context.access.password)
+        bool, attempts.lock_of(transaction, key, now_ms, lockout_table, after_password=context.access.password)
     )
     locked = is_short or (is_long and typed.lettered is None)
     if guards_pin := is_long and not locked and typed.pin is not None:
         locked = attempts.refuses_guesses(transaction, key, SECOND_PROOF_FAILURES, now_ms)
         typed = typed if typed.has_issued_code else replace(typed, lettered="")
-    found = _decide_by_rule(transaction, user, command, typed, context, rule, locked=locked)
+    finding = _decide_by_rule(transaction, user, command, typed, context, rule, locked=locked)
     passcode = b""
     repeated = False
-    if lockout.passcodes or streak.guesses or found.reason is not Reason.ACCEPTED:
+    if lockout.passcodes or streak.guesses or finding.reason is not Reason.ACCEPTED:
         passcode = _fingerprint(transaction, user, command, typed.whole, context)
         repeated = is_repeated(lockout, now_ms, context.rules.lockout, passcode) or streak.has(passcode)
-        if repeated and _reveals_valid_code(found, context):
-            found = _Found(Reason.WRONG)  # otherwise one guess, repeated for long enough, would succeed
-    accepted = found.reason is Reason.ACCEPTED
-    if (accepted or found.reason in _FAILURES) and bound_codes.note(
+        if repeated and _reveals_valid_code(finding, context):
+            finding = _Found(Reason.WRONG)  # otherwise one guess, repeated for long enough, would succeed
+    accepted = finding.reason is Reason.ACCEPTED
+    if (accepted or finding.reason in _FAILURES) and bound_codes.note(
         transaction, key, context.access.key or command.application, typed.code, context, accepted=accepted
     ):
         return _Found(Reason.REPLAYED), ()
     if accepted and lockout is not CLEAR:
-        transaction.delete(counted, key)
+        transaction.delete(lockout_table, key)
     if accepted and typed.lettered is None:
-        long_locks.restart(transaction, key, counted)
+        long_locks.restart(transaction, key, lockout_table)
     elif accepted and typed.pin is not None:
-        long_locks.take_back_pins(transaction, key, counted)
+        long_locks.take_back_pins(transaction, key, lockout_table)
     if (
-        found.reason not in _FAILURES
+        finding.reason not in _FAILURES
         or repeated
-        or faultless.is_late(transaction, found.reason, found.token_id, context)
+        or faultless.is_late(transaction, finding.reason, finding.token_id, context)
     ):
-        return found, ()
+        return finding, ()
     of_pin: tuple[Event, ...] = ()
     if guards_pin and typed.has_issued_code:
         of_pin = count_failure(
@@ -261,16 +263,16 @@ def _examine(
             is_possible=typed.is_possible,
         )
     guess = Guess(passcode, typed.has_wrong_pin, context.access.password)
-    return found, count_failure(
-        transaction, command.user_id, counted, guess, context, is_possible=typed.is_possible
+    return finding, count_failure(
+        transaction, command.user_id, lockout_table, guess, context, is_possible=typed.is_possible
     ) or of_pin
 
 
-def _reveals_valid_code(found: _Found, context: Context) -> bool:
+def _reveals_valid_code(finding: _Found, context: Context) -> bool:
     """Whether the decision says that the passcode works, here or under another rule."""
-    if found.reason is Reason.RULE_METHOD and found.token_id:
+    if finding.reason is Reason.RULE_METHOD and finding.token_id:
         return context.command_version >= features.BLIND_ANSWERS
-    return found.reason is Reason.ACCEPTED
+    return finding.reason is Reason.ACCEPTED
 
 
 def _is_over_budget(reads: Reads, command: Verify | WithPin, context: Context) -> bool:
@@ -292,15 +294,15 @@ def is_due(pin: Pin, now_ms: int, max_age_ms: int) -> bool:
 
 
 def _spend(
-    transaction: Transaction, command: Verify | WithPin, found: _Found, typed: TypedPasscode, context: Context
+    transaction: Transaction, command: Verify | WithPin, finding: _Found, typed: TypedPasscode, context: Context
 ) -> None:
     used = code_search.used_hidden if isinstance(command, VerifyHidden) else code_search.used
-    for token_id, token, position in found.accepted:
+    for token_id, token, position in finding.accepted:
         transaction.write(TOKENS, token_id.encode(), used(token, position, context.now_ms))
         used_codes.note_if_ahead(transaction, token, position, context)
-    if not found.accepted and found.token_id != TEXT_MESSAGE:  # `end_by_code` uses up a code that was sent by SMS
+    if not finding.accepted and finding.token_id != TEXT_MESSAGE:  # `end_by_code` uses up a code that was sent by SMS
         assert typed.lettered, "something accepted"
-        one_time_codes.spend(transaction, command.user_id.encode(), typed.lettered, found.token_id)
+        one_time_codes.spend(transaction, command.user_id.encode(), typed.lettered, finding.token_id)
 
 
 def _spend_equal_time(context: Context) -> None:
@@ -331,8 +333,8 @@ def rehash_failure(transaction: Transaction, command: RehashFailure, context: Co
     old, new = (
         _fingerprint(transaction, user, command, each, context) for each in (command.provisional, command.whole)
     )
-    for counted in (MAIN_FAILURES, FAILURES_WITHOUT_PASSWORD):
-        replace_fingerprint(transaction, command.user_id.encode(), counted, old, new)
+    for lockout_table in (MAIN_FAILURES, FAILURES_WITHOUT_PASSWORD):
+        replace_fingerprint(transaction, command.user_id.encode(), lockout_table, old, new)
     return Result(Code.OK)
 
 
@@ -347,8 +349,8 @@ def _fingerprint(
         return b""
     key = transaction.read(REQUEST_KEY, SINGLE)
     assert key is not None, "every state has one"
-    asked = msgspec.msgpack.encode((command.user_id, command.token_id, user.token_ids, whole))
-    return blake2b(asked, key=key.key, person=_PURPOSE, digest_size=_FINGERPRINT_BYTES).digest()
+    attempted = msgspec.msgpack.encode((command.user_id, command.token_id, user.token_ids, whole))
+    return blake2b(attempted, key=key.key, person=_PURPOSE, digest_size=_FINGERPRINT_BYTES).digest()
 
 
 def _decide_by_rule(
@@ -364,14 +366,16 @@ def _decide_by_rule(
     """Decide a passcode under an access rule. It is not checked if the rule would refuse even a correct one."""
     if rule is None:
         return _decide(transaction, user, command, typed, context, locked=locked)
-    possible = (Proof.CODE, Proof.TEXT_MESSAGE) if typed.lettered is None else (Proof.RECOVERY_CODE, Proof.BYPASS)
-    if refused := enforcement.refusal(rule, *possible):
+    possible_methods = (
+        (Proof.CODE, Proof.TEXT_MESSAGE) if typed.lettered is None else (Proof.RECOVERY_CODE, Proof.BYPASS)
+    )
+    if refused := enforcement.refusal(rule, *possible_methods):
         _spend_equal_time(context)
         return _Found(refused)
-    found = _decide(transaction, user, command, typed, context, locked=locked)
-    if found.reason is Reason.ACCEPTED and _refusal(transaction, rule, command.user_id.encode(), found.token_id):
-        return _Found(Reason.RULE_METHOD, found.token_id)
-    return found
+    finding = _decide(transaction, user, command, typed, context, locked=locked)
+    if finding.reason is Reason.ACCEPTED and _refusal(transaction, rule, command.user_id.encode(), finding.token_id):
+        return _Found(Reason.RULE_METHOD, finding.token_id)
+    return finding
 
 
 def _refusal(reads: Reads, rule: Rule | None, key: bytes, token_id: str) -> Reason:
@@ -410,17 +414,17 @@ def _decide(
             reason = Reason.NONE
     if reason is not Reason.NONE or not candidates:
         _spend_equal_time(context)
-    found = _search(candidates, typed, context) if reason is Reason.NONE else _Found(reason)
-    if found.reason not in faultless.ASKED or context.command_version < features.FAULTLESS_CODES:
-        return found
+    finding = _search(candidates, typed, context) if reason is Reason.NONE else _Found(reason)
+    if finding.reason not in faultless.ASKED or context.command_version < features.FAULTLESS_CODES:
+        return finding
     can_be_guessed = typed.lettered is None or typed.pin is not None
-    if found.reason is Reason.NO_TOKEN and can_be_guessed and context.command_version >= features.BLIND_ANSWERS:
-        return found  # a wrong passcode doesn't count here, so a right one must look the same
+    if finding.reason is Reason.NO_TOKEN and can_be_guessed and context.command_version >= features.BLIND_ANSWERS:
+        return finding  # a wrong passcode doesn't count here, so a right one must look the same
     if typed.lettered is not None:
         right = faultless.of_one_time_code(transaction, command.user_id.encode(), typed.lettered)
     else:
         right = faultless.of_token(transaction, _wanted(user, command.token_id), typed.codes, context)
-    return found if right is None else _Found(*right)
+    return finding if right is None else _Found(*right)
 
 
 def _candidates(
@@ -434,16 +438,16 @@ def _candidates(
     if locked:
         return Reason.LOCKED, []
     candidates = []
-    disabled = False
-    for each in _wanted(user, command.token_id):
-        token = transaction.read(TOKENS, each.encode())
+    has_disabled_token = False
+    for token_id in _wanted(user, command.token_id):
+        token = transaction.read(TOKENS, token_id.encode())
         assert token is not None, "a user's token is in the table of tokens"
         if code_search.is_asked_for_codes(token):
-            candidates.append((each, token))
-        disabled = disabled or token.status is TokenStatus.DISABLED
+            candidates.append((token_id, token))
+        has_disabled_token = has_disabled_token or token.status is TokenStatus.DISABLED
     if candidates:
         return Reason.NONE, candidates
-    return (Reason.DISABLED if command.token_id and disabled else Reason.NO_TOKEN), []
+    return (Reason.DISABLED if command.token_id and has_disabled_token else Reason.NO_TOKEN), []
 
 
 def _wanted(user: User, token_id: str) -> tuple[str, ...]:
@@ -478,15 +482,15 @@ def _search(candidates: list[tuple[str, Token]], typed: TypedPasscode, context: 
     return _Found(Reason.WRONG)
 
 
-def _record(transaction: Transaction, key: bytes, command: Verify | WithPin, context: Context, found: _Found) -> None:
+def _record(transaction: Transaction, key: bytes, command: Verify | WithPin, context: Context, finding: _Found) -> None:
     latest = Attempt(
         context.now_ms,
-        found.reason,
-        found.token_id,
+        finding.reason,
+        finding.token_id,
         context.client_short,
         command.application,
         command.address,
-        found.note,
+        finding.note,
     )
     attempts.remember(transaction, key, latest)
     if isinstance(context.access, PageAccess):
@@ -494,10 +498,14 @@ def _record(transaction: Transaction, key: bytes, command: Verify | WithPin, con
 
 
 def _result(
-    command: Verify | WithPin, context: Context, found: _Found, verdict: RuleVerdict, more: tuple[Event, ...]
+    command: Verify | WithPin,
+    context: Context,
+    finding: _Found,
+    verdict: RuleVerdict,
+    further_events: tuple[Event, ...],
 ) -> Result:
-    reason = found.reason
-    token_id = found.token_id
+    reason = finding.reason
+    token_id = finding.token_id
     event = Event(
         "verify",
         context.client,
@@ -509,6 +517,6 @@ def _result(
         command.address,
     )
     if not verdict.revision:
-        return Result(Code.OK, reason, token_id, events=(event, *more))
+        return Result(Code.OK, reason, token_id, events=(event, *further_events))
     method = _METHODS.get(token_id, Proof.CODE) if token_id else Proof.NONE
-    return Result(Code.OK, reason, token_id, events=(*enforcement.events_of(event, verdict, method), *more))
+    return Result(Code.OK, reason, token_id, events=(*enforcement.events_of(event, verdict, method), *further_events))

@@ -32,8 +32,8 @@ def note(
     assert key is not None, "every state has one"
     text = msgspec.msgpack.encode((application, code))
     digest = blake2b(text, key=key.key, person=b"bound code", digest_size=_DIGEST_BYTES).digest()
-    known = transaction.read(BOUND_CODES, user_key) or ()
-    if accepted or digest in known:
-        others = (each for each in known if each != digest)
+    known_digests = transaction.read(BOUND_CODES, user_key) or ()
+    if accepted or digest in known_digests:
+        others = (each for each in known_digests if each != digest)
         transaction.write(BOUND_CODES, user_key, (*others, digest)[-CODES_KEPT:])
-    return digest in known
+    return digest in known_digests

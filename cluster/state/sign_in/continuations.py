@@ -51,8 +51,8 @@ def put_continuation(transaction: Transaction, command: PutContinuation, context
     for place in _replaced(list(_places(order, client, context.now_ms)), len(order), context.command_version):
         transaction.delete(CONTINUATIONS, order[place])
     owner = client + _short(command.user_id, _OWNER_BYTES)
-    of_user = [order[place] for places in _places(order, owner, context.now_ms) for place in places]
-    for key in of_user[: max(0, len(of_user) + 1 - OF_USER_MAX)]:
+    user_keys = [order[place] for places in _places(order, owner, context.now_ms) for place in places]
+    for key in user_keys[: max(0, len(user_keys) + 1 - OF_USER_MAX)]:
         transaction.delete(CONTINUATIONS, key)
     minute, rest_ms = divmod(context.now_ms + command.ttl_ms, _MINUTE_MS)
     request = _short(context.request_id, _REQUEST_BYTES)
@@ -70,16 +70,16 @@ def limits_at(version: int) -> tuple[int, int]:
 
 def _replaced(of_client: list[range], used: int, version: int) -> Iterable[int]:
     """The places of the client's records that a new one replaces. Raises Refused if there is no room for it."""
-    own = sum(map(len, of_client))
+    client_count = sum(map(len, of_client))
     (of_all_max, of_client_max) = limits_at(version)
     if version < features.SHARED_TABLES:
-        if own >= of_client_max:
+        if client_count >= of_client_max:
             return islice(chain(*of_client), 1)
         if used < of_all_max:
             return ()
-    elif is_within_share(own, used, of_all_max):
+    elif is_within_share(client_count, used, of_all_max):
         return ()
-    elif own:
+    elif client_count:
         # A record that lasts a minute, such as an authorization code, expires in this minute or the next. Longer-lived
         # records must not displace it, nor the reverse, so the larger group yields. Two go, so that a share can shrink.
         larger = max(of_client[2:], of_client[:2], key=lambda minutes: sum(map(len, minutes)))
@@ -118,17 +118,17 @@ def find_continuation(order: Sequence[bytes], client: str, user_id: str, request
 def forget(store: Store, now_ms: int) -> None:
     """Delete expired records, up to FORGOTTEN_MAX at a time. Called with each log entry."""
     order = store.ordered(CONTINUATIONS)
-    over = order[: min(FORGOTTEN_MAX, bisect_left(order, (now_ms // _MINUTE_MS).to_bytes(_MINUTE_BYTES, "big")))]
-    if over:
-        store.commit({(CONTINUATIONS.name, key): None for key in over})
+    expired = order[: min(FORGOTTEN_MAX, bisect_left(order, (now_ms // _MINUTE_MS).to_bytes(_MINUTE_BYTES, "big")))]
+    if expired:
+        store.commit({(CONTINUATIONS.name, key): None for key in expired})
 
 
 def _places(order: Sequence[bytes], owner: bytes, now_ms: int) -> Iterator[range]:
     """The positions of an owner's keys in the order, for each minute in which some may expire."""
     for minute in range(now_ms // _MINUTE_MS, (now_ms + TTL_MS_MAX) // _MINUTE_MS + 1):
-        first = minute.to_bytes(_MINUTE_BYTES, "big") + owner
-        begin = bisect_left(order, first)
-        yield range(begin, bisect_right(order, first.ljust(ID_BYTES, b"\xff"), begin))
+        prefix = minute.to_bytes(_MINUTE_BYTES, "big") + owner
+        begin = bisect_left(order, prefix)
+        yield range(begin, bisect_right(order, prefix.ljust(ID_BYTES, b"\xff"), begin))
 
 
 def _short(text: str, size: int) -> bytes:

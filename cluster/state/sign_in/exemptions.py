@@ -46,26 +46,26 @@ def exempt(transaction: Transaction, command: Exempt, context: Context) -> Resul
     verdict = enforcement.verdict_for(transaction, command, command.user_id, context)
     reason = barred(transaction, key, command.application, context, after_password=context.access.password)
     reason = reason or enforcement.refusal(verdict.rule)
-    because = _exemption(transaction, command, verdict.rule, context) if reason is Reason.NONE else ""
-    if not because:
+    exemption = _exemption(transaction, command, verdict.rule, context) if reason is Reason.NONE else ""
+    if not exemption:
         return Result(Code.OK, reason)
     note = ""
-    if because == BYPASS and (bypass := transaction.read(BYPASSES, key)) is not None:
+    if exemption == BYPASS and (bypass := transaction.read(BYPASSES, key)) is not None:
         note = bypass.reason
         transaction.delete(BYPASSES, key)
     who = (context.client_short, command.application, command.address)
-    attempts.remember(transaction, key, Attempt(context.now_ms, Reason.ACCEPTED, because, *who, note))
+    attempts.remember(transaction, key, Attempt(context.now_ms, Reason.ACCEPTED, exemption, *who, note))
     event = Event(
         "exempted",
         context.client,
         context.request_id,
         command.user_id,
-        because,
+        exemption,
         Reason.ACCEPTED,
         command.application,
         command.address,
     )
-    return Result(Code.OK, Reason.ACCEPTED, because, events=enforcement.events_of(event, verdict))
+    return Result(Code.OK, Reason.ACCEPTED, exemption, events=enforcement.events_of(event, verdict))
 
 
 def was_exempted(reads: Reads, user_id: str) -> bool:
@@ -90,15 +90,15 @@ def _exemption(reads: Reads, command: Exempt, rule: Rule | None, context: Contex
         return NETWORK
     key = command.user_id.encode()
     now_ms = context.now_ms
-    own = reads.read(USER_CHALLENGES, key)
+    user_challenges = reads.read(USER_CHALLENGES, key)
     if (
-        own is not None
+        user_challenges is not None
         and rule is None
         and (
             is_real_address(command.address) if context.command_version >= features.REAL_ADDRESSES else command.address
         )
-        and own.accepted_at == place_of(context.client_short, command.application, command.address)
-        and now_ms < own.accepted_ms + command.remembered_ms
+        and user_challenges.accepted_at == place_of(context.client_short, command.application, command.address)
+        and now_ms < user_challenges.accepted_ms + command.remembered_ms
     ):
         return REMEMBERED
     bypass = reads.read(BYPASSES, key) if command.bypass and not enforcement.refusal(rule, Proof.BYPASS) else None

@@ -42,9 +42,9 @@ def is_refused(reads: Reads, key: bytes, application: str, address: str, context
 def is_familiar(reads: Reads, key: bytes, address: str, now_ms: int) -> bool:
     """Whether the user has signed in from this address recently."""
     digests = _digest(address), _digest(_place(address, command_version_of(reads)))  # earlier versions stored the first
-    oldest = now_ms // _DAY_MS - RECENT_DAYS
+    oldest_day = now_ms // _DAY_MS - RECENT_DAYS
     return any(
-        each.startswith(digests) and int.from_bytes(each[_DIGEST_BYTES:], "big") >= oldest
+        each.startswith(digests) and int.from_bytes(each[_DIGEST_BYTES:], "big") >= oldest_day
         for each in reads.read(RECENT_ADDRESSES, key) or ()
     )
 
@@ -54,13 +54,13 @@ def count(transaction: Transaction, application: str, context: Context) -> tuple
     if not context.rules.failure_budget_hour:
         return ()
     key = _key(transaction, application, context)
-    before = transaction.read(FAILURE_BUDGETS, key) or 0
-    if not before:
+    failure_count = transaction.read(FAILURE_BUDGETS, key) or 0
+    if not failure_count:
         for earlier in transaction.keys(FAILURE_BUDGETS):
             if earlier[:_HOUR_BYTES] != key[:_HOUR_BYTES]:
                 transaction.delete(FAILURE_BUDGETS, earlier)
-    transaction.write(FAILURE_BUDGETS, key, before + 1)
-    if before + 1 != context.rules.failure_budget_hour:
+    transaction.write(FAILURE_BUDGETS, key, failure_count + 1)
+    if failure_count + 1 != context.rules.failure_budget_hour:
         return ()
     return (context.change("failure_budget_exhausted", key[_HOUR_BYTES:].decode()),)
 
@@ -100,8 +100,8 @@ def _key(reads: Reads, application: str, context: Context) -> bytes:
     key = hour + application.encode()
     if reads.packed(FAILURE_BUDGETS, key) is not None:
         return key
-    known = reads.keys(FAILURE_BUDGETS)
-    return hour if len(known) >= APPLICATIONS_MAX and known[0].startswith(hour) else key
+    budget_keys = reads.keys(FAILURE_BUDGETS)
+    return hour if len(budget_keys) >= APPLICATIONS_MAX and budget_keys[0].startswith(hour) else key
 
 
 def _hour(now_ms: int) -> bytes:

@@ -13,7 +13,7 @@ from factors.lockout import Guess, record_failure, with_cause
 def count_failure(
     transaction: Transaction,
     user_id: str,
-    counted: Table[Failures],
+    lockout_table: Table[Failures],
     guess: Guess,
     context: Context,
     *,
@@ -24,31 +24,33 @@ def count_failure(
     `is_possible` is False for a text that could be neither a short code nor a PIN. It leads to no long lock.
     """
     key = user_id.encode()
-    before = attempts.lockout_of(transaction, key, counted)
+    before = attempts.lockout_of(transaction, key, lockout_table)
     after = record_failure(before, context.now_ms, context.rules.lockout, guess.passcode)
     # Without long locks, nothing else would limit the further guesses that a sparing lock allows.
     if context.rules.long_locks and context.command_version >= features.SPARING_LOCKS:
         after = with_cause(before, after, context.rules.lockout, after_password=guess.after_password)
-    transaction.write(counted, key, Failures(*after))
+    transaction.write(lockout_table, key, Failures(*after))
     extends_streak = is_possible or context.command_version < features.POSSIBLE_GUESSES
-    is_long = extends_streak and long_locks.count(transaction, key, counted, guess, context)
-    is_short = attempts.has_ordinary_lock(
-        transaction, key, context.now_ms, counted, after_password=guess.after_password
+    is_long = extends_streak and long_locks.count(transaction, key, lockout_table, guess, context)
+    is_ordinary = attempts.has_ordinary_lock(
+        transaction, key, context.now_ms, lockout_table, after_password=guess.after_password
     )
-    if not (is_long or is_short or after.locked_until_ms > before.locked_until_ms):
+    if not (is_long or is_ordinary or after.locked_until_ms > before.locked_until_ms):
         return ()
-    if is_long or (is_short and guess.after_password):  # anyone can cause an ordinary lock without a password
+    if is_long or (is_ordinary and guess.after_password):  # anyone can cause an ordinary lock without a password
         notices.notify_of_lock(transaction, user_id, context, after_password=guess.after_password)
     return (context.event("user_locked", user_id),)
 
 
-def has_failures(reads: Reads, key: bytes, counted: Table[Failures]) -> bool:
-    return reads.packed(counted, key) is not None or bool(long_locks.streak_of(reads, key, counted).guesses)
+def has_failures(reads: Reads, key: bytes, lockout_table: Table[Failures]) -> bool:
+    return reads.packed(lockout_table, key) is not None or bool(long_locks.streak_of(reads, key, lockout_table).guesses)
 
 
-def replace_fingerprint(transaction: Transaction, key: bytes, counted: Table[Failures], old: bytes, new: bytes) -> None:
+def replace_fingerprint(
+    transaction: Transaction, key: bytes, lockout_table: Table[Failures], old: bytes, new: bytes
+) -> None:
     """Remember a counted passcode under another fingerprint. The counts stay as they are."""
-    if old in (lockout := attempts.lockout_of(transaction, key, counted)).passcodes:
+    if old in (lockout := attempts.lockout_of(transaction, key, lockout_table)).passcodes:
         passcodes = tuple(new if each == old else each for each in lockout.passcodes)
-        transaction.write(counted, key, Failures(*lockout._replace(passcodes=passcodes)))
-    long_locks.replace_fingerprint(transaction, key, counted, old, new)
+        transaction.write(lockout_table, key, Failures(*lockout._replace(passcodes=passcodes)))
+    long_locks.replace_fingerprint(transaction, key, lockout_table, old, new)

@@ -26,7 +26,7 @@ def of_token(
     transaction: Transaction, token_ids: Iterable[str], codes: Mapping[int, str], context: Context
 ) -> tuple[Reason, str] | None:
     """Return RESTORED or DISABLED with the token that the code belongs to, or None. `codes` are by number of digits."""
-    found = None
+    excuse = None
     for token_id in token_ids:
         token = transaction.read(TOKENS, token_id.encode())
         assert token is not None, "a user's token is in the table of tokens"
@@ -35,10 +35,10 @@ def of_token(
         if token.status is TokenStatus.DISABLED:
             outcome = code_search.search(token, code, context.now_ms, context.rules)
             if closed or outcome.verdict is Verdict.ACCEPTED:
-                found = found or (Reason.DISABLED, token_id)
+                excuse = excuse or (Reason.DISABLED, token_id)
         elif closed and token.status is TokenStatus.ACTIVE:
-            found = found or (Reason.RESTORED, token_id)
-    return found
+            excuse = excuse or (Reason.RESTORED, token_id)
+    return excuse
 
 
 def of_one_time_code(transaction: Transaction, key: bytes, code: str) -> tuple[Reason, str] | None:

@@ -19,26 +19,31 @@ def streaks_of(reads: Reads, key: bytes) -> dict[str, Streak]:
     return dict(stored.by_lockout) if stored is not None and stored.epoch == _epoch(reads) else {}
 
 
-def streak_of(reads: Reads, key: bytes, counted: Table[Failures] = MAIN_FAILURES) -> Streak:
-    return streaks_of(reads, key).get(counted.name, _NO_STREAK)
+def streak_of(reads: Reads, key: bytes, lockout_table: Table[Failures] = MAIN_FAILURES) -> Streak:
+    return streaks_of(reads, key).get(lockout_table.name, _NO_STREAK)
 
 
-def count(transaction: Transaction, key: bytes, counted: Table[Failures], guess: Guess, context: Context) -> bool:
+def count(transaction: Transaction, key: bytes, lockout_table: Table[Failures], guess: Guess, context: Context) -> bool:
     """Add a failure to the streak. Returns whether a long lock begins with it."""
     if not context.rules.long_locks:
         return False
-    before = streak_of(transaction, key, counted)
+    before = streak_of(transaction, key, lockout_table)
     after = extend_streak(before, guess, context.now_ms, context.rules.lockout)
-    _write(transaction, key, counted, _with_cause(transaction, after))
+    _write(transaction, key, lockout_table, _with_cause(transaction, after))
     return after != before and after.is_locked(context.now_ms, after_password=guess.after_password)
 
 
-def restart(transaction: Transaction, key: bytes, counted: Table[Failures]) -> None:
-    _write(transaction, key, counted, _NO_STREAK)
+def restart(transaction: Transaction, key: bytes, lockout_table: Table[Failures]) -> None:
+    _write(transaction, key, lockout_table, _NO_STREAK)
 
 
-def take_back_pins(transaction: Transaction, key: bytes, counted: Table[Failures]) -> None:
-    _write(transaction, key, counted, without_pins(_with_cause(transaction, streak_of(transaction, key, counted))))
+def take_back_pins(transaction: Transaction, key: bytes, lockout_table: Table[Failures]) -> None:
+    _write(
+        transaction,
+        key,
+        lockout_table,
+        without_pins(_with_cause(transaction, streak_of(transaction, key, lockout_table))),
+    )
 
 
 def _with_cause(reads: Reads, streak: Streak) -> Streak:
@@ -46,10 +51,12 @@ def _with_cause(reads: Reads, streak: Streak) -> Streak:
     return streak.with_cause() if is_recorded else streak
 
 
-def replace_fingerprint(transaction: Transaction, key: bytes, counted: Table[Failures], old: bytes, new: bytes) -> None:
-    if (streak := streak_of(transaction, key, counted)).has(old):
+def replace_fingerprint(
+    transaction: Transaction, key: bytes, lockout_table: Table[Failures], old: bytes, new: bytes
+) -> None:
+    if (streak := streak_of(transaction, key, lockout_table)).has(old):
         guesses = tuple(each._replace(passcode=new) if each.passcode == old else each for each in streak.guesses)
-        _write(transaction, key, counted, streak._replace(guesses=guesses))
+        _write(transaction, key, lockout_table, streak._replace(guesses=guesses))
 
 
 def end_all(transaction: Transaction) -> None:
@@ -61,10 +68,10 @@ def _epoch(reads: Reads) -> int:
     return reads.read(STREAK_EPOCH, SINGLE) or 0
 
 
-def _write(transaction: Transaction, key: bytes, counted: Table[Failures], streak: Streak) -> None:
+def _write(transaction: Transaction, key: bytes, lockout_table: Table[Failures], streak: Streak) -> None:
     if not streak.guesses and transaction.packed(STREAKS, key) is None:
         return
-    streaks = streaks_of(transaction, key) | {counted.name: streak}
+    streaks = streaks_of(transaction, key) | {lockout_table.name: streak}
     if kept := tuple(sorted((name, each) for name, each in streaks.items() if each.guesses)):
         transaction.write(STREAKS, key, Streaks.of(_epoch(transaction), kept))
     else:

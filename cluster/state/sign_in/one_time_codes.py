@@ -69,9 +69,9 @@ def spend(transaction: Transaction, key: bytes, code: str, token_id: str) -> Non
         assert bypass is not None, "`find` found it"
         transaction.delete(BYPASSES, key)
     if codes is not None and (places := _places(codes, code)):
-        left = tuple(each for place, each in enumerate(codes.fingerprints) if place not in places)
-        if left:
-            transaction.write(RECOVERY_CODES, key, replace(codes, fingerprints=left))
+        unused = tuple(each for place, each in enumerate(codes.fingerprints) if place not in places)
+        if unused:
+            transaction.write(RECOVERY_CODES, key, replace(codes, fingerprints=unused))
         else:
             transaction.delete(RECOVERY_CODES, key)
 
@@ -137,7 +137,7 @@ def revoke_bypass(transaction: Transaction, command: RevokeBypass, context: Cont
 
 def is_own_or_operator(transaction: Reads, user_id: str, client: str) -> bool:
     """Whether the user is the client itself, or an operator, by the names of the certificates."""
-    details = user_of(user_id)
+    user_name = user_of(user_id)
     operators = (
         key.decode()
         for key in transaction.keys(ROLES)
@@ -145,7 +145,7 @@ def is_own_or_operator(transaction: Reads, user_id: str, client: str) -> bool:
     )
     # A client that was revoked and added again has a number after its name: client/vpn/2.
     names = filter(None, map(client_name, (client, *operators)))
-    return any(user_of(name) == details for name in names)
+    return any(user_of(name) == user_name for name in names)
 
 
 def user_of(name: str) -> str:
@@ -153,9 +153,9 @@ def user_of(name: str) -> str:
 
     Two users whose names differ only by the domain count as one. An operator must then do what the helpdesk may not.
     """
-    own = name.rpartition("\\")[2].partition("@")[0]
+    bare_name = name.rpartition("\\")[2].partition("@")[0]
     # Names of certificates are ASCII, and names of users are case-folded.
-    return "".join(chr(ord(letter) | 0x20) if "A" <= letter <= "Z" else letter for letter in own)
+    return "".join(chr(ord(letter) | 0x20) if "A" <= letter <= "Z" else letter for letter in bare_name)
 
 
 def issued(generated: bytes) -> tuple[bytes, tuple[bytes, ...]]:
@@ -176,5 +176,5 @@ def codes_of(state: Reads, client: str, request_id: str, user_id: str, salt: byt
     assert key is not None, "every state has one"
     derived = blake2b(_PURPOSE, key=key.key, digest_size=32).digest()
     parts = (salt, *(text.encode() for text in (client, request_id, user_id)))
-    asked = b"".join(len(part).to_bytes(4, "big") + part for part in parts)
-    return recovery.draw(blake2b(asked, key=derived, digest_size=32).digest(), count)
+    request = b"".join(len(part).to_bytes(4, "big") + part for part in parts)
+    return recovery.draw(blake2b(request, key=derived, digest_size=32).digest(), count)

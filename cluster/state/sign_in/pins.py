@@ -68,8 +68,8 @@ def change_pin(transaction: Transaction, command: ChangePin, context: Context) -
         raise Refused(Code.FAILED_PRECONDITION, "new_pin")
     write(transaction, command.user_id, generated.hash, context, must_change=False)
     changed = context.event("pin_changed", command.user_id)
-    failed = outbox.notify_of_pin(transaction, command.user_id, context)
-    return Result(result.code, Reason.ACCEPTED, result.token_id, events=(*result.events, changed, *failed))
+    mail_events = outbox.notify_of_pin(transaction, command.user_id, context)
+    return Result(result.code, Reason.ACCEPTED, result.token_id, events=(*result.events, changed, *mail_events))
 
 
 @handles(SetPin)
@@ -84,8 +84,8 @@ def set_pin(transaction: Transaction, command: SetPin, context: Context) -> Resu
     if generated.recent:
         raise Refused(Code.FAILED_PRECONDITION, "new_pin")
     write(transaction, command.user_id, generated.hash, context, must_change=command.must_change)
-    failed = outbox.notify_of_pin(transaction, command.user_id, context)
-    return Result(Code.OK, events=(context.event("pin_set", command.user_id), *failed))
+    mail_events = outbox.notify_of_pin(transaction, command.user_id, context)
+    return Result(Code.OK, events=(context.event("pin_set", command.user_id), *mail_events))
 
 
 @handles(ImportPin)
@@ -169,6 +169,6 @@ def write(transaction: Transaction, user_id: str, hashed: PinHash, context: Cont
     links.end(transaction, user_id, only_for_pin=True)
     before = transaction.read(PINS, key)
     # One previous PIN is always kept, to recognize the retry of a request that was decided with it.
-    kept = max(1, context.rules.pin_history - 1)
-    earlier = () if before is None else (before.current, *before.earlier)[:kept]
+    kept_count = max(1, context.rules.pin_history - 1)
+    earlier = () if before is None else (before.current, *before.earlier)[:kept_count]
     transaction.write(PINS, key, Pin(hashed, context.now_ms, must_change, earlier))

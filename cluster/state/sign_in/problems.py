@@ -192,8 +192,8 @@ class _Case(NamedTuple):
     @property
     def failed(self) -> tuple[Attempt, ...]:
         """The attempts since the last acceptance, newest first."""
-        for place, each in enumerate(self.tries):
-            if Reason(each.reason) in ACCEPTANCES:
+        for place, attempt in enumerate(self.tries):
+            if Reason(attempt.reason) in ACCEPTANCES:
                 return self.tries[:place]
         return self.tries
 
@@ -216,7 +216,7 @@ def explain(
     user = state.read(USERS, key)
     if user is None:
         return Explained((*offline, _unknown(state, user_id)))
-    kept: list[Attempt] = state.read(ATTEMPTS, key) or []
+    stored_attempts: list[Attempt] = state.read(ATTEMPTS, key) or []
     found = ((each, state.read(TOKENS, each.encode())) for each in user.token_ids)
     case = _Case(
         state,
@@ -224,36 +224,50 @@ def explain(
         user,
         state.read(USER_DETAILS, key) or NOBODY,
         tuple((token_id, token) for token_id, token in found if token is not None),
-        tuple(reversed(kept)),
+        tuple(reversed(stored_attempts)),
         Rules.from_settings(state.settings),
         now_ms,
         country_of,
     )
-    barred = tuple(_as_cause(each) for each in _barred(case))
+    barring = tuple(_as_cause(each) for each in _barred(case))
     works = _working(case)
-    of_methods = tuple(_of_methods(case, works))
+    method_problems = tuple(_of_methods(case, works))
     if not works and not _has_passkey(case):
-        of_methods = tuple(map(_as_cause, of_methods))
-    locked = refused_methods(state, key, now_ms)
-    works = tuple(each for each in works if PROOF_OF[each] not in locked)
-    long = _find_long_locks(case, is_total=not works and not _has_passkey(case))
+        method_problems = tuple(map(_as_cause, method_problems))
+    locked_methods = refused_methods(state, key, now_ms)
+    works = tuple(each for each in works if PROOF_OF[each] not in locked_methods)
+    long_lock_problems = _find_long_locks(case, is_total=not works and not _has_passkey(case))
     tried_ms = case.tries[0].at_ms if case.tries else 0
-    refused = tuple(_of_refusals(case))
-    recent = (*(each for each in refused if each.since_ms >= tried_ms), *_recent(case), *refused)  # the latest first
+    refusal_problems = tuple(_of_refusals(case))
+    recent = (
+        *(each for each in refusal_problems if each.since_ms >= tried_ms),
+        *_recent(case),
+        *refusal_problems,
+    )  # the latest first
     problems = tuple(
-        dict.fromkeys((*offline, *barred, *long, *_of_deletion(case), *_of_allowance(case), *of_methods, *recent))
+        dict.fromkeys(
+            (
+                *offline,
+                *barring,
+                *long_lock_problems,
+                *_of_deletion(case),
+                *_of_allowance(case),
+                *method_problems,
+                *recent,
+            )
+        )
     )
     texted_ms = case.last_text.at_ms if case.last_text else 0
     seen_ms = max([tried_ms, texted_ms, *(each.latest.at_ms for each in refusals.of_user(state, key))])
     if not problems and seen_ms < now_ms - QUIET_MS:
         problems = (Problem(Kind.NOT_SEEN, (Remedy.TRY_AGAIN,), seen_ms),)
     problems += tuple(_of_break_in(case))
-    return Explained(problems, () if offline or barred else works)
+    return Explained(problems, () if offline or barring else works)
 
 
-def _as_cause(found: Problem) -> Problem:
+def _as_cause(problem: Problem) -> Problem:
     """Mark a problem as preventing all sign-ins, unless it only reports the progress of a remedy."""
-    return found._replace(total=found.kind not in _REMEDIES_BEGUN)
+    return problem._replace(total=problem.kind not in _REMEDIES_BEGUN)
 
 
 def _unknown(state: State, user_id: str) -> Problem:
@@ -305,11 +319,13 @@ def _find_long_locks(case: _Case, *, is_total: bool) -> Iterator[Problem]:
     wrong = next((each for each in case.failed if each.reason in {*_GUESSES, Reason.LOCKED}), None)
     lock = Problem(Kind.LONG_LOCK, (Remedy.UNLOCK,), wrong.at_ms if wrong else 0, at=wrong)
     if refused_methods(case.state, case.key, case.now_ms):
-        own = streaks.pop(MAIN_FAILURES.name)
-        yield lock._replace(until_ms=own.locked_until_ms, times=len(own.guesses), total=is_total)
-    other = max(streaks.values(), key=lambda each: each.locked_until_ms, default=None)
-    if other is not None and other.is_locked(case.now_ms):
-        yield lock._replace(until_ms=other.locked_until_ms, times=len(other.guesses), detail="without password")
+        main_streak = streaks.pop(MAIN_FAILURES.name)
+        yield lock._replace(until_ms=main_streak.locked_until_ms, times=len(main_streak.guesses), total=is_total)
+    other_streak = max(streaks.values(), key=lambda each: each.locked_until_ms, default=None)
+    if other_streak is not None and other_streak.is_locked(case.now_ms):
+        yield lock._replace(
+            until_ms=other_streak.locked_until_ms, times=len(other_streak.guesses), detail="without password"
+        )
 
 
 def _without_pin(case: _Case) -> Iterator[Problem]:
@@ -340,8 +356,8 @@ def _disabled(case: _Case) -> Problem:
 
 def _of_deletion(case: _Case) -> Iterator[Problem]:
     """It comes before the offer of a setup link, because a new device rules out the restore."""
-    if found := restoring.restorable(case.state, case.key.decode(), case.now_ms):
-        key, deleted = found
+    if restorable := restoring.restorable(case.state, case.key.decode(), case.now_ms):
+        key, deleted = restorable
         since_ms = deleted_users.deleted_ms(key)
         permanent_id = key[deleted_users.TIME_BYTES :].hex()
         until_ms = since_ms + deleted_users.kept_ms(case.state)
@@ -351,10 +367,10 @@ def _of_deletion(case: _Case) -> Iterator[Problem]:
 
 
 def _of_break_in(case: _Case) -> Iterator[Problem]:
-    left = {each.kind for each in exposure.of_user(case.state, case.key, case.now_ms)}
-    if Work.EMAILS in left:
+    remaining_work = {each.kind for each in exposure.of_user(case.state, case.key, case.now_ms)}
+    if Work.EMAILS in remaining_work:
         yield Problem(Kind.ADDRESS_UNREVIEWED)
-    if left - {Work.EMAILS, Work.PINS}:
+    if remaining_work - {Work.EMAILS, Work.PINS}:
         yield Problem(Kind.EXPOSED)
 
 
@@ -382,10 +398,12 @@ def _of_refusals(case: _Case) -> Iterator[Problem]:
     since_ms = max(refusals.accepted_ms(case.state, case.key), changed_ms, case.now_ms - REFUSED_MS)
     recent = [each for each in reversed(refusals.of_user(case.state, case.key)) if each.latest.at_ms >= since_ms]
     for reason in dict.fromkeys(each.latest.reason for each in recent if each.latest.reason not in _OF_THE_PRESENT):
-        same = [each for each in recent if each.latest.reason == reason]
-        latest = same[0].latest
+        same_reason = [each for each in recent if each.latest.reason == reason]
+        latest = same_reason[0].latest
         detail = Reason(reason).name + (f" ({latest.note})" if latest.note else "")
-        yield Problem(Kind.REFUSED, (), latest.at_ms, times=sum(each.times for each in same), at=latest, detail=detail)
+        yield Problem(
+            Kind.REFUSED, (), latest.at_ms, times=sum(each.times for each in same_reason), at=latest, detail=detail
+        )
 
 
 # Problems of individual methods
@@ -459,9 +477,9 @@ def _of_method(case: _Case, method: Method) -> Iterator[Problem]:
     countries = [case.country_of(phone) for phone in phones]
     if all(rate_limits.is_closed(case.state.read(COUNTRIES, each.encode()), method) for each in countries):
         yield Problem(Kind.COUNTRY_CLOSED, (Remedy.OPEN_COUNTRY, Remedy.BYPASS), detail=countries[0])
-    own = case.state.read(USER_CHALLENGES, case.key) or UserChallenges()
+    user_challenges = case.state.read(USER_CHALLENGES, case.key) or UserChallenges()
     limits = case.rules.phones
-    if case.now_ms < (until_ms := rate_limits.paused_until_ms(own, limits)):
+    if case.now_ms < (until_ms := rate_limits.paused_until_ms(user_challenges, limits)):
         yield Problem(Kind.CALLS_PAUSED, (Remedy.UNLOCK, Remedy.TRY_AGAIN), until_ms=until_ms)
     if rate_limits.is_limited(case.state, case.key.decode(), phones[0], case.now_ms, limits):
         yield Problem(Kind.REACH_LIMITED, (Remedy.TRY_AGAIN, Remedy.BYPASS))
@@ -502,8 +520,8 @@ def _of_link(case: _Case) -> Iterator[Problem]:
                 Kind.MAIL_FAILED, (Remedy.CHANGE_PERSON, Remedy.RETRY_MAIL), failed.created_ms, detail=failed.error
             )
         elif (waiting := case.state.read(MAILS, mail_id)) is not None:
-            see = (Remedy.SEE_OVERVIEW,) if waiting.created_ms < case.now_ms - MAIL_WAITS_MS else ()
-            yield Problem(Kind.MAIL_WAITS, see, waiting.created_ms, waiting.next_ms, detail=waiting.error)
+            remedies = (Remedy.SEE_OVERVIEW,) if waiting.created_ms < case.now_ms - MAIL_WAITS_MS else ()
+            yield Problem(Kind.MAIL_WAITS, remedies, waiting.created_ms, waiting.next_ms, detail=waiting.error)
 
 
 # Problems that the latest attempts show
@@ -617,8 +635,8 @@ def _of_latest(case: _Case, failed: tuple[Attempt, ...]) -> Iterator[Problem]:
             detail = "once"
         elif not _with_codes(case):
             detail = "text"
-        elif count > 1 and (own := _only_device(case)):
-            token_id, token = own
+        elif count > 1 and (device := _only_device(case)):
+            token_id, token = device
             if token.last_used_ms:
                 remedies = (Remedy.RESYNC_TOKEN, Remedy.BYPASS)
                 detail = "again"
@@ -646,8 +664,8 @@ def _with_codes(case: _Case) -> list[tuple[str, Token]]:
 
 def _only_device(case: _Case) -> tuple[str, Token] | None:
     """Return the user's device with codes, if there is exactly one."""
-    own = _with_codes(case)
-    return own[0] if len(own) == 1 else None
+    devices = _with_codes(case)
+    return devices[0] if len(devices) == 1 else None
 
 
 def _out_of_step(case: _Case) -> str:
@@ -668,5 +686,5 @@ def _ended_client(case: _Case, client: str) -> Problem | None:
     if roles is None or roles.is_current(case.now_ms):
         return None
     until_ms = roles.revoked_ms or max(each.valid_until_ms for each in roles.certificates)
-    see = () if roles.revoked_ms else (Remedy.SEE_OVERVIEW,)
-    return Problem(Kind.CLIENT_ENDED, see, until_ms, detail=client.partition("/")[2])
+    remedies = () if roles.revoked_ms else (Remedy.SEE_OVERVIEW,)
+    return Problem(Kind.CLIENT_ENDED, remedies, until_ms, detail=client.partition("/")[2])

@@ -73,8 +73,10 @@ def record_refusals(transaction: Transaction, command: RecordRefusals, context: 
     if len(command.refusals) > REPORTED_REFUSALS_MAX or not all(map(_is_valid, command.refusals)):
         raise Refused(Code.INVALID_ARGUMENT, "refusals")
     events: list[Event] = []
-    for each in command.refusals:
-        events += record(transaction, each.user_id, each.cause, each.application, each.address, context, each.times)
+    for refusal in command.refusals:
+        events += record(
+            transaction, refusal.user_id, refusal.cause, refusal.application, refusal.address, context, refusal.times
+        )
     return Result(Code.OK, events=tuple(events))
 
 
@@ -99,12 +101,14 @@ def record(
     )
     if not user_id:
         return _within_limit(transaction, event, context)
-    own = transaction.read(REFUSALS, key) or UserRefusals()
-    logged = own.logged if own.hour == hour else ()
+    user_refusals = transaction.read(REFUSALS, key) or UserRefusals()
+    logged = user_refusals.logged if user_refusals.hour == hour else ()
     events = _within_limit(transaction, event, context) if logged.count(reason) < USER_EVENTS_MAX else ()
     latest = Refusal(Attempt(context.now_ms, reason, "", context.client_short, application, address, note), times)
-    kept = _added(own.kept, latest, max(accepted_ms(transaction, key), context.now_ms - HOUR_MS))
-    transaction.write(REFUSALS, key, replace(own, kept=kept, hour=hour, logged=(*logged, reason) if events else logged))
+    kept = _added(user_refusals.kept, latest, max(accepted_ms(transaction, key), context.now_ms - HOUR_MS))
+    transaction.write(
+        REFUSALS, key, replace(user_refusals, kept=kept, hour=hour, logged=(*logged, reason) if events else logged)
+    )
     return (*events, *spraying.count(transaction, key, context)) if reason is Reason.WRONG_PASSWORD else events
 
 
@@ -115,8 +119,10 @@ def of_user(reads: Reads, key: bytes) -> tuple[Refusal, ...]:
 
 def note_sign_in(transaction: Transaction, key: bytes, now_ms: int) -> None:
     """Settle the user's refusals after a sign-in whose last step was the password, which is no recorded attempt."""
-    if (own := transaction.read(REFUSALS, key)) is not None and own.kept[-1].latest.at_ms >= own.accepted_ms:
-        transaction.write(REFUSALS, key, replace(own, accepted_ms=now_ms))
+    if (user_refusals := transaction.read(REFUSALS, key)) is not None and user_refusals.kept[
+        -1
+    ].latest.at_ms >= user_refusals.accepted_ms:
+        transaction.write(REFUSALS, key, replace(user_refusals, accepted_ms=now_ms))
     spraying.clear(transaction, key)
 
 
@@ -131,20 +137,20 @@ def _added(kept: tuple[Refusal, ...], new: Refusal, since_ms: int) -> tuple[Refu
 
     A full list loses the oldest entry with its most frequent reason. If that is recent, the next one takes its count.
     """
-    found = list(kept)
-    for each in kept:
-        if each.latest.at_ms >= since_ms and replace(each.latest, at_ms=new.latest.at_ms) == new.latest:
-            found.remove(each)
-            new = _joined(each, new)
-    found.append(new)
-    if len(found) > REFUSALS_KEPT:
-        reasons = [each.latest.reason for each in found]
+    updated = list(kept)
+    for earlier in kept:
+        if earlier.latest.at_ms >= since_ms and replace(earlier.latest, at_ms=new.latest.at_ms) == new.latest:
+            updated.remove(earlier)
+            new = _joined(earlier, new)
+    updated.append(new)
+    if len(updated) > REFUSALS_KEPT:
+        reasons = [each.latest.reason for each in updated]
         frequent = max(reasons, key=reasons.count)
         oldest, *later = (place for place, reason in enumerate(reasons) if reason == frequent)
-        if later and found[oldest].latest.at_ms >= since_ms:
-            found[later[0]] = _joined(found[oldest], found[later[0]])
-        del found[oldest]
-    return tuple(found)
+        if later and updated[oldest].latest.at_ms >= since_ms:
+            updated[later[0]] = _joined(updated[oldest], updated[later[0]])
+        del updated[oldest]
+    return tuple(updated)
 
 
 def _joined(earlier: Refusal, later: Refusal) -> Refusal:

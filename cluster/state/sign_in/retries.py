@@ -58,13 +58,13 @@ def _name_secret(command: Command, generated: bytes) -> bytes:
         case WithPin():
             return decode(generated, type=LetteredGenerated).version
         case BeginChallenge(pin_given=True):
-            begun = decode(generated, type=BeginFacts)
-            return begun.pin_version if begun.pin_right else b""
+            begin_facts = decode(generated, type=BeginFacts)
+            return begin_facts.pin_version if begin_facts.pin_right else b""
         case ReportJob():
             return _encode(decode(generated, type=ReportFacts))
         case ConfirmByPin():
             return _encode(decode(generated, type=PinCheck))
         case SetOwnPin():
-            own = decode(generated, type=OwnPinFacts)
-            return own.version if own.right else b""  # a first PIN needs no old one
+            pin_facts = decode(generated, type=OwnPinFacts)
+            return pin_facts.version if pin_facts.right else b""  # a first PIN needs no old one
     return b""

@@ -40,9 +40,9 @@ def count(transaction: Transaction, key: bytes, context: Context) -> tuple[Event
 
 def clear(transaction: Transaction, key: bytes) -> None:
     """Stop counting a user, who has signed in."""
-    if (counted := transaction.read(WRONG_PASSWORDS, key)) is None:
+    if (counted_minute := transaction.read(WRONG_PASSWORDS, key)) is None:
         return
     before = transaction.read(SPRAYING, SINGLE) or Spraying()
-    minutes = tuple((minute, max(0, users - (minute == counted))) for minute, users in before.minutes)
+    minutes = tuple((minute, max(0, users - (minute == counted_minute))) for minute, users in before.minutes)
     transaction.delete(WRONG_PASSWORDS, key)
     transaction.write(SPRAYING, SINGLE, Spraying(minutes, before.alerted_ms))

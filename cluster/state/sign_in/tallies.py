@@ -71,7 +71,7 @@ def is_test(kind: str, application: str, *, has_user: bool) -> bool:
     return kind == "challenge_ended" and (not has_user or application == HELPDESK_APPLICATION)
 
 
-def count(counted: Counted, reads: Reads, events: Sequence[Event], version: int) -> None:
+def count(counts: Counted, reads: Reads, events: Sequence[Event], version: int) -> None:
     """Count the sign-ins among the events of one command."""
     for event in events:
         if is_sign_in(event) and (event.user_id or version >= features.MONTH_OF_TALLIES):
@@ -84,27 +84,27 @@ def count(counted: Counted, reads: Reads, events: Sequence[Event], version: int)
                 proof = method_of(reads, event.kind, event.token_id)
             else:
                 proof = proof_of(reads, event.token_id)
-            counted[event.reason, proof, event.application] += 1
+            counts[event.reason, proof, event.application] += 1
 
 
 def key_of(at_ms: int, reason: Reason, proof: Proof, application: str) -> bytes:
     return (at_ms // HOUR_MS).to_bytes(_HOUR_BYTES, "big") + bytes((reason, proof)) + application.encode()
 
 
-def add(store: Store, counted: Counted, now_ms: int, version: int) -> None:
+def add(store: Store, counts: Counted, now_ms: int, version: int) -> None:
     """Add the counts of a log entry to the records."""
     transaction = Transaction(store)
-    most = TALLIES_MAX if version >= features.MONTH_OF_TALLIES else RECENT_TALLIES_MAX
-    write(transaction, counted, now_ms, most)
+    records_max = TALLIES_MAX if version >= features.MONTH_OF_TALLIES else RECENT_TALLIES_MAX
+    write(transaction, counts, now_ms, records_max)
     store.commit(transaction.writes)
 
 
-def write(transaction: Transaction, counted: Counted, now_ms: int, most: int = TALLIES_MAX) -> None:
+def write(transaction: Transaction, counts: Counted, now_ms: int, records_max: int = TALLIES_MAX) -> None:
     """Add counts to the records. A handler calls this for sign-ins that `count` doesn't find among its events."""
-    for (reason, proof, application), number in counted.items():
+    for (reason, proof, application), number in counts.items():
         key = key_of(now_ms, reason, proof, application)
         before = transaction.read(TALLIES, key)
-        if before is None and transaction.count(TALLIES) >= most:
+        if before is None and transaction.count(TALLIES) >= records_max:
             key = key_of(now_ms, reason, proof, "")
             before = transaction.read(TALLIES, key)
         transaction.write(TALLIES, key, (before or 0) + number)

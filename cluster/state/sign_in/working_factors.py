@@ -26,11 +26,11 @@ def methods(reads: Reads, key: bytes, now_ms: int, *, slack_ms: int = 0) -> tupl
     `key`: the encoded user id. `slack_ms`: how long ago the connector may have stopped.
     """
     details = reads.read(USER_DETAILS, key) or NOBODY
-    found = [Method.OATH_TOKEN] if has_device(reads, key, with_codes=True) else []
+    working = [Method.OATH_TOKEN] if has_device(reads, key, with_codes=True) else []
     for method in sorted(methods_of(reads, details) - {Method.OATH_TOKEN, Method.APP}):
         if details.phones_at(now_ms) and _is_set_up(reads, method, now_ms - slack_ms):
-            found.append(method)
-    return (*found, Method.APP) if has_app(reads, key) else tuple(found)
+            working.append(method)
+    return (*working, Method.APP) if has_app(reads, key) else tuple(working)
 
 
 def _is_set_up(reads: Reads, method: Method, at_ms: int) -> bool:
@@ -44,8 +44,8 @@ def _is_set_up(reads: Reads, method: Method, at_ms: int) -> bool:
 
 def choices(reads: Reads, key: bytes, now_ms: int) -> tuple[Method, ...]:
     """The methods that the user may prefer: those that work, and passkeys."""
-    found = methods(reads, key, now_ms)
-    return (*found, Method.PASSKEY) if has_passkey(reads, key) else found
+    working = methods(reads, key, now_ms)
+    return (*working, Method.PASSKEY) if has_passkey(reads, key) else working
 
 
 def preferred(reads: Reads, key: bytes, details: UserDetails) -> Method:

@@ -16,11 +16,11 @@ HIDDEN_KEPT: Final = 8  # past positions in `Token.hidden`
 
 def out_of_range(token: Token | AddToken, secret: bytes, counter_max: int = COUNTER_MAX) -> str | None:
     """The name of the first parameter that is not allowed, or None."""
-    timed = token.type is TokenType.TOTP
+    is_time_based = token.type is TokenType.TOTP
     limits = {
         "digits": token.digits in DIGITS,
-        "period": PERIOD_S_MIN <= token.period_s <= PERIOD_S_MAX if timed else token.period_s == 0,
-        "counter": token.counter == 0 if timed else 0 <= token.counter <= counter_max,
+        "period": PERIOD_S_MIN <= token.period_s <= PERIOD_S_MAX if is_time_based else token.period_s == 0,
+        "counter": token.counter == 0 if is_time_based else 0 <= token.counter <= counter_max,
         "secret": SECRET_BYTES_MIN <= len(secret) <= SECRET_BYTES_MAX,
     }
     return next((name for name, holds in limits.items() if not holds), None)
@@ -36,18 +36,18 @@ def search(token: Token, code: str, now_ms: int, rules: Rules) -> Outcome:
         return Outcome(Verdict.WRONG, 0)
     if token.type is TokenType.HOTP:
         return search_hotp(token.otp, code, token.counter, rules.hotp_window)
-    found = _search_steps(token, code, now_ms, rules)
-    return Outcome(Verdict.REPLAYED, -1) if found.position in token.hidden else found
+    outcome = _search_steps(token, code, now_ms, rules)
+    return Outcome(Verdict.REPLAYED, -1) if outcome.position in token.hidden else outcome
 
 
 def _search_steps(token: Token, code: str, now_ms: int, rules: Rules) -> Outcome:
     now = step_at(now_ms, token.period_s)
-    found = search_totp(token.otp, code, now + token.drift_steps, token.last_step, rules.totp_window)
-    if not token.drift_steps or found.verdict in (Verdict.ACCEPTED, Verdict.REPLAYED):
-        return found
+    drifted = search_totp(token.otp, code, now + token.drift_steps, token.last_step, rules.totp_window)
+    if not token.drift_steps or drifted.verdict in (Verdict.ACCEPTED, Verdict.REPLAYED):
+        return drifted
     # A code that was typed late looks like drift of the token's clock. So the window without drift is searched, too.
     undrifted = search_totp(token.otp, code, now, token.last_step, rules.totp_window)
-    return undrifted if undrifted.verdict is Verdict.ACCEPTED else found
+    return undrifted if undrifted.verdict is Verdict.ACCEPTED else drifted
 
 
 def is_closed(token: Token, code: str, now_ms: int, rules: Rules) -> bool:
@@ -114,11 +114,11 @@ def resynchronised(token: Token, pair: tuple[str, str], now_ms: int, rules: Rule
     """
     reach = rules.resync_positions
     if token.type is TokenType.HOTP:
-        found = resynchronise(token.otp, pair, token.counter, reach)
-        return None if found is None else replace(token, counter=found + 2, closed=0, claimed=0)
+        position = resynchronise(token.otp, pair, token.counter, reach)
+        return None if position is None else replace(token, counter=position + 2, closed=0, claimed=0)
     now = step_at(now_ms, token.period_s)
     first = max(now - reach, token.last_step + 1)
-    found = resynchronise(token.otp, pair, first, now + reach - first)
-    if found is None:
+    position = resynchronise(token.otp, pair, first, now + reach - first)
+    if position is None:
         return None
-    return replace(token, last_step=found + 1, drift_steps=found + 1 - now, closed=0, claimed=0)
+    return replace(token, last_step=position + 1, drift_steps=position + 1 - now, closed=0, claimed=0)

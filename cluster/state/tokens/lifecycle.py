@@ -120,9 +120,9 @@ def take(transaction: Transaction, token_id: str, token: Token) -> None:
     """Remove a token from its user's list, if it has a user. The caller writes or deletes the token itself."""
     if token.user_id:
         user = existing_user(transaction, token.user_id)
-        left = tuple(each for each in user.token_ids if each != token_id)
+        remaining_ids = tuple(each for each in user.token_ids if each != token_id)
         had_token = user.had_token or (token.status is not TokenStatus.PENDING and _keeps_later_fields(transaction))
-        transaction.write(USERS, token.user_id.encode(), replace(user, token_ids=left, had_token=had_token))
+        transaction.write(USERS, token.user_id.encode(), replace(user, token_ids=remaining_ids, had_token=had_token))
 
 
 def put_into_stock(transaction: Transaction, token_id: str, token: Token, context: Context) -> None:
@@ -163,12 +163,12 @@ def resync_token(transaction: Transaction, command: ResyncToken, context: Contex
         raise Refused(Code.FAILED_PRECONDITION, "token_status")
     pair = _normalised(command.first_code, "first_code"), _normalised(command.second_code, "second_code")
     _check_lock(transaction, token, context)
-    found = code_search.resynchronised(token, pair, context.now_ms, context.rules)
-    if found is None:
+    resynchronized = code_search.resynchronised(token, pair, context.now_ms, context.rules)
+    if resynchronized is None:
         return _reject_guess(transaction, token, "first_code", context)
     _accept_guess(transaction, token, context)
-    transaction.write(TOKENS, command.token_id.encode(), found)
-    used_codes.note_resynchronized(transaction, token, found, context)
+    transaction.write(TOKENS, command.token_id.encode(), resynchronized)
+    used_codes.note_resynchronized(transaction, token, resynchronized, context)
     return context.done("token_resynchronised", token.user_id, command.token_id)
 
 
@@ -187,8 +187,8 @@ def _reject_guess(transaction: Transaction, token: Token, field: str, context: C
     """It counts as a wrong second proof, because a drifted token has often locked its user's sign-ins already."""
     if not _counts_guesses(token, context):
         raise Refused(Code.FAILED_PRECONDITION, field)
-    locked = count_failure(transaction, token.user_id, SECOND_PROOF_FAILURES, Guess(), context)
-    return Result(Code.FAILED_PRECONDITION, field=field, events=locked)  # raising it would undo the count
+    lock_events = count_failure(transaction, token.user_id, SECOND_PROOF_FAILURES, Guess(), context)
+    return Result(Code.FAILED_PRECONDITION, field=field, events=lock_events)  # raising it would undo the count
 
 
 def _accept_guess(transaction: Transaction, token: Token, context: Context) -> None:

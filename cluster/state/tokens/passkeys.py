@@ -151,7 +151,7 @@ def add_passkey(transaction: Transaction, command: AddPasskey, context: Context)
     The reason is WRONG if the challenge has expired or was already answered, or the passkey domain has changed.
     """
     session = own_rights.check(transaction, command.session, "devices", context)
-    made = Made(command.credential, command.domain, command.synced, own_rights.device_name(command.name))
+    passkey = Made(command.credential, command.domain, command.synced, own_rights.device_name(command.name))
     if len(command.challenge) != expiring.KEY_BYTES:
         raise Refused(Code.INVALID_ARGUMENT, "passkey")
     settings = transaction.read(SETTINGS, SINGLE)
@@ -163,12 +163,12 @@ def add_passkey(transaction: Transaction, command: AddPasskey, context: Context)
     added_by = device_trust.added_by(context, session)
     is_vouched = device_trust.vouches_for_passkeys(session)
     rules = enforcement.rules_for(transaction, context.access_rules, session.user_id, context.now_ms)
-    made = made._replace(
+    passkey = passkey._replace(
         unvouched=not is_vouched and any(rule.is_passkeys_only for rule in rules),
         added_with=provenance.of_session(transaction, session),
         phishable=context.command_version >= features.PHISHABLE_PASSKEYS and _is_phishable(transaction, session),
     )
-    token_id = add(transaction, session.user_id, made, added_by, context)
+    token_id = add(transaction, session.user_id, passkey, added_by, context)
     user = transaction.read(USERS, session.user_id.encode())
     assert user is not None, "the passkey was given to this user"
     handle = handle_of(transaction, session.user_id, user)
@@ -198,11 +198,11 @@ class Made(NamedTuple):
     phishable: bool = False
 
 
-def add(transaction: Transaction, user_id: str, made: Made, added_by: AddedBy, context: Context) -> str:
+def add(transaction: Transaction, user_id: str, passkey: Made, added_by: AddedBy, context: Context) -> str:
     """Add an active passkey, and return its token id."""
-    if not 0 < len(made.credential) <= CREDENTIAL_BYTES_MAX:
+    if not 0 < len(passkey.credential) <= CREDENTIAL_BYTES_MAX:
         raise Refused(Code.INVALID_ARGUMENT, "passkey")
-    token_id = token_id_of(credential_id_of(made.credential))
+    token_id = token_id_of(credential_id_of(passkey.credential))
     if transaction.packed(TOKENS, token_id.encode()) is not None:
         raise Refused(Code.ALREADY_EXISTS, "secret")
     token = Token(
@@ -212,14 +212,14 @@ def add(transaction: Transaction, user_id: str, made: Made, added_by: AddedBy, c
         algorithm=Algorithm.SHA256,
         digits=0,
         period_s=0,
-        secret=made.credential,
+        secret=passkey.credential,
         created_ms=context.now_ms,
-        name=made.name,
-        domain=made.domain,
-        synced=made.synced,
-        unvouched=made.unvouched,
-        added_with=made.added_with,
-        phishable=made.phishable,
+        name=passkey.name,
+        domain=passkey.domain,
+        synced=passkey.synced,
+        unvouched=passkey.unvouched,
+        added_with=passkey.added_with,
+        phishable=passkey.phishable,
         syncable=_SYNCABLE.get(context.generated) if context.command_version >= features.SYNCABLE_PASSKEYS else None,
     )
     give(transaction, user_id, token_id, token, context, added_by)

@@ -53,18 +53,18 @@ def list_unassigned_tokens(state: State, after: str, limit: int) -> tuple[tuple[
 
     A page may have fewer tokens than asked for, or none, and still not be the last one.
     """
-    found: list[TokenView] = []
+    unassigned: list[TokenView] = []
     last = after
     for scanned, key in enumerate(state.keys_from(SERIAL_NUMBERS, after.encode())):
         if key == after.encode():
             continue
-        if len(found) == limit or scanned > TOKENS_SCANNED_MAX:
-            return tuple(found), last
+        if len(unassigned) == limit or scanned > TOKENS_SCANNED_MAX:
+            return tuple(unassigned), last
         last = key.decode()
         token = find_token(state, last)
         if token is not None and not token.user_id:
-            found.append(token)
-    return tuple(found), None
+            unassigned.append(token)
+    return tuple(unassigned), None
 
 
 def find_token(state: State, serial: str) -> TokenView | None:

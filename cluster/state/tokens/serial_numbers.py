@@ -72,10 +72,10 @@ def _is_ahead(command: PutToken, token: Token) -> bool:
 
 def _stored(transaction: Transaction, command: PutToken) -> tuple[str, Token] | None:
     """The token with this serial number, or the user's token with this secret. Raises Refused if they contradict."""
-    if command.serial and (found := _find(transaction, command.serial)):
-        if not compare_digest(found[1].secret, command.secret):
+    if command.serial and (numbered := _find(transaction, command.serial)):
+        if not compare_digest(numbered[1].secret, command.secret):
             raise Refused(Code.ALREADY_EXISTS, "serial")
-        return found
+        return numbered
     user = transaction.read(USERS, command.user_id.encode())
     for token_id in user.token_ids if user else ():
         token = transaction.read(TOKENS, token_id.encode())
@@ -121,10 +121,10 @@ def unassign_token(transaction: Transaction, command: UnassignToken, context: Co
 
 
 def _numbered(transaction: Transaction, serial: str) -> tuple[str, Token]:
-    found = _find(transaction, serial)
-    if found is None:
+    numbered = _find(transaction, serial)
+    if numbered is None:
         raise Refused(Code.NOT_FOUND, "serial")
-    return found
+    return numbered
 
 
 def _find(transaction: Transaction, serial: str) -> tuple[str, Token] | None:
