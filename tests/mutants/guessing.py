@@ -20,11 +20,11 @@ _ENDLESS, _TOLD = "guessing doesn't end", "tells the right secret"
 # fmt: off
 MUTANTS = (
     *_of(ENDS, f"{_CALLS}a_year_allows_at_most_100_guesses[slowly-verify-False]",
-         ("guess-codes", authentication._examine, "is_long and typed.lettered is None", "False", _ENDLESS)),
+         ("guess-codes", authentication._effect_of_locks, "not lock.long_until_ms", "True", _ENDLESS)),
     *_of(ENDS, f"{_CALLS}a_year_allows_at_most_100_guesses[slowly-confirm_pin-False]",
          ("guess-pins", attempts.lock_of, "if is_long else", "if False else", _ENDLESS)),
     *_of(ENDS, f"{_LOCKS}a_repeated_passcode_counts_once_across_locks_and_stays_refused",
-         ("guess-repeated", authentication._examine, " or streak.has(passcode)", "", "a repeated guess")),
+         ("guess-repeated", authentication._has_failed_before, " or streak.has(fingerprint)", "", "a repeated guess")),
     *_of(ENDS, f"{_LOCKS}a_strangers_long_lock_spares_sign_ins_with_a_password",
          ("guess-stranger", Streak.is_locked, "not after_password", "True", "kept out")),
     *_of(BLIND, f"{_CALLS}a_locked_user_gets_the_same_answers_for_right_and_wrong[long-keypad-True]",

@@ -1,6 +1,7 @@
 """Decides, counts and records a sign-in attempt with a passcode, and handles Verify, the attempt without a PIN."""
 
 from collections.abc import Mapping
+from enum import Enum, auto
 from hashlib import blake2b
 from hmac import compare_digest
 from typing import Final
@@ -66,7 +67,7 @@ from cluster.state.tokens import code_search, used_codes
 from cluster.state.tokens.records import TOKENS, Token, TokenStatus, TokenType
 from cluster.state.users import blocks
 from cluster.state.users.records import USERS, User, existing_user
-from factors.lockout import CLEAR, Guess, is_repeated
+from factors.lockout import CLEAR, Guess, Lockout, Streak, is_repeated
 from factors.otp import DIGITS, Algorithm, Verdict, is_short_code
 from factors.passcode import PasscodeTooLong, normalise
 from factors.pin import SALT_BYTES
@@ -89,6 +90,7 @@ _FAILURES: Final = frozenset({Reason.WRONG, Reason.REPLAYED, Reason.TOO_OLD})
 _METHODS: Final = {TEXT_MESSAGE: Proof.TEXT_MESSAGE, RECOVERY_CODE: Proof.RECOVERY_CODE, BYPASS: Proof.BYPASS}
 _FINGERPRINT_BYTES: Final = 8
 _PURPOSE: Final = b"failed passcode"  # separates these digests from others made with the same key
+_NO_MATCH: Final = one_time_codes.Match("", possible=False)
 
 
 class TypedPasscode(Record, frozen=True):
@@ -104,6 +106,7 @@ class TypedPasscode(Record, frozen=True):
 
     @property
     def code(self) -> str:
+        """The recovery code, the bypass or the longest short code in the passcode; empty if there is none."""
         return self.lettered or max(self.codes.values(), default="")
 
     @property
@@ -118,6 +121,19 @@ class _Found(Record, frozen=True):
     token_id: str = ""
     accepted: tuple[tuple[str, Token, int], ...] = ()
     note: str = ""
+
+
+class _LockEffect(Enum):
+    """What the user's locks do to one passcode.
+
+    Recovery codes and bypasses work during a long lock. A PIN before them is then examined only if the code is right,
+    and within the lockout of second proofs. Otherwise the holder of such a code could guess the PIN without end.
+    """
+
+    NONE = auto()  # the passcode is examined as usual
+    REFUSES_PASSCODE = auto()  # it is not examined
+    IGNORES_PIN = auto()  # no issued code follows the PIN, so a right PIN is treated like a wrong one
+    LIMITS_PIN = auto()  # an issued code follows the PIN, so a wrong PIN also counts as a wrong second proof
 
 
 @handles(Verify, VerifyApart, VerifyHidden, IdentifyByCode)
@@ -146,7 +162,7 @@ def verify_code(transaction: Transaction, command: Verify, context: Context) -> 
 
 
 def is_lettered(passcode: str) -> bool:
-    """Whether it may be a recovery code or a bypass. Raises Refused (INVALID_ARGUMENT)."""
+    """Whether the passcode may be a recovery code or a bypass. Raises Refused (INVALID_ARGUMENT)."""
     try:
         return has_letter(normalise(passcode))
     except PasscodeTooLong:
@@ -173,23 +189,24 @@ def _attempt(transaction: Transaction, command: Verify | WithPin, context: Conte
     is_over_budget = lacks_first_factor and _is_over_budget(transaction, command, context)
     if user is None or is_over_budget:
         _spend_equal_time(context)
+        refusal = _Found(Reason.UNKNOWN_USER if user is None else Reason.LIMITED)
         if user is not None:
-            _record(transaction, key, command, context, _Found(Reason.LIMITED))
-        spent = failure_budget.count(transaction, command.application, context) if lacks_first_factor else ()
-        return _result(
-            command, context, _Found(Reason.UNKNOWN_USER if user is None else Reason.LIMITED), verdict, spent
-        )
+            _record(transaction, key, command, context, refusal)
+        events = failure_budget.count(transaction, command.application, context) if lacks_first_factor else ()
+        return _result(command, context, refusal, verdict, events)
+
     lockout_table = FAILURES_WITHOUT_PASSWORD if lacks_first_factor else MAIN_FAILURES
+    # An identification comes before the password. The rule can refuse only its correct code, which is then used up.
     is_identification = isinstance(command, IdentifyByCode | IdentifyByPin)
-    finding, events = _examine(
-        transaction, user, lockout_table, command, typed, context, None if is_identification else verdict.rule
-    )
+    rule = None if is_identification else verdict.rule
+    finding, events = _examine(transaction, user, lockout_table, command, typed, context, rule)
     if finding.reason is Reason.ACCEPTED:
         _spend(transaction, command, finding, typed, context)
         if typed.pin is not None and is_due(typed.pin, context.now_ms, context.rules.pin_max_age_ms):
             finding = replace(finding, reason=Reason.PIN_DUE)
         if is_identification and (refused := _refusal(transaction, verdict.rule, key, finding.token_id)):
             finding = _Found(refused, finding.token_id)
+
     note = enforcement.note_of(verdict) if finding.reason in enforcement.REFUSALS else ""
     _record(transaction, key, command, context, replace(finding, note=note) if note else finding)
     if finding.reason in ACCEPTANCES:
@@ -213,59 +230,129 @@ def _examine(
 ) -> tuple[_Found, tuple[Event, ...]]:
     """Check a passcode, and update one lockout's failure count. Also returns an event if this locks the user out.
 
-    Recovery codes and bypasses work during a long lock. A PIN before them is then examined only if the code is right,
-    and within the lockout of second proofs. Otherwise the holder of such a code could guess the PIN without end.
+    The invariant: a guess that could have succeeded either counts as a failure, or is refused even if it is right.
+    For example, a VPN client sends a wrong code every 30 seconds. The first one counts. The repetitions don't, so they
+    must still be refused on the day when the token happens to show these digits.
+
+    Of the steps, only `_decide_by_rule` compares secrets, and it searches a window even if a lock refuses the passcode.
     """
     key = command.user_id.encode()
-    now_ms = context.now_ms
     lockout = attempts.lockout_of(transaction, key, lockout_table)
     streak = long_locks.streak_of(transaction, key, lockout_table)
-    is_short, is_long = map(
-        bool, attempts.lock_of(transaction, key, now_ms, lockout_table, after_password=context.access.password)
-    )
-    locked = is_short or (is_long and typed.lettered is None)
-    if guards_pin := is_long and not locked and typed.pin is not None:
-        locked = attempts.refuses_guesses(transaction, key, SECOND_PROOF_FAILURES, now_ms)
-        typed = typed if typed.has_issued_code else replace(typed, lettered="")
-    finding = _decide_by_rule(transaction, user, command, typed, context, rule, locked=locked)
-    passcode = b""
-    repeated = False
-    if lockout.passcodes or streak.guesses or finding.reason is not Reason.ACCEPTED:
-        passcode = _fingerprint(transaction, user, command, typed.whole, context)
-        repeated = is_repeated(lockout, now_ms, context.rules.lockout, passcode) or streak.has(passcode)
-        if repeated and _reveals_valid_code(finding, context):
-            finding = _Found(Reason.WRONG)  # otherwise one guess, repeated for long enough, would succeed
-    accepted = finding.reason is Reason.ACCEPTED
-    if (accepted or finding.reason in _FAILURES) and bound_codes.note(
-        transaction, key, context.access.key or command.application, typed.code, context, accepted=accepted
-    ):
+
+    # 1. Decide the passcode, as far as the locks allow.
+    lock_effect = _effect_of_locks(transaction, key, lockout_table, typed, context)
+    if lock_effect is _LockEffect.IGNORES_PIN:
+        typed = replace(typed, lettered="")  # as after a wrong PIN
+    is_locked = lock_effect is _LockEffect.REFUSES_PASSCODE
+    finding = _decide_by_rule(transaction, user, command, typed, context, rule, locked=is_locked)
+
+    # 2. Refuse a passcode that was sent before.
+    fingerprint = b""
+    if _needs_fingerprint(finding, lockout, streak):
+        fingerprint = _fingerprint(transaction, user, command, typed.whole, context)
+    has_failed_before = _has_failed_before(fingerprint, lockout, streak, context)
+    if has_failed_before and _reveals_valid_code(finding, context):
+        finding = _Found(Reason.WRONG)  # otherwise one guess, repeated for long enough, would succeed
+    if _note_bound_code(transaction, key, command, typed, finding, context):
         return _Found(Reason.REPLAYED), ()
-    if accepted and lockout is not CLEAR:
-        transaction.delete(lockout_table, key)
-    if accepted and typed.lettered is None:
-        long_locks.restart(transaction, key, lockout_table)
-    elif accepted and typed.pin is not None:
-        long_locks.take_back_pins(transaction, key, lockout_table)
-    if (
-        finding.reason not in _FAILURES
-        or repeated
-        or faultless.is_late(transaction, finding.reason, finding.token_id, context)
-    ):
+
+    # 3. Update the lockout.
+    if finding.reason is Reason.ACCEPTED:
+        _clear_failures(transaction, key, lockout_table, lockout, typed)
         return finding, ()
-    of_pin: tuple[Event, ...] = ()
-    if guards_pin and typed.has_issued_code:
-        of_pin = count_failure(
-            transaction,
-            command.user_id,
-            SECOND_PROOF_FAILURES,
-            Guess(is_pin=True),
-            context,
-            is_possible=typed.is_possible,
+    if has_failed_before or not _is_failure(transaction, finding, context):
+        return finding, ()
+    return finding, _count_guess(transaction, command.user_id, lockout_table, typed, fingerprint, lock_effect, context)
+
+
+def _effect_of_locks(
+    reads: Reads, key: bytes, lockout_table: Table[Failures], typed: TypedPasscode, context: Context
+) -> _LockEffect:
+    """Decide how far a passcode may be examined under the user's present locks."""
+    lock = attempts.lock_of(reads, key, context.now_ms, lockout_table, after_password=context.access.password)
+    if lock.ordinary_until_ms:
+        return _LockEffect.REFUSES_PASSCODE
+    if not lock.long_until_ms:
+        return _LockEffect.NONE
+
+    # A long lock refuses only what can be guessed: short codes and PINs.
+    if typed.lettered is None:
+        return _LockEffect.REFUSES_PASSCODE
+    if typed.pin is None:
+        return _LockEffect.NONE
+    if attempts.refuses_guesses(reads, key, SECOND_PROOF_FAILURES, context.now_ms):
+        return _LockEffect.REFUSES_PASSCODE
+    return _LockEffect.LIMITS_PIN if typed.has_issued_code else _LockEffect.IGNORES_PIN
+
+
+def _needs_fingerprint(finding: _Found, lockout: Lockout, streak: Streak) -> bool:
+    """Whether the passcode may repeat a failure, or become one. An acceptance without earlier failures does neither."""
+    return bool(lockout.passcodes or streak.guesses) or finding.reason is not Reason.ACCEPTED
+
+
+def _has_failed_before(fingerprint: bytes, lockout: Lockout, streak: Streak, context: Context) -> bool:
+    """Whether a failure with this passcode still counts, toward an ordinary lock or a long one."""
+    if not fingerprint:
+        return False
+    return is_repeated(lockout, context.now_ms, context.rules.lockout, fingerprint) or streak.has(fingerprint)
+
+
+def _note_bound_code(
+    transaction: Transaction,
+    key: bytes,
+    command: Verify | WithPin,
+    typed: TypedPasscode,
+    finding: _Found,
+    context: Context,
+) -> bool:
+    """Pass an examined code to `bound_codes`. Returns whether the user has already bound to the LDAP proxy with it."""
+    is_accepted = finding.reason is Reason.ACCEPTED
+    if not is_accepted and finding.reason not in _FAILURES:
+        return False
+    application = context.access.key or command.application
+    return bound_codes.note(transaction, key, application, typed.code, context, accepted=is_accepted)
+
+
+def _clear_failures(
+    transaction: Transaction, key: bytes, lockout_table: Table[Failures], lockout: Lockout, typed: TypedPasscode
+) -> None:
+    """Forget the failures that an accepted passcode makes up for.
+
+    Only a short code ends the streak. A recovery code or a bypass says nothing about who has guessed short codes, so
+    it takes back at most the wrong PINs.
+    """
+    if lockout is not CLEAR:
+        transaction.delete(lockout_table, key)
+    if typed.lettered is None:
+        long_locks.restart(transaction, key, lockout_table)
+    elif typed.pin is not None:
+        long_locks.take_back_pins(transaction, key, lockout_table)
+
+
+def _is_failure(transaction: Transaction, finding: _Found, context: Context) -> bool:
+    """Whether a rejection counts toward a lockout: the passcode was examined, and was not merely late."""
+    return finding.reason in _FAILURES and not faultless.is_late(transaction, finding.reason, finding.token_id, context)
+
+
+def _count_guess(
+    transaction: Transaction,
+    user_id: str,
+    lockout_table: Table[Failures],
+    typed: TypedPasscode,
+    fingerprint: bytes,
+    lock_effect: _LockEffect,
+    context: Context,
+) -> tuple[Event, ...]:
+    """Count a failed passcode. Returns one event if any lock begins, even if two do."""
+    pin_lock_events: tuple[Event, ...] = ()
+    if lock_effect is _LockEffect.LIMITS_PIN:
+        pin_lock_events = count_failure(
+            transaction, user_id, SECOND_PROOF_FAILURES, Guess(is_pin=True), context, is_possible=typed.is_possible
         )
-    guess = Guess(passcode, typed.has_wrong_pin, context.access.password)
-    return finding, count_failure(
-        transaction, command.user_id, lockout_table, guess, context, is_possible=typed.is_possible
-    ) or of_pin
+    guess = Guess(fingerprint, typed.has_wrong_pin, context.access.password)
+    lock_events = count_failure(transaction, user_id, lockout_table, guess, context, is_possible=typed.is_possible)
+    return lock_events or pin_lock_events
 
 
 def _reveals_valid_code(finding: _Found, context: Context) -> bool:
@@ -296,9 +383,10 @@ def is_due(pin: Pin, now_ms: int, max_age_ms: int) -> bool:
 def _spend(
     transaction: Transaction, command: Verify | WithPin, finding: _Found, typed: TypedPasscode, context: Context
 ) -> None:
-    used = code_search.used_hidden if isinstance(command, VerifyHidden) else code_search.used
+    """Use up an accepted code, on every token that has accepted it."""
+    advance = code_search.used_hidden if isinstance(command, VerifyHidden) else code_search.used
     for token_id, token, position in finding.accepted:
-        transaction.write(TOKENS, token_id.encode(), used(token, position, context.now_ms))
+        transaction.write(TOKENS, token_id.encode(), advance(token, position, context.now_ms))
         used_codes.note_if_ahead(transaction, token, position, context)
     if not finding.accepted and finding.token_id != TEXT_MESSAGE:  # `end_by_code` uses up a code that was sent by SMS
         assert typed.lettered, "something accepted"
@@ -330,9 +418,8 @@ def passcode_salt(reads: Reads, user_id: str) -> bytes:
 @handles(RehashFailure)
 def rehash_failure(transaction: Transaction, command: RehashFailure, context: Context) -> Result:
     user = existing_user(transaction, command.user_id)
-    old, new = (
-        _fingerprint(transaction, user, command, each, context) for each in (command.provisional, command.whole)
-    )
+    old = _fingerprint(transaction, user, command, command.provisional, context)
+    new = _fingerprint(transaction, user, command, command.whole, context)
     for lockout_table in (MAIN_FAILURES, FAILURES_WITHOUT_PASSWORD):
         replace_fingerprint(transaction, command.user_id.encode(), lockout_table, old, new)
     return Result(Code.OK)
@@ -393,38 +480,59 @@ def _decide(
     *,
     locked: bool,
 ) -> _Found:
-    key = command.user_id.encode()
+    """Compare a passcode with everything that may accept it. Writes nothing.
+
+    Every rejection searches at least one window of codes, so that its time reveals nothing about the user.
+    """
     reason, candidates = _candidates(transaction, user, command, context.now_ms, locked=locked)
     if reason in (Reason.NONE, Reason.NO_TOKEN):
         if typed.pin_missing:
             reason = Reason.NO_PIN
-        elif typed.lettered is not None and not command.token_id:
-            match = one_time_codes.find(transaction, key, typed.lettered, context.now_ms)
+        elif not command.token_id:
+            match = _match_issued_code(transaction, command, typed, context)
             if match.token_id:
                 return _Found(Reason.ACCEPTED, match.token_id, note=match.note)
             if match.possible:
-                reason = Reason.NONE
-        elif not command.token_id and (
-            texted := challenge_ends.texted_code(
-                transaction, key, context.now_ms, for_pin=isinstance(command, OpenForPin)
-            )
-        ):
-            if compare_digest(texted.encode(), typed.codes.get(len(texted), "").encode()):
-                return _Found(Reason.ACCEPTED, TEXT_MESSAGE)
-            reason = Reason.NONE
+                reason = Reason.NONE  # a guess could have succeeded, even if the user has no token
     if reason is not Reason.NONE or not candidates:
         _spend_equal_time(context)
     finding = _search(candidates, typed, context) if reason is Reason.NONE else _Found(reason)
+    return _find_excuse(transaction, user, command, typed, finding, context) or finding
+
+
+def _match_issued_code(
+    reads: Reads, command: Verify | WithPin, typed: TypedPasscode, context: Context
+) -> one_time_codes.Match:
+    """Compare a passcode with the codes that come from no token: recovery codes, the bypass, or a texted code."""
+    key = command.user_id.encode()
+    if typed.lettered is not None:
+        return one_time_codes.find(reads, key, typed.lettered, context.now_ms)
+    texted = challenge_ends.texted_code(reads, key, context.now_ms, for_pin=isinstance(command, OpenForPin))
+    if not texted:
+        return _NO_MATCH
+    is_right = compare_digest(texted.encode(), typed.codes.get(len(texted), "").encode())
+    return one_time_codes.Match(TEXT_MESSAGE if is_right else "", possible=True)
+
+
+def _find_excuse(
+    transaction: Transaction,
+    user: User,
+    command: Verify | WithPin,
+    typed: TypedPasscode,
+    finding: _Found,
+    context: Context,
+) -> _Found | None:
+    """Return the real reason if a rejected code is correct, but closed by a restore or from a disabled token."""
     if finding.reason not in faultless.ASKED or context.command_version < features.FAULTLESS_CODES:
-        return finding
+        return None
     can_be_guessed = typed.lettered is None or typed.pin is not None
     if finding.reason is Reason.NO_TOKEN and can_be_guessed and context.command_version >= features.BLIND_ANSWERS:
-        return finding  # a wrong passcode doesn't count here, so a right one must look the same
+        return None  # a wrong passcode doesn't count here, so a right one must look the same
     if typed.lettered is not None:
-        right = faultless.of_one_time_code(transaction, command.user_id.encode(), typed.lettered)
+        excuse = faultless.of_one_time_code(transaction, command.user_id.encode(), typed.lettered)
     else:
-        right = faultless.of_token(transaction, _wanted(user, command.token_id), typed.codes, context)
-    return finding if right is None else _Found(*right)
+        excuse = faultless.of_token(transaction, _wanted(user, command.token_id), typed.codes, context)
+    return None if excuse is None else _Found(*excuse)
 
 
 def _candidates(
@@ -447,10 +555,13 @@ def _candidates(
         has_disabled_token = has_disabled_token or token.status is TokenStatus.DISABLED
     if candidates:
         return Reason.NONE, candidates
-    return (Reason.DISABLED if command.token_id and has_disabled_token else Reason.NO_TOKEN), []
+    if command.token_id and has_disabled_token:
+        return Reason.DISABLED, []
+    return Reason.NO_TOKEN, []
 
 
 def _wanted(user: User, token_id: str) -> tuple[str, ...]:
+    """Return all of the user's token ids, or only `token_id` if the request names one of them."""
     if not token_id:
         return user.token_ids
     return (token_id,) if token_id in user.token_ids else ()
@@ -463,22 +574,24 @@ def _search(candidates: list[tuple[str, Token]], typed: TypedPasscode, context: 
     several tokens accept it, it is used up for all of them.
     """
     accepted = []
-    replayed = too_old = ""
+    replayed_id = ""
+    too_old_id = ""
     for token_id, token in candidates:
         code = typed.codes.get(token.digits, "")
         outcome = code_search.search(token, code, context.now_ms, context.rules)
         if outcome.verdict is Verdict.ACCEPTED:
             accepted.append((token_id, token, outcome.position))
         elif outcome.verdict is Verdict.REPLAYED:
-            replayed = replayed or token_id
+            replayed_id = replayed_id or token_id
         elif outcome.verdict is Verdict.TOO_OLD:
-            too_old = too_old or token_id
-    if replayed:
-        return _Found(Reason.REPLAYED, replayed)
+            too_old_id = too_old_id or token_id
+    if replayed_id:
+        return _Found(Reason.REPLAYED, replayed_id)
     if accepted:
-        return _Found(Reason.ACCEPTED, accepted[0][0], tuple(accepted))
-    if too_old:
-        return _Found(Reason.TOO_OLD, too_old)
+        first_id, _, _ = accepted[0]
+        return _Found(Reason.ACCEPTED, first_id, tuple(accepted))
+    if too_old_id:
+        return _Found(Reason.TOO_OLD, too_old_id)
     return _Found(Reason.WRONG)
 
 
