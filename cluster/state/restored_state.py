@@ -85,6 +85,7 @@ CLOCK_BEHIND_MAX_MS: Final = 2_000
 _BETWEEN_STEPS: Final = 1
 _NUMBER_BYTES: Final = 8
 _encode: Final = msgspec.msgpack.Encoder().encode
+_Conversion = Callable[[bytes, bytes], Iterator[Record]]  # from a record's key and packed value to its replacements
 
 
 class ClockIsEarlier(Exception):
@@ -156,8 +157,8 @@ def reincarnate(
     assert 0 <= options.counter_jump <= COUNTER_JUMP_MAX, "the jump is within its bounds"
     converter = _Work(state, successor, options, later or LaterTokenUse())
     tables: dict[str, list[Record]] = {name: [] for name in converter.tables}
-    for record in converter.records():
-        tables[record[0]].append(record)
+    for table, key, packed in converter.records():
+        tables[table].append((table, key, packed))
     changed = [name for name, records in tables.items() if name not in TABLES or _differs(state, name, records)]
     position = state.position
     running = digest.reincarnated(position.running_digest, successor.incarnation_counter, successor.incarnation_id)
@@ -173,28 +174,49 @@ def _differs(state: State, name: str, records: list[Record]) -> bool:
 
 
 class _Work:
-    """Converts the records one by one. A table without a method here stays as it is."""
+    """Converts the records one by one. A table without an entry in `tables` stays as it is.
+
+    A conversion yields the records that replace the old one. Some collect their records instead, and `records` adds
+    these at the end.
+    """
 
     def __init__(self, state: State, successor: Successor, options: Options, later: LaterTokenUse) -> None:
         behind_ms = max(state.position.stamp_ms, later.stamp_ms) - successor.now_ms
         if behind_ms > CLOCK_BEHIND_MAX_MS and not options.accept_earlier_clock:
             raise ClockIsEarlier(behind_ms)
-        self._earlier = state.position.stamp_ms - successor.now_ms > CLOCK_BEHIND_MAX_MS
-        unproven, numbers = later.unproven or later, (state.identity.incarnation_counter, successor.incarnation_counter)
+        self._state = state
+        self._successor = successor
+        self._options = options
+
+        # The log time goes back only if the operator has accepted an earlier clock. Stored times then move with it.
+        self._last_stamp_ms = state.position.stamp_ms
+        self._is_clock_earlier = self._last_stamp_ms - successor.now_ms > CLOCK_BEHIND_MAX_MS
+        if self._is_clock_earlier:
+            self.now_ms = successor.now_ms
+            self._shift_ms = self.now_ms - self._last_stamp_ms
+        else:
+            self.now_ms = max(successor.now_ms, self._last_stamp_ms)
+            self._shift_ms = 0
+
+        # How far tokens move: by what the later data shows, and by jumps for what it can't show.
         self._proven = TokenAdvancer(state, later, is_proven=True)
         self._unproven = TokenAdvancer(state, later.unproven or LaterTokenUse(), is_proven=False)
+        incarnations = (state.identity.incarnation_counter, successor.incarnation_counter)
+        self._unproven_jump = (later.unproven or later).count_jumps(*incarnations) * options.counter_jump
+        self.closed = Closed(counter_jump=later.count_jumps(*incarnations) * options.counter_jump)
+        self._window_steps = state.settings.totp_window_steps
+
+        # The records that are collected.
         self._used_codes = merge_later_records(self._proven, self._unproven)
-        self._unproven_jump = unproven.count_jumps(*numbers) * options.counter_jump
-        self.closed = Closed(counter_jump=later.count_jumps(*numbers) * options.counter_jump)
-        self.now_ms = successor.now_ms if self._earlier else max(successor.now_ms, state.position.stamp_ms)
-        self._shift_ms = self.now_ms - state.position.stamp_ms if self._earlier else 0
-        self._last_stamp_ms = state.position.stamp_ms
-        self._state, self._successor, self._options = state, successor, options
-        self._around = state.settings.totp_window_steps
-        self._former: dict[bytes, FormerMember] = {}
-        self._asked: Counter[bytes] = Counter()
-        self._codes: defaultdict[bytes, list[RecoveryCodes]] = defaultdict(list)  # the codes that are closed
-        self.tables: dict[str, Callable[[bytes, bytes], Iterator[Record]]] = {
+        self._former_members: dict[bytes, FormerMember] = {}
+        self._request_counts: Counter[bytes] = Counter()
+        self._codes_by_user: defaultdict[bytes, list[RecoveryCodes]] = defaultdict(list)  # those that are closed
+
+        self.tables = self._choose_conversions()
+
+    def _choose_conversions(self) -> dict[str, _Conversion]:
+        """Return the conversion of each table that changes, by the table's name."""
+        conversions: dict[str, _Conversion] = {
             BACKUP_FOLDERS.name: self._backup_folder,
             BYPASSES.name: self._bypass,
             CLOSED_CODES.name: self._closed_codes,
@@ -232,7 +254,7 @@ class _Work:
             RESTORABLE_TOKENS.name: _gone,  # these devices may have been reported lost since
             REACHED.name: _gone,
             FAILURE_BUDGETS.name: _gone,
-            **{each.name: _gone for each in LINKS_AND_SESSIONS},
+            **{table.name: _gone for table in LINKS_AND_SESSIONS},
             SPENT.name: _gone,  # challenges belong to an incarnation
             DISCONNECTS.name: _gone,  # their users may have regained access since
             SWEEPS.name: _gone,  # holds stay, or the next sweep would disconnect their users without an approval
@@ -240,14 +262,15 @@ class _Work:
             REQUESTS: self._request,
             CLIENTS: self._request_client,
         }
-        if options.trial is not None:
-            self.tables[MACHINES.name] = _gone
-        if self._earlier:  # these would silence warnings, or refuse passwords, until the clock has caught up
-            self.tables |= {each.name: _gone for each in (ACKNOWLEDGMENTS, LOCKOUT_NOTICES, LONG_LOCK_NOTICES, TRIES)}
+        if self._options.trial is not None:
+            conversions[MACHINES.name] = _gone
+        if self._is_clock_earlier:  # these would silence warnings, or refuse passwords, until the clock has caught up
+            conversions |= {table.name: _gone for table in (ACKNOWLEDGMENTS, LOCKOUT_NOTICES, LONG_LOCK_NOTICES, TRIES)}
+        return conversions
 
     def records(self) -> Iterator[Record]:
-        """The new records of all `tables`."""
-        converted = (name for name, change in self.tables.items() if change is not _gone)
+        """Yield the new records of all `tables`."""
+        converted = (name for name, conversion in self.tables.items() if conversion is not _gone)
         for table, key, packed in self._state.snapshot().records_in(converted):
             yield from self.tables[table](key, packed)
         successor = self._successor
@@ -258,26 +281,28 @@ class _Work:
             peers = self._options.further_peers
             failover = new_failover(self._state, self._last_stamp_ms, successor.member, peers, self.now_ms)
             yield FAILOVER.name, SINGLE, _encode(failover)
-        latest = sorted(self._former, key=lambda key: (self._former[key].removed_ms, key))[-FORMER_MEMBERS_KEPT:]
-        for key in latest:
-            yield FORMER_MEMBERS.name, key, _encode(self._former[key])
-        for key, codes in self._codes.items():
+        oldest_first = sorted(self._former_members, key=lambda key: (self._former_members[key].removed_ms, key))
+        for key in oldest_first[-FORMER_MEMBERS_KEPT:]:
+            yield FORMER_MEMBERS.name, key, _encode(self._former_members[key])
+        for key, codes in self._codes_by_user.items():
             yield CLOSED_CODES.name, key, _encode(codes[-CLOSED_CODES_KEPT:])
         for key, record in self._used_codes.items():
             yield USED_CODES.name, key, USED_CODES.encode(record)
-        for key, count in self._asked.items():
+        for key, count in self._request_counts.items():
             yield CLIENTS, key, count.to_bytes(_NUMBER_BYTES, "big")
 
     # The cluster, its members, and leases
 
     def _backup_folder(self, key: bytes, packed: bytes) -> Iterator[Record]:
-        """The node of a failover keeps its folder, and with it any loss that is not acknowledged."""
+        """Keep only the folder of a failover's node, and with it any loss that is not acknowledged."""
         member = self._state.read(MEMBERS, key)
         if self._options.failover and member is not None and member.name == self._successor.member.name:
             yield BACKUP_FOLDERS.name, self._successor.member_id.encode(), packed
 
     def _identity(self, key: bytes, packed: bytes) -> Iterator[Record]:
-        before, successor = IDENTITY.decode(packed), self._successor
+        """Begin the new incarnation, and record where it comes from."""
+        before = IDENTITY.decode(packed)
+        successor = self._successor
         after = replace(
             before,
             incarnation_counter=successor.incarnation_counter,
@@ -288,21 +313,28 @@ class _Work:
         is_upgrade = before.command_version < features.GROUP_IDENTITIES
         if is_upgrade and (inherited := group_uses.inherited_names(self._state, self._last_stamp_ms)):
             yield BOUND_NAMES.name, SINGLE, _encode(inherited)
-        at, earlier = self._state.position, (before.incarnation_counter, before.incarnation_id)
-        names = tuple(sorted(each.name for each in members_of(self._state).values()))
+        position = self._state.position
+        names = tuple(sorted(member.name for member in members_of(self._state).values()))
         origin = Origin(
-            self.now_ms, self._options.failover, at.index, at.stamp_ms, *earlier, nodes=len(names) or 1, awaited=names
+            self.now_ms,
+            self._options.failover,
+            position.index,
+            position.stamp_ms,
+            before.incarnation_counter,
+            before.incarnation_id,
+            nodes=len(names) or 1,
+            awaited=names,
         )
         yield ORIGINS.name, origins.key_of(successor.incarnation_counter), _encode(origin)
 
     def _member(self, key: bytes, packed: bytes) -> Iterator[Record]:
         name = MEMBERS.decode(packed).name
         self.closed.former_members.append(name)
-        self._former[key] = FormerMember(name, self.now_ms)
+        self._former_members[key] = FormerMember(name, self.now_ms)
         yield from ()
 
     def _former_member(self, key: bytes, packed: bytes) -> Iterator[Record]:
-        self._former.setdefault(key, FORMER_MEMBERS.decode(packed))
+        self._former_members.setdefault(key, FORMER_MEMBERS.decode(packed))
         yield from ()
 
     def _invitation(self, _key: bytes, packed: bytes) -> Iterator[Record]:
@@ -323,9 +355,11 @@ class _Work:
         yield LEASES.name, key, _encode(replace(lease, epoch=epoch, until_ms=min(lease.until_ms, self.now_ms)))
 
     def _client(self, key: bytes, packed: bytes) -> Iterator[Record]:
-        client, operator = ROLES.decode(packed), self._successor.operator
-        if operator is not None and operator[0].encode() == key:
-            client = replace(client, certificates=(*client.certificates, operator[1])[-CERTIFICATES_KEPT:])
+        client = ROLES.decode(packed)
+        if self._successor.operator is not None:
+            operator_identity, certificate = self._successor.operator
+            if operator_identity.encode() == key:
+                client = replace(client, certificates=(*client.certificates, certificate)[-CERTIFICATES_KEPT:])
         if client.belongs_to_node and not client.revoked_ms:  # that node is no longer a member
             client = replace(client, revoked_ms=self.now_ms, revoked_by=client.created_by)
         yield ROLES.name, key, ROLES.encode(client)
@@ -342,6 +376,7 @@ class _Work:
             yield USED_CODES.name, key, packed
 
     def _moved(self, key: bytes, restored: Token) -> Token:
+        """Return a token that refuses every code that may have been used since the recovery point."""
         token = self._proven.advance(key, restored)
         if self._proven.count_imported(key, restored) > SKIPPED_CODES_MAX:
             self.closed.imported.append(key.decode())
@@ -350,34 +385,47 @@ class _Work:
         return self._event_based(key, token) if token.type is TokenType.HOTP else self._time_based(key, token)
 
     def _deleted_user(self, key: bytes, packed: bytes) -> Iterator[Record]:
-        """The user may have been restored since, and have used codes. The report names only present users."""
+        """Convert a deleted user's devices and records like a present user's, but leave them out of the report.
+
+        The user may have been restored since, and have used codes.
+        """
         deleted = DELETED_USERS.decode(packed)
         if not self._options.keep_one_time_codes:
             deleted = deleted_users.without_recovery_codes(deleted)
-        report, self.closed = self.closed, Closed(self.closed.counter_jump)
+        report = self.closed
+        self.closed = Closed(report.counter_jump)
         devices = tuple(
-            replace(each, token=each.token and self._moved(each.token_id.encode(), each.token))
-            for each in deleted.devices
+            replace(device, token=device.token and self._moved(device.token_id.encode(), device.token))
+            for device in deleted.devices
         )
         records: list[tuple[str, bytes]] = []
         for table, record in deleted.records:
-            change = None if table == CLOSED_CODES.name else self.tables.get(table)
-            records += [(table, each[2]) for each in change(b"", record)] if change else [(table, record)]
+            if table in self.tables and table != CLOSED_CODES.name:
+                records += [(table, converted) for _, _, converted in self.tables[table](b"", record)]
+            else:
+                records.append((table, record))
         self.closed = report
-        key = deleted_users.key_at(
-            max(0, deleted_users.deleted_ms(key) + self._shift_ms), key[deleted_users.TIME_BYTES :]
-        )
+        deleted_ms = max(0, deleted_users.deleted_ms(key) + self._shift_ms)
+        key = deleted_users.key_at(deleted_ms, key[deleted_users.TIME_BYTES :])
         yield DELETED_USERS.name, key, DELETED_USERS.encode(replace(deleted, devices=devices, records=tuple(records)))
 
     def _event_based(self, key: bytes, token: Token) -> Token:
+        """Move the counter past every code that may have been used.
+
+        It jumps from the last proven counter, or from the one that unproven data claims, whichever ends higher. For
+        example, with single jumps of 20, a token that is proven at 10 and claimed at 50 continues at 70. A claim of
+        5,000 counts only up to UNPROVEN_CODES_MAX beyond the proven counter, since it may be forged.
+        """
         self.closed.jumped.append((token.user_id, key.decode()))
         claimed = self._unproven.advance(key, token)
         reached = self._limit(key, claimed.counter, token.counter + UNPROVEN_CODES_MAX)
-        counter = min(max(token.counter + self.closed.counter_jump, reached + self._unproven_jump), COUNTER_MAX + 1)
+        counter = max(token.counter + self.closed.counter_jump, reached + self._unproven_jump)
+        counter = min(counter, COUNTER_MAX + 1)
         base = claimed if reached == claimed.counter else token
         return replace(base, counter=counter, closed=base.closed + counter - base.counter)
 
     def _limit(self, key: bytes, claimed: int, limit: int) -> int:
+        """Return the claimed position, up to `limit`. A token that is held back is named in the report."""
         if claimed > limit:
             self.closed.held_back.append(key.decode())
         return min(claimed, limit)
@@ -385,11 +433,12 @@ class _Work:
     def _time_based(self, key: bytes, token: Token) -> Token:
         """Move the token past every step that may have been used, by a clock with the known drift or without any."""
         drift = max(token.drift_steps, 0)
-        last_possible_step = step_at(self.now_ms, token.period_s) + drift + self._around + _BETWEEN_STEPS
-        if self._earlier and (token.last_used_ms > self.now_ms or token.last_step > last_possible_step):
+        last_possible_step = step_at(self.now_ms, token.period_s) + drift + self._window_steps + _BETWEEN_STEPS
+        if self._is_clock_earlier and (token.last_used_ms > self.now_ms or token.last_step > last_possible_step):
             self.closed.shut.append((token.user_id, key.decode()))
             return replace(token, status=TokenStatus.DISABLED, last_step=COUNTER_MAX, closed=0)
-        last_step, claimed = max(token.last_step, last_possible_step), self._unproven.advance(key, token).last_step
+        last_step = max(token.last_step, last_possible_step)
+        claimed = self._unproven.advance(key, token).last_step
         last_step = max(last_step, self._limit(key, claimed, last_step + UNPROVEN_STEPS_MAX))
         if token.last_used_ms > self.now_ms and token.last_step > last_possible_step:
             self.closed.ahead.append(key.decode())
@@ -404,7 +453,7 @@ class _Work:
         if self._options.keep_one_time_codes:
             yield RECOVERY_CODES.name, key, packed
         else:
-            self._codes[key].append(codes)
+            self._codes_by_user[key].append(codes)
 
     def _bypass(self, key: bytes, packed: bytes) -> Iterator[Record]:
         bypass = BYPASSES.decode(packed)
@@ -414,10 +463,10 @@ class _Work:
         if self._options.keep_one_time_codes:
             yield BYPASSES.name, key, BYPASSES.encode(replace(bypass, expires_ms=bypass.expires_ms + self._shift_ms))
         else:
-            self._codes[key].append(RecoveryCodes(bypass.salt, (bypass.fingerprint,), 0))
+            self._codes_by_user[key].append(RecoveryCodes(bypass.salt, (bypass.fingerprint,), 0))
 
     def _closed_codes(self, key: bytes, packed: bytes) -> Iterator[Record]:
-        self._codes[key] = [*CLOSED_CODES.decode(packed), *self._codes[key]]
+        self._codes_by_user[key] = [*CLOSED_CODES.decode(packed), *self._codes_by_user[key]]
         yield from ()
 
     # Records whose times must be shifted if the log time restarts at an earlier value
@@ -434,8 +483,8 @@ class _Work:
     def _streaks(self, key: bytes, packed: bytes) -> Iterator[Record]:
         streaks = STREAKS.decode(packed)
         shifted = tuple(
-            (name, each._replace(locked_until_ms=max(0, each.locked_until_ms + self._shift_ms)))
-            for name, each in streaks.by_lockout
+            (name, streak._replace(locked_until_ms=max(0, streak.locked_until_ms + self._shift_ms)))
+            for name, streak in streaks.by_lockout
         )
         yield STREAKS.name, key, _encode(streaks.of(streaks.epoch, shifted))
 
@@ -448,7 +497,7 @@ class _Work:
         yield REQUESTS, self._generation(key), packed
 
     def _request_client(self, key: bytes, packed: bytes) -> Iterator[Record]:
-        self._asked[self._generation(key)] += int.from_bytes(packed, "big")
+        self._request_counts[self._generation(key)] += int.from_bytes(packed, "big")
         yield from ()
 
     def _generation(self, key: bytes) -> bytes:
@@ -458,7 +507,7 @@ class _Work:
 
 
 def _replacement(key: bytes, packed: bytes) -> Iterator[Record]:
-    """An unfinished replacement of the authority returns to its first step: the new node has an old certificate."""
+    """Return an unfinished replacement of the authority to its first step: the new node has an old certificate."""
     replacement = REPLACEMENT.decode(packed)
     yield (
         REPLACEMENT.name,

@@ -84,9 +84,9 @@ MUTANTS = (
     _browser("after_revocation", forgetting.forget_all, "spent_ms=context.now_ms", "", REVOKED, REMEMBERED),
     _browser(
         "outlasts_a_restore",
-        restored_state._Work.__init__,
+        restored_state._Work._choose_conversions,
         "in LINKS_AND_SESSIONS",
-        "in LINKS_AND_SESSIONS if each.name != 'browsers'",
+        "in LINKS_AND_SESSIONS if table.name != 'browsers'",
         "a_restore_ends_browsers",
         "it was restored",
     ),

@@ -72,7 +72,11 @@ MUTANTS = (
     _row(
         "fence_by_a_drill_of_a_failover",
         ONLY,
-        (restored_state._Work.__init__, "FAILOVER.name: _gone", "FAILOVER.name * options.failover: _gone"),
+        (
+            restored_state._Work._choose_conversions,
+            "FAILOVER.name: _gone",
+            "FAILOVER.name * self._options.failover: _gone",
+        ),
         _BY_TRIAL,
     ),
     _row("fence_by_a_client", ONLY, (_may_announce, "certified is not None and", "certified is None or"), "a client's"),

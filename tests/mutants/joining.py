@@ -44,7 +44,7 @@ _ROWS = (
         (_STATE, "a_machine_that_has_started_cannot_be_replaced_with_its_code", "a running machine was replaced"),
     ),
     (
-        ("restore_join_codes", CODE, restored_state._Work.__init__, "JOIN_CODES.name: _gone,", ""),
+        ("restore_join_codes", CODE, restored_state._Work._choose_conversions, "JOIN_CODES.name: _gone,", ""),
         (_STATE, "after_a_restore_a_machine_inherits_the_services_of_its_name", "a code outlived a restore"),
     ),
     (
