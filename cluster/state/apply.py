@@ -264,7 +264,8 @@ class State:
             return roles
         if client.startswith(self._keys):  # not cached, since keys expire
             return api_keys.roles_of(self, client.removeprefix(self._prefix), self._now_ms)
-        if (path := client.removeprefix(self._prefix)).startswith((MACHINE, SERVICE)):
+        path = client.removeprefix(self._prefix)
+        if path.startswith((MACHINE, SERVICE)):
             roles = machines.roles_of(self, path)
             if roles:
                 self._roles[client] = roles
@@ -410,6 +411,7 @@ class State:
         return [RESULT_OK if envelope and envelope.kind == Barrier.KIND else RESULT_LATE for envelope in group]
 
     def _answer(self, envelope: Envelope | None, now_ms: int) -> Result:
+        """Check one command's envelope and caller, and apply it unless its request was answered before."""
         if envelope is None:
             return RESULT_CORRUPT
         command = self.vocabulary.decode(envelope)
@@ -427,9 +429,8 @@ class State:
         contents = self._requests.digest(envelope.kind, envelope.contents)
         if isinstance(command, retries.WITH_FINDINGS):
             forms = retries.forms_of(envelope, command, self._identity.command_version)
-            first_result = self._requests.find(
-                key, contents, *(self._requests.digest(envelope.kind, each) for each in forms)
-            )
+            form_digests = [self._requests.digest(envelope.kind, form) for form in forms]
+            first_result = self._requests.find(key, contents, *form_digests)
         else:
             forms = None
             first_result = self._requests.find(key, contents)
@@ -471,7 +472,10 @@ class State:
         return result
 
     def _run(self, envelope: Envelope, command: Command, now_ms: int) -> tuple[Result, Transaction | None]:
-        """The handler's result and its transaction; no transaction if the handler refused or failed."""
+        """Run the handler and the steps that follow every command, without committing anything.
+
+        Returns the result and the transaction; no transaction if the handler refused or failed.
+        """
         transaction = Transaction(self._store)
         client = envelope.client
         roles = self.roles_of(envelope.client)
@@ -531,23 +535,30 @@ class State:
         self._roles: dict[str, frozenset[Role]] = {}
         by_service = programs.applications_by_service(self)
         self._applications = {service: frozenset(names) for service, names in by_service.items()}
-        if (rule_list := self.read(RULE_LISTS, ACTIVE)) != self._rule_list:
+        rule_list = self.read(RULE_LISTS, ACTIVE)
+        if rule_list != self._rule_list:
             try:
-                self._rule_list, self.access_rules = rule_list, rule_revisions.index_of(self, rule_list)
+                self.access_rules = rule_revisions.index_of(self, rule_list)
             except Refused:
                 raise DamagedState(RULE_LISTS.name, "the rules can't be read") from None
+            self._rule_list = rule_list
 
 
 def _changes_data(transaction: Transaction, result: Result) -> bool:
+    """Whether a command has changed something that the archive needs at once, and not only routine tables."""
     tables = {name for name, _ in transaction.writes}
     return not tables <= _ROUTINE or (bool(result.events) and LEASES.name not in tables)
 
 
 def _unpacked(index: int, payloads: Sequence[bytes], known: int) -> list[tuple[int, list[Envelope | None]]]:
-    """For each group the time when it was made, and its envelopes; None for a corrupt one. Raises NewerCommand."""
+    """Return the creation time and the envelopes of each group; None for a corrupt one. Raises NewerCommand."""
     corrupt = codec.NEVER_LATE, [b""]
     try:
         groups = [codec.split_head(codec.unpack_group(payload), known) or corrupt for payload in payloads]
-        return [(issued_ms, [codec.unpack(each, known) for each in commands]) for issued_ms, commands in groups]
+        unpacked = []
+        for issued_ms, commands in groups:
+            envelopes = [codec.unpack(command, known) for command in commands]
+            unpacked.append((issued_ms, envelopes))
     except codec.Newer as newer:
         raise NewerCommand(index, newer.version, known) from None
+    return unpacked

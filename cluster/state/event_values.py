@@ -31,11 +31,16 @@ Finder = Callable[[Event], bytes]
 
 def _settings(reads: Reads) -> Finder:
     settings = reads.read(SETTINGS, SINGLE)
-    return lambda event: str(getattr(settings, getattr(event, "subject", "").partition("=")[0])).encode()
+
+    def find(event: Event) -> bytes:
+        name, _, _ = getattr(event, "subject", "").partition("=")
+        return str(getattr(settings, name)).encode()
+
+    return find
 
 
 def _rules(reads: Reads) -> Finder:
-    """A rule is packed together with its position in the list."""
+    """Return the finder of access rules. A rule is packed together with its position in the list."""
     latest = rule_revisions.latest(reads)
     rules = rule_revisions.index_of(reads, latest if latest.revision else None).rules
     packed = {
@@ -70,7 +75,7 @@ def add(before: Reads, after: Reads, command: Command, result: Result, context: 
             return event
         if EVENT_KINDS[event.kind].own:
             return OwnEvent(**asdict(event)) if is_by_user and event.user_id else event
-        old, new = finders(_FINDERS[event.kind])
-        return ValuesEvent(**asdict(event), before=old(event), after=new(event))
+        find_before, find_after = finders(_FINDERS[event.kind])
+        return ValuesEvent(**asdict(event), before=find_before(event), after=find_after(event))
 
     return replace(result, events=tuple(map(add_details, result.events)))

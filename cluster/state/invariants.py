@@ -136,14 +136,18 @@ def violations(
     done = 0
     total = sum(state.count(table) for table, _ in _CHECKS)
     for table, check in _CHECKS:
-        found: list[tuple[bytes, str]] = []
+        problems: list[tuple[bytes, str]] = []
         for piece in filter(None, state.pieces(table)):
-            found += [(key, what) for key, each in piece.items() if (what := check(state, key, table.decode(each)))]
-            on_progress(done := done + len(piece), total)
-        yield from (Violation(table.name, what) for _, what in sorted(found))
+            for key, packed in piece.items():
+                if problem := check(state, key, table.decode(packed)):
+                    problems.append((key, problem))
+            done += len(piece)
+            on_progress(done, total)
+        yield from (Violation(table.name, problem) for _, problem in sorted(problems))
     users = set(state.keys(USERS))
     for table in _OF_USERS:
-        if unknown := sum(len(set(piece) - users) for piece in filter(None, state.pieces(table))):
+        unknown = sum(len(set(piece) - users) for piece in filter(None, state.pieces(table)))
+        if unknown:
             yield Violation(table.name, f"{unknown} records belong to no user")
     yield from _of_members(state)
 
@@ -173,7 +177,7 @@ def _of_members(state: State) -> Iterator[Violation]:
     members = {key: member for key in state.keys(MEMBERS) if (member := state.read(MEMBERS, key))}
     if not any(member.voter for member in members.values()):
         yield Violation(MEMBERS.name, "no member has a vote")
-    addresses = [address for each in members.values() for address in (each.peer_address, each.client_address)]
+    addresses = [address for member in members.values() for address in (member.peer_address, member.client_address)]
     if len(set(addresses)) < len(addresses):
         yield Violation(MEMBERS.name, "two members have the same address")
     if len({member.name for member in members.values()}) < len(members):
@@ -191,11 +195,9 @@ def _user(_state: State, key: bytes, user: User) -> str | None:
 
 
 def _deleted_user(_state: State, _key: bytes, deleted: DeletedUser) -> str | None:
-    if (
-        not {USERS.name}
-        <= dict(deleted.records).keys()
-        <= {each.name for each in OF_A_USER if each.of_user is RESTORED}
-    ):
+    tables = dict(deleted.records).keys()
+    restorable_tables = {table.name for table in OF_A_USER if table.of_user is RESTORED}
+    if USERS.name not in tables or not tables <= restorable_tables:
         return "a deleted user has no account, or a record that must not be restored"
     is_own = all(each.token is None or each.token.user_id == deleted.user_id for each in deleted.devices)
     return None if is_own else "a deleted user has another user's token"
@@ -209,8 +211,10 @@ def _token(state: State, key: bytes, token: Token) -> str | None:
     if token.serial and state.read(SERIAL_NUMBERS, serial_key(token.serial)) != key.decode():
         return "two tokens have the same serial number"
     # After a token has used the highest counter, its next expected counter is one above the maximum.
-    wrong = out_of_range(token, token.secret, COUNTER_MAX + 1) or ("step" if token.last_step < STEP_NONE else None)
-    return wrong and f"the {wrong} of a token is out of range"
+    parameter = out_of_range(token, token.secret, COUNTER_MAX + 1)
+    if not parameter and token.last_step < STEP_NONE:
+        parameter = "step"
+    return f"the {parameter} of a token is out of range" if parameter else None
 
 
 def _restorable_token(state: State, _key: bytes, kept: RestorableToken) -> str | None:
@@ -376,9 +380,8 @@ def _need(state: State, key: bytes, need: site.Need) -> str | None:
     allowed_roles = site.SERVICE_ROLES.get(key.decode(errors="replace"))
     if allowed_roles is None or not set(need.roles) <= allowed_roles:
         return "a service is unknown, or has a role that it may not have"
-    return (
-        "a secret is missing" if any(not state.packed(site.SECRETS, each.encode()) for each in need.secrets) else None
-    )
+    is_missing = any(not state.packed(site.SECRETS, name.encode()) for name in need.secrets)
+    return "a secret is missing" if is_missing else None
 
 
 def _machine(state: State, key: bytes, machine: site.Machine) -> str | None:

@@ -47,8 +47,9 @@ def fill_store(store: Store, records: Iterable[Record], foreign: frozenset[str])
             _, keys, values = zip(*group, strict=True)
             owners.add(name, keys, _decoded(name, keys, values))
             store.index(name, zip(keys, values, strict=True))
-            columns[name][0].extend(keys)
-            columns[name][1].extend(values)
+            table_keys, table_values = columns[name]
+            table_keys.extend(keys)
+            table_values.extend(values)
     while columns:
         name, (stored_keys, packed) = columns.popitem()
         contents = CopyOnWriteDict.of(stored_keys, packed)
@@ -86,12 +87,15 @@ class _Owners:
     """
 
     def __init__(self) -> None:
-        self._by_users = self._by_tokens = 0
+        self._by_users = 0
+        self._by_tokens = 0
         self._without_user = 0
 
     def add(self, name: str, keys: Sequence[bytes], records: Sequence[Any]) -> None:
         if name == USERS.name:
-            pairs = [(each.encode(), key) for key, user in zip(keys, records, strict=True) for each in user.token_ids]
+            pairs = [
+                (token_id.encode(), key) for key, user in zip(keys, records, strict=True) for token_id in user.token_ids
+            ]
             self._by_users += sum(map(hash, pairs))
         elif name == TOKENS.name:
             pairs = [(key, token.user_id.encode()) for key, token in zip(keys, records, strict=True) if token.user_id]
@@ -108,6 +112,7 @@ class _Owners:
                 token = store.read(TOKENS, SERIAL_NUMBERS.decode(packed).encode())
                 if token is None or serial_key(token.serial) != key:
                     raise DamagedState(SERIAL_NUMBERS.name, "a serial number belongs to no token")
-                numbered_without_user += not token.user_id
+                if not token.user_id:
+                    numbered_without_user += 1
         if numbered_without_user != self._without_user:
             raise DamagedState(TOKENS.name, "a token has neither a user nor a serial number")

@@ -81,14 +81,18 @@ def rekey(state: State, new: NewKeys, later: LaterTokenUse | None = None) -> Sta
     if later is not None:
         _note_later_secrets(later, draft)
     changed = {table for table, _ in draft.writes}
-    kept = (each for each in state.snapshot().records_in(changed) if each[:2] not in draft.writes)
+    stored = state.snapshot().records_in(changed)
+    kept = ((table, key, packed) for table, key, packed in stored if (table, key) not in draft.writes)
     written = ((table, key, packed) for (table, key), packed in draft.writes.items() if packed is not None)
     # The remembered requests are dropped, since they are digests under the former request key.
     return state.copy(replaced={*changed, REQUESTS, CLIENTS}, records=chain(kept, written))
 
 
 def _record_break_in(state: State, draft: Transaction, now_ms: int) -> None:
-    """Root could have hidden something from the list with a date in the future, or with a forged review."""
+    """Record the break-in, and correct what root could have forged to hide something from its list of work.
+
+    That is a date in the future, or a review.
+    """
     draft.write(BREAK_IN, SINGLE, BreakIn(now_ms, has_new_kek=True, keys_ms=now_ms, needs_kit=True))
     site_secrets.note_exposed(state, draft)
 
@@ -96,14 +100,15 @@ def _record_break_in(state: State, draft: Transaction, now_ms: int) -> None:
         return replace(token, created_ms=min(max(token.created_ms, 0), now_ms))
 
     for key in state.keys(TOKENS):
-        if (token := state.read(TOKENS, key)) and with_plausible_date(token) != token:
+        token = state.read(TOKENS, key)
+        if token and with_plausible_date(token) != token:
             draft.write(TOKENS, key, with_plausible_date(token))
     for key in state.keys(DELETED_USERS):
         if deleted := draft.read(DELETED_USERS, key):
             devices = tuple(
-                replace(each, token=each.token and with_plausible_date(each.token)) for each in deleted.devices
+                replace(device, token=device.token and with_plausible_date(device.token)) for device in deleted.devices
             )
-            records = tuple(each for each in deleted.records if each[0] != RECOVERIES.name)
+            records = tuple((table, packed) for table, packed in deleted.records if table != RECOVERIES.name)
             draft.write(DELETED_USERS, key, replace(deleted, devices=devices, records=records))
     for key in state.keys(SECRETS):
         if secret := draft.read(SECRETS, key):
@@ -115,31 +120,40 @@ def _record_break_in(state: State, draft: Transaction, now_ms: int) -> None:
 
 def mark_secrets(later: State) -> set[tuple[str, bytes]]:
     """The tables and keys of the records that mark a later state's secrets as exposed."""
-    site_secrets.note_exposed(later, draft := later.draft())
-    digests: tuple[Table[Any], ...] = (DELETED_TOKENS, EXPOSED_VALUES)
-    return {*draft.writes, *((table.name, key) for table in digests for key in later.keys(table))}
+    draft = later.draft()
+    site_secrets.note_exposed(later, draft)
+    marks = set(draft.writes)
+    digest_tables: tuple[Table[Any], ...] = (DELETED_TOKENS, EXPOSED_VALUES)
+    for table in digest_tables:
+        marks.update((table.name, key) for key in later.keys(table))
+    return marks
 
 
 def _note_later_secrets(later: LaterTokenUse, draft: Transaction) -> None:
     """Mark the secrets from after the recovery point as exposed, in case the operator stores them again."""
     for table, key in sorted(later.exposed):
         draft.write(TABLES[table], key, True)
-    for key, used in chain(later.tokens.items(), later.unproven.tokens.items() if later.unproven else ()):
+    unproven_tokens = later.unproven.tokens if later.unproven else {}
+    for key, used in chain(later.tokens.items(), unproven_tokens.items()):
         if used.token.type.has_codes and draft.packed(TOKENS, key) is None:
             draft.write(DELETED_TOKENS, deleted_tokens.list_keys(used.token.otp, VERSION)[0], True)
 
 
 def _revoke(state: State, draft: Transaction, now_ms: int, by: str) -> None:
-    """The new CA already ends the clients' certificates. A revoked name can also be added again."""
+    """Revoke all clients and API keys, so that their names can be added again. The new CA ends certificates anyway."""
     tables: tuple[Table[Any], ...] = (ROLES, API_KEYS)
     for table in tables:
         for key in state.keys(table):
-            if (record := state.read(table, key)) and not record.revoked_ms:
+            record = state.read(table, key)
+            if record and not record.revoked_ms:
                 draft.write(table, key, replace(record, revoked_ms=now_ms, revoked_by=by))
 
 
 def _replace_secrets(state: State, draft: Transaction, new: NewKeys, by: str) -> None:
-    """A signing key that nothing uses is replaced too, since a later application would take it over."""
+    """Replace the generated secrets that no application trusts.
+
+    A signing key that nothing uses is replaced too, since a later application would take it over.
+    """
     trusted = signing_keys(state)
     for key in state.keys(SECRETS):
         name = key.decode()
@@ -154,8 +168,12 @@ def _replace_secrets(state: State, draft: Transaction, new: NewKeys, by: str) ->
 
 
 def _clean_site(state: State, draft: Transaction, new: NewKeys) -> None:
-    stored = {key: each.parts for key in state.keys(REVISIONS) if (each := state.read(REVISIONS, key))}
-    files = {key: _stored(draft, new.cleaned(contents.content_of(state, parts))) for key, parts in stored.items()}
+    """Remove the recipients of data from every revision of the site file."""
+    files = {}
+    for key in state.keys(REVISIONS):
+        if revision := state.read(REVISIONS, key):
+            content = contents.content_of(state, revision.parts)
+            files[key] = _stored(draft, new.cleaned(content))
     cleaning.clean_site(draft, files)
 
 
@@ -168,7 +186,10 @@ def _stored(draft: Transaction, content: bytes) -> Parts:
 
 
 def _end_push_subscriptions(state: State, draft: Transaction) -> None:
-    """The connector then generates another key for push services, and each app subscribes again when it is opened."""
+    """Delete the key for push services, and all subscriptions.
+
+    The connector then generates another key, and each app subscribes again when it is opened.
+    """
     draft.delete(CONNECTORS, LEASE_OF[Method.APP].encode())
     for key in state.keys(APP_DEVICES):
         if device := state.read(APP_DEVICES, key):
@@ -180,7 +201,7 @@ def _unsubscribed(device: AppDevice) -> AppDevice:
 
 
 def _replace_request_key(state: State, draft: Transaction, request_key: bytes) -> None:
-    """Permanent IDs are derived from the key, and applications know them, so they are stored first."""
+    """Replace the request key. Permanent IDs are derived from it, and applications know them, so store them first."""
     for key in state.keys(USERS):
         draft.write(PERMANENT_IDS, key, identities.permanent_id(state, key.decode()))
     for key in state.keys(DELETED_USERS):

@@ -201,7 +201,7 @@ RULES = (
         editing(exemptions._exemption, "command.network and rule is None", "command.network"),
         _OPTIONS,
     ),
-    _row("remembered_call_wins", EXEMPTS, editing(exemptions._exemption, "        and rule is None\n", ""), _OPTIONS),
+    _row("remembered_call_wins", EXEMPTS, editing(exemptions._exemption, "rule is None and _has", "_has"), _OPTIONS),
     _row(
         "another_spelling_at_a_plugin",
         EXEMPTS,

@@ -91,7 +91,8 @@ def pack(
     kind = int(command.KIND)
     contents = _encoder.encode(command)
     if kind > HEAD_KIND:
-        kind, contents = EXTENDED_KIND, kind.to_bytes(_KIND_BYTES, "big") + contents
+        contents = kind.to_bytes(_KIND_BYTES, "big") + contents
+        kind = EXTENDED_KIND
     if session:
         head = (max(since, features.SESSION_IN_ENVELOPE), kind, request_id, client)
         return _encoder.encode((*head, contents, generated, NO_ACCESS, (), session))
@@ -138,6 +139,7 @@ def _head(packed: bytes) -> tuple[int, int]:
 
     (0, 0) unless the bytes begin with an array of 2 to 15 elements, whose first two are integers up to 127.
     """
+    # In msgpack, 0x9N begins an array of N elements, and a byte up to 0x7F is that integer.
     if len(packed) < 3 or packed[0] & 0xF0 != 0x90 or packed[0] < 0x92 or packed[1] | packed[2] > 0x7F:
         return 0, 0
     return packed[1], packed[2]

@@ -45,10 +45,12 @@ class CopyOnWriteDict:
         count = PIECES_MIN
         while count * PIECE < len(keys):
             count *= 2
-        result._mask, result._wider = count - 1, 2 * count - 1
+        result._mask = count - 1
+        result._wider = 2 * count - 1
         result._shared = bytearray(count)
         pieces = result._pieces = [{} for _ in range(count)]
-        for place, key, value in zip(map(result._mask.__and__, map(hash, keys)), keys, values, strict=True):
+        places = map(result._mask.__and__, map(hash, keys))  # `hash(key) & mask` for each key, without a Python call
+        for place, key, value in zip(places, keys, values, strict=True):
             pieces[place][key] = value
         result._count = sum(map(len, pieces))
         return result
@@ -94,7 +96,8 @@ class CopyOnWriteDict:
     def copy(self) -> "CopyOnWriteDict":
         """Return an independent dict, which shares each piece until one of the two writes to it."""
         duplicate = copy(self)
-        duplicate._pieces, duplicate._shared = list(self.freeze()), self._shared.copy()  # noqa: SLF001 - of the same class
+        duplicate._pieces = list(self.freeze())  # noqa: SLF001 - of the same class
+        duplicate._shared = self._shared.copy()  # noqa: SLF001 - after `freeze`, which marks every piece as shared
         return duplicate
 
     def _place(self, key: bytes) -> int:
@@ -118,8 +121,10 @@ class CopyOnWriteDict:
         self._shared[self._split] = 0
         self._shared.append(0)
         self._split += 1
-        if self._split == bit:
-            self._mask, self._wider, self._split = self._wider, 2 * self._wider + 1, 0
+        if self._split == bit:  # all pieces are split, so the next round begins
+            self._mask = self._wider
+            self._wider = 2 * self._wider + 1
+            self._split = 0
 
 
 def no_pause() -> None:
@@ -138,8 +143,10 @@ def sorted_items(pieces: Frozen, pause: Callable[[], None] = no_pause) -> Iterat
 def sorted_digests(digests: Iterable[bytes], pause: Callable[[], None] = no_pause) -> Iterator[bytes]:
     """Digests in order, with pauses as in `sorted_items`."""
     digests = iter(digests)
-    pieces = iter(lambda: dict.fromkeys(islice(digests, PIECE), b""), {})
-    return (digest for digest, _ in chain.from_iterable(_sorted_parts(tuple(pieces), pause)))
+    pieces = []
+    while piece := dict.fromkeys(islice(digests, PIECE), b""):
+        pieces.append(piece)
+    return (digest for digest, _ in sorted_items(tuple(pieces), pause))
 
 
 def _sorted_parts(pieces: Frozen, pause: Callable[[], None]) -> Iterator[Iterable[tuple[bytes, bytes]]]:

@@ -21,7 +21,9 @@ _DERIVED: Final = frozenset({"phones_before", "phones_changed_ms", "awaits_sourc
 def with_address(result: Result, command: Command, context: Context) -> Result:
     """Return the result with the sign-in's IP address added to the follow-up events that the sign-in caused."""
     events = result.events
-    if context.command_version < features.EVENT_DETAILS or _AFTER_SIGN_IN.isdisjoint([event.kind for event in events]):
+    if context.command_version < features.EVENT_DETAILS:
+        return result
+    if _AFTER_SIGN_IN.isdisjoint([event.kind for event in events]):
         return result
     address = getattr(command, "address", "") or next((event.address for event in events if event.address), "")
     filled = (replace(event, address=address) if event.kind in _AFTER_SIGN_IN else event for event in events)

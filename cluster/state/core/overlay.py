@@ -9,7 +9,7 @@ R = TypeVar("R")
 
 
 class Overlay(Store):
-    """It can be neither changed nor frozen. Later changes of the real store show through."""
+    """A read-only store with a transaction's writes. It can't be frozen, and later changes of `below` show through."""
 
     __slots__ = ("_below", "_transaction")
 

@@ -91,7 +91,7 @@ class RequestMemory:
         if 2 * self._count < requests_max:
             return True
         client_count = self._clients.get(client, 0)
-        active_clients = len(self._clients) + (client_count == 0)
+        active_clients = len(self._clients) if client_count else len(self._clients) + 1
         return client_count < requests_max // active_clients
 
     def remember(self, now_ms: int, client: str, key: bytes, contents: bytes, result: Result) -> None:

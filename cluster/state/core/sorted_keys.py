@@ -31,7 +31,7 @@ class SortedKeys(Sequence[bytes]):
         keys.sort()
         result = cls()
         result._count = len(keys)
-        result._pieces = [tuple(keys[at : at + PIECE_MAX]) for at in range(0, len(keys), PIECE_MAX)]
+        result._pieces = [tuple(keys[start : start + PIECE_MAX]) for start in range(0, len(keys), PIECE_MAX)]
         result._lasts = keys[PIECE_MAX - 1 :: PIECE_MAX]
         if len(keys) % PIECE_MAX:
             result._lasts.append(keys[-1])
@@ -39,7 +39,9 @@ class SortedKeys(Sequence[bytes]):
 
     def copy(self) -> "SortedKeys":
         duplicate = SortedKeys()
-        duplicate._pieces, duplicate._lasts, duplicate._count = self._pieces.copy(), self._lasts.copy(), self._count
+        duplicate._pieces = self._pieces.copy()
+        duplicate._lasts = self._lasts.copy()
+        duplicate._count = self._count
         return duplicate
 
     def add(self, key: bytes) -> None:

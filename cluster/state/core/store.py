@@ -114,12 +114,13 @@ class Table(Generic[R]):
 
     def encode(self, record: R) -> bytes:
         """Pack a record. Later fields are left out while they have their defaults, so that older nodes can read it."""
-        inner = self._later_inner_fields
-        if not (self._later_defaults or inner) or not isinstance(record, msgspec.Struct):
+        inner_count = self._later_inner_fields
+        if not (self._later_defaults or inner_count) or not isinstance(record, msgspec.Struct):
             return _encoder.encode(record)
         fields = _without(record, self._later_defaults)
-        if inner:
-            fields = ([_without(each, _last_defaults(each.__class__, inner)) for each in fields[0]], *fields[1:])
+        if inner_count:
+            inner_records = [_without(inner, _last_defaults(inner.__class__, inner_count)) for inner in fields[0]]
+            fields = (inner_records, *fields[1:])
         return _encoder.encode(fields)
 
 
@@ -222,6 +223,7 @@ class Store:
         """Apply a transaction's writes. None deletes a record."""
         for (name, key), packed in writes.items():
             records = self._tables[name]
+            # The order changes only if a new record is written, or an existing one is deleted.
             if name in self._orders and (packed is None) == (key in records):
                 self._reorder(self._orders[name], key, add=packed is not None)
             if name in self._indexes:
@@ -234,7 +236,10 @@ class Store:
     @staticmethod
     def _reorder(order: SortedKeys | list[bytes], key: bytes, *, add: bool) -> None:
         if isinstance(order, SortedKeys):
-            (order.add if add else order.remove)(key)
+            if add:
+                order.add(key)
+            else:
+                order.remove(key)
         elif add:
             insort(order, key)
         else:
@@ -266,8 +271,12 @@ class Transaction:
         """The keys of a small table in order, including this transaction's changes."""
         keys = set(self._store.ordered(table))
         for (name, key), packed in self.writes.items():
-            if name == table.name:
-                (keys.discard if packed is None else keys.add)(key)
+            if name != table.name:
+                continue
+            if packed is None:
+                keys.discard(key)
+            else:
+                keys.add(key)
         return sorted(keys)
 
     def find(self, table: Table[Any], term: bytes) -> list[bytes]:
@@ -275,8 +284,12 @@ class Transaction:
         assert table.terms is not None, "the table has an index"
         keys = set(self._store.find(table, term))
         for (name, key), packed in self.writes.items():
-            if name == table.name:
-                (keys.add if packed is not None and term in table.terms(key, packed) else keys.discard)(key)
+            if name != table.name:
+                continue
+            if packed is not None and term in table.terms(key, packed):
+                keys.add(key)
+            else:
+                keys.discard(key)
         return sorted(keys)
 
     def has(self, table: Table[Any], term: bytes) -> bool:
@@ -288,10 +301,13 @@ class Transaction:
         assert table.terms is not None, "the table has an index"
         count = self._store.count_of(table, term)
         for (name, key), packed in self.writes.items():
-            if name == table.name:
-                for sign, each in ((1, packed), (-1, self._store.packed(table, key))):
-                    if each is not None and term in table.terms(key, each):
-                        count += sign
+            if name != table.name:
+                continue
+            if packed is not None and term in table.terms(key, packed):
+                count += 1
+            committed = self._store.packed(table, key)
+            if committed is not None and term in table.terms(key, committed):
+                count -= 1
         return count
 
     def unchanged(self) -> "Transaction":
@@ -315,10 +331,15 @@ class Transaction:
         return self._store.ordered(table)
 
     def count(self, table: Table[Any]) -> int:
+        """The number of records, including this transaction's changes."""
         count = self._store.count(table)
         for (name, key), packed in self.writes.items():
-            if name == table.name:
-                count += (packed is not None) - (self._store.packed(table, key) is not None)
+            if name != table.name:
+                continue
+            if packed is not None:
+                count += 1
+            if self._store.packed(table, key) is not None:
+                count -= 1
         return count
 
     def write(self, table: Table[R], key: bytes, record: R) -> None:

@@ -16,7 +16,10 @@ class TermIndex:
 
     def copy(self) -> "TermIndex":
         duplicate = TermIndex(self._terms)
-        duplicate._keys = self._keys | {term: set(keys) for term, keys in self._keys.items() if isinstance(keys, set)}
+        copied_sets: dict[bytes, bytes | set[bytes]] = {
+            term: set(keys) for term, keys in self._keys.items() if isinstance(keys, set)
+        }
+        duplicate._keys = self._keys | copied_sets
         return duplicate
 
     def find(self, term: bytes) -> list[bytes]:
@@ -29,16 +32,21 @@ class TermIndex:
 
     def add(self, key: bytes, packed: bytes) -> None:
         for term in self._terms(key, packed):
-            if isinstance(keys := self._keys.get(term), set):
+            keys = self._keys.get(term)
+            if keys is None:
+                self._keys[term] = key
+            elif isinstance(keys, set):
                 keys.add(key)
             else:
-                self._keys[term] = key if keys is None else {keys, key}
+                self._keys[term] = {keys, key}
 
     def replace(self, key: bytes, before: bytes | None, after: bytes | None) -> None:
         """Follow a change of a record. None stands for no record."""
-        for term in () if before is None else self._terms(key, before):
-            if isinstance(keys := self._keys.pop(term), set):
-                keys.remove(key)
-                self._keys[term] = keys if len(keys) > 1 else keys.pop()
+        if before is not None:
+            for term in self._terms(key, before):
+                keys = self._keys.pop(term)
+                if isinstance(keys, set):
+                    keys.remove(key)
+                    self._keys[term] = keys if len(keys) > 1 else keys.pop()
         if after is not None:
             self.add(key, after)

@@ -42,12 +42,13 @@ def remember(transaction: Transaction, key: bytes, latest: Attempt) -> None:
 def note_page(transaction: Transaction, key: bytes, latest: Attempt, application: str, context: Context) -> None:
     """Record for which application a sign-in page has made this attempt, if it was accepted."""
     if latest.reason in ACCEPTANCES and context.command_version >= features.OWN_FACTORS:
-        factors = (*(transaction.read(PAGE_FACTORS, key) or ()), (latest.at_ms, latest.token_id, application))
+        earlier = transaction.read(PAGE_FACTORS, key) or ()
+        factors = (*earlier, (latest.at_ms, latest.token_id, application))
         transaction.write(PAGE_FACTORS, key, factors[-PAGE_FACTORS_KEPT:])
 
 
 def lockout_of(reads: Reads, key: bytes, lockout_table: Table[Failures] = MAIN_FAILURES) -> Lockout:
-    """Return the user's lockout state. `counted` is the table of one of the three lockouts."""
+    """Return the user's lockout state. `lockout_table` selects one of the three lockouts."""
     failures = reads.read(lockout_table, key)
     return CLEAR if failures is None else Lockout(*astuple(failures))
 
@@ -67,7 +68,10 @@ def lock_of(
     streak = long_locks.streak_of(reads, key, lockout_table)
     is_ordinary = is_locked(lockout, now_ms)
     if is_ordinary and after_password:
-        is_ordinary = not (streak.suggests_stranger if lockout.spares_passwords is None else lockout.spares_passwords)
+        spares_passwords = lockout.spares_passwords
+        if spares_passwords is None:  # the lock has not recorded its cause
+            spares_passwords = streak.suggests_stranger
+        is_ordinary = not spares_passwords
     is_long = streak.is_locked(now_ms, after_password=after_password)
     return Lock(lockout.locked_until_ms if is_ordinary else 0, streak.locked_until_ms if is_long else 0)
 

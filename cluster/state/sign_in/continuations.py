@@ -48,11 +48,13 @@ def put_continuation(transaction: Transaction, command: PutContinuation, context
         raise Refused(Code.INVALID_ARGUMENT, "seconds")
     order = transaction.before(CONTINUATIONS)
     client = _short(context.client, _OWNER_BYTES)
-    for place in _replaced(list(_places(order, client, context.now_ms)), len(order), context.command_version):
+    client_places = list(_places(order, client, context.now_ms))
+    for place in _replaced(client_places, len(order), context.command_version):
         transaction.delete(CONTINUATIONS, order[place])
     owner = client + _short(command.user_id, _OWNER_BYTES)
     user_keys = [order[place] for places in _places(order, owner, context.now_ms) for place in places]
-    for key in user_keys[: max(0, len(user_keys) + 1 - OF_USER_MAX)]:
+    excess = max(0, len(user_keys) + 1 - OF_USER_MAX)
+    for key in user_keys[:excess]:
         transaction.delete(CONTINUATIONS, key)
     minute, rest_ms = divmod(context.now_ms + command.ttl_ms, _MINUTE_MS)
     request = _short(context.request_id, _REQUEST_BYTES)
@@ -69,9 +71,12 @@ def limits_at(version: int) -> tuple[int, int]:
 
 
 def _replaced(of_client: list[range], used: int, version: int) -> Iterable[int]:
-    """The places of the client's records that a new one replaces. Raises Refused if there is no room for it."""
+    """The places of the client's records that a new one replaces. Raises Refused if there is no room for it.
+
+    `of_client` has a range of places for each expiry minute. `used` is the number of records of all clients.
+    """
     client_count = sum(map(len, of_client))
-    (of_all_max, of_client_max) = limits_at(version)
+    of_all_max, of_client_max = limits_at(version)
     if version < features.SHARED_TABLES:
         if client_count >= of_client_max:
             return islice(chain(*of_client), 1)
@@ -110,15 +115,19 @@ def continuation_of(reads: Reads, client: str, continuation_id: bytes) -> bytes 
 
 def find_continuation(order: Sequence[bytes], client: str, user_id: str, request_id: str, now_ms: int) -> bytes:
     """The id of the data that a client stored with a request, or b"". `order`: the keys of the table."""
-    places = _places(order, _short(client, _OWNER_BYTES) + _short(user_id, _OWNER_BYTES), now_ms)
-    found = (order[place] for within in places for place in within)
-    return next((key for key in found if key.endswith(_short(request_id, _REQUEST_BYTES))), b"")
+    owner = _short(client, _OWNER_BYTES) + _short(user_id, _OWNER_BYTES)
+    request = _short(request_id, _REQUEST_BYTES)
+    for place in chain.from_iterable(_places(order, owner, now_ms)):
+        if order[place].endswith(request):
+            return order[place]
+    return b""
 
 
 def forget(store: Store, now_ms: int) -> None:
     """Delete expired records, up to FORGOTTEN_MAX at a time. Called with each log entry."""
     order = store.ordered(CONTINUATIONS)
-    expired = order[: min(FORGOTTEN_MAX, bisect_left(order, (now_ms // _MINUTE_MS).to_bytes(_MINUTE_BYTES, "big")))]
+    present_minute = (now_ms // _MINUTE_MS).to_bytes(_MINUTE_BYTES, "big")
+    expired = order[: min(FORGOTTEN_MAX, bisect_left(order, present_minute))]
     if expired:
         store.commit({(CONTINUATIONS.name, key): None for key in expired})
 

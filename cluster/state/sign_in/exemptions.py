@@ -53,8 +53,10 @@ def exempt(transaction: Transaction, command: Exempt, context: Context) -> Resul
     if exemption == BYPASS and (bypass := transaction.read(BYPASSES, key)) is not None:
         note = bypass.reason
         transaction.delete(BYPASSES, key)
-    who = (context.client_short, command.application, command.address)
-    attempts.remember(transaction, key, Attempt(context.now_ms, Reason.ACCEPTED, exemption, *who, note))
+    attempt = Attempt(
+        context.now_ms, Reason.ACCEPTED, exemption, context.client_short, command.application, command.address, note
+    )
+    attempts.remember(transaction, key, attempt)
     event = Event(
         "exempted",
         context.client,
@@ -89,17 +91,21 @@ def _exemption(reads: Reads, command: Exempt, rule: Rule | None, context: Contex
     if command.network and rule is None:
         return NETWORK
     key = command.user_id.encode()
-    now_ms = context.now_ms
-    user_challenges = reads.read(USER_CHALLENGES, key)
-    if (
-        user_challenges is not None
-        and rule is None
-        and (
-            is_real_address(command.address) if context.command_version >= features.REAL_ADDRESSES else command.address
-        )
-        and user_challenges.accepted_at == place_of(context.client_short, command.application, command.address)
-        and now_ms < user_challenges.accepted_ms + command.remembered_ms
-    ):
+    if rule is None and _has_remembered_call(reads, key, command, context):
         return REMEMBERED
-    bypass = reads.read(BYPASSES, key) if command.bypass and not enforcement.refusal(rule, Proof.BYPASS) else None
-    return BYPASS if bypass is not None and bypass.without_code and now_ms < bypass.expires_ms else ""
+    if command.bypass and not enforcement.refusal(rule, Proof.BYPASS):
+        bypass = reads.read(BYPASSES, key)
+        if bypass is not None and bypass.without_code and context.now_ms < bypass.expires_ms:
+            return BYPASS
+    return ""
+
+
+def _has_remembered_call(reads: Reads, key: bytes, command: Exempt, context: Context) -> bool:
+    """Whether the user has just accepted a call for the same gateway, application and IP address."""
+    user_challenges = reads.read(USER_CHALLENGES, key)
+    if user_challenges is None or not command.address:
+        return False
+    if context.command_version >= features.REAL_ADDRESSES and not is_real_address(command.address):
+        return False
+    is_same_place = user_challenges.accepted_at == place_of(context.client_short, command.application, command.address)
+    return is_same_place and context.now_ms < user_challenges.accepted_ms + command.remembered_ms

@@ -34,19 +34,23 @@ _DIGEST_BYTES: Final = 8
 def is_refused(reads: Reads, key: bytes, application: str, address: str, context: Context) -> bool:
     """Whether this user's attempt is refused without being examined. `key` is the encoded user id."""
     budget = context.rules.failure_budget_hour
-    if not budget or (reads.read(FAILURE_BUDGETS, _key(reads, application, context)) or 0) < budget:
+    if not budget:
+        return False
+    failure_count = reads.read(FAILURE_BUDGETS, _key(reads, application, context)) or 0
+    if failure_count < budget:
         return False
     return not is_familiar(reads, key, address, context.now_ms)
 
 
 def is_familiar(reads: Reads, key: bytes, address: str, now_ms: int) -> bool:
     """Whether the user has signed in from this address recently."""
-    digests = _digest(address), _digest(_place(address, command_version_of(reads)))  # earlier versions stored the first
+    place = _place(address, command_version_of(reads))
+    digests = _digest(address), _digest(place)  # earlier versions stored the first
     oldest_day = now_ms // _DAY_MS - RECENT_DAYS
-    return any(
-        each.startswith(digests) and int.from_bytes(each[_DIGEST_BYTES:], "big") >= oldest_day
-        for each in reads.read(RECENT_ADDRESSES, key) or ()
-    )
+    for entry in reads.read(RECENT_ADDRESSES, key) or ():  # a digest, followed by a day
+        if entry.startswith(digests) and int.from_bytes(entry[_DIGEST_BYTES:], "big") >= oldest_day:
+            return True
+    return False
 
 
 def count(transaction: Transaction, application: str, context: Context) -> tuple[Event, ...]:
@@ -55,7 +59,7 @@ def count(transaction: Transaction, application: str, context: Context) -> tuple
         return ()
     key = _key(transaction, application, context)
     failure_count = transaction.read(FAILURE_BUDGETS, key) or 0
-    if not failure_count:
+    if not failure_count:  # a new budget begins, so drop those of other hours
         for earlier in transaction.keys(FAILURE_BUDGETS):
             if earlier[:_HOUR_BYTES] != key[:_HOUR_BYTES]:
                 transaction.delete(FAILURE_BUDGETS, earlier)

@@ -50,7 +50,8 @@ def replace_fingerprint(
     transaction: Transaction, key: bytes, lockout_table: Table[Failures], old: bytes, new: bytes
 ) -> None:
     """Remember a counted passcode under another fingerprint. The counts stay as they are."""
-    if old in (lockout := attempts.lockout_of(transaction, key, lockout_table)).passcodes:
+    lockout = attempts.lockout_of(transaction, key, lockout_table)
+    if old in lockout.passcodes:
         passcodes = tuple(new if each == old else each for each in lockout.passcodes)
         transaction.write(lockout_table, key, Failures(*lockout._replace(passcodes=passcodes)))
     long_locks.replace_fingerprint(transaction, key, lockout_table, old, new)

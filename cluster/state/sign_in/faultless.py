@@ -18,6 +18,7 @@ from cluster.state.tokens import code_search
 from cluster.state.tokens.records import TOKENS, TokenStatus
 from factors.otp import Verdict
 
+# The rejections for which an excuse is looked for.
 ASKED: Final = frozenset({Reason.WRONG, Reason.REPLAYED, Reason.TOO_OLD, Reason.NO_TOKEN})
 RETYPED_MS: Final = 2 * 60 * 1000  # after a token's last use
 
@@ -42,6 +43,7 @@ def of_token(
 
 
 def of_one_time_code(transaction: Transaction, key: bytes, code: str) -> tuple[Reason, str] | None:
+    """Return RESTORED if a restore has closed this recovery code or bypass, or None."""
     return (Reason.RESTORED, "") if one_time_codes.is_closed(transaction, key, code) else None
 
 

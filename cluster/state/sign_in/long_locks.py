@@ -15,6 +15,7 @@ _NO_STREAK: Final = Streak()
 
 
 def streaks_of(reads: Reads, key: bytes) -> dict[str, Streak]:
+    """Return the user's streaks, by the name of each lockout's table."""
     stored = reads.read(STREAKS, key)
     return dict(stored.by_lockout) if stored is not None and stored.epoch == _epoch(reads) else {}
 
@@ -38,12 +39,9 @@ def restart(transaction: Transaction, key: bytes, lockout_table: Table[Failures]
 
 
 def take_back_pins(transaction: Transaction, key: bytes, lockout_table: Table[Failures]) -> None:
-    _write(
-        transaction,
-        key,
-        lockout_table,
-        without_pins(_with_cause(transaction, streak_of(transaction, key, lockout_table))),
-    )
+    """Remove the wrong PINs from the streak, after a correct one. Whom its lock spares stays the same."""
+    streak = _with_cause(transaction, streak_of(transaction, key, lockout_table))
+    _write(transaction, key, lockout_table, without_pins(streak))
 
 
 def _with_cause(reads: Reads, streak: Streak) -> Streak:
@@ -54,7 +52,8 @@ def _with_cause(reads: Reads, streak: Streak) -> Streak:
 def replace_fingerprint(
     transaction: Transaction, key: bytes, lockout_table: Table[Failures], old: bytes, new: bytes
 ) -> None:
-    if (streak := streak_of(transaction, key, lockout_table)).has(old):
+    streak = streak_of(transaction, key, lockout_table)
+    if streak.has(old):
         guesses = tuple(each._replace(passcode=new) if each.passcode == old else each for each in streak.guesses)
         _write(transaction, key, lockout_table, streak._replace(guesses=guesses))
 
@@ -72,7 +71,8 @@ def _write(transaction: Transaction, key: bytes, lockout_table: Table[Failures],
     if not streak.guesses and transaction.packed(STREAKS, key) is None:
         return
     streaks = streaks_of(transaction, key) | {lockout_table.name: streak}
-    if kept := tuple(sorted((name, each) for name, each in streaks.items() if each.guesses)):
+    kept = tuple(sorted((name, each) for name, each in streaks.items() if each.guesses))
+    if kept:
         transaction.write(STREAKS, key, Streaks.of(_epoch(transaction), kept))
     else:
         transaction.delete(STREAKS, key)

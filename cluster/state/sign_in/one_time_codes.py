@@ -138,11 +138,11 @@ def revoke_bypass(transaction: Transaction, command: RevokeBypass, context: Cont
 def is_own_or_operator(transaction: Reads, user_id: str, client: str) -> bool:
     """Whether the user is the client itself, or an operator, by the names of the certificates."""
     user_name = user_of(user_id)
-    operators = (
-        key.decode()
-        for key in transaction.keys(ROLES)
-        if (own := transaction.read(ROLES, key)) is not None and Role.OPERATOR in own.roles and not own.revoked_ms
-    )
+    operators = []
+    for key in transaction.keys(ROLES):
+        record = transaction.read(ROLES, key)
+        if record is not None and Role.OPERATOR in record.roles and not record.revoked_ms:
+            operators.append(key.decode())
     # A client that was revoked and added again has a number after its name: client/vpn/2.
     names = filter(None, map(client_name, (client, *operators)))
     return any(user_of(name) == user_name for name in names)
@@ -159,11 +159,11 @@ def user_of(name: str) -> str:
 
 
 def issued(generated: bytes) -> tuple[bytes, tuple[bytes, ...]]:
-    """Salt and fingerprints from the `generated` part of a command."""
+    """Split the `generated` part of a command into the salt and the fingerprints."""
     salt = generated[: recovery.SALT_BYTES]
     rest = generated[recovery.SALT_BYTES :]
     width = recovery.FINGERPRINT_BYTES
-    return salt, tuple(rest[at : at + width] for at in range(0, len(rest), width))
+    return salt, tuple(rest[start : start + width] for start in range(0, len(rest), width))
 
 
 def codes_of(state: Reads, client: str, request_id: str, user_id: str, salt: bytes, count: int) -> tuple[str, ...]:

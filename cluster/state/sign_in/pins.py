@@ -148,7 +148,8 @@ def _separate_pin(transaction: Transaction, command: WithPin, generated: Lettere
     if generated.version != version_of(pin):
         raise Refused(Code.STALE, "pin")
     lengths = [split.length for split in command.splits]
-    if not 0 < len(lengths) <= SPLITS_MAX or len(set(lengths)) < len(lengths) or not set(lengths) <= set(_LENGTHS):
+    has_duplicates = len(set(lengths)) < len(lengths)
+    if not 0 < len(lengths) <= SPLITS_MAX or has_duplicates or not set(lengths) <= set(_LENGTHS):
         raise Refused(Code.INVALID_ARGUMENT, "splits")
     if any(len(split.code) > CHARACTERS for split in command.splits):
         raise Refused(Code.INVALID_ARGUMENT, "splits")
@@ -156,11 +157,17 @@ def _separate_pin(transaction: Transaction, command: WithPin, generated: Lettere
     is_possible = any(split.right is not None for split in command.splits)
     if LETTERED in codes:
         return TypedPasscode(
-            {}, canonical(codes[LETTERED]), pin, pin is None, generated.whole, generated.has_issued_code, is_possible
+            codes={},
+            lettered=canonical(codes[LETTERED]),
+            pin=pin,
+            pin_missing=pin is None,
+            whole=generated.whole,
+            has_issued_code=generated.has_issued_code,
+            is_possible=is_possible,
         )
     if not code_lengths(transaction, command.user_id, command.token_id) <= codes.keys():
         raise Refused(Code.STALE, "token_id")
-    return TypedPasscode(codes, None, pin, pin is None, generated.whole, is_possible=is_possible)
+    return TypedPasscode(codes=codes, pin=pin, pin_missing=pin is None, whole=generated.whole, is_possible=is_possible)
 
 
 def write(transaction: Transaction, user_id: str, hashed: PinHash, context: Context, *, must_change: bool) -> None:

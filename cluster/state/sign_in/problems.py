@@ -217,13 +217,13 @@ def explain(
     if user is None:
         return Explained((*offline, _unknown(state, user_id)))
     stored_attempts: list[Attempt] = state.read(ATTEMPTS, key) or []
-    found = ((each, state.read(TOKENS, each.encode())) for each in user.token_ids)
+    tokens = ((token_id, state.read(TOKENS, token_id.encode())) for token_id in user.token_ids)
     case = _Case(
         state,
         key,
         user,
         state.read(USER_DETAILS, key) or NOBODY,
-        tuple((token_id, token) for token_id, token in found if token is not None),
+        tuple((token_id, token) for token_id, token in tokens if token is not None),
         tuple(reversed(stored_attempts)),
         Rules.from_settings(state.settings),
         now_ms,
@@ -239,26 +239,22 @@ def explain(
     long_lock_problems = _find_long_locks(case, is_total=not works and not _has_passkey(case))
     tried_ms = case.tries[0].at_ms if case.tries else 0
     refusal_problems = tuple(_of_refusals(case))
-    recent = (
-        *(each for each in refusal_problems if each.since_ms >= tried_ms),
-        *_recent(case),
-        *refusal_problems,
-    )  # the latest first
-    problems = tuple(
-        dict.fromkeys(
-            (
-                *offline,
-                *barring,
-                *long_lock_problems,
-                *_of_deletion(case),
-                *_of_allowance(case),
-                *method_problems,
-                *recent,
-            )
-        )
+    # Refusals since the last attempt come before what the attempts show, and older ones after it.
+    newer_refusals = [problem for problem in refusal_problems if problem.since_ms >= tried_ms]
+    recent = (*newer_refusals, *_recent(case), *refusal_problems)
+    in_order = (
+        *offline,
+        *barring,
+        *long_lock_problems,
+        *_of_deletion(case),
+        *_of_allowance(case),
+        *method_problems,
+        *recent,
     )
+    problems = tuple(dict.fromkeys(in_order))
     texted_ms = case.last_text.at_ms if case.last_text else 0
-    seen_ms = max([tried_ms, texted_ms, *(each.latest.at_ms for each in refusals.of_user(state, key))])
+    refused_times = (refusal.latest.at_ms for refusal in refusals.of_user(state, key))
+    seen_ms = max([tried_ms, texted_ms, *refused_times])
     if not problems and seen_ms < now_ms - QUIET_MS:
         problems = (Problem(Kind.NOT_SEEN, (Remedy.TRY_AGAIN,), seen_ms),)
     problems += tuple(_of_break_in(case))
@@ -282,9 +278,9 @@ def _namesake(state: State, user_id: str) -> str:
     bare = one_time_codes.user_of(user_id)
     if bare != user_id and state.read(USERS, bare.encode()) is not None:
         return bare
-    for key in state.keys_from(USERS, f"{bare}@".encode()):
-        return key.decode() if key.startswith(f"{bare}@".encode()) else ""
-    return ""
+    prefix = f"{bare}@".encode()
+    first_key = next(state.keys_from(USERS, prefix), b"")
+    return first_key.decode() if first_key.startswith(prefix) else ""
 
 
 # Problems that stop every factor
@@ -355,7 +351,7 @@ def _disabled(case: _Case) -> Problem:
 
 
 def _of_deletion(case: _Case) -> Iterator[Problem]:
-    """It comes before the offer of a setup link, because a new device rules out the restore."""
+    """Yield the offer to restore a deleted user. It precedes that of a setup link: a new device rules it out."""
     if restorable := restoring.restorable(case.state, case.key.decode(), case.now_ms):
         key, deleted = restorable
         since_ms = deleted_users.deleted_ms(key)
@@ -397,7 +393,8 @@ def _of_refusals(case: _Case) -> Iterator[Problem]:
     changed_ms = (case.state.read(PASSWORD_CHANGES, case.key) or PasswordChanges()).changed_ms
     since_ms = max(refusals.accepted_ms(case.state, case.key), changed_ms, case.now_ms - REFUSED_MS)
     recent = [each for each in reversed(refusals.of_user(case.state, case.key)) if each.latest.at_ms >= since_ms]
-    for reason in dict.fromkeys(each.latest.reason for each in recent if each.latest.reason not in _OF_THE_PRESENT):
+    reasons = dict.fromkeys(refusal.latest.reason for refusal in recent if refusal.latest.reason not in _OF_THE_PRESENT)
+    for reason in reasons:
         same_reason = [each for each in recent if each.latest.reason == reason]
         latest = same_reason[0].latest
         detail = Reason(reason).name + (f" ({latest.note})" if latest.note else "")
@@ -479,7 +476,8 @@ def _of_method(case: _Case, method: Method) -> Iterator[Problem]:
         yield Problem(Kind.COUNTRY_CLOSED, (Remedy.OPEN_COUNTRY, Remedy.BYPASS), detail=countries[0])
     user_challenges = case.state.read(USER_CHALLENGES, case.key) or UserChallenges()
     limits = case.rules.phones
-    if case.now_ms < (until_ms := rate_limits.paused_until_ms(user_challenges, limits)):
+    until_ms = rate_limits.paused_until_ms(user_challenges, limits)
+    if case.now_ms < until_ms:
         yield Problem(Kind.CALLS_PAUSED, (Remedy.UNLOCK, Remedy.TRY_AGAIN), until_ms=until_ms)
     if rate_limits.is_limited(case.state, case.key.decode(), phones[0], case.now_ms, limits):
         yield Problem(Kind.REACH_LIMITED, (Remedy.TRY_AGAIN, Remedy.BYPASS))
@@ -545,10 +543,11 @@ _SHOWN: Final = {
 
 
 def _recent(case: _Case) -> Iterator[Problem]:
-    apart = (
-        attempts.lockout_of(case.state, case.key, each) for each in (FAILURES_WITHOUT_PASSWORD, SECOND_PROOF_FAILURES)
-    )
-    if case.now_ms < (until_ms := max(each.locked_until_ms for each in apart)):
+    """Yield the problems that the user's latest attempts show, with the locks and due PINs that they lead to."""
+    without_password = attempts.lockout_of(case.state, case.key, FAILURES_WITHOUT_PASSWORD)
+    of_second_proofs = attempts.lockout_of(case.state, case.key, SECOND_PROOF_FAILURES)
+    until_ms = max(without_password.locked_until_ms, of_second_proofs.locked_until_ms)
+    if case.now_ms < until_ms:
         yield Problem(Kind.LOCKED_APART, (Remedy.UNLOCK, Remedy.TRY_AGAIN), until_ms=until_ms)
     pin = case.state.read(PINS, case.key)
     if case.rules.pin_required and pin is not None and is_due(pin, case.now_ms, case.rules.pin_max_age_ms):
@@ -574,7 +573,8 @@ def _of_unused_text(case: _Case) -> Iterator[Problem]:
     text = case.last_text
     if text is None or text.at_ms < case.now_ms - REFUSED_MS:
         return
-    if max(case.tries[0].at_ms if case.tries else 0, refusals.accepted_ms(case.state, case.key)) >= text.at_ms:
+    tried_ms = case.tries[0].at_ms if case.tries else 0
+    if max(tried_ms, refusals.accepted_ms(case.state, case.key)) >= text.at_ms:
         return
     begun = Attempt(text.at_ms, Reason.NONE, TEXT_MESSAGE, "", text.application, text.address)
     remedies = (Remedy.TRY_AGAIN, Remedy.CHANGE_PERSON, Remedy.BYPASS)
@@ -601,7 +601,9 @@ def _of_long_lock(case: _Case) -> Iterator[Problem]:
 def _of_clocks_ahead(case: _Case) -> Iterator[Problem]:
     """Yield the devices that have used up the codes of the present, if a code has failed since the last acceptance."""
     guesses = [each for each in case.failed if each.reason in _GUESSES]
-    for token_id, token in _with_codes(case) if guesses else ():
+    if not guesses:
+        return
+    for token_id, token in _with_codes(case):
         if until_ms := used_up_until_ms(token, case.now_ms, case.rules):
             remedies = (Remedy.BYPASS, Remedy.TRY_AGAIN)
             latest = guesses[0]
@@ -650,16 +652,19 @@ def _of_latest(case: _Case, failed: tuple[Attempt, ...]) -> Iterator[Problem]:
         kind = Kind.TEXT_FAILED
     if kind is Kind.CALL_NOT_REACHED and detail.startswith(_NUMBER_WORKS):
         remedies = (Remedy.TRY_AGAIN, Remedy.BYPASS)
-    if kind is Kind.TOKEN_OUT_OF_STEP and any(
-        each == token_id and token.type is TokenType.HOTP for each, token in case.tokens
-    ):
+    is_counter_based = any(other_id == token_id and token.type is TokenType.HOTP for other_id, token in case.tokens)
+    if kind is Kind.TOKEN_OUT_OF_STEP and is_counter_based:
         detail = "counter"
     phone = _texted_number(case, latest) if kind in {Kind.TEXT_FAILED, Kind.CODE_WRONG} else ""
     yield Problem(kind, remedies, latest.at_ms, 0, count, latest, token_id, detail, phone=phone)
 
 
 def _with_codes(case: _Case) -> list[tuple[str, Token]]:
-    return [each for each in case.tokens if each[1].type.has_codes and each[1].status is TokenStatus.ACTIVE]
+    return [
+        (token_id, token)
+        for token_id, token in case.tokens
+        if token.type.has_codes and token.status is TokenStatus.ACTIVE
+    ]
 
 
 def _only_device(case: _Case) -> tuple[str, Token] | None:

@@ -32,9 +32,8 @@ def list_attempts(state: State, user_id: str) -> tuple[AttemptView, ...]:
 
 def history(state: State, user_id: str) -> list[AttemptView]:
     """A user's last attempts and other refusals, newest first."""
-    refused = (
-        _attempt_view(state, each.latest, each.times) for each in refusals.of_user(state, user_id.encode())[::-1]
-    )
+    newest_first = reversed(refusals.of_user(state, user_id.encode()))
+    refused = [_attempt_view(state, refusal.latest, refusal.times) for refusal in newest_first]
     return sorted((*refused, *list_attempts(state, user_id)), key=lambda each: -each.at_ms)
 
 

@@ -42,8 +42,12 @@ class Streaks(Record, frozen=True):
 
     @classmethod
     def of(cls, epoch: int, streaks: Iterable[tuple[str, Streak]]) -> "Streaks":
-        """A streak's last field is left out while it has its default, as before command version 13."""
-        return cls(epoch, tuple((name, it if it.spares_passwords else cast("Streak", it[:-1])) for name, it in streaks))
+        """Build the record. A streak's last field is left out while it has its default, as before version 13."""
+        by_lockout = []
+        for name, streak in streaks:
+            stored = streak if streak.spares_passwords else cast("Streak", streak[:-1])
+            by_lockout.append((name, stored))
+        return cls(epoch, tuple(by_lockout))
 
 
 class Attempt(Record, frozen=True):

@@ -105,11 +105,15 @@ def record(
     logged = user_refusals.logged if user_refusals.hour == hour else ()
     events = _within_limit(transaction, event, context) if logged.count(reason) < USER_EVENTS_MAX else ()
     latest = Refusal(Attempt(context.now_ms, reason, "", context.client_short, application, address, note), times)
-    kept = _added(user_refusals.kept, latest, max(accepted_ms(transaction, key), context.now_ms - HOUR_MS))
-    transaction.write(
-        REFUSALS, key, replace(user_refusals, kept=kept, hour=hour, logged=(*logged, reason) if events else logged)
-    )
-    return (*events, *spraying.count(transaction, key, context)) if reason is Reason.WRONG_PASSWORD else events
+    # Only refusals of the last hour, and since the last sign-in, are counted together.
+    since_ms = max(accepted_ms(transaction, key), context.now_ms - HOUR_MS)
+    kept = _added(user_refusals.kept, latest, since_ms)
+    if events:
+        logged = (*logged, reason)
+    transaction.write(REFUSALS, key, replace(user_refusals, kept=kept, hour=hour, logged=logged))
+    if reason is Reason.WRONG_PASSWORD:
+        events += spraying.count(transaction, key, context)
+    return events
 
 
 def of_user(reads: Reads, key: bytes) -> tuple[Refusal, ...]:
@@ -119,17 +123,17 @@ def of_user(reads: Reads, key: bytes) -> tuple[Refusal, ...]:
 
 def note_sign_in(transaction: Transaction, key: bytes, now_ms: int) -> None:
     """Settle the user's refusals after a sign-in whose last step was the password, which is no recorded attempt."""
-    if (user_refusals := transaction.read(REFUSALS, key)) is not None and user_refusals.kept[
-        -1
-    ].latest.at_ms >= user_refusals.accepted_ms:
+    user_refusals = transaction.read(REFUSALS, key)
+    if user_refusals is not None and user_refusals.kept[-1].latest.at_ms >= user_refusals.accepted_ms:
         transaction.write(REFUSALS, key, replace(user_refusals, accepted_ms=now_ms))
     spraying.clear(transaction, key)
 
 
 def accepted_ms(reads: Reads, key: bytes) -> int:
     """The time of the user's latest accepted attempt, or of a later sign-in that followed a refusal; or 0."""
-    times = (each.at_ms for each in reads.read(ATTEMPTS, key) or () if each.reason in ACCEPTANCES)
-    return max([(reads.read(REFUSALS, key) or UserRefusals()).accepted_ms, *times])
+    accepted_times = (each.at_ms for each in reads.read(ATTEMPTS, key) or () if each.reason in ACCEPTANCES)
+    user_refusals = reads.read(REFUSALS, key) or UserRefusals()
+    return max([user_refusals.accepted_ms, *accepted_times])
 
 
 def _added(kept: tuple[Refusal, ...], new: Refusal, since_ms: int) -> tuple[Refusal, ...]:
@@ -161,7 +165,7 @@ def _joined(earlier: Refusal, later: Refusal) -> Refusal:
 
 
 def _within_limit(transaction: Transaction, event: Event, context: Context) -> tuple[Event, ...]:
-    """The event, unless its reason has had too many in this hour. The last one is followed by a notice."""
+    """Return the event, unless its reason has had too many in this hour. The last one is followed by a notice."""
     key = bytes([event.reason])
     hour = context.now_ms // HOUR_MS
     counted_hour, left = transaction.read(REFUSAL_EVENTS, key) or (None, 0)

@@ -32,6 +32,7 @@ class RequestForms(NamedTuple):
 
 
 def forms_of(envelope: Envelope, command: Command, version: int) -> RequestForms:
+    """Return the forms under which a request may be remembered. The blind form lacks the node's finding."""
     plain = envelope.contents
     blind = _encode(replace(command, splits=())) if isinstance(command, WithPin) else plain
     if version < features.BLIND_ANSWERS:
@@ -45,6 +46,7 @@ def forms_of(envelope: Envelope, command: Command, version: int) -> RequestForms
 
 
 def choose_form(forms: RequestForms, command: Command, result: Result) -> bytes:
+    """Return the form under which a request with this result is remembered."""
     if result.code is not Code.OK:
         return forms.failed
     if isinstance(command, ReportJob):

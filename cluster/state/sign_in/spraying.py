@@ -43,6 +43,9 @@ def clear(transaction: Transaction, key: bytes) -> None:
     if (counted_minute := transaction.read(WRONG_PASSWORDS, key)) is None:
         return
     before = transaction.read(SPRAYING, SINGLE) or Spraying()
-    minutes = tuple((minute, max(0, users - (minute == counted_minute))) for minute, users in before.minutes)
+    users_by_minute = []
+    for minute, users in before.minutes:
+        remaining = users - 1 if minute == counted_minute else users
+        users_by_minute.append((minute, max(0, remaining)))
     transaction.delete(WRONG_PASSWORDS, key)
-    transaction.write(SPRAYING, SINGLE, Spraying(minutes, before.alerted_ms))
+    transaction.write(SPRAYING, SINGLE, Spraying(tuple(users_by_minute), before.alerted_ms))

@@ -30,7 +30,9 @@ def methods(reads: Reads, key: bytes, now_ms: int, *, slack_ms: int = 0) -> tupl
     for method in sorted(methods_of(reads, details) - {Method.OATH_TOKEN, Method.APP}):
         if details.phones_at(now_ms) and _is_set_up(reads, method, now_ms - slack_ms):
             working.append(method)
-    return (*working, Method.APP) if has_app(reads, key) else tuple(working)
+    if has_app(reads, key):
+        working.append(Method.APP)
+    return tuple(working)
 
 
 def _is_set_up(reads: Reads, method: Method, at_ms: int) -> bool:
@@ -38,8 +40,14 @@ def _is_set_up(reads: Reads, method: Method, at_ms: int) -> bool:
     lease = reads.read(LEASES, LEASE_OF[method].encode())
     if lease is None or not lease.is_held(at_ms):
         return False
-    countries = (reads.read(COUNTRIES, key) for key in reads.keys(COUNTRIES))
-    return any(each.texts if method is Method.TEXT_MESSAGE else each.calls for each in countries if each is not None)
+    for key in reads.keys(COUNTRIES):
+        country = reads.read(COUNTRIES, key)
+        if country is None:
+            continue
+        is_open = country.texts if method is Method.TEXT_MESSAGE else country.calls
+        if is_open:
+            return True
+    return False
 
 
 def choices(reads: Reads, key: bytes, now_ms: int) -> tuple[Method, ...]:
@@ -71,8 +79,13 @@ def has_app(reads: Reads, key: bytes) -> bool:
     user = reads.read(USERS, key)
     if settings is None or not settings.app_address or user is None:
         return False
-    devices = (each.encode() for each in user.token_ids if reads.read(APP_DEVICES, each.encode()) is not None)
-    return any(token.status is TokenStatus.ACTIVE for each in devices if (token := reads.read(TOKENS, each)))
+    for token_id in user.token_ids:
+        if reads.read(APP_DEVICES, token_id.encode()) is None:
+            continue
+        token = reads.read(TOKENS, token_id.encode())
+        if token is not None and token.status is TokenStatus.ACTIVE:
+            return True
+    return False
 
 
 def has_passkey(reads: Reads, key: bytes) -> bool:
@@ -82,9 +95,14 @@ def has_passkey(reads: Reads, key: bytes) -> bool:
 def passkeys(reads: Reads, key: bytes) -> list[Token]:
     """The user's active passkeys, without those of the app, which work only there."""
     user = reads.read(USERS, key)
-    own = [each.encode() for each in (user.token_ids if user else ()) if reads.read(APP_DEVICES, each.encode()) is None]
-    tokens = (token for each in own if (token := reads.read(TOKENS, each)) is not None)
-    return [token for token in tokens if token.type is TokenType.PASSKEY and token.status is TokenStatus.ACTIVE]
+    active = []
+    for token_id in user.token_ids if user else ():
+        if reads.read(APP_DEVICES, token_id.encode()) is not None:
+            continue
+        token = reads.read(TOKENS, token_id.encode())
+        if token is not None and token.type is TokenType.PASSKEY and token.status is TokenStatus.ACTIVE:
+            active.append(token)
+    return active
 
 
 def has_phone(reads: Reads, details: UserDetails) -> bool:
@@ -125,7 +143,8 @@ def mark_enrolled(transaction: Transaction, key: bytes) -> None:
 def has_device(reads: Reads, key: bytes, *, with_codes: bool = False, but: str = "") -> bool:
     """Whether the user has an active token, besides the one with the id `but`. `with_codes`: one that shows codes."""
     user = reads.read(USERS, key)
-    tokens = (reads.read(TOKENS, each.encode()) for each in (user.token_ids if user else ()) if each != but)
+    token_ids = user.token_ids if user else ()
+    tokens = (reads.read(TOKENS, token_id.encode()) for token_id in token_ids if token_id != but)
     return any(
         token is not None and token.status is TokenStatus.ACTIVE and (token.type.has_codes or not with_codes)
         for token in tokens

@@ -57,7 +57,7 @@ def needs_password(reads: Reads, session: Session) -> bool:
 
 @handles(LinkPasskey)
 def link_passkey(transaction: Transaction, command: LinkPasskey, context: Context) -> Result:
-    """NOT_FOUND: `token_id`. FAILED_PRECONDITION: `not_linkable`."""
+    """Link a passkey on an operator's word. NOT_FOUND: `token_id`. FAILED_PRECONDITION: `not_linkable`."""
     key = command.token_id.encode()
     if (token := transaction.read(TOKENS, key)) is None:
         raise Refused(Code.NOT_FOUND, "token_id")

@@ -63,7 +63,9 @@ def _closed_positions(token: Token, now_ms: int, rules: Rules) -> set[int]:
         return set(range(first, min(token.counter, first + CLOSED_SEARCHED_MAX)))
     now = step_at(now_ms, token.period_s)
     reach = rules.totp_window.around + rules.totp_window.behind
-    near = {step for middle in (now, now + token.drift_steps) for step in range(middle - reach, middle + reach + 1)}
+    near: set[int] = set()
+    for middle in (now, now + token.drift_steps):
+        near.update(range(middle - reach, middle + reach + 1))
     return {step for step in near if token.last_step - token.closed < step <= token.last_step}
 
 
@@ -101,9 +103,10 @@ def used(token: Token, position: int, now_ms: int) -> Token:
 
 def used_hidden(token: Token, position: int, now_ms: int) -> Token:
     """Return the token after it accepted a code hashed by MS-CHAPv2. The position is also recorded in `hidden`."""
-    earlier = (it for it in token.hidden if it <= position)
-    later = (it for it in token.hidden if it > position)
-    return replace(used(token, position, now_ms), hidden=(*(*earlier, position)[-HIDDEN_KEPT:], *later))
+    earlier = [hidden for hidden in token.hidden if hidden <= position]
+    later = [hidden for hidden in token.hidden if hidden > position]
+    past = [*earlier, position][-HIDDEN_KEPT:]
+    return replace(used(token, position, now_ms), hidden=(*past, *later))
 
 
 def resynchronised(token: Token, pair: tuple[str, str], now_ms: int, rules: Rules) -> Token | None:

@@ -161,7 +161,7 @@ def resync_token(transaction: Transaction, command: ResyncToken, context: Contex
     token = existing_token(transaction, command.token_id)
     if token.status is TokenStatus.PENDING or not token.type.has_codes:
         raise Refused(Code.FAILED_PRECONDITION, "token_status")
-    pair = _normalised(command.first_code, "first_code"), _normalised(command.second_code, "second_code")
+    pair = (_normalised(command.first_code, "first_code"), _normalised(command.second_code, "second_code"))
     _check_lock(transaction, token, context)
     resynchronized = code_search.resynchronised(token, pair, context.now_ms, context.rules)
     if resynchronized is None:
@@ -173,7 +173,7 @@ def resync_token(transaction: Transaction, command: ResyncToken, context: Contex
 
 
 def _counts_guesses(token: Token, context: Context) -> bool:
-    """A token in stock has no lockout, and admits nobody."""
+    """Whether wrong codes for this token count as failures. A token in stock has no lockout, and admits nobody."""
     return bool(token.user_id) and context.command_version >= features.BLIND_ANSWERS
 
 
@@ -184,7 +184,10 @@ def _check_lock(transaction: Transaction, token: Token, context: Context) -> Non
 
 
 def _reject_guess(transaction: Transaction, token: Token, field: str, context: Context) -> Result:
-    """It counts as a wrong second proof, because a drifted token has often locked its user's sign-ins already."""
+    """Refuse a wrong code, and count it as a wrong second proof.
+
+    It doesn't count as a failed sign-in, because a drifted token has often locked its user's sign-ins already.
+    """
     if not _counts_guesses(token, context):
         raise Refused(Code.FAILED_PRECONDITION, field)
     lock_events = count_failure(transaction, token.user_id, SECOND_PROOF_FAILURES, Guess(), context)

@@ -46,11 +46,11 @@ def report_lost(transaction: Transaction, command: ReportLost, context: Context)
     if lost:
         if working_factors.has_phone(transaction, details):
             working_factors.mark_enrolled(transaction, key)
-        barred = dict.fromkeys((*details.barred, *sorted(phone.partition("x")[0] for phone in lost)))
-        transaction.write(USER_DETAILS, key, replace(details, barred=tuple(barred)[-BARRED_MAX:]))
-    return Result(
-        Code.OK, events=(*events, *own_rights.tell(transaction, command.user_id, "device", context, ("lost", "", "")))
-    )
+        lost_numbers = sorted(phone.partition("x")[0] for phone in lost)  # without their extensions
+        barred = tuple(dict.fromkeys((*details.barred, *lost_numbers)))
+        transaction.write(USER_DETAILS, key, replace(details, barred=barred[-BARRED_MAX:]))
+    events += own_rights.tell(transaction, command.user_id, "device", context, ("lost", "", ""))
+    return Result(Code.OK, events=tuple(events))
 
 
 @handles(ReleasePhones)

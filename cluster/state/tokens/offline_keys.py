@@ -31,7 +31,10 @@ _LOGON_MS: Final = 60_000  # the front end asks for the copy in the same request
 
 
 def refill_token(reads: Reads, user_id: str, token_id: str, application: str) -> bytes:
-    """The name after the digest only finds the user's history when the passkey is gone."""
+    """Return the token that renews a PC's copy: a keyed digest, followed by the user's name.
+
+    The name only finds the user's history when the passkey is gone.
+    """
     secret = reads.read(REQUEST_KEY, SINGLE)
     assert secret is not None, "every state has one"
     bound = msgspec.msgpack.encode((identities.permanent_id(reads, user_id), token_id, application))
@@ -40,9 +43,10 @@ def refill_token(reads: Reads, user_id: str, token_id: str, application: str) ->
 
 @handles(CheckOfflineKey)
 def check_offline_key(transaction: Transaction, command: CheckOfflineKey, context: Context) -> Result:
-    """A caller without a proof gets no key and records nothing. It is still told to delete a copy that must go.
+    """Decide whether a PC stores, keeps or deletes its copy.
 
-    That is because a restore with new keys ends all refill tokens, and its disabled users must lose their copies too.
+    A caller without a proof gets no key and records nothing. It is still told to delete a copy that must go, because a
+    restore with new keys ends all refill tokens, and its disabled users must lose their copies too.
     """
     token = transaction.read(TOKENS, command.token_id.encode())
     place = enforcement.place_of(command, context.access)
@@ -65,6 +69,7 @@ def check_offline_key(transaction: Transaction, command: CheckOfflineKey, contex
 
 
 def _is_proven(reads: Reads, command: CheckOfflineKey, user_id: str, application: str, context: Context) -> bool:
+    """Whether the caller has the right refill token, or has just had a logon with this passkey accepted."""
     if command.refill:
         expected = refill_token(reads, user_id, command.token_id, application)
         return compare_digest(expected[:DIGEST_BYTES], command.refill[:DIGEST_BYTES])
@@ -76,9 +81,11 @@ def _is_proven(reads: Reads, command: CheckOfflineKey, user_id: str, application
 def _lasting_cause(
     reads: Reads, command: CheckOfflineKey, token: Token | None, rule: Rule | None, application: str, context: Context
 ) -> str:
+    """Return why the copy must be deleted, or an empty string."""
     if token is None or token.type is not TokenType.PASSKEY or token.status is not TokenStatus.ACTIVE:
         return "key removed"
-    user = reads.read(USERS, key := token.user_id.encode())
+    key = token.user_id.encode()
+    user = reads.read(USERS, key)
     causes = {
         "option off": not command.is_offered,
         "user disabled": user is None or not user.enabled,

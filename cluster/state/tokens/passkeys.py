@@ -41,7 +41,7 @@ from factors.otp import Algorithm
 
 CREDENTIAL_DIGEST_BYTES: Final = 16
 DELETED_MAX: Final = 200  # by one command, which takes some 10 ms
-_SYNCABLE: Final = {bytes([each]): each for each in (False, True)}  # by the `generated` part of the command
+_SYNCABLE: Final = {b"\x00": False, b"\x01": True}  # by the `generated` part of the command
 _facts: Final = msgspec.msgpack.Decoder(PasskeyFacts)
 
 
@@ -139,8 +139,10 @@ def decide(
         return Reason.DISABLED
     if blocks.is_blocked(transaction, user_id.encode(), context.now_ms):
         return Reason.BLOCKED
-    if refused or expiring.is_over(challenge, context.now_ms):
-        return refused or Reason.TOO_OLD
+    if refused:
+        return refused
+    if expiring.is_over(challenge, context.now_ms):
+        return Reason.TOO_OLD
     return Reason.ACCEPTED if sessions.spend(transaction, challenge, context) else Reason.REPLAYED
 
 
@@ -174,9 +176,8 @@ def add_passkey(transaction: Transaction, command: AddPasskey, context: Context)
     handle = handle_of(transaction, session.user_id, user)
     transaction.write(USERS, session.user_id.encode(), replace(user, handle=handle))
     result = own_rights.added(transaction, session.user_id, token_id, "token_added", context, command.session)
-    return replace(
-        result, events=(*result.events, *account_links.link(transaction, token_id, session.account, context))
-    )
+    link_events = account_links.link(transaction, token_id, session.account, context)
+    return replace(result, events=(*result.events, *link_events))
 
 
 def _is_phishable(reads: Reads, session: Session) -> bool:

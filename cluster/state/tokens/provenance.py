@@ -16,8 +16,9 @@ from cluster.state.users.records import NOBODY, USER_DETAILS
 
 def of_session(reads: Reads, session: Session) -> Proofs:
     """What to record for anything that this session adds."""
-    is_recorded = command_version_of(reads) >= features.DEVICE_PROVENANCE
-    return tuple(sorted({session.proof, *session.added_with} - {Proof.LINK})) if is_recorded else ()
+    if command_version_of(reads) < features.DEVICE_PROVENANCE:
+        return ()
+    return tuple(sorted({session.proof, *session.added_with} - {Proof.LINK}))
 
 
 def of(reads: Reads, key: bytes, token_id: str) -> Proofs:
@@ -26,8 +27,11 @@ def of(reads: Reads, key: bytes, token_id: str) -> Proofs:
     A user's numbers count as one device, because a call moves on to the backup phone.
     """
     if token_id in (PHONE_CALL, TEXT_MESSAGE):
-        numbers = (proofs for name, proofs in listed(reads, key).items() if name != RECOVERY_CODE)
-        return tuple(sorted({each for proofs in numbers for each in proofs}))
+        of_numbers: set[Proof] = set()
+        for name, proofs in listed(reads, key).items():
+            if name != RECOVERY_CODE:
+                of_numbers.update(proofs)
+        return tuple(sorted(of_numbers))
     if token_id == RECOVERY_CODE:
         return listed(reads, key).get(RECOVERY_CODE, ())
     token = reads.read(TOKENS, token_id.encode())
@@ -45,7 +49,12 @@ def listed(reads: Reads, key: bytes) -> dict[str, Proofs]:
 
 def record(transaction: Transaction, key: bytes, name: str, proofs: Proofs) -> None:
     """Replace the record of a phone number or of RECOVERY_CODE. Without proofs, it is removed."""
-    records = tuple(sorted(each for each in (listed(transaction, key) | {name: proofs}).items() if each[1]))
+    proofs_by_name = listed(transaction, key)
+    if proofs:
+        proofs_by_name[name] = proofs
+    else:
+        proofs_by_name.pop(name, None)
+    records = tuple(sorted((name, proofs) for name, proofs in proofs_by_name.items() if proofs))
     if records:
         transaction.write(ADDED_WITH, key, records)
     elif transaction.packed(ADDED_WITH, key) is not None:

@@ -113,7 +113,10 @@ def keep(transaction: Transaction, token_id: str, token: Token, context: Context
 
 
 def _may_be_known_from_break_in(reads: Reads, token: Token) -> bool:
-    """An accepted break-in counts too: accepting it closes the list of work, and replaces no secret."""
+    """Whether the token is older than a recorded break-in.
+
+    An accepted break-in counts too: accepting it closes the list of work, and replaces no secret.
+    """
     break_in = reads.read(BREAK_IN, SINGLE)
     return break_in is not None and exposure.is_old(break_in, token.created_ms)
 
@@ -175,7 +178,7 @@ def _with_term(reads: Reads, term: bytes) -> list[RestorableToken]:
 
 
 def _fingerprint(token: Token) -> bytes:
-    """Its first byte is not UTF-8, so it never equals a name in the index."""
+    """Return the index term of a token's secret. Its first byte is not UTF-8, so it never equals a name."""
     secret = used_codes.list_spellings(token, features.CODES_BY_SECRET)[0]  # the table is no older than that version
     return b"\xff" + sha256(b"watchword restorable token\0" + secret).digest()[:16]
 

@@ -33,7 +33,10 @@ class RestoreObstacle(StrEnum):
 
 @handles(RestoreToken)
 def restore_token(transaction: Transaction, command: RestoreToken, context: Context) -> Result:
-    """NOT_FOUND: `deleted_token`. FAILED_PRECONDITION: `not_restorable`, `numbered_tokens_max`."""
+    """Restore a deleted token.
+
+    NOT_FOUND: `deleted_token`. FAILED_PRECONDITION: `not_restorable`, `numbered_tokens_max`.
+    """
     kept = restorable_tokens.find(transaction, command.token_id)
     if kept is None or kept.deleted_ms != command.deleted_ms:
         raise Refused(Code.NOT_FOUND, "deleted_token")

@@ -29,7 +29,8 @@ def put_token(transaction: Transaction, command: PutToken, context: Context) -> 
     """Add a token, or its missing serial number, user or progress. The result has events only for changes."""
     if command.type is TokenType.TOTP:
         check_last_use(command, context)
-    if not (SERIAL_NUMBER.fullmatch(command.serial) if command.serial else command.user_id):
+    is_identified = SERIAL_NUMBER.fullmatch(command.serial) if command.serial else command.user_id
+    if not is_identified:
         raise Refused(Code.INVALID_ARGUMENT, "serial")
     stored = _stored(transaction, command)
     token_id, token = stored or new_token(transaction, command, context)
@@ -40,6 +41,8 @@ def put_token(transaction: Transaction, command: PutToken, context: Context) -> 
         token = used_codes.advance_by_import(transaction, token, command.counter, context)
         transaction.write(TOKENS, token_id.encode(), token)
         advanced = (context.change("token_resynchronised", token.serial, token.user_id, token_id),)
+
+    # Whether the token already has what the command asks for. An empty field asks for nothing.
     is_numbered = bool(token.serial) or not command.serial
     is_assigned = token.user_id == command.user_id or not command.user_id
     if stored and is_numbered and is_assigned:
@@ -56,24 +59,29 @@ def put_token(transaction: Transaction, command: PutToken, context: Context) -> 
         transaction.write(TOKENS, token_id.encode(), token)
     else:
         _assign(transaction, command.user_id, token_id, token, context)
-    kind = "token_added" if stored is None else "token_numbered" if is_assigned else "token_assigned"
+    if stored is None:
+        kind = "token_added"
+    elif is_assigned:
+        kind = "token_numbered"
+    else:
+        kind = "token_assigned"
     event = context.change(kind, command.serial, command.user_id or token.user_id, token_id)
     return Result(Code.OK, value=token_id, events=(event, *advanced))
 
 
 def _is_ahead(command: PutToken, token: Token) -> bool:
     """Whether an import has the same counter-based token with a later counter."""
-    is_same = command.type is token.type is TokenType.HOTP and (command.algorithm, command.digits) == (
-        token.algorithm,
-        token.digits,
-    )
-    return is_same and token.counter < command.counter <= COUNTER_MAX and not isinstance(command, AddNumberedToken)
+    if command.type is not TokenType.HOTP or token.type is not TokenType.HOTP or isinstance(command, AddNumberedToken):
+        return False
+    has_same_codes = command.algorithm == token.algorithm and command.digits == token.digits
+    return has_same_codes and token.counter < command.counter <= COUNTER_MAX
 
 
 def _stored(transaction: Transaction, command: PutToken) -> tuple[str, Token] | None:
     """The token with this serial number, or the user's token with this secret. Raises Refused if they contradict."""
     if command.serial and (numbered := _find(transaction, command.serial)):
-        if not compare_digest(numbered[1].secret, command.secret):
+        _, token_with_serial = numbered
+        if not compare_digest(token_with_serial.secret, command.secret):
             raise Refused(Code.ALREADY_EXISTS, "serial")
         return numbered
     user = transaction.read(USERS, command.user_id.encode())
@@ -90,9 +98,8 @@ def _stored(transaction: Transaction, command: PutToken) -> tuple[str, Token] | 
 @handles(AssignToken)
 def assign_token(transaction: Transaction, command: AssignToken, context: Context) -> Result:
     """Assign a token. A helpdesk may not assign one to itself or an operator, or it could sign in as that user."""
-    if Role.OPERATOR not in context.roles and one_time_codes.is_own_or_operator(
-        transaction, command.user_id, context.client
-    ):
+    is_operator = Role.OPERATOR in context.roles
+    if not is_operator and one_time_codes.is_own_or_operator(transaction, command.user_id, context.client):
         raise Refused(Code.PERMISSION_DENIED, "user_id")
     token_id, token = _numbered(transaction, command.serial)
     if token.user_id == command.user_id:
