@@ -181,10 +181,11 @@ class AdministrationService(
         try:
             await self._gateway.change(command, request.request_id, context)
         except CallError as error:
+            if error.reason != ErrorKind.FIRST_CODE.reason:
+                raise
+            # The codes were not found. Say so more exactly if the token has used them up by running ahead.
             state = self._gateway.state
-            token = (
-                state.read(TOKENS, command.token_id.encode()) if error.reason == ErrorKind.FIRST_CODE.reason else None
-            )
+            token = state.read(TOKENS, command.token_id.encode())
             rules = Rules.from_settings(state.settings)
             if token and (until_ms := used_up_until_ms(token, state.position.stamp_ms, rules)):
                 until = datetime.fromtimestamp(until_ms // 1000, UTC)

@@ -527,8 +527,10 @@ def not_allowed(identity: str, roles: frozenset[Role], method: str) -> CallError
     held = f"the role {' and '.join(sorted(roles))}" if roles else "no role"
     if name.startswith(KEY):
         return CallError(ErrorKind.KEY_ROLE_NEEDED, held, " or ".join(sorted(ALLOWED[method] & KEY_ROLES)))
-    otherwise = "a node's certificate" if method in FOR_NODES else "a join token"
-    return CallError(ErrorKind.NOT_ALLOWED, name, held, " or ".join(sorted(ALLOWED.get(method, ()))) or otherwise)
+    needed = " or ".join(sorted(ALLOWED.get(method, ())))
+    if not needed:
+        needed = "a node's certificate" if method in FOR_NODES else "a join token"
+    return CallError(ErrorKind.NOT_ALLOWED, name, held, needed)
 
 
 def may_know_reasons(roles: frozenset[Role]) -> bool:

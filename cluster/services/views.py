@@ -30,6 +30,9 @@ from watchword.v1.identities_pb2 import Standing
 
 
 def user_message(user: UserView) -> administration_pb2.User:
+    pin = None
+    if user.pin_changed_ms is not None:
+        pin = administration_pb2.PinState(changed_ms=user.pin_changed_ms, due=user.pin_due)
     return administration_pb2.User(
         user_id=user.user_id,
         state=administration_pb2.USER_STATE_ENABLED if user.enabled else administration_pb2.USER_STATE_DISABLED,
@@ -38,9 +41,7 @@ def user_message(user: UserView) -> administration_pb2.User:
             locked=user.locked, locked_until_ms=user.locked_until_ms, failures=user.failures
         ),
         token_count=user.token_count,
-        pin=None
-        if user.pin_changed_ms is None
-        else administration_pb2.PinState(changed_ms=user.pin_changed_ms, due=user.pin_due),
+        pin=pin,
         recovery_codes=user.recovery_codes,
         locked_without_password_until_ms=user.locked_apart_until_ms,
         bypass_until_ms=user.bypass_until_ms,
@@ -80,7 +81,7 @@ def with_block(user: administration_pb2.User, state: State, now_ms: int) -> admi
 
 
 def group_messages(state: State, user_id: str) -> list[GroupName]:
-    """If the field `group` lists several names, only its parts are returned."""
+    """Return the user's groups with their sources. If the field `group` lists several names, only its parts count."""
     groups = memberships.with_sources(state, user_id.encode(), get_details(state, user_id))
     return [GroupName(source=source, name=name) for source, name in groups if source != LOCAL or is_name(name)]
 

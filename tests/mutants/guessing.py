@@ -34,7 +34,7 @@ MUTANTS = (
     *_of(BLIND, f"{_CALLS}an_acceptance_is_repeated_for_the_old_pin_and_not_for_a_new_one",
          ("guess-any-pin", retries.forms_of, " + _name_secret(command, envelope.generated)", "", _TOLD)),
     *_of(BLIND, "services/test_pins.py::test_a_full_queue_is_no_way_to_guess_without_being_counted",
-         ("guess-full-queue", SignIns.verify, "current)) is not None:", "current)) and any(cached.right):",
+         ("guess-full-queue", SignIns.verify, "if cached is not None:", "if cached and any(cached.right):",
           "a free guess")),
     *_of(ENDS, "services/test_pins.py::test_a_passcode_counts_once_at_nodes_that_have_all_cached_the_pin",
          ("guess-provisional", authentication.rehash_failure, "old, new)", "old, old)", "counted again"),

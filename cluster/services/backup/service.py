@@ -79,13 +79,14 @@ class BackupService(backup_pb2_grpc.BackupServicer):
         request_id = fields.request_id(request.request_id)
         if len(request.digest) != STATE_DIGEST_BYTES:
             raise invalid("digest", f"must have {STATE_DIGEST_BYTES} bytes")
-        index = fields.within("index", request.index, 1, (await self._gateway.fresh(context)).position.index)
+        state = await self._gateway.fresh(context)
+        index = fields.within("index", request.index, 1, state.position.index)
         await self._confirm(index, request.digest, request_id)
         return backup_pb2.ConfirmBackupResponse()
 
     @property
     def _has_confirmations(self) -> bool:
-        """Until all nodes are upgraded, a backup counts as soon as it is recorded."""
+        """Whether all nodes know ConfirmBackup. Until then, a backup counts as soon as it is recorded."""
         return self._gateway.state.identity.command_version >= ConfirmBackup.SINCE
 
     async def _confirm(self, index: int, digest: bytes, request_id: str) -> None:
@@ -119,10 +120,11 @@ class BackupService(backup_pb2_grpc.BackupServicer):
             raise CallError(ErrorKind.ANSWERS_NOT_READ) from None
 
     async def _made(self, in_progress: Making, context: Context) -> BackupView:
+        """Send the progress until the backup is written, and return its description."""
         while (backup := await in_progress.made(limits.BACKUP_PROGRESS_S)) is None:
             current_caller().authorize()
-            done, of = in_progress.progress
-            await self._write(context, Response(progress=backup_pb2.BackupProgress(done=done, of=of)))
+            done, total = in_progress.progress
+            await self._write(context, Response(progress=backup_pb2.BackupProgress(done=done, of=total)))
         return backup
 
     async def _record(self, backup: BackupView, request_id: str) -> None:

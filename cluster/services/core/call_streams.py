@@ -108,7 +108,8 @@ class _CallStream(Stream[CallBatch, CallResult]):
             self.in_flight += 1
             context = _CallContext(call, self._auth_context, read_at)
             task = self._running[call.number] = self._loop.create_task(self._handle(call, context))
-            task.add_done_callback(partial(self._done, context, self._loop.call_at(context.deadline, task.cancel)))
+            timer = self._loop.call_at(context.deadline, task.cancel)
+            task.add_done_callback(partial(self._done, context, timer))
 
     async def _handle(self, call: StreamedCall, context: _CallContext) -> None:
         handler: Any = self._guarded.get(call.method)

@@ -11,11 +11,14 @@ Piece = Mapping[bytes, bytes]
 def changed_pieces(pieces: Frozen, former: Frozen) -> list[tuple[Piece, Piece]]:
     """Return the pieces that are no longer the same object, each paired with its predecessor."""
     nothing: Piece = {}
-    return [pair for pair in zip_longest(pieces, former, fillvalue=nothing) if pair[0] is not pair[1]]
+    pairs = zip_longest(pieces, former, fillvalue=nothing)
+    return [(piece, former_piece) for piece, former_piece in pairs if piece is not former_piece]
 
 
 def changed_keys(piece: Piece, former: Piece) -> Iterable[bytes]:
     """The keys that were written or removed. A key that has only moved to another piece is among those of both."""
     changed = [key for key, record in piece.items() if former.get(key) is not record]
     added_count = sum(key not in former for key in changed)
-    return changed if len(piece) - added_count == len(former) else [*changed, *(former.keys() - piece.keys())]
+    if len(piece) - added_count == len(former):  # no key was removed
+        return changed
+    return [*changed, *(former.keys() - piece.keys())]

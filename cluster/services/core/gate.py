@@ -266,12 +266,13 @@ class Gate(aio.ServerInterceptor):
         Raises:
             CallError: UNAUTHENTICATED, PERMISSION_DENIED, INVALID_ARGUMENT or RESOURCE_EXHAUSTED.
         """
-        identity = certificate_identity(peer := context.auth_context(), self._cluster_id)
+        peer = context.auth_context()
+        identity = certificate_identity(peer, self._cluster_id)
         metadata = dict(context.invocation_metadata() or ())
         # This needs no role: the client may have been added after the time to which this node was restored.
         if INCARNATION_KEY in metadata and identity.kind != "join" and not self._is_revoked(identity.uri):
             self._on_incarnation(identity, str(metadata[INCARNATION_KEY]))
-        entered, authorize, session = self._entered(method, identity, metadata)
+        acting_identity, authorize, session = self._entered(method, identity, metadata)
         authorize()
         if identity.kind == "client" and method != _RENEWAL:
             for pem in peer.get("x509_pem_cert", ()):
@@ -279,9 +280,10 @@ class Gate(aio.ServerInterceptor):
         if request is MALFORMED:
             raise CallError(ErrorKind.MALFORMED_MESSAGE)
         service = method[1:].partition("/")[0]
-        with self._in_flight[service].place(certificate := identity.uri, limits.CALLS_IN_FLIGHT_MAX[service]):
+        certificate = identity.uri
+        with self._in_flight[service].place(certificate, limits.CALLS_IN_FLIGHT_MAX[service]):
             # Each call runs in its own task, so the value does not outlive the call.
-            _caller.set(Caller(entered or identity.client, method, authorize, certificate, session))
+            _caller.set(Caller(acting_identity or identity.client, method, authorize, certificate, session))
             yield
 
     def _entered(
@@ -289,13 +291,15 @@ class Gate(aio.ServerInterceptor):
     ) -> tuple[str, Callable[[], object], bytes]:
         """Return the console user or API key, if any, a function that authorizes the call, and the console session."""
         if KEY_METADATA in metadata:
-            by_key = partial(self._authorize_key, method, identity, metadata)
-            return by_key(), by_key, b""
+            authorize_key = partial(self._authorize_key, method, identity, metadata)
+            key_identity = authorize_key()
+            return key_identity, authorize_key, b""
         as_client = "", partial(self._authorize, method, identity), b""
         if self._sessions is None or Role.CONSOLE not in self._roles_of(identity.uri):
             return as_client
         secret = metadata.get(SESSION_KEY)
-        if not isinstance(secret, bytes) or (Role.CONSOLE in ALLOWED.get(method, ()) and method not in FOR_STAFF):
+        is_consoles_own_method = Role.CONSOLE in ALLOWED.get(method, ()) and method not in FOR_STAFF
+        if not isinstance(secret, bytes) or is_consoles_own_method:
             return as_client
         staff_session = self._sessions.enter(secret)
         if UNATTENDED_KEY not in metadata:
@@ -316,7 +320,8 @@ class Gate(aio.ServerInterceptor):
             raise CallError(ErrorKind.NOT_FILLED) from None
         if method not in FOR_KEYS:
             raise CallError(ErrorKind.NOT_WITH_KEY)
-        if not is_allowed(method, roles := self._roles_of(key_identity)):
+        roles = self._roles_of(key_identity)
+        if not is_allowed(method, roles):
             raise not_allowed(key_identity, roles, method)
         return key_identity
 
@@ -347,6 +352,7 @@ class Gate(aio.ServerInterceptor):
             raise not_allowed(identity.uri, roles, method) if self._is_current() else CallError(ErrorKind.NOT_FILLED)
 
     async def _end(self, method: str, request: object, context: Context, error: Exception) -> NoReturn:
+        """End a call with the status of an error. Defects, and refusals that an operator should see, are logged."""
         request_id = _request_id(request)
         error_traceback = error.__traceback__
         error.__traceback__ = None  # see without_cycle

@@ -31,7 +31,8 @@ class Health(health_pb2_grpc.HealthServicer):
     def __init__(self, names: Iterable[str], *, write_s: float = limits.STREAM_WRITE_S_MAX) -> None:
         self._names = frozenset(names)
         self._write_s = write_s
-        self._is_serving = self._is_closed = False
+        self._is_serving = False
+        self._is_closed = False
         self._changed = asyncio.Event()
 
     def set_serving(self, *, serving: bool) -> None:

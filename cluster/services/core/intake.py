@@ -58,6 +58,7 @@ class Takers:
         self.tasks = [asyncio.create_task(self._take(method)) for method in methods]
 
     async def _take(self, method: str) -> None:
+        """Take one call of this method after the other, as grpc.aio's own task does, until the server stops."""
         private = _private()
         core = self._server._server
         loop = asyncio.get_running_loop()
@@ -131,8 +132,9 @@ async def _end(server: aio.Server, takers: Takers) -> None:
     stopping = asyncio.ensure_future(server.stop(grace=PROBE_S / 5))
     await asyncio.wait(takers.tasks, timeout=PROBE_S)
     # A traceback holds the call that its taker has dropped, and the server waits for that call.
-    failures = [error.with_traceback(None) for each in takers.tasks if each.done() and (error := each.exception())]
-    takers.tasks = [each for each in takers.tasks if each.cancel()]
+    ended = [task for task in takers.tasks if task.done()]
+    failures = [error.with_traceback(None) for task in ended if (error := task.exception())]
+    takers.tasks = [task for task in takers.tasks if task.cancel()]  # only those that were still running
     await asyncio.wait({stopping}, timeout=PROBE_S)
     if failures:
         raise failures[0]

@@ -57,6 +57,7 @@ class OpenCalls(aio.ServerInterceptor):
         return counted
 
     def _enter(self, context: Context) -> CallError | None:
+        """Take a place for the current call until its task ends. Returns the error if the certificate has its share."""
         certificate = b" ".join(context.auth_context().get("peer_uri", ())).decode(errors="replace")
         try:
             self._shares.take(certificate, limits.CALLS_MAX)

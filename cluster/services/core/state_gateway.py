@@ -28,7 +28,11 @@ TRIAL: Final = "trial"  # the request id of a trial, which the state does not re
 
 
 class StateGateway:
-    """Proposes commands and reads the state. Its methods finish within the deadline, and raise only CallError."""
+    """Proposes commands and reads the state. Its methods finish within the deadline, and raise only CallError.
+
+    Only the three methods that propose a command change the state. Dry runs and previews apply it to this node's state,
+    and never commit its writes. A read of the latest state sends a barrier through the log, which changes nothing.
+    """
 
     def __init__(self, replicated: ReplicatedState) -> None:
         self._replicated = replicated
@@ -46,7 +50,10 @@ class StateGateway:
         generated: bytes = b"",
         access: AccessContext = NO_ACCESS,
     ) -> Result:
-        """Apply a command on behalf of the caller. A retry with the same request id gets the first result."""
+        """Have the cluster apply a command on behalf of the caller, and raise a refusal as CallError.
+
+        A retry with the same request id gets the first result.
+        """
         client = current_caller().identity
         result = await self.answer(command, request_id, client, budget_s(context.time_remaining), generated, access)
         check(result, subject_of(command))
@@ -61,21 +68,22 @@ class StateGateway:
         generated: bytes = b"",
         access: AccessContext = NO_ACCESS,
     ) -> Result:
-        """Apply a command on behalf of `client`. Unlike `change`, this returns a refusal instead of raising it."""
+        """Have the cluster apply a command on behalf of `client`. A refusal is returned, and not raised."""
         packed = self._packed(command, request_id, client, generated, access)
         return await self._propose(packed, timeout_s, client)
 
     def trial(
         self, command: Command, generated: bytes = b"", client: str = "", access: AccessContext = NO_ACCESS
     ) -> Result:
-        """Return the result that the command would have now, without changing anything. See `State.trial`.
+        """Return the result that the command would have now, without changing anything.
 
         `client` defaults to the caller.
         """
-        return self.state.trial(self._packed(command, TRIAL, client or current_caller().identity, generated, access))
+        packed = self._packed(command, TRIAL, client or current_caller().identity, generated, access)
+        return self.state.trial(packed)
 
     def tried(self, command: Command) -> tuple[Result, Transaction | None]:
-        """As `trial`, with the transaction of a command that would not be refused."""
+        """Return the result of a dry run, and the command's transaction unless it would be refused."""
         return self.state.tried(self._packed(command, TRIAL, current_caller().identity, b"", NO_ACCESS))
 
     def if_unchanged(self, command: Command) -> Result | None:
@@ -84,13 +92,14 @@ class StateGateway:
         return result if transaction is not None and not transaction.writes else None
 
     def after(self, state: State, command: Command, generated: bytes = b"") -> State:
-        """Return `state` as it would be after the caller's command, which is refused as `change` would refuse it."""
+        """Return `state` as it would be after the caller's command, and raise a refusal as CallError."""
         result, transaction = state.tried(self._packed(command, TRIAL, current_caller().identity, generated, NO_ACCESS))
         check(result, subject_of(command))
         assert transaction is not None, "the command was not refused"
         return state.supposing(transaction)
 
     def _packed(self, command: Command, request_id: str, client: str, generated: bytes, access: AccessContext) -> bytes:
+        """Put a command into its envelope. Raises CallError if the cluster may not apply such a command now."""
         refuse_newer(self.state, needed_version(command))
         refuse_in_trial(self.state, command)
         return codec.pack(
@@ -104,6 +113,7 @@ class StateGateway:
         )
 
     def _session_for(self, command: Command, client: str) -> bytes:
+        """Return the console session to name in the envelope; empty unless apply needs it, and all nodes know it."""
         if not command.ACCESS.console or not client.split("/", 3)[-1].startswith(STAFF_USER):
             return b""
         if command.ACCESS.passkey is not Passkey.FOR_ACCESS and open_break_in(self.state) is None:
@@ -111,7 +121,7 @@ class StateGateway:
         return current_caller().session if self.state.identity.command_version >= features.SESSION_IN_ENVELOPE else b""
 
     def understood(self, access: AccessContext) -> AccessContext:
-        """The part of a sign-in's context that all nodes know."""
+        """Return the part of a sign-in's context that all nodes know."""
         version = self.state.identity.command_version
         if version >= features.PAGE_ACCESS:
             return access
@@ -126,9 +136,10 @@ class StateGateway:
         answer: Callable[[Result | CallError], None],
         access: AccessContext = NO_ACCESS,
     ) -> None:
-        """As `change`, without a task: calls `answer` once, after this method has returned.
+        """Have the cluster apply a command on behalf of `client`, without a task that waits for it.
 
-        If this method raises, it does not call `answer`.
+        The callback gets the result or the error once, after this method has returned. If this method raises, the
+        callback is not called.
         """
 
         def on_outcome(outcome: Result | Unavailable) -> None:

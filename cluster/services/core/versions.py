@@ -40,5 +40,6 @@ def refuse_older(state: State, name: str, command_version: int, release: str) ->
     """
     current = state.identity.command_version
     if command_version < current:
-        of = f" (release {release})" if release.isascii() and release.isprintable() and 0 < len(release) <= 64 else ""
-        raise CallError(ErrorKind.COMMAND_VERSION, f"{name}{of}", command_version, current)
+        is_shown = release.isascii() and release.isprintable() and 0 < len(release) <= 64
+        node = f"{name} (release {release})" if is_shown else name
+        raise CallError(ErrorKind.COMMAND_VERSION, node, command_version, current)

@@ -73,7 +73,8 @@ class AuthenticationService(IdentityAuthentication, FirstFactorCalls):
             result = await self._verify_passkey(request, origin, context)
         else:
             result = await self._sign_ins.verify(verify_command(request), origin)
-        return self._respond_to(current_caller().identity)(result, request.user_id)
+        respond = self._respond_to(current_caller().identity)
+        return respond(result, request.user_id)
 
     async def _verify_passkey(self, request: messages.VerifyRequest, origin: Origin, context: Context) -> Result:
         if request.passcode or request.HasField("token_id"):
@@ -133,9 +134,8 @@ class AuthenticationService(IdentityAuthentication, FirstFactorCalls):
         await self._gateway.fresh(context)  # so that this node knows the log time and the latest used codes
         origin = origin_of(request.request_id, context, access_of(request.client))
         result, typed = await self._sign_ins.verify_ms_chap(command, exchange, origin)
-        response = messages.VerifyMsChapResponse(
-            decision=self._respond_to(current_caller().identity)(result, command.user_id)
-        )
+        respond = self._respond_to(current_caller().identity)
+        response = messages.VerifyMsChapResponse(decision=respond(result, command.user_id))
         if result.decision is Decision.ACCEPT:
             response.authenticator_response = ms_chap.authenticator_response(typed, exchange)
             response.master_key = ms_chap.master_key(typed, exchange)
@@ -144,10 +144,10 @@ class AuthenticationService(IdentityAuthentication, FirstFactorCalls):
     async def ChangePin(self, request: messages.ChangePinRequest, context: Context) -> messages.ChangePinResponse:
         confine(self._gateway.state, current_caller().identity, request)
         change = pin_change(request)
-        result = await self._sign_ins.change_pin(
-            change, origin_of(request.request_id, context, access_of(request.client))
-        )
-        response = self._respond_to(current_caller().identity)(result, change.user_id)
+        origin = origin_of(request.request_id, context, access_of(request.client))
+        result = await self._sign_ins.change_pin(change, origin)
+        respond = self._respond_to(current_caller().identity)
+        response = respond(result, change.user_id)
         return messages.ChangePinResponse(decision=response.decision, reason=response.reason, advice=response.advice)
 
     async def BeginPasskey(
@@ -247,7 +247,8 @@ class AuthenticationService(IdentityAuthentication, FirstFactorCalls):
                 response.method = messages.Proof.ValueType(proof_of(state, result.token_id))
                 if has_details(state):
                     details = get_details(state, normalised_name(user_id))
-                    response.group, response.further_groups = details.group, details.other_groups
+                    response.group = details.group
+                    response.further_groups = details.other_groups
             return response
 
         return respond
@@ -297,7 +298,8 @@ def pin_change(request: messages.ChangePinRequest) -> PinChange:
 
 def verify_command(request: messages.VerifyRequest) -> Verify:
     """Validate a Verify request and build its command. Raises CallError (INVALID_ARGUMENT)."""
-    return (VerifyApart if request.without_password else Verify)(
+    command_type = VerifyApart if request.without_password else Verify
+    return command_type(
         user_id=fields.user_id(request.user_id),
         passcode=fields.passcode("passcode", request.passcode),
         token_id=fields.token_id(request.token_id) if request.HasField("token_id") else "",
@@ -307,7 +309,7 @@ def verify_command(request: messages.VerifyRequest) -> Verify:
 
 
 def advice_of(result: Result) -> messages.Advice.ValueType:
-    """Every rejection has the same advice, so that it reveals nothing about the user."""
+    """Return what the user should do. Every rejection has the same advice, so that it reveals nothing."""
     if result.decision is not Decision.ACCEPT:
         return messages.ADVICE_TRY_AGAIN
     return messages.ADVICE_CHANGE_PIN if result.reason is Reason.PIN_DUE else messages.ADVICE_UNSPECIFIED

@@ -50,8 +50,14 @@ class FirstFactorCalls(authentication_pb2_grpc.AuthenticationServicer):
     async def ReservePasswordTry(
         self, request: messages.ReservePasswordTryRequest, context: Context
     ) -> messages.ReservePasswordTryResponse:
-        is_logon = request.logon and self._gateway.state.identity.command_version >= ReserveLogonTry.SINCE
-        command = (ReserveLogonTry if is_logon else ReserveFamiliarTry if request.familiar else ReservePasswordTry)(
+        command_type: type[ReservePasswordTry]
+        if request.logon and self._gateway.state.identity.command_version >= ReserveLogonTry.SINCE:
+            command_type = ReserveLogonTry
+        elif request.familiar:
+            command_type = ReserveFamiliarTry
+        else:
+            command_type = ReservePasswordTry
+        command = command_type(
             fields.user_id(request.user_id),
             fields.bounded("directory_id", request.directory_id, limits.SOURCE_ID_CHARACTERS_MAX),
             fields.bounded("user_address", request.user_address, limits.ADDRESS_BYTES_MAX),
@@ -109,7 +115,9 @@ class FirstFactorCalls(authentication_pb2_grpc.AuthenticationServicer):
         if len(request.users) > REPORTED_NAMES_MAX:
             raise invalid("users", f"must have at most {REPORTED_NAMES_MAX} entries")
         pairs = ((normalised_name(user), bare_name(typed)) for typed, user in request.users.items())
-        valid = sorted(pair for pair in pairs if all(is_user_id(each.encode()) for each in pair))
+        valid = sorted(
+            (user_id, name) for user_id, name in pairs if is_user_id(user_id.encode()) and is_user_id(name.encode())
+        )
         await self._gateway.change(RecordLogonNames(tuple(valid)), request.request_id, context)
         return messages.RecordLogonNamesResponse()
 
@@ -123,6 +131,7 @@ class FirstFactorCalls(authentication_pb2_grpc.AuthenticationServicer):
 
 
 def _is_known(state: State, typed: str) -> bool:
+    """Whether a typed name or email address may belong to a user who has recent sign-in attempts."""
     bare = bare_name(typed).encode()
     by_name = (bare, *state.find(USERS, bare), *state.find(LOGON_NAMES, bare))
     users = (*by_name, *state.find(USER_DETAILS, email_term(typed)))
@@ -145,7 +154,10 @@ def identified(state: State, result: Result, token_id: str) -> messages.Identify
 
 
 def identified_by_code(state: State, result: Result, user_id: str) -> IdentifyByCodeResponse:
-    """The time is that of the recorded attempt, because the result may be the remembered one of a repeated request."""
+    """Build the response to IdentifyByCode.
+
+    The time is that of the recorded attempt, because the result may be the remembered one of a repeated request.
+    """
     attempts = state.read(ATTEMPTS, user_id.encode()) or ()
     decided = (result.reason, result.token_id)
     proved_ms = max((each.at_ms for each in attempts if (each.reason, each.token_id) == decided), default=0)

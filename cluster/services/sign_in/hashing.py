@@ -52,7 +52,9 @@ class HashPool:
         Raises:
             CallError: RESOURCE_EXHAUSTED, the queue is full, or the deadline (in the event loop's time) has passed.
         """
-        if self.waiting + hashes > self._waiting_max or (client and self._clients[client] + hashes > self._client_max):
+        is_queue_full = self.waiting + hashes > self._waiting_max
+        is_over_share = bool(client) and self._clients[client] + hashes > self._client_max
+        if is_queue_full or is_over_share:
             raise CallError(ErrorKind.QUEUE_FULL, "PINs to check")
         self.waiting += hashes
         self._clients[client] += hashes
@@ -115,15 +117,21 @@ class Checked(NamedTuple):
 def check_splits(splits: Sequence[Split], pin: PinHash | None) -> Checked:
     """Check the PIN of each split. Computes a hash for each split that starts with a possible PIN, and at least one."""
     stored = pin or _NO_PIN
-    hashed = [
-        (pins.hash_pin(split.pin, stored.salt, stored.cost), split.code)
-        for split in splits
-        if pins.has_shape(split.pin)
-    ]
-    found = iter([compare_digest(own, stored.hash) and pin is not None for own, _ in hashed])
-    right = tuple(pins.has_shape(split.pin) and next(found) for split in splits)
-    own, code = hashed[0] if hashed else (pins.hash_pin(splits[0].pin + splits[0].code, stored.salt, stored.cost), "")
-    return Checked(right, whole_of(own, code) if pin else b"")
+    right = []
+    hashed = []  # the hash and the code of each split that starts with a possible PIN
+    for split in splits:
+        if pins.has_shape(split.pin):
+            pin_hash = pins.hash_pin(split.pin, stored.salt, stored.cost)
+            right.append(compare_digest(pin_hash, stored.hash) and pin is not None)
+            hashed.append((pin_hash, split.code))
+        else:
+            right.append(False)
+    if hashed:
+        pin_hash, code = hashed[0]
+    else:
+        pin_hash = pins.hash_pin(splits[0].pin + splits[0].code, stored.salt, stored.cost)
+        code = ""
+    return Checked(tuple(right), whole_of(pin_hash, code) if pin else b"")
 
 
 def whole_of(pin_hash: bytes, code: str) -> bytes:

@@ -27,9 +27,13 @@ def candidates(state: State, user_id: str) -> list[str]:
     """
     user = state.read(USERS, user_id.encode())
     rules = Rules.from_settings(state.settings)
-    tokens = [state.read(TOKENS, each.encode()) for each in (user.token_ids if user else ())]
-    searched = [each for each in tokens if each is not None and each.type.has_codes and each.status in _SEARCHED]
-    return [code for token in searched or [NO_TOKEN] for code in codes_around(token, state.position.stamp_ms, rules)]
+    token_ids = user.token_ids if user else ()
+    tokens = [state.read(TOKENS, token_id.encode()) for token_id in token_ids]
+    searched = [token for token in tokens if token is not None and token.type.has_codes and token.status in _SEARCHED]
+    codes = []
+    for token in searched or [NO_TOKEN]:
+        codes += codes_around(token, state.position.stamp_ms, rules)
+    return codes
 
 
 def typed_text(codes: Sequence[str], exchange: Exchange) -> str:
@@ -37,7 +41,8 @@ def typed_text(codes: Sequence[str], exchange: Exchange) -> str:
 
     It takes the same time for every response.
     """
-    return "".join([text for text in dict.fromkeys(_forms(codes)) if is_response_of(text, exchange)][:1])
+    matches = [text for text in dict.fromkeys(_forms(codes)) if is_response_of(text, exchange)]
+    return matches[0] if matches else ""
 
 
 def no_code(exchange: Exchange) -> str:

@@ -41,7 +41,9 @@ class PinMemory:
         typed_digests = [self._digest(user_id, split.pin) for split in pin_splits]
         right = tuple(compare_digest(each, digest) for each in typed_digests)
         first = next((place for place, split in enumerate(pin_splits) if pins.has_shape(split.pin)), 0)
-        return Checked(right, whole_of(pin.hash if right[first] else typed_digests[first], pin_splits[first].code))
+        # The slow hash of a right PIN is the stored one, so its `whole` is the same as `hashing` would compute.
+        first_hash = pin.hash if right[first] else typed_digests[first]
+        return Checked(right, whole_of(first_hash, pin_splits[first].code))
 
     def keep(self, user_id: str, typed: str, pin: PinHash) -> None:
         self._digests.pop(user_id, None)

@@ -15,7 +15,10 @@ from watchword.v1.first_factor_pb2 import RefusedSignIn
 
 
 def command_of(reads: Reads, refusals: Sequence[RefusedSignIn]) -> RecordRefusals:
-    """Raises CallError (INVALID_ARGUMENT) only if there are too many, since a stranger may have chosen any field."""
+    """Build the command, in which equal refusals are counted together.
+
+    Raises CallError (INVALID_ARGUMENT) only if there are too many, since a stranger may have chosen any field.
+    """
     if len(refusals) > REPORTED_REFUSALS_MAX:
         raise invalid("refusals", f"must have at most {REPORTED_REFUSALS_MAX} entries")
     counts = Counter[tuple[str, str, str, str]]()

@@ -160,25 +160,20 @@ class SignIns:
         return self._gateway.state.settings.oath_pin == OathPin.REQUIRED
 
     async def verify(self, command: Verify, origin: Origin) -> Result:
+        """Decide a sign-in with a typed passcode, with or without a PIN as the settings require."""
+
         async def decide(pin: Pin | None, current: PinHash | None) -> Result:
             if not self.pin_required:
                 return await self._without_pin(command, origin)
-            # Anyone can make attempts without a password, so their number of hashes must not depend on the user.
-            lengths = (
-                DIGITS
-                if isinstance(command, VerifyApart)
-                else pin_state.code_lengths(self._gateway.state, command.user_id, command.token_id)
-            )
-            pin_splits = splits(normalise(command.passcode), lengths)
-            if (cached := self._check_from_memory(command, pin_splits, current)) is not None:
+            pin_splits = self._split_passcode(command)
+            cached = self._check_from_memory(command, pin_splits, current)
+            if cached is not None:
                 result = await self._decide(command, pin_splits, cached, current, origin)
                 if result.decision is not Decision.ACCEPT:
                     self._memory.forget(command.user_id)
-                    whole = (await self._check_splits(pin_splits, current, origin)).whole
-                    with suppress(CallError):
-                        rehash = RehashFailure(command.user_id, command.token_id, cached.whole, whole)
-                        await self._answer(rehash, self._with_new_id(origin))
+                    await self._rehash_failure(command, pin_splits, cached, current, origin)
                 return result
+
             checked = await self._check_splits(pin_splits, current, origin)
             result = await self._decide(command, pin_splits, checked, current, origin)
             if current is not None and result.decision is Decision.ACCEPT and any(checked.right):
@@ -190,6 +185,23 @@ class SignIns:
             return result
 
         return await repeat_while_stale(self._gateway, command.user_id, decide)
+
+    def _split_passcode(self, command: Verify) -> Sequence[Split]:
+        """Split the passcode into a PIN and a code, once for each length that the code may have."""
+        if isinstance(command, VerifyApart):
+            # Anyone can make attempts without a password, so their number of hashes must not depend on the user.
+            return splits(normalise(command.passcode), DIGITS)
+        lengths = pin_state.code_lengths(self._gateway.state, command.user_id, command.token_id)
+        return splits(normalise(command.passcode), lengths)
+
+    async def _rehash_failure(
+        self, command: Verify, pin_splits: Sequence[Split], cached: Checked, current: PinHash | None, origin: Origin
+    ) -> None:
+        """Hash a passcode that was rejected from the cache, and have all nodes remember the failure by that hash."""
+        checked = await self._check_splits(pin_splits, current, origin)
+        with suppress(CallError):
+            rehash = RehashFailure(command.user_id, command.token_id, cached.whole, checked.whole)
+            await self._answer(rehash, self._with_new_id(origin))
 
     async def _rehash(self, user_id: str, typed: str, salt: bytes, origin: Origin) -> None:
         """Replace an imported hash with a cheaper one. If that fails, the next sign-in tries again."""
@@ -204,9 +216,12 @@ class SignIns:
     def _check_from_memory(
         self, command: Verify, pin_splits: Sequence[Split], current: PinHash | None
     ) -> Checked | None:
-        """Returns None if the slow hash is needed: only that shows whether a passcode repeats an earlier failure."""
-        counted = FAILURES_WITHOUT_PASSWORD if isinstance(command, VerifyApart) else MAIN_FAILURES
-        if has_failures(self._gateway.state, command.user_id.encode(), counted):
+        """Check the PINs against the cache. Returns None if the slow hash is needed.
+
+        A user with failures needs it, because only that shows whether a passcode repeats one of them.
+        """
+        lockout_table = FAILURES_WITHOUT_PASSWORD if isinstance(command, VerifyApart) else MAIN_FAILURES
+        if has_failures(self._gateway.state, command.user_id.encode(), lockout_table):
             return None
         return self._memory.check_splits(command.user_id, pin_splits, current)
 
@@ -217,6 +232,7 @@ class SignIns:
     async def _decide(
         self, command: Verify, pin_splits: Sequence[Split], checked: Checked, current: PinHash | None, origin: Origin
     ) -> Result:
+        """Propose the sign-in with the findings about its PINs, and without the PINs themselves."""
         command_type = _WITH_PIN[type(command)]
         logged_splits = loggable_splits(pin_splits, findings_of(self._gateway.state, pin_splits, checked))
         pin_command = command_type(
@@ -244,7 +260,7 @@ class SignIns:
         return await self._answer(loggable, origin, whole)
 
     async def verify_ms_chap(self, command: Verify, exchange: Exchange, origin: Origin) -> tuple[Result, str]:
-        """The decision, and the text that was typed: empty if it was no code. The state must be fresh.
+        """Return the decision, and the text that was typed: empty if it was no code. The state must be fresh.
 
         `command` has a passcode that is never accepted.
         """

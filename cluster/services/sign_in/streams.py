@@ -127,7 +127,8 @@ class _VerifyStream(Stream[messages.VerifyBatch, Answer]):
 
     def _message(self, answers: list[Answer]) -> tuple[messages.VerifyResults, int]:
         respond = self._respond_to(self._caller.identity)
-        count = size = 0
+        count = 0
+        size = 0
         message = messages.VerifyResults()
         for request, outcome in answers:
             fill(message.results.add(), request, outcome, respond)

@@ -79,7 +79,8 @@ class CodeAdministration(administration_pb2_grpc.AdministrationServicer):
             return messages.IssueBypassResponse()
         if not request.reason.strip():
             raise invalid("reason", "must not be empty")
-        command = (IssueOpenBypass if request.without_code else IssueBypass)(
+        command_type = IssueOpenBypass if request.without_code else IssueBypass
+        command = command_type(
             user_id,
             fields.within(
                 "seconds",

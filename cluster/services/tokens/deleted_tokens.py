@@ -42,7 +42,10 @@ class DeletedTokenAdministration(administration_pb2_grpc.AdministrationServicer)
         return messages.DeleteTokenResponse(restorable_until_ms=restorable_tokens.until_ms(state, kept) if kept else 0)
 
     async def _can_keep_tokens(self, context: Context) -> bool:
-        """At an earlier command version, every deletion is final. This node may not have heard of an upgrade yet."""
+        """Whether the cluster's command version knows deleted tokens. Before it, every deletion is final.
+
+        This node may not have heard of an upgrade yet, so it catches up before it answers no.
+        """
         if self._gateway.state.identity.command_version < EraseToken.SINCE:
             await self._gateway.barrier(context)
         return self._gateway.state.identity.command_version >= EraseToken.SINCE

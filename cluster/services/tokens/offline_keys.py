@@ -26,15 +26,18 @@ async def checked(
     access: AccessContext,
     context: aio.ServicerContext[Any, Any],
 ) -> CheckOfflineKeyResponse:
-    """`client` has the application and the address of the request."""
-    if len(request.refill_token) > (most := DIGEST_BYTES + limits.USER_ID_BYTES_MAX):
-        raise invalid("refill_token", f"must be at most {most} bytes")
+    """Have the cluster decide, and build the response. `client` has the application and the address of the request."""
+    bytes_max = DIGEST_BYTES + limits.USER_ID_BYTES_MAX
+    if len(request.refill_token) > bytes_max:
+        raise invalid("refill_token", f"must be at most {bytes_max} bytes")
     command = CheckOfflineKey(fields.token_id(request.token_id), request.refill_token, request.offered, *client)
     if not command.refill and _credential_of(gateway.state.read(TOKENS, command.token_id.encode())) is None:
         return CheckOfflineKeyResponse()  # so no event says that a key was stored
-    outcome = command.ANSWER.of(await gateway.change(command, request.request_id, context, access=access))
+    result = await gateway.change(command, request.request_id, context, access=access)
+    outcome = command.ANSWER.of(result)
     token = gateway.state.read(TOKENS, command.token_id.encode())
-    if outcome is not OfflineKey.STORE or token is None or (credential := _credential_of(token)) is None:
+    credential = _credential_of(token) if outcome is OfflineKey.STORE else None
+    if token is None or credential is None:
         return CheckOfflineKeyResponse(delete=outcome is OfflineKey.DELETE)
     return CheckOfflineKeyResponse(
         refill_token=refill_token(gateway.state, token.user_id, command.token_id, place_of(command, access).key),
@@ -45,7 +48,7 @@ async def checked(
 
 
 def _credential_of(token: Token | None) -> AttestedCredentialData | None:
-    """None unless it is a passkey with ES256, the only algorithm that the credential provider can verify."""
+    """Return the credential of a passkey with ES256, the only algorithm that the credential provider can verify."""
     if token is None or token.type is not TokenType.PASSKEY:
         return None
     credential = AttestedCredentialData(token.secret)

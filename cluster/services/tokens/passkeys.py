@@ -207,13 +207,19 @@ class Passkeys:
             token = state.read(TOKENS, token_id.encode())
             if token is None or token.type is not TokenType.PASSKEY:
                 return Answer(token_id, expiring.key_of(challenge), _encode(PasskeyFacts(False)))
-            known = state.read(APP_DEVICES, token_id.encode()) or state.read(USERS, token.user_id.encode())
+            if plugin:
+                purpose = _at_plugin(application, token.user_id)
+            elif in_app:
+                purpose = _VISIT
+            else:
+                purpose = _SIGN_IN
+            owner = state.read(APP_DEVICES, token_id.encode()) or state.read(USERS, token.user_id.encode())
             handle = response.response.user_handle
-            purpose = _at_plugin(application, token.user_id) if plugin else _VISIT if in_app else _SIGN_IN
-            right = self._is_own(challenge, purpose) and (
-                not handle or (known is not None and compare_digest(handle, known.handle))
+            right = (
+                self._is_own(challenge, purpose)
+                and (not handle or (owner is not None and compare_digest(handle, owner.handle)))
+                and (in_app or _was_asked_by(challenge, role))
             )
-            right = right and (in_app or _was_asked_by(challenge, role))
             try:
                 server.authenticate_complete(_expected(challenge), [AttestedCredentialData(token.secret)], response)
             except (ValueError, InvalidSignature):
@@ -276,6 +282,7 @@ class Passkeys:
     def _server(
         self, *, in_app: bool = False, in_console: bool = False, plugin: PluginOrigins | None = None
     ) -> Fido2Server:
+        """Return a verifier that accepts only the origins of the app, the console, a plug-in or the other pages."""
         settings = self._gateway.state.settings
         domain = settings.passkey_domain
         if not domain:
@@ -310,11 +317,12 @@ class Passkeys:
 
 
 def _at_plugin(application: str, user_id: str) -> bytes:
+    """Return the purpose of a plug-in's challenge, which is for one user only."""
     return _encode(("plug-in", application, user_id))
 
 
 def _is_of_plugin(plugin: PluginOrigins, origin: str) -> bool:
-    """At Windows logon, the origin is the computer's name."""
+    """Whether an origin is one of the plug-in's. At Windows logon, the origin is the computer's name."""
     if _COMPUTER.fullmatch(origin):
         return any(fnmatchcase(origin.upper(), each.upper()) for each in plugin.computers)
     return origin in map(as_origin, plugin.urls)
@@ -338,8 +346,11 @@ def origins_of(settings: Settings, *, in_app: bool) -> frozenset[str]:
     its origin with another page: what a passkey signs in the app must not sign in anywhere else.
     """
     pages = settings.passkey_origins.split() or [f"https://{settings.passkey_domain}"]
-    own_urls, other_urls = ([settings.app_address], pages) if in_app else (pages, [settings.app_address])
-    return frozenset({*own_urls} | ({*map(as_origin, own_urls)} - {*map(as_origin, other_urls)})) - {""}
+    app = [settings.app_address]
+    own_urls = app if in_app else pages
+    other_urls = pages if in_app else app
+    without_default_port = set(map(as_origin, own_urls)) - set(map(as_origin, other_urls))
+    return frozenset({*own_urls, *without_default_port} - {""})
 
 
 def approval_challenge(question_id: str, application: str, number: str) -> bytes:

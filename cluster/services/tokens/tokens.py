@@ -116,7 +116,8 @@ class TokenAdministration(administration_pb2_grpc.AdministrationServicer):
         return token_message(token) if token else None
 
     async def ListTokens(self, request: messages.ListTokensRequest, context: Context) -> messages.ListTokensResponse:
-        if bool(request.user_id) + request.unassigned + bool(request.serial) > 1:
+        selectors = [bool(request.user_id), request.unassigned, bool(request.serial)]
+        if selectors.count(True) > 1:
             raise invalid("user_id", "must be the only one of user_id, unassigned and serial")
         if request.unassigned:
             return await self._list_unassigned(request, context)
