@@ -28,16 +28,16 @@ def in_folder(folder: str | Path, action: Callable[[], T]) -> T:
     return as_owner(owned, action)
 
 
-def as_owner(owned: os.stat_result, action: Callable[[], T]) -> T:
+def as_owner(status: os.stat_result, action: Callable[[], T]) -> T:
     """Call `action` with the rights of a file's owner, who also owns what it creates. Only root's rights change."""
     libc = ctypes.CDLL(None)
-    group = libc.setfsgid(owned.st_gid)
-    user = libc.setfsuid(owned.st_uid)
+    previous_group = libc.setfsgid(status.st_gid)
+    previous_user = libc.setfsuid(status.st_uid)
     try:
         return action()
     finally:
-        libc.setfsuid(user)
-        libc.setfsgid(group)
+        libc.setfsuid(previous_user)
+        libc.setfsgid(previous_group)
 
 
 def at(path: str | Path, action: Callable[[str], T]) -> T:
@@ -60,7 +60,7 @@ def is_folder(path: str | Path) -> bool:
 def _nearest(folder: str | Path) -> os.stat_result | None:
     """Root can't even see the owner of a folder within a share, so that of the share stands for it."""
     path = Path(os.path.realpath(folder))
-    for each in (path, *path.parents):
+    for ancestor in (path, *path.parents):
         with suppress(OSError):
-            return each.stat()
+            return ancestor.stat()
     return None

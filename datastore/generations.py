@@ -126,8 +126,8 @@ class Generations:
 
     def _list_previous(self) -> list[Generation]:
         matches = ((name, self._previous.fullmatch(name)) for name in self._files.list(self._directory))
-        found = [Generation(os.path.join(self._directory, name), int(match[1])) for name, match in matches if match]
-        return sorted(found, key=lambda generation: -generation.index)
+        generations = [Generation(os.path.join(self._directory, name), int(match[1])) for name, match in matches if match]
+        return sorted(generations, key=lambda generation: -generation.index)
 
     def _index_of(self, path: str) -> int:
         return data_file_place(self._files, path)[1]

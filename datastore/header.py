@@ -159,7 +159,7 @@ def _decode_body(path: str, raw: bytes) -> Header:
             _is(str, body["kind"]),
             _is(int, body["schema"]),
             _word(body["key"]),
-            tuple(WrappedKey(_word(kek), _word(key), _is(bytes, by)) for kek, key, by in body["wrapped"]),
+            tuple(WrappedKey(_word(kek), _word(key), _is(bytes, sealed)) for kek, key, sealed in body["wrapped"]),
             _is(bytes, body["salt"]),
             _is(bytes, body["attributes"]),
             _is(int, body["number"]),
@@ -176,10 +176,10 @@ def _is(kind: type[T], value: object) -> T:
 
 def _word(value: object) -> str:
     """A key's id. It must be short and printable, since error messages quote it before it is authenticated."""
-    word = _is(str, value)
-    if not (len(word) <= KEY_ID_CHARACTERS_MAX and word.isascii() and word.isprintable()):
+    key_id = _is(str, value)
+    if not (len(key_id) <= KEY_ID_CHARACTERS_MAX and key_id.isascii() and key_id.isprintable()):
         raise ValueError("not a key's id")
-    return word
+    return key_id
 
 
 def check_header(path: str, header: Header, kind: str, schema_max: int, expected: Identity | None) -> None:

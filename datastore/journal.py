@@ -173,15 +173,15 @@ class Journal:
     def entries(self, first: int, bytes_max: int) -> list[JournalEntry]:
         """The entries from `first` on, with `bytes_max` of data at most, but at least one entry if there is any."""
         assert first > self.base_index, f"entry {first} is compacted, the log begins after {self.base_index}"
-        found: list[JournalEntry] = []
+        entries: list[JournalEntry] = []
         size = 0
         for position in range(first - self.base_index - 1, len(self._entries)):
             entry = self._entries[position]
             size += len(entry.data)
-            if found and size > bytes_max:
+            if entries and size > bytes_max:
                 break
-            found.append(entry)
-        return found
+            entries.append(entry)
+        return entries
 
     def between(self, after: int, to: int) -> list[JournalEntry]:
         """A copy of the entries after `after` up to `to`. Memory must hold all of them."""

@@ -113,19 +113,19 @@ class ChangeSealer:
     def seal(self, changes: Sequence[Change]) -> tuple[list[_Step], list[Segment]]:
         """The steps that make `changes` durable, and the segments that they write to, as they are afterwards."""
         steps: list[_Step] = []
-        open_ones = [] if self._sealer is None or self._segment is None else [(self._segment, self._sealer)]
+        written_segments = [] if self._sealer is None or self._segment is None else [(self._segment, self._sealer)]
         for change in self._after_last_reset(changes):
             if isinstance(change, Rebuild | Base):
                 if is_reset(change):
-                    open_ones.clear()
+                    written_segments.clear()
                 self._index, self._term = change.index, change.term
-                open_ones.append(self._begin(steps, is_reset(change)))
+                written_segments.append(self._begin(steps, is_reset(change)))
                 if isinstance(change, Rebuild):
                     self._seal_whole(steps, change.entries)
                 continue
             plain = pack_entry(change) if isinstance(change, JournalEntry) else pack_hard_state(change)
             if self._sealer is None or self._full(len(plain)):
-                open_ones.append(self._begin(steps, reset=False))
+                written_segments.append(self._begin(steps, reset=False))
             assert self._sealer is not None, "a record is sealed in a segment"
             if not steps:
                 steps.append(_Step(None))
@@ -134,7 +134,7 @@ class ChangeSealer:
                 self._index, self._term = change.index, change.term
             else:
                 self._hard_state = change
-        return steps, [segment._replace(records=sealer.records) for segment, sealer in open_ones]
+        return steps, [segment._replace(records=sealer.records) for segment, sealer in written_segments]
 
     def _seal_whole(self, steps: list[_Step], entries: Sequence[JournalEntry]) -> None:
         """Adds all entries to the segment just begun, whatever its size: it must be complete when it gets its name."""
@@ -162,8 +162,8 @@ class ChangeSealer:
         place = Place(self._member_id, self._sequence, reset, self._index, self._term)
         header = segment_header(self._identity, place, self.keys, self._random)
         self._sealer = SegmentSealer(header, self.keys.active)
-        state = self._sealer.seal(pack_hard_state(self._hard_state))
-        steps.append(_Step(segment_name(self._sequence), [header.raw, state]))
+        hard_state_record = self._sealer.seal(pack_hard_state(self._hard_state))
+        steps.append(_Step(segment_name(self._sequence), [header.raw, hard_state_record]))
         self._segment = Segment(self._sequence, self._index, self.keys.active.number, self._sealer.records)
         return self._segment, self._sealer
 

@@ -58,18 +58,18 @@ def segment_sequences(files: Files, directory: str) -> list[int]:
 
 def recover(files: Files, directory: str, identity: Identity, keys: Opens) -> RecoveredLog:
     """Reads and verifies the log. Then cuts a torn tail, and removes unfinished and superseded segments."""
-    with _segments(files, directory, identity, writable=True) as kept:
-        log, torn_at = _read(directory, kept, keys)
-        _settle(files, directory, kept[-1].file, torn_at)
-        first = kept[0].place.sequence
+    with _segments(files, directory, identity, writable=True) as segments:
+        log, torn_at = _read(directory, segments, keys)
+        _settle(files, directory, segments[-1].file, torn_at)
+        first = segments[0].place.sequence
     _clear(files, directory, first)
     return log
 
 
 def read_log(files: Files, directory: str, identity: Identity, keys: Opens) -> RecoveredLog:
     """Reads and verifies the log without changing anything. A torn tail is ignored."""
-    with _segments(files, directory, identity, writable=False) as kept:
-        return _read(directory, kept, keys)[0]
+    with _segments(files, directory, identity, writable=False) as segments:
+        return _read(directory, segments, keys)[0]
 
 
 @contextmanager
@@ -78,26 +78,26 @@ def _segments(files: Files, directory: str, identity: Identity, *, writable: boo
     sequences = segment_sequences(files, directory)
     if not sequences:
         raise JournalLost(directory)
-    kept: list[_Opened] = []
+    segments: list[_Opened] = []
     try:
         for sequence in reversed(sequences):
-            kept.append(_open_segment(files, directory, sequence, identity, writable=writable))
-            if kept[-1].place.reset:
+            segments.append(_open_segment(files, directory, sequence, identity, writable=writable))
+            if segments[-1].place.reset:
                 break
-        kept.reverse()
-        yield kept
+        segments.reverse()
+        yield segments
     finally:
-        for opened in kept:
+        for opened in segments:
             opened.file.close()
 
 
-def _read(directory: str, kept: list[_Opened], keys: Opens) -> tuple[RecoveredLog, int | None]:
+def _read(directory: str, segments: list[_Opened], keys: Opens) -> tuple[RecoveredLog, int | None]:
     """The log, and the offset of a torn tail in the last segment."""
-    _check_sequence(directory, kept)
-    log = RecoveredLog(member_id=kept[0].place.member_id)
+    _check_sequence(directory, segments)
+    log = RecoveredLog(member_id=segments[0].place.member_id)
     torn_at = None
-    for opened in kept:
-        torn_at = _replay(log, opened, keys, last=opened is kept[-1])
+    for opened in segments:
+        torn_at = _replay(log, opened, keys, last=opened is segments[-1])
     return log, torn_at
 
 
@@ -117,8 +117,8 @@ def _open_segment(files: Files, directory: str, sequence: int, identity: Identit
     return _Opened(path, file, stored, place)
 
 
-def _check_sequence(directory: str, kept: list[_Opened]) -> None:
-    for before, after in pairwise(kept):
+def _check_sequence(directory: str, segments: list[_Opened]) -> None:
+    for before, after in pairwise(segments):
         missing = before.place.sequence + 1
         if after.place.sequence != missing:
             raise Damaged(os.path.join(directory, segment_name(missing)), 0, "the segment is missing from the journal")
@@ -136,36 +136,36 @@ def _replay(log: RecoveredLog, opened: _Opened, keys: Opens, last: bool) -> int 
             opened.path, SEGMENT_READ_BYTES_MAX, f"it has {size:,} bytes, which exceeds the maximum segment size"
         )
     data = opened.file.read_at(0, size)
-    first = True
+    is_first_record = True
     torn_at = None
-    records = 0
+    record_count = 0
     index, term = log.last
     append = log.entries.append
     for offset, record in read_records(opened.path, opened.stored, key, data, last):
         if isinstance(record, JournalEntry):
-            if first or record.index != index + 1 or record.term < term:
+            if is_first_record or record.index != index + 1 or record.term < term:
                 raise Damaged(opened.path, offset, f"entry {record.index} does not follow entry {index}")
             index = record.index
             term = record.term
             append(record)
-        elif record is None and not first:
+        elif record is None and not is_first_record:
             torn_at = offset
         else:
-            _take_hard_state(log, opened.path, offset, record, first)
-        first = False
-        records += record is not None
-    if first:
+            _take_hard_state(log, opened.path, offset, record, is_first_record)
+        is_first_record = False
+        record_count += record is not None
+    if is_first_record:
         raise Damaged(opened.path, len(opened.stored.raw), "the segment does not begin with term and vote")
-    log.segments.append(Segment(opened.place.sequence, opened.place.index, key.number, records))
+    log.segments.append(Segment(opened.place.sequence, opened.place.index, key.number, record_count))
     return torn_at
 
 
 def _take_hard_state(log: RecoveredLog, path: str, offset: int, record: HardState | None, first: bool) -> None:
     if record is None:
         raise Damaged(path, offset, "the segment does not begin with term and vote")
-    held = log.hard_state
-    if held is not None and (record.term < held.term or (first and record != held)):
-        raise Damaged(path, offset, f"term {record.term} does not follow term {held.term} and its vote")
+    previous = log.hard_state
+    if previous is not None and (record.term < previous.term or (first and record != previous)):
+        raise Damaged(path, offset, f"term {record.term} does not follow term {previous.term} and its vote")
     log.hard_state = record
 
 
@@ -176,10 +176,10 @@ def _rebase(log: RecoveredLog, path: str, place: Place) -> None:
         return
     if place.index > log.last[0]:
         raise Damaged(path, 0, f"entries {log.last[0] + 1} to {place.index} are missing before this segment")
-    held = place.index - log.base_index
-    if place.term != (log.entries[held - 1].term if held else log.base_term):
+    kept_count = place.index - log.base_index
+    if place.term != (log.entries[kept_count - 1].term if kept_count else log.base_term):
         raise Damaged(path, 0, f"it continues from an entry {place.index} that differs from the journal's")
-    del log.entries[held:]
+    del log.entries[kept_count:]
 
 
 def _settle(files: Files, directory: str, file: File, torn_at: int | None) -> None:

@@ -9,13 +9,13 @@ def replace_file(path: Path, contents: bytes) -> None:
 
     Raises OSError.
     """
-    beside = path.with_name(f"{path.name}.new")
-    beside.unlink(missing_ok=True)  # what an interrupted attempt has left may have another mode, or be a link
-    with open(os.open(beside, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600), "wb") as file:
+    temporary = path.with_name(f"{path.name}.new")
+    temporary.unlink(missing_ok=True)  # what an interrupted attempt has left may have another mode, or be a link
+    with open(os.open(temporary, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600), "wb") as file:
         file.write(contents)
         file.flush()
         os.fsync(file.fileno())
-    beside.replace(path)
+    temporary.replace(path)
     directory = os.open(path.parent, os.O_RDONLY | os.O_DIRECTORY)
     try:
         os.fsync(directory)

@@ -63,10 +63,10 @@ class Recipient:
 
     def wrap(self, key: DataKey, random: Random) -> WrappedKey:
         """ECIES: an ephemeral key pair, HKDF of the shared secret, AES-256-GCM. Both ids are authenticated."""
-        own = X25519PrivateKey.from_private_bytes(random(KEY_BYTES))
-        ephemeral = own.public_key().public_bytes_raw()
+        ephemeral_private = X25519PrivateKey.from_private_bytes(random(KEY_BYTES))
+        ephemeral = ephemeral_private.public_key().public_bytes_raw()
         nonce = random(NONCE_BYTES)
-        shared = own.exchange(X25519PublicKey.from_public_bytes(self.key))
+        shared = ephemeral_private.exchange(X25519PublicKey.from_public_bytes(self.key))
         cipher = AESGCM(derive(shared, ephemeral + self.key, _LABEL))
         sealed = cipher.encrypt(nonce, key.key, _context(self.id, key.id))
         return WrappedKey(self.id, key.id, ephemeral + nonce + sealed)
@@ -95,13 +95,13 @@ class RecoveryKey:
             return None
         ephemeral = sealed[:KEY_BYTES]
         nonce = sealed[KEY_BYTES:][:NONCE_BYTES]
-        rest = sealed[KEY_BYTES + NONCE_BYTES :]
+        ciphertext = sealed[KEY_BYTES + NONCE_BYTES :]
         try:
             shared = X25519PrivateKey.from_private_bytes(self.key).exchange(
                 X25519PublicKey.from_public_bytes(ephemeral)
             )
             cipher = AESGCM(derive(shared, ephemeral + self.recipient.key, _LABEL))
-            return DataKey(wrapped.key_id, cipher.decrypt(nonce, rest, _context(self.id, wrapped.key_id)))
+            return DataKey(wrapped.key_id, cipher.decrypt(nonce, ciphertext, _context(self.id, wrapped.key_id)))
         except (ValueError, InvalidTag):  # ValueError: the ephemeral key is a point of low order
             return None
 

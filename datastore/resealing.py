@@ -68,14 +68,14 @@ def reseal_segment(files: Files, path: str, identity: Identity, keys: KeyRing, r
         return
     check_header(path, stored.header, KIND_JOURNAL, SCHEMA, identity)
     key = open_data_key(path, stored.header, keys)
-    new = segment_header(identity, place_of(path, stored.header), keys, random)
-    sealer = SegmentSealer(new, keys.active)
-    parts = [new.raw, *(sealer.seal(plain) for plain in paced(_plain_records(path, stored, key, data), pause))]
+    new_header = segment_header(identity, place_of(path, stored.header), keys, random)
+    sealer = SegmentSealer(new_header, keys.active)
+    parts = [new_header.raw, *(sealer.seal(plain) for plain in paced(_plain_records(path, stored, key, data), pause))]
     temporary_path = path + TEMPORARY_SUFFIX
     write_file(files, Path(temporary_path), b"".join(parts))
-    again, again_data = _read(files, temporary_path)
-    again_key = open_data_key(temporary_path, again.header, keys)
-    count = sum(1 for _ in paced(_plain_records(temporary_path, again, again_key, again_data), pause))
+    copy_header, copy_data = _read(files, temporary_path)
+    copy_key = open_data_key(temporary_path, copy_header.header, keys)
+    count = sum(1 for _ in paced(_plain_records(temporary_path, copy_header, copy_key, copy_data), pause))
     assert count == len(parts) - 1, "all records were read back"
     _take_name(files, temporary_path, path)
 

@@ -78,13 +78,13 @@ class Sealing:
         """Adds to the contents. Returns the chunks that are full now."""
         self._buffer += data
         # The last chunk has a flag of its own. So one byte at least stays in the buffer for it.
-        whole = (len(self._buffer) - 1) // CHUNK_BYTES
-        if whole <= 0:
+        full_chunks = (len(self._buffer) - 1) // CHUNK_BYTES
+        if full_chunks <= 0:
             return b""
         view = memoryview(self._buffer)
-        sealed = b"".join(self._seal(view[at : at + CHUNK_BYTES]) for at in range(0, whole * CHUNK_BYTES, CHUNK_BYTES))
+        sealed = b"".join(self._seal(view[at : at + CHUNK_BYTES]) for at in range(0, full_chunks * CHUNK_BYTES, CHUNK_BYTES))
         view.release()
-        del self._buffer[: whole * CHUNK_BYTES]
+        del self._buffer[: full_chunks * CHUNK_BYTES]
         return sealed
 
     def end(self) -> bytes:
@@ -219,8 +219,8 @@ class SealedReader:
                 encoded += chunk
                 objects = list[object]()
                 begin = end
-                for each in unpacker:
-                    objects.append(each)
+                for item in unpacker:
+                    objects.append(item)
                     end = unpacker.tell()  # after the loop, it would count the beginning of the next object too
                 if objects:
                     yield objects, bytes(encoded[: end - begin])

@@ -167,8 +167,8 @@ def read_records(path: str, stored: StoredHeader, key: DataKey, data: bytes, las
         start = offset + FRAME.size
         end = offset + FRAME.size + length
         if zlib.crc32(view[offset : offset + 4]) != check or length < TAG_BYTES:
-            zero = zeroed(offset, start, zeros_from)
-            yield _torn(path, offset, last and zero, f"the length of record {number} does not verify")
+            is_zeroed = zeroed(offset, start, zeros_from)
+            yield _torn(path, offset, last and is_zeroed, f"the length of record {number} does not verify")
             return
         if end > size:
             yield _torn(path, offset, last, f"the file ends within record {number}")
@@ -177,8 +177,8 @@ def read_records(path: str, stored: StoredHeader, key: DataKey, data: bytes, las
         try:
             plain = decrypt(counter, view[start:end], checksum + counter)
         except InvalidTag:
-            zero = zeroed(offset, end, zeros_from)
-            yield _torn(path, offset, last and zero, f"record {number} does not verify")
+            is_zeroed = zeroed(offset, end, zeros_from)
+            yield _torn(path, offset, last and is_zeroed, f"record {number} does not verify")
             return
         record = unpack_record(plain)
         if record is None:

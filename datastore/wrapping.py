@@ -174,8 +174,8 @@ class KeyRing:
 
     def wrapped(self, random: Random) -> tuple[WrappedKey, ...]:
         """The active data key, wrapped under every KEK in `wrapping` and for every recipient."""
-        under = tuple(wrap(kek, self.active, random) for kek in self.wrapping)
-        return under + tuple(recipient.wrap(self.active, random) for recipient in self.recipients)
+        for_keks = tuple(wrap(kek, self.active, random) for kek in self.wrapping)
+        return for_keks + tuple(recipient.wrap(self.active, random) for recipient in self.recipients)
 
     def for_new_file(self, random: Random) -> "KeyRing":
         return replace(self, active=new_data_key(random, self.active.number)) if self.recipients else self

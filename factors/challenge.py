@@ -106,10 +106,10 @@ class Impossible(ValueError):
 
 def step(state: State, event: Event) -> Step:
     """Return the next state and the side effects of an event. Raises Impossible."""
-    found = STEPS.get((state, event))
-    if found is None:
+    next_step = STEPS.get((state, event))
+    if next_step is None:
         raise Impossible(f"{event.name} is impossible in the state {state.name}")
-    return found
+    return next_step
 
 
 @unique

@@ -115,7 +115,7 @@ class Streak(NamedTuple):
     spares_passwords: bool = False
 
     def has(self, passcode: bytes) -> bool:
-        return bool(passcode) and any(each.passcode == passcode for each in self.guesses)
+        return bool(passcode) and any(guess.passcode == passcode for guess in self.guesses)
 
     def is_locked(self, now_ms: int, *, after_password: bool = False) -> bool:
         """A stranger's failures alone don't lock out a user who has given the password."""
@@ -128,7 +128,7 @@ class Streak(NamedTuple):
     @property
     def suggests_stranger(self) -> bool:
         """Whether a stranger may have caused an ordinary lock that doesn't record its cause."""
-        return not (all(each.after_password for each in self.guesses) or self._suggests_stolen_password)
+        return not (all(guess.after_password for guess in self.guesses) or self._suggests_stolen_password)
 
     @property
     def _suggests_stolen_password(self) -> bool:
@@ -149,4 +149,4 @@ def extend_streak(streak: Streak, guess: Guess, now_ms: int, policy: LockoutPoli
 
 def without_pins(streak: Streak) -> Streak:
     """The streak after a correct PIN, which says nothing about who has guessed codes."""
-    return streak._replace(guesses=tuple(each for each in streak.guesses if not each.is_pin))
+    return streak._replace(guesses=tuple(guess for guess in streak.guesses if not guess.is_pin))

@@ -64,8 +64,8 @@ def md4(data: bytes) -> bytes:
     """Compute an MD4 hash (RFC 1320). OpenSSL no longer provides MD4 by default."""
     padded = data + b"\x80" + bytes(-(len(data) + 9) % 64) + (8 * len(data)).to_bytes(8, "little")
     state = [0x67452301, 0xEFCDAB89, 0x98BADCFE, 0x10325476]
-    for at in range(0, len(padded), 64):
-        words = [int.from_bytes(padded[place : place + 4], "little") for place in range(at, at + 64, 4)]
+    for block_start in range(0, len(padded), 64):
+        words = [int.from_bytes(padded[offset : offset + 4], "little") for offset in range(block_start, block_start + 64, 4)]
         a, b, c, d = state
         for number, (constant, order, shifts) in enumerate(_ROUNDS):
             for step, word in enumerate(order):

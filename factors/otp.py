@@ -94,7 +94,7 @@ def codes(otp: Otp, first: int, count: int) -> list[int]:
     inner_key = new_hash(key.translate(_INNER_PAD))
     outer_key = new_hash(key.translate(_OUTER_PAD))
     modulus = 10**otp.digits
-    found = []
+    results = []
     for position in range(first, first + count):
         inner = inner_key.copy()
         inner.update(position.to_bytes(8, "big"))
@@ -102,8 +102,8 @@ def codes(otp: Otp, first: int, count: int) -> list[int]:
         outer.update(inner.digest())
         mac = outer.digest()
         (word,) = _word_at(mac, mac[-1] & 0x0F)
-        found.append((word & 0x7FFFFFFF) % modulus)
-    return found
+        results.append((word & 0x7FFFFFFF) % modulus)
+    return results
 
 
 def shortest_key(otp: Otp) -> bytes:
@@ -169,12 +169,12 @@ def resynchronise(otp: Otp, pair: tuple[str, str], first: int, count: int) -> in
     7.4, and RFC 6238, section 6.
     """
     start = max(0, first)
-    number = min(first + count, POSITION_MAX - 1) - start
-    if number <= 0:
+    position_count = min(first + count, POSITION_MAX - 1) - start
+    if position_count <= 0:
         return None
-    candidates = codes(otp, start, number + 1)
+    candidates = codes(otp, start, position_count + 1)
     wanted = _number(otp, pair[0]), _number(otp, pair[1])
-    hits = [index for index in range(number) if not (candidates[index] ^ wanted[0] | candidates[index + 1] ^ wanted[1])]
+    hits = [index for index in range(position_count) if not (candidates[index] ^ wanted[0] | candidates[index + 1] ^ wanted[1])]
     return start + hits[0] if hits else None
 
 
@@ -183,7 +183,7 @@ def _matches(otp: Otp, code: str, first: int, last: int) -> list[int]:
     first = max(0, first)
     wanted = _number(otp, code)
     return [
-        place for place, candidate in enumerate(codes(otp, first, last - first + 1), first) if not candidate ^ wanted
+        position for position, candidate in enumerate(codes(otp, first, last - first + 1), first) if not candidate ^ wanted
     ]
 
 

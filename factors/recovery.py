@@ -33,14 +33,14 @@ def has_letter(text: str) -> bool:
 
 def draw(seed: bytes, count: int) -> tuple[str, ...]:
     """Generate `count` distinct codes. The same seed gives the same codes."""
-    found: dict[str, None] = {}
+    codes: dict[str, None] = {}
     for code in _stream(seed, 4 * count + 16):
-        if len(found) == count:
+        if len(codes) == count:
             break
         if has_letter(code):
-            found[code] = None
-    assert len(found) == count, "too many candidates were duplicates or had no letter"
-    return tuple(found)
+            codes[code] = None
+    assert len(codes) == count, "too many candidates were duplicates or had no letter"
+    return tuple(codes)
 
 
 def _stream(seed: bytes, number: int) -> list[str]:

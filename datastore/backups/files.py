@@ -62,7 +62,7 @@ class BackupFiles(RealFiles):
             return super().open(path, writable=True)
         flags = os.O_RDONLY | os.O_CLOEXEC | os.O_NONBLOCK | os.O_NOCTTY
         try:
-            descriptor = at(path, lambda it: os.open(it, flags if self._is_named(it) else flags | os.O_NOFOLLOW))
+            descriptor = at(path, lambda file_path: os.open(file_path, flags if self._is_named(file_path) else flags | os.O_NOFOLLOW))
         except FileNotFoundError as error:
             raise NotFound(path) from error
         except OSError as error:

@@ -107,19 +107,19 @@ class Listing:
 
 def list_archives(files: Files, directory: str, identity: Identity) -> tuple[ArchiveFile, ...]:
     """The archive files of one incarnation. Reads names only."""
-    own = (identity.incarnation_counter, identity.incarnation_id[:8])
-    found = []
+    incarnation = (identity.incarnation_counter, identity.incarnation_id[:8])
+    archives = []
     for file_name in files.list(directory):
         name = parse_archive_name(file_name)
-        if name is not None and name[:2] == own:
-            found.append(ArchiveFile(name.first_index, name.last_index, os.path.join(directory, file_name)))
-    return tuple(sorted(found))
+        if name is not None and name[:2] == incarnation:
+            archives.append(ArchiveFile(name.first_index, name.last_index, os.path.join(directory, file_name)))
+    return tuple(sorted(archives))
 
 
 @reads_again_if_stale
 def list_directory(files: Files, directory: str, cluster_id: str | None = None) -> Listing:
     """All files, by incarnation. With `cluster_id`, only the backups of that cluster; archive names don't state it."""
-    found: dict[tuple[int, str], _Found] = {}
+    by_incarnation: dict[tuple[int, str], _Found] = {}
     unreadable: list[tuple[str, DatastoreError]] = []
     others: list[str] = []
     for file_name in files.list(directory):
@@ -127,7 +127,7 @@ def list_directory(files: Files, directory: str, cluster_id: str | None = None) 
         name = parse_archive_name(file_name)
         if name is not None:
             key = name.incarnation_counter, name.incarnation_prefix
-            found.setdefault(key, _Found()).archives.append(ArchiveFile(name.first_index, name.last_index, path))
+            by_incarnation.setdefault(key, _Found()).archives.append(ArchiveFile(name.first_index, name.last_index, path))
         elif file_name.endswith(BACKUP_SUFFIX):
             try:
                 header = header_of(files, path)
@@ -142,12 +142,12 @@ def list_directory(files: Files, directory: str, cluster_id: str | None = None) 
                 continue
             if cluster_id in (None, identity.cluster_id):
                 key = identity.incarnation_counter, identity.incarnation_id[:8]
-                found.setdefault(key, _Found()).backups.append(BackupFile(index, path, header.kek_ids))
+                by_incarnation.setdefault(key, _Found()).backups.append(BackupFile(index, path, header.kek_ids))
         else:
             others.append(file_name)
     holdings = (
-        IncarnationFiles(counter, prefix, tuple(sorted(one.archives)), tuple(sorted(one.backups)))
-        for (counter, prefix), one in sorted(found.items())
+        IncarnationFiles(counter, prefix, tuple(sorted(incarnation_files.archives)), tuple(sorted(incarnation_files.backups)))
+        for (counter, prefix), incarnation_files in sorted(by_incarnation.items())
     )
     return Listing(tuple(holdings), tuple(unreadable), tuple(others))
 
@@ -236,11 +236,11 @@ def read_entries(
 class _Cursor:
     """A read position in an archive file that contains the current entry."""
 
-    def __init__(self, reader: ArchiveReader, named: ArchiveFile, expected: int) -> None:
-        if (reader.first_index, reader.last_index) != (named.first_index, named.last_index):
-            raise Damaged(named.path, 0, "its name and its contents state different entries")
+    def __init__(self, reader: ArchiveReader, archive: ArchiveFile, expected: int) -> None:
+        if (reader.first_index, reader.last_index) != (archive.first_index, archive.last_index):
+            raise Damaged(archive.path, 0, "its name and its contents state different entries")
         self.reader = reader
-        self.path = named.path
+        self.path = archive.path
         self.ended = False
         self._entries = reader.entries()
         self.entry = next(self._entries)
@@ -249,9 +249,9 @@ class _Cursor:
 
     def advance(self) -> bool:
         """Moves to the next entry. False at the end of the file, which has been checked then."""
-        following = next(self._entries, None)
-        if following is None:
+        next_entry = next(self._entries, None)
+        if next_entry is None:
             self.ended = True
             return False
-        self.entry = following
+        self.entry = next_entry
         return True

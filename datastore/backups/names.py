@@ -40,5 +40,5 @@ def parse_backup_name(name: str) -> BackupName | None:
 
 def backup_name_within(name: str) -> str | None:
     """The automatic name to which another program has added something, as in `NAME.locked`."""
-    found = _NAME.search(name)
-    return found[0] if found else None
+    match = _NAME.search(name)
+    return match[0] if match else None

@@ -113,13 +113,13 @@ def plan_pruning(holdings: Sequence[IncarnationFiles], keep: KeepNumbers, eviden
     for_backups: dict[str, Reason] = {}
     for_archives: dict[str, Reason] = {}
     for holding in holdings:
-        paths = {each.path for each in holding.backups}
+        paths = {backup.path for backup in holding.backups}
         if holding is own:
             rules = _thin_out(own, keep, ages, protected, evidence)
-            expired_index = max((each.index for each in ages.expired_among(checked)), default=0)
+            expired_index = max((backup.index for backup in ages.expired_among(checked)), default=0)
         elif holding.name not in evidence.running and ages.has_expired(_end_ms(holding, holdings, evidence.takeovers)):
             rules = protected | {Reason.EXPIRED: paths}
-            expired_index = max((each.last_index for each in holding.archives), default=0)
+            expired_index = max((archive.last_index for archive in holding.archives), default=0)
         else:
             rules = protected | {Reason.OTHER_INCARNATION: paths}
             expired_index = 0
@@ -168,15 +168,15 @@ class _Period(NamedTuple):
 
 def _periods(keep: KeepNumbers) -> list[_Period]:
     return [
-        _Period(keep.hourly, HOUR_MS, lambda at: (at.date(), at.hour)),
-        _Period(keep.daily, DAY_MS, lambda at: at.date()),
-        _Period(keep.weekly, 7 * DAY_MS, lambda at: at.isocalendar()[:2]),
-        _Period(keep.monthly, 31 * DAY_MS, lambda at: (at.year, at.month)),
+        _Period(keep.hourly, HOUR_MS, lambda moment: (moment.date(), moment.hour)),
+        _Period(keep.daily, DAY_MS, lambda moment: moment.date()),
+        _Period(keep.weekly, 7 * DAY_MS, lambda moment: moment.isocalendar()[:2]),
+        _Period(keep.monthly, 31 * DAY_MS, lambda moment: (moment.year, moment.month)),
     ]
 
 
 def _longest_period(keep: KeepNumbers) -> _Period:
-    return max(_periods(keep), key=lambda each: each.length_ms)
+    return max(_periods(keep), key=lambda period: period.length_ms)
 
 
 class _Ages:
@@ -198,7 +198,7 @@ class _Ages:
     def __init__(self, backups: Iterable[DatedBackup], present_ms: int, keep: KeepNumbers) -> None:
         self.present_ms = present_ms
         self._period = _longest_period(keep)
-        self._dates_ms = sorted(each.created_ms for each in backups if each.created_ms <= present_ms)
+        self._dates_ms = sorted(backup.created_ms for backup in backups if backup.created_ms <= present_ms)
         gaps_ms = (min(later - earlier, self._period.unit_ms) for earlier, later in pairwise(self._dates_ms))
         self._elapsed_ms = [*accumulate(gaps_ms, initial=0)]
 
@@ -210,19 +210,19 @@ class _Ages:
 
     def expired_among(self, backups: Iterable[DatedBackup]) -> list[DatedBackup]:
         """The expired backups at the beginning of a log. So one date that is too early expires nothing before it."""
-        credible = (each for each in backups if each.created_ms <= self.present_ms)
-        return [*takewhile(lambda each: self.has_expired(each.created_ms), credible)]
+        credible = (backup for backup in backups if backup.created_ms <= self.present_ms)
+        return [*takewhile(lambda backup: self.has_expired(backup.created_ms), credible)]
 
 
 def _list_dated_backups(holding: IncarnationFiles) -> list[DatedBackup]:
     """The backups with automatic names, in the order of the log."""
-    named = ((each, parse_backup_name(basename(each.path))) for each in holding.backups)
-    return [DatedBackup(name.created_ms, each.index, each.path) for each, name in named if name is not None]
+    named = ((backup, parse_backup_name(basename(backup.path))) for backup in holding.backups)
+    return [DatedBackup(name.created_ms, backup.index, backup.path) for backup, name in named if name is not None]
 
 
 def list_checked_backups(holding: IncarnationFiles, intact: Collection[str]) -> list[DatedBackup]:
     """The backups that may replace others, in the order of the log."""
-    return [each for each in _list_dated_backups(holding) if each.path in intact]
+    return [backup for backup in _list_dated_backups(holding) if backup.path in intact]
 
 
 def _protect_backups(holdings: Sequence[IncarnationFiles], ages: _Ages, evidence: Evidence) -> _Rules:
@@ -248,59 +248,59 @@ def _end_ms(
     past it, whichever is latest.
     """
     counter = holding.incarnation_counter
-    times_ms = [each.created_ms for each in _list_dated_backups(holding)]
-    times_ms += (each.at_ms for each in takeovers if each.from_counter <= counter < each.counter)
+    times_ms = [backup.created_ms for backup in _list_dated_backups(holding)]
+    times_ms += (takeover.at_ms for takeover in takeovers if takeover.from_counter <= counter < takeover.counter)
     if later := [it for each in holdings if each.incarnation_counter > counter for it in _list_dated_backups(each)]:
         times_ms.append(min(later).created_ms)
     return max(times_ms, default=None)
 
 
-def _thin_out(own: IncarnationFiles, keep: KeepNumbers, ages: _Ages, protected: _Rules, evidence: Evidence) -> _Rules:
+def _thin_out(live: IncarnationFiles, keep: KeepNumbers, ages: _Ages, protected: _Rules, evidence: Evidence) -> _Rules:
     """The rules for the backups of the live incarnation."""
-    usable = [each for each in list_checked_backups(own, evidence.intact) if each.created_ms <= ages.present_ms]
+    usable = [backup for backup in list_checked_backups(live, evidence.intact) if backup.created_ms <= ages.present_ms]
     expired = ages.expired_among(usable)
-    within = usable[len(expired) :]
-    newest = [each for period in _periods(keep) for each in period.newest_of_each(usable)[: period.number]]
+    unexpired = usable[len(expired) :]
+    newest = [backup for period in _periods(keep) for backup in period.newest_of_each(usable)[: period.number]]
     # Without these, the gap after the oldest backup would grow beyond what counts, and it would never expire.
-    newest += _longest_period(keep).newest_of_each(within)
-    beginning = [*expired[-1:], *within[:1]] if within else []
-    usable_paths = {each.path for each in usable}
+    newest += _longest_period(keep).newest_of_each(unexpired)
+    beginning = [*expired[-1:], *unexpired[:1]] if unexpired else []
+    usable_paths = {backup.path for backup in usable}
     expired_index = expired[-1].index if expired else 0
     rules = protected | {
-        Reason.NEWEST_OF_PERIOD: {each.path for each in newest},
-        Reason.BEGINNING: {each.path for each in beginning},
-        Reason.DOUBTFUL: {each.path for each in own.backups if each.index >= expired_index} - usable_paths,
-        Reason.SUPERSEDED: {each.path for each in within},
-        Reason.EXPIRED: {each.path for each in own.backups},
+        Reason.NEWEST_OF_PERIOD: {backup.path for backup in newest},
+        Reason.BEGINNING: {backup.path for backup in beginning},
+        Reason.DOUBTFUL: {backup.path for backup in live.backups if backup.index >= expired_index} - usable_paths,
+        Reason.SUPERSEDED: {backup.path for backup in unexpired},
+        Reason.EXPIRED: {backup.path for backup in live.backups},
     }
-    so_far = _decide((each for each in own.backups if each.path in usable_paths), rules)
-    return rules | _find_irreplaceable(own, so_far, evidence)
+    so_far = _decide((each for each in live.backups if each.path in usable_paths), rules)
+    return rules | _find_irreplaceable(live, so_far, evidence)
 
 
-def _find_irreplaceable(own: IncarnationFiles, reasons: Mapping[str, Reason], evidence: Evidence) -> _Rules:
+def _find_irreplaceable(live: IncarnationFiles, reasons: Mapping[str, Reason], evidence: Evidence) -> _Rules:
     """The backups that must stay after all, because no earlier one is known to lead to the archive files after them."""
-    undamaged = [each for each in own.archives if each.path not in evidence.damaged]
-    intact = [each for each in undamaged if each.path in evidence.intact]
+    undamaged = [archive for archive in live.archives if archive.path not in evidence.damaged]
+    intact = [archive for archive in undamaged if archive.path in evidence.intact]
     rules: _Rules = {Reason.IRREPLACEABLE: set(), Reason.AFTER_UNCHECKED: set()}
-    kept: BackupFile | None = None
-    for backup in (each for each in own.backups if each.path in reasons):
+    last_kept: BackupFile | None = None
+    for backup in (each for each in live.backups if each.path in reasons):
         if not reasons[backup.path].deletes:
-            kept = backup
-        elif kept is not None and own.reach(backup.index) > backup.index:
-            is_reached = reach(intact, kept.index) >= backup.index
-            has_new_keys = {*kept.key_ids}.isdisjoint(backup.key_ids)
+            last_kept = backup
+        elif last_kept is not None and live.reach(backup.index) > backup.index:
+            is_reached = reach(intact, last_kept.index) >= backup.index
+            has_new_keys = {*last_kept.key_ids}.isdisjoint(backup.key_ids)
             if not is_reached or has_new_keys:
-                is_certain = has_new_keys or reach(undamaged, kept.index) < backup.index
+                is_certain = has_new_keys or reach(undamaged, last_kept.index) < backup.index
                 rules[Reason.IRREPLACEABLE if is_certain else Reason.AFTER_UNCHECKED].add(backup.path)
-                kept = backup
+                last_kept = backup
     return rules
 
 
 def _archive_rules(archives: Sequence[ArchiveFile], kept_from: float, expired_index: int, evidence: Evidence) -> _Rules:
     """The rules for archive files. The indexes are those of the first kept backup and of the last expired entry."""
     return {
-        Reason.LOSS: {each.path for each in archives if evidence.loss_ms is not None},
-        Reason.CONTINUES: {each.path for each in archives if each.last_index > kept_from},
-        Reason.WITHOUT_BACKUP: {it.path for it in archives if evidence.has_unreadable or it.last_index > expired_index},
-        Reason.EXPIRED: {each.path for each in archives},
+        Reason.LOSS: {archive.path for archive in archives if evidence.loss_ms is not None},
+        Reason.CONTINUES: {archive.path for archive in archives if archive.last_index > kept_from},
+        Reason.WITHOUT_BACKUP: {archive.path for archive in archives if evidence.has_unreadable or archive.last_index > expired_index},
+        Reason.EXPIRED: {archive.path for archive in archives},
     }
