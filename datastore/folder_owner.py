@@ -23,9 +23,13 @@ def in_folder(folder: str | Path, action: Callable[[], T]) -> T:
     try:
         return action()
     except (OSError, StorageFailed) as error:
-        if error.errno not in {errno.EACCES, errno.EPERM} or os.geteuid() or (owned := _nearest(folder)) is None:
+        is_refused = error.errno in {errno.EACCES, errno.EPERM}
+        if not is_refused or os.geteuid() != 0:
             raise
-    return as_owner(owned, action)
+        folder_status = _nearest(folder)
+        if folder_status is None:
+            raise
+    return as_owner(folder_status, action)
 
 
 def as_owner(status: os.stat_result, action: Callable[[], T]) -> T:
@@ -58,7 +62,10 @@ def is_folder(path: str | Path) -> bool:
 
 
 def _nearest(folder: str | Path) -> os.stat_result | None:
-    """Root can't even see the owner of a folder within a share, so that of the share stands for it."""
+    """Return the status of the folder, or of its nearest ancestor that is visible.
+
+    Root can't even see the owner of a folder within a share, so that of the share stands for it.
+    """
     path = Path(os.path.realpath(folder))
     for ancestor in (path, *path.parents):
         with suppress(OSError):

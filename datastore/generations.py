@@ -126,7 +126,9 @@ class Generations:
 
     def _list_previous(self) -> list[Generation]:
         matches = ((name, self._previous.fullmatch(name)) for name in self._files.list(self._directory))
-        generations = [Generation(os.path.join(self._directory, name), int(match[1])) for name, match in matches if match]
+        generations = [
+            Generation(os.path.join(self._directory, name), int(match[1])) for name, match in matches if match
+        ]
         return sorted(generations, key=lambda generation: -generation.index)
 
     def _index_of(self, path: str) -> int:

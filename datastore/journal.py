@@ -81,7 +81,8 @@ class Journal:
         self._cut_index: int | None = None  # the lowest truncation point during the sync in progress
         self._held_segments = False
         self._leaving: tuple[int, ...] = ()  # the segments that are being removed from disk, by number
-        self.written = self.synced = 0
+        self.written = 0  # the number of changes that were made in memory
+        self.synced = 0  # how many of them are on disk
         self.synced_index = self.last_index
 
     @classmethod
@@ -297,12 +298,13 @@ class Journal:
 
     def on_disk(self) -> OnDisk:
         """The segments that must be on disk now, for the scrub."""
-        pending = () if self._pending is None else self._pending.touched
+        being_written = () if self._pending is None else self._pending.touched
+        sequences = [segment.sequence for segment in (*self._segments, *being_written)]
         return OnDisk(
             self._directory,
             self.member_id,
             tuple(self._segments),
-            frozenset((*self._leaving, *(segment.sequence for segment in (*self._segments, *pending)))),
+            frozenset((*self._leaving, *sequences)),
             self._output.writing,
         )
 

@@ -118,7 +118,8 @@ class ChangeSealer:
             if isinstance(change, Rebuild | Base):
                 if is_reset(change):
                     written_segments.clear()
-                self._index, self._term = change.index, change.term
+                self._index = change.index
+                self._term = change.term
                 written_segments.append(self._begin(steps, is_reset(change)))
                 if isinstance(change, Rebuild):
                     self._seal_whole(steps, change.entries)
@@ -131,7 +132,8 @@ class ChangeSealer:
                 steps.append(_Step(None))
             steps[-1].parts.append(self._sealer.seal(plain))
             if isinstance(change, JournalEntry):
-                self._index, self._term = change.index, change.term
+                self._index = change.index
+                self._term = change.term
             else:
                 self._hard_state = change
         return steps, [segment._replace(records=sealer.records) for segment, sealer in written_segments]
@@ -141,7 +143,8 @@ class ChangeSealer:
         assert self._sealer is not None, "a rebuilt log begins with a segment"
         for entry in entries:
             steps[-1].parts.append(self._sealer.seal(pack_entry(entry)))
-            self._index, self._term = entry.index, entry.term
+            self._index = entry.index
+            self._term = entry.term
 
     def _after_last_reset(self, changes: Sequence[Change]) -> Sequence[Change]:
         """Skips the changes before the last reset. The new segment begins with the latest term and vote of them."""
@@ -158,6 +161,7 @@ class ChangeSealer:
         return self._sealer.size_bytes + plain_bytes + _OVERHEAD_BYTES > self._limits.segment_bytes_max
 
     def _begin(self, steps: list[_Step], reset: bool) -> tuple[Segment, SegmentSealer]:
+        """Begin a new segment with its header and the current term and vote, and add that step to `steps`."""
         self._sequence += 1
         place = Place(self._member_id, self._sequence, reset, self._index, self._term)
         header = segment_header(self._identity, place, self.keys, self._random)
@@ -182,7 +186,7 @@ class SegmentOutput:
         """Writes and syncs the steps, and then removes the superseded segments. Raises StorageFailed."""
         if self._failed:
             raise StorageFailed(self._directory, "write")
-        self._failed = True
+        self._failed = True  # until the end, so that any exception counts
         try:
             if superseded.aside is not None and not self._files.exists(self._directory):
                 self._files.make_directory(self._directory)

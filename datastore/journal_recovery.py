@@ -153,7 +153,8 @@ def _replay(log: RecoveredLog, opened: _Opened, keys: Opens, last: bool) -> int 
         else:
             _take_hard_state(log, opened.path, offset, record, is_first_record)
         is_first_record = False
-        record_count += record is not None
+        if record is not None:
+            record_count += 1
     if is_first_record:
         raise Damaged(opened.path, len(opened.stored.raw), "the segment does not begin with term and vote")
     log.segments.append(Segment(opened.place.sequence, opened.place.index, key.number, record_count))
@@ -161,6 +162,7 @@ def _replay(log: RecoveredLog, opened: _Opened, keys: Opens, last: bool) -> int 
 
 
 def _take_hard_state(log: RecoveredLog, path: str, offset: int, record: HardState | None, first: bool) -> None:
+    """Set the log's term and vote. The term never falls, and a segment's first record repeats the previous state."""
     if record is None:
         raise Damaged(path, offset, "the segment does not begin with term and vote")
     previous = log.hard_state
@@ -172,12 +174,15 @@ def _take_hard_state(log: RecoveredLog, path: str, offset: int, record: HardStat
 def _rebase(log: RecoveredLog, path: str, place: Place) -> None:
     """Sets the log to the position at which a segment begins. Entries that the segment supersedes are dropped."""
     if not log.segments or place.reset or place.index < log.base_index:
-        log.base_index, log.base_term, log.entries = place.index, place.term, []
+        log.base_index = place.index
+        log.base_term = place.term
+        log.entries = []
         return
     if place.index > log.last[0]:
         raise Damaged(path, 0, f"entries {log.last[0] + 1} to {place.index} are missing before this segment")
     kept_count = place.index - log.base_index
-    if place.term != (log.entries[kept_count - 1].term if kept_count else log.base_term):
+    term_there = log.entries[kept_count - 1].term if kept_count else log.base_term
+    if place.term != term_there:
         raise Damaged(path, 0, f"it continues from an entry {place.index} that differs from the journal's")
     del log.entries[kept_count:]
 

@@ -26,7 +26,8 @@ def words_of(text: str) -> list[str]:
     if len(text.strip().splitlines()) == 1 and (first := _FIRST.search(text)):
         text = text[first.start() :]
     words = [word for line in text.splitlines() for word in line.partition("#")[0].split()]
-    return [*dropwhile(lambda word: not word.startswith("watchword-"), words)] or words
+    from_heading = list(dropwhile(lambda word: not word.startswith("watchword-"), words))
+    return from_heading or words
 
 
 def is_other_text(words: list[str]) -> bool:

@@ -112,23 +112,23 @@ def load_kek(
 
 def parse_kek(source: str, data: bytes, passphrase: Passphrase | None = None) -> KeyEncryptionKey:
     """The key that the text holds or describes. UnusableKey names the source, and never the text."""
+    fits = len(data) <= TEXT_BYTES_MAX
     match words_of(decoded(data)):
-        case ["watchword-kek", "1", "id", kek_id, "key", key, *more] if len(data) <= TEXT_BYTES_MAX and is_other_text(
-            more
-        ):
+        case ["watchword-kek", "1", "id", kek_id, "key", key, *more] if fits and is_other_text(more):
             kek = KeyEncryptionKey.of(_hex(source, key, KEY_BYTES))
             problem = "the key does not match its id: the text is damaged"
         case ["watchword-kek", "1", "id", kek_id, "argon2id", salt, *costs] if len(costs) == len(_ARGON2_BOUNDS):
             if passphrase is None:
                 raise UnusableKey(source, "the key is derived from a passphrase; give the passphrase")
-            given = passphrase()
-            salted = _hex(source, salt, 16)
-            numbers = _costs(source, costs)
-            kek = _from_passphrase(given, salted, *numbers)
+            phrase = passphrase()
+            salt_bytes = _hex(source, salt, 16)
+            cost_numbers = _costs(source, costs)
+            kek = _from_passphrase(phrase, salt_bytes, *cost_numbers)
             # A file saved on Windows may have a byte-order mark and a carriage return that are not part of the
             # passphrase.
-            if kek.id != kek_id and given != (typed := given.strip("\ufeff\r\n")):
-                kek = _from_passphrase(typed, salted, *numbers)
+            stripped = phrase.strip("\ufeff\r\n")
+            if kek.id != kek_id and stripped != phrase:
+                kek = _from_passphrase(stripped, salt_bytes, *cost_numbers)
             problem = "the passphrase is wrong"
         case ["watchword-kek", version, *_] if version != "1":
             raise UnusableKey(source, "it has a newer format; install a newer release")

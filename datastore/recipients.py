@@ -198,10 +198,9 @@ def is_recovery_text(data: bytes) -> bool:
 
 def parse_recovery_key(source: str, data: bytes) -> RecoveryKey:
     """The private key in a text. UnusableKey names the source, and never the text."""
+    fits = len(data) <= TEXT_BYTES_MAX
     match words_of(decoded(data)):
-        case ["watchword-recovery", "1", "id", key_id, "key", key, *more] if len(
-            data
-        ) <= TEXT_BYTES_MAX and is_other_text(more):
+        case ["watchword-recovery", "1", "id", key_id, "key", key, *more] if fits and is_other_text(more):
             recovery = RecoveryKey.of(_hex(source, key))
         case ["watchword-recovery", version, *_] if version != "1":
             raise UnusableKey(source, "it has a newer format; install a newer release")

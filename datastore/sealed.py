@@ -82,7 +82,8 @@ class Sealing:
         if full_chunks <= 0:
             return b""
         view = memoryview(self._buffer)
-        sealed = b"".join(self._seal(view[at : at + CHUNK_BYTES]) for at in range(0, full_chunks * CHUNK_BYTES, CHUNK_BYTES))
+        starts = range(0, full_chunks * CHUNK_BYTES, CHUNK_BYTES)
+        sealed = b"".join(self._seal(view[start : start + CHUNK_BYTES]) for start in starts)
         view.release()
         del self._buffer[: full_chunks * CHUNK_BYTES]
         return sealed
@@ -171,7 +172,8 @@ class SealedReader:
             self._stored = read_header(path, self._file)
             check_header(path, self._stored.header, kind, schema_max, expected_identity)
             self.data_key = open_data_key(path, self._stored.header, keys)
-            self.offset, self.size = 0, self._file.size()
+            self.offset = 0
+            self.size = self._file.size()
         except DatastoreError:
             self._file.close()
             raise
@@ -197,11 +199,9 @@ class SealedReader:
             try:
                 yield decrypt(_nonce(number, last), sealed, raw_header)
             except InvalidTag as error:
-                raise Damaged(
-                    self.path, offset, self._why(decrypt_as=not last, number=number, sealed=sealed)
-                ) from error
-            offset = offset + len(sealed)
-            number = number + 1
+                raise Damaged(self.path, offset, self._why(number, sealed, is_last=last)) from error
+            offset += len(sealed)
+            number += 1
             self.offset = offset
 
     def objects(self, object_bytes_max: int) -> Iterator[object]:
@@ -230,17 +230,17 @@ class SealedReader:
         if encoded:
             raise Damaged(self.path, 0, "it ends within a record")
 
-    def _why(self, decrypt_as: bool, number: int, sealed: bytes) -> str:
+    def _why(self, number: int, sealed: bytes, *, is_last: bool) -> str:
         """Explain why a chunk fails verification.
 
         If it verifies with the opposite last-chunk flag, the file was truncated or extended at that point.
         """
         try:
-            _cipher(self._stored, self.data_key).decrypt(_nonce(number, decrypt_as), sealed, self._stored.raw)
+            _cipher(self._stored, self.data_key).decrypt(_nonce(number, not is_last), sealed, self._stored.raw)
         except InvalidTag:
-            where = "" if decrypt_as else ", the last one here: the file is truncated within it, or was changed"
+            where = ", the last one here: the file is truncated within it, or was changed" if is_last else ""
             return f"chunk {number} does not verify{where}"
-        return "unexpected data follows the last chunk" if decrypt_as else f"the file is truncated after chunk {number}"
+        return f"the file is truncated after chunk {number}" if is_last else "unexpected data follows the last chunk"
 
     def close(self) -> None:
         self._file.close()

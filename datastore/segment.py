@@ -185,16 +185,17 @@ def read_records(path: str, stored: StoredHeader, key: DataKey, data: bytes, las
             raise Damaged(path, offset, f"record {number} is of an unknown type")
         yield OpenedRecord(offset, record)
         offset = end
-        number = number + 1
+        number += 1
 
 
 def zeroed(offset: int, end: int, zeros_from: int) -> bool:
     """Whether only zeros follow from the start of the record in [offset, end), or from a sector boundary within it."""
-    boundary = -(-max(offset, zeros_from) // SECTOR_BYTES) * SECTOR_BYTES
+    boundary = -(-max(offset, zeros_from) // SECTOR_BYTES) * SECTOR_BYTES  # rounded up to a whole sector
     return zeros_from <= offset or boundary < end
 
 
 def _torn(path: str, offset: int, tolerated: bool, what: str) -> OpenedRecord:
+    """Return the marker of a torn tail. Raises Damaged if none is `tolerated` here."""
     if not tolerated:
         raise Damaged(path, offset, what)
     return OpenedRecord(offset, None)

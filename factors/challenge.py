@@ -64,6 +64,7 @@ class Step(NamedTuple):
 
 
 def _calling(state: State) -> dict[tuple[State, Event], Step]:
+    """Return the transitions that the calls to the first phone and to the backup phone have in common."""
     return {
         (state, Event.CONFIRMED): Step(State.ACCEPTED, Effect.CLEAR),
         (state, Event.MISTYPED): Step(state, Effect.FAILURE),

@@ -86,7 +86,7 @@ def record_failure(lockout: Lockout, now_ms: int, policy: LockoutPolicy, passcod
 
 
 def with_cause(before: Lockout, after: Lockout, policy: LockoutPolicy, *, after_password: bool) -> Lockout:
-    """Add to the result of `record_failure` whom its lock spares.
+    """Record in the result of `record_failure` whether its lock spares sign-ins that follow the password.
 
     A lock stops sign-ins after a password only if all of its failures have followed the password.
     """
@@ -118,11 +118,11 @@ class Streak(NamedTuple):
         return bool(passcode) and any(guess.passcode == passcode for guess in self.guesses)
 
     def is_locked(self, now_ms: int, *, after_password: bool = False) -> bool:
-        """A stranger's failures alone don't lock out a user who has given the password."""
+        """Whether a long lock applies. A stranger's failures alone don't lock out a user who has given the password."""
         return now_ms < self.locked_until_ms and (not after_password or not self.with_cause().spares_passwords)
 
     def with_cause(self) -> "Streak":
-        """Record whom the lock spares. That holds until the next failure."""
+        """Record whether the lock spares sign-ins that follow the password. That holds until the next failure."""
         return self._replace(spares_passwords=self.spares_passwords or not self._suggests_stolen_password)
 
     @property
@@ -132,8 +132,12 @@ class Streak(NamedTuple):
 
     @property
     def _suggests_stolen_password(self) -> bool:
-        """The last failure must have followed the password, or a stranger could build on the user's old typos."""
-        return sum(each.after_password for each in self.guesses) >= LONG_LOCK_EVERY and self.guesses[-1].after_password
+        """Whether the failures suggest that the guesser knows the password.
+
+        The last failure must have followed the password, or a stranger could build on the user's old typos.
+        """
+        count_after_password = sum(guess.after_password for guess in self.guesses)
+        return count_after_password >= LONG_LOCK_EVERY and self.guesses[-1].after_password
 
 
 def extend_streak(streak: Streak, guess: Guess, now_ms: int, policy: LockoutPolicy) -> Streak:

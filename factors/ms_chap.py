@@ -65,14 +65,17 @@ def md4(data: bytes) -> bytes:
     padded = data + b"\x80" + bytes(-(len(data) + 9) % 64) + (8 * len(data)).to_bytes(8, "little")
     state = [0x67452301, 0xEFCDAB89, 0x98BADCFE, 0x10325476]
     for block_start in range(0, len(padded), 64):
-        words = [int.from_bytes(padded[offset : offset + 4], "little") for offset in range(block_start, block_start + 64, 4)]
+        words = [
+            int.from_bytes(padded[offset : offset + 4], "little") for offset in range(block_start, block_start + 64, 4)
+        ]
         a, b, c, d = state
         for number, (constant, order, shifts) in enumerate(_ROUNDS):
             for step, word in enumerate(order):
                 mixed = (b & c | ~b & d, b & c | b & d | c & d, b ^ c ^ d)[number]
                 total = (a + mixed + words[word] + constant) & _WORD
                 shift = shifts[step % 4]
-                a, b, c, d = d, (total << shift | total >> 32 - shift) & _WORD, b, c
+                rotated = (total << shift | total >> 32 - shift) & _WORD
+                a, b, c, d = d, rotated, b, c
         state = [(before + after) & _WORD for before, after in zip(state, (a, b, c, d), strict=True)]
     return b"".join(word.to_bytes(4, "little") for word in state)
 

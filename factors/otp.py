@@ -174,7 +174,11 @@ def resynchronise(otp: Otp, pair: tuple[str, str], first: int, count: int) -> in
         return None
     candidates = codes(otp, start, position_count + 1)
     wanted = _number(otp, pair[0]), _number(otp, pair[1])
-    hits = [index for index in range(position_count) if not (candidates[index] ^ wanted[0] | candidates[index + 1] ^ wanted[1])]
+    hits = [
+        index
+        for index in range(position_count)
+        if not (candidates[index] ^ wanted[0] | candidates[index + 1] ^ wanted[1])
+    ]
     return start + hits[0] if hits else None
 
 
@@ -183,7 +187,9 @@ def _matches(otp: Otp, code: str, first: int, last: int) -> list[int]:
     first = max(0, first)
     wanted = _number(otp, code)
     return [
-        position for position, candidate in enumerate(codes(otp, first, last - first + 1), first) if not candidate ^ wanted
+        position
+        for position, candidate in enumerate(codes(otp, first, last - first + 1), first)
+        if not candidate ^ wanted
     ]
 
 

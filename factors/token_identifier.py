@@ -18,5 +18,8 @@ def without_identifier(typed: str) -> str:
 
     Raises PasscodeTooLong. Text without an identifier stays as it is.
     """
-    found = _IDENTIFIER.search(passcode := normalise(typed).lower())
-    return passcode[: found.start()] + passcode[found.end() :] if found else typed
+    passcode = normalise(typed).lower()
+    match = _IDENTIFIER.search(passcode)
+    if match is None:
+        return typed
+    return passcode[: match.start()] + passcode[match.end() :]

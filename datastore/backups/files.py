@@ -62,7 +62,10 @@ class BackupFiles(RealFiles):
             return super().open(path, writable=True)
         flags = os.O_RDONLY | os.O_CLOEXEC | os.O_NONBLOCK | os.O_NOCTTY
         try:
-            descriptor = at(path, lambda file_path: os.open(file_path, flags if self._is_named(file_path) else flags | os.O_NOFOLLOW))
+            descriptor = at(
+                path,
+                lambda file_path: os.open(file_path, flags if self._is_named(file_path) else flags | os.O_NOFOLLOW),
+            )
         except FileNotFoundError as error:
             raise NotFound(path) from error
         except OSError as error:
@@ -104,7 +107,7 @@ class BackupFiles(RealFiles):
             raise make_folder_error(path, "stat", error) from error
 
     def exists(self, path: str) -> bool:
-        """A file that this user may not see counts as missing, which its next use reports."""
+        """Whether the path exists. A file that this user may not see counts as missing, which its next use reports."""
         try:
             at(path, os.lstat)
         except (FileNotFoundError, NotADirectoryError, PermissionError):

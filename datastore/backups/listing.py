@@ -100,7 +100,7 @@ class Listing:
     others: tuple[str, ...] = ()
 
     def of(self, identity: Identity) -> IncarnationFiles:
-        """The files of that incarnation, if there are any."""
+        """Return the files of that incarnation. The result is empty if the directory has none."""
         empty = IncarnationFiles(identity.incarnation_counter, identity.incarnation_id[:8])
         return next((holding for holding in self.holdings if holding.is_of(identity)), empty)
 
@@ -118,7 +118,10 @@ def list_archives(files: Files, directory: str, identity: Identity) -> tuple[Arc
 
 @reads_again_if_stale
 def list_directory(files: Files, directory: str, cluster_id: str | None = None) -> Listing:
-    """All files, by incarnation. With `cluster_id`, only the backups of that cluster; archive names don't state it."""
+    """List all files by incarnation.
+
+    With `cluster_id`, the backups of other clusters are left out. The names of archive files don't state the cluster.
+    """
     by_incarnation: dict[tuple[int, str], _Found] = {}
     unreadable: list[tuple[str, DatastoreError]] = []
     others: list[str] = []
@@ -127,7 +130,9 @@ def list_directory(files: Files, directory: str, cluster_id: str | None = None) 
         name = parse_archive_name(file_name)
         if name is not None:
             key = name.incarnation_counter, name.incarnation_prefix
-            by_incarnation.setdefault(key, _Found()).archives.append(ArchiveFile(name.first_index, name.last_index, path))
+            by_incarnation.setdefault(key, _Found()).archives.append(
+                ArchiveFile(name.first_index, name.last_index, path)
+            )
         elif file_name.endswith(BACKUP_SUFFIX):
             try:
                 header = header_of(files, path)
@@ -146,7 +151,9 @@ def list_directory(files: Files, directory: str, cluster_id: str | None = None) 
         else:
             others.append(file_name)
     holdings = (
-        IncarnationFiles(counter, prefix, tuple(sorted(incarnation_files.archives)), tuple(sorted(incarnation_files.backups)))
+        IncarnationFiles(
+            counter, prefix, tuple(sorted(incarnation_files.archives)), tuple(sorted(incarnation_files.backups))
+        )
         for (counter, prefix), incarnation_files in sorted(by_incarnation.items())
     )
     return Listing(tuple(holdings), tuple(unreadable), tuple(others))

@@ -39,6 +39,6 @@ def parse_backup_name(name: str) -> BackupName | None:
 
 
 def backup_name_within(name: str) -> str | None:
-    """The automatic name to which another program has added something, as in `NAME.locked`."""
+    """Find an automatic backup name in a name that another program has extended, as in `NAME.locked`."""
     match = _NAME.search(name)
     return match[0] if match else None

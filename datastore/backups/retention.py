@@ -91,31 +91,24 @@ def plan_pruning(holdings: Sequence[IncarnationFiles], keep: KeepNumbers, eviden
 
     Backups come before archive files, so that deleting in this order leaves no gap if it is interrupted.
     """
-    own = next(
-        (
-            each
-            for each in holdings
-            for it in list_checked_backups(each, evidence.intact)
-            if it.path == evidence.verified
-        ),
-        None,
-    )
-    if own is None:
-        backups = [it.path for each in holdings for it in each.backups]
-        archives = [it.path for each in holdings for it in each.archives]
+    live = _find_verified_incarnation(holdings, evidence)
+    if live is None:
+        backups = [backup.path for holding in holdings for backup in holding.backups]
+        archives = [archive.path for holding in holdings for archive in holding.archives]
         return dict.fromkeys(backups + archives, Reason.UNVERIFIED)
-    counted = (each for each in holdings if each is own or each.name not in evidence.running)
-    checked = list_checked_backups(own, evidence.intact)
-    ages = _Ages(
-        (it for each in counted for it in list_checked_backups(each, evidence.intact)), checked[-1].created_ms, keep
-    )
+    checked = list_checked_backups(live, evidence.intact)
+    dating_backups: list[DatedBackup] = []  # their dates measure the time that has passed
+    for holding in holdings:
+        if holding is live or holding.name not in evidence.running:
+            dating_backups += list_checked_backups(holding, evidence.intact)
+    ages = _Ages(dating_backups, checked[-1].created_ms, keep)
     protected = _protect_backups(holdings, ages, evidence)
     for_backups: dict[str, Reason] = {}
     for_archives: dict[str, Reason] = {}
     for holding in holdings:
         paths = {backup.path for backup in holding.backups}
-        if holding is own:
-            rules = _thin_out(own, keep, ages, protected, evidence)
+        if holding is live:
+            rules = _thin_out(live, keep, ages, protected, evidence)
             expired_index = max((backup.index for backup in ages.expired_among(checked)), default=0)
         elif holding.name not in evidence.running and ages.has_expired(_end_ms(holding, holdings, evidence.takeovers)):
             rules = protected | {Reason.EXPIRED: paths}
@@ -124,26 +117,44 @@ def plan_pruning(holdings: Sequence[IncarnationFiles], keep: KeepNumbers, eviden
             rules = protected | {Reason.OTHER_INCARNATION: paths}
             expired_index = 0
         for_backups |= _decide(holding.backups, rules)
-        kept_from = min((each.index for each in holding.backups if not for_backups[each.path].deletes), default=inf)
+        kept_indexes = [backup.index for backup in holding.backups if not for_backups[backup.path].deletes]
+        kept_from = min(kept_indexes, default=inf)
         for_archives |= _decide(holding.archives, _archive_rules(holding.archives, kept_from, expired_index, evidence))
     return for_backups | for_archives
+
+
+def _find_verified_incarnation(holdings: Sequence[IncarnationFiles], evidence: Evidence) -> IncarnationFiles | None:
+    """Return the incarnation that has the newest verified backup. Pruning treats it as the live one."""
+    for holding in holdings:
+        if any(backup.path == evidence.verified for backup in list_checked_backups(holding, evidence.intact)):
+            return holding
+    return None
 
 
 def _decide(files: Iterable[BackupFile | ArchiveFile], rules: _Rules) -> dict[str, Reason]:
     """Give each file the first reason that applies to it."""
     ordered = [reason for reason in Reason if reason in rules]
-    return {each.path: next(reason for reason in ordered if each.path in rules[reason]) for each in files}
+    return {file.path: next(reason for reason in ordered if file.path in rules[reason]) for file in files}
 
 
 def find_possibly_live(holdings: Sequence[IncarnationFiles], intact: Collection[str]) -> list[IncarnationFiles]:
     """The incarnations that may be in use. One has ended if a higher one's backups begin after its own last one."""
-    firsts = [(each.incarnation_counter, it) for each in holdings for it in list_checked_backups(each, intact)[:1]]
-    return [
-        each
-        for each in holdings
-        for last in _list_dated_backups(each)[-1:]
-        if not any(counter > each.incarnation_counter and it.created_ms >= last.created_ms for counter, it in firsts)
-    ]
+    beginnings: list[tuple[int, int]] = []  # each incarnation's counter, and the date of its first checked backup
+    for holding in holdings:
+        if checked := list_checked_backups(holding, intact):
+            beginnings.append((holding.incarnation_counter, checked[0].created_ms))
+    possibly_live = []
+    for holding in holdings:
+        dated = _list_dated_backups(holding)
+        if not dated:
+            continue
+        last_ms = dated[-1].created_ms
+        has_ended = any(
+            counter > holding.incarnation_counter and first_ms >= last_ms for counter, first_ms in beginnings
+        )
+        if not has_ended:
+            possibly_live.append(holding)
+    return possibly_live
 
 
 def horizon_ms(keep: KeepNumbers) -> int:
@@ -152,6 +163,8 @@ def horizon_ms(keep: KeepNumbers) -> int:
 
 
 class _Period(NamedTuple):
+    """A number of hours, days, weeks or months. `name_at` gives equal results for all times in one such unit."""
+
     number: int
     unit_ms: int
     name_at: Callable[[datetime], object]
@@ -180,7 +193,10 @@ def _longest_period(keep: KeepNumbers) -> _Period:
 
 
 class _Ages:
-    """A time's age is the sum of the gaps between the later backups, each of at most one unit of the longest period.
+    """Measures ages without a clock.
+
+    A time's age is the sum of the gaps between the later backups. A gap counts as at most one unit of the longest
+    period.
 
     `present_ms` is the date of the last checked backup in the log. A later date has no age, and adds none.
 
@@ -227,15 +243,16 @@ def list_checked_backups(holding: IncarnationFiles, intact: Collection[str]) -> 
 
 def _protect_backups(holdings: Sequence[IncarnationFiles], ages: _Ages, evidence: Evidence) -> _Rules:
     """The rules that keep a backup whatever the retention is."""
-    dated = sorted(it for each in holdings for it in _list_dated_backups(each))
+    dated = sorted(backup for holding in holdings for backup in _list_dated_backups(holding))
+    all_paths = {backup.path for holding in holdings for backup in holding.backups}
     loss_ms = evidence.loss_ms
-    of_today = (each.path for each in dated if 0 <= ages.present_ms - each.created_ms <= DAY_MS)
+    of_today = (backup.path for backup in dated if 0 <= ages.present_ms - backup.created_ms <= DAY_MS)
     manual = [path for path in of_today if path in evidence.manual and path in evidence.intact]
     return {
-        Reason.NAMED: {it.path for each in holdings for it in each.backups} - {each.path for each in dated},
-        Reason.VERIFIED: {each.path for each in dated if each.path == evidence.verified},
-        Reason.LOSS: {each.path for each in dated if loss_ms is not None and each.created_ms <= loss_ms},
-        Reason.MANUAL: {*manual[-MANUAL_KEPT:]},
+        Reason.NAMED: all_paths - {backup.path for backup in dated},
+        Reason.VERIFIED: {backup.path for backup in dated if backup.path == evidence.verified},
+        Reason.LOSS: {backup.path for backup in dated if loss_ms is not None and backup.created_ms <= loss_ms},
+        Reason.MANUAL: set(manual[-MANUAL_KEPT:]),
     }
 
 
@@ -250,8 +267,10 @@ def _end_ms(
     counter = holding.incarnation_counter
     times_ms = [backup.created_ms for backup in _list_dated_backups(holding)]
     times_ms += (takeover.at_ms for takeover in takeovers if takeover.from_counter <= counter < takeover.counter)
-    if later := [it for each in holdings if each.incarnation_counter > counter for it in _list_dated_backups(each)]:
-        times_ms.append(min(later).created_ms)
+    later_holdings = [other for other in holdings if other.incarnation_counter > counter]
+    later_backups = [backup for other in later_holdings for backup in _list_dated_backups(other)]
+    if later_backups:
+        times_ms.append(min(later_backups).created_ms)
     return max(times_ms, default=None)
 
 
@@ -273,17 +292,23 @@ def _thin_out(live: IncarnationFiles, keep: KeepNumbers, ages: _Ages, protected:
         Reason.SUPERSEDED: {backup.path for backup in unexpired},
         Reason.EXPIRED: {backup.path for backup in live.backups},
     }
-    so_far = _decide((each for each in live.backups if each.path in usable_paths), rules)
-    return rules | _find_irreplaceable(live, so_far, evidence)
+    provisional_reasons = _decide((backup for backup in live.backups if backup.path in usable_paths), rules)
+    return rules | _find_irreplaceable(live, provisional_reasons, evidence)
 
 
 def _find_irreplaceable(live: IncarnationFiles, reasons: Mapping[str, Reason], evidence: Evidence) -> _Rules:
-    """The backups that must stay after all, because no earlier one is known to lead to the archive files after them."""
+    """The backups that must stay after all, because no earlier one is known to lead to the archive files after them.
+
+    For example, there are backups at the indexes 100 and 200, and archive files for 101 to 150 and 201 to 300. The
+    backup at 200 stays even if it is superseded: no other one can restore the entries from 201 on.
+    """
     undamaged = [archive for archive in live.archives if archive.path not in evidence.damaged]
     intact = [archive for archive in undamaged if archive.path in evidence.intact]
     rules: _Rules = {Reason.IRREPLACEABLE: set(), Reason.AFTER_UNCHECKED: set()}
     last_kept: BackupFile | None = None
-    for backup in (each for each in live.backups if each.path in reasons):
+    for backup in live.backups:
+        if backup.path not in reasons:
+            continue
         if not reasons[backup.path].deletes:
             last_kept = backup
         elif last_kept is not None and live.reach(backup.index) > backup.index:
@@ -301,6 +326,8 @@ def _archive_rules(archives: Sequence[ArchiveFile], kept_from: float, expired_in
     return {
         Reason.LOSS: {archive.path for archive in archives if evidence.loss_ms is not None},
         Reason.CONTINUES: {archive.path for archive in archives if archive.last_index > kept_from},
-        Reason.WITHOUT_BACKUP: {archive.path for archive in archives if evidence.has_unreadable or archive.last_index > expired_index},
+        Reason.WITHOUT_BACKUP: {
+            archive.path for archive in archives if evidence.has_unreadable or archive.last_index > expired_index
+        },
         Reason.EXPIRED: {archive.path for archive in archives},
     }
