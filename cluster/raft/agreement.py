@@ -83,10 +83,10 @@ class Agreement:
         if all(digest == own for digest in theirs.values()):
             return Verdict.EQUAL
         self.disputed_index = index
-        others: dict[bytes, int] = {}
+        votes_by_digest: dict[bytes, int] = {}
         for digest in theirs.values():
-            others[digest] = others.get(digest, 0) + 1
-        others.pop(own, None)
-        if max(others.values()) >= majority(self.members):
+            votes_by_digest[digest] = votes_by_digest.get(digest, 0) + 1
+        votes_by_digest.pop(own, None)
+        if max(votes_by_digest.values()) >= majority(self.members):
             return Verdict.MINORITY
         return Verdict.DIFFERENT

@@ -72,7 +72,7 @@ class DiskPace:
         is_continued = now - self._own.measured_at <= VALID_S
         if not self._own.observe(last_index, synced_index, now):
             return None
-        faster = [peer for peer, each in self._peers.items() if self._is_slower(self._own, each, now)]
+        faster = [peer for peer, stopwatch in self._peers.items() if self._is_slower(self._own, stopwatch, now)]
         if len(faster) < majority:
             self._slow_entries = 0
             return None

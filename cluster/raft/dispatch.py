@@ -62,8 +62,8 @@ class Dispatcher:
     older_copies: set[str] = field(default_factory=set)  # the peers whose latest frame was refused for that reason
 
     def admit(self, member_id: str, frame: Frame) -> bool:
-        listed = member_id in self.membership.others
-        if not listed and not self._may_have_joined(frame.body):
+        is_listed = member_id in self.membership.others
+        if not is_listed and not self._may_have_joined(frame.body):
             raise FrameRefused("not a member")
         history = self.histories.setdefault(member_id, PeerHistory())
         if frame.member != member_id:
@@ -79,7 +79,7 @@ class Dispatcher:
             history.acknowledged(frame.term, frame.body.synced_index)
         if frame.body != CLOCK_WANTED:  # its sender does not trust its own clock
             self.readings[member_id] = Reading(frame.wall_ms, self.clock.monotonic())
-        if frame.digest is not None and listed:
+        if frame.digest is not None and is_listed:
             self.digests.heard(member_id, *frame.digest)
         return True
 

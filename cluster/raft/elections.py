@@ -60,8 +60,8 @@ class Elections:
         """
         if self._gone is None and self.leader_is_live():
             self._gone = leader
-            earlier = sum(peer < self._membership.member_id for peer in self._membership.other_voters if peer != leader)
-            self.core.time_out_in(self._settings.heartbeat * (0.5 + earlier))
+            earlier_turns = sum(peer < self._membership.member_id for peer in self._membership.other_voters if peer != leader)
+            self.core.time_out_in(self._settings.heartbeat * (0.5 + earlier_turns))
 
     @property
     def gone_leader(self) -> str | None:

@@ -69,8 +69,8 @@ class EntryBuilder:
         leader's own entries stay in its log, and the leader of another term starts with an empty record.
         """
         index = self._appended.get(group_id)
-        of_this_term = self._appended_term == self._journal.current_term
-        return of_this_term and index is not None and index > self.core.applied_index
+        is_of_this_term = self._appended_term == self._journal.current_term
+        return is_of_this_term and index is not None and index > self.core.applied_index
 
     def on_refused(self, group_ids: Sequence[bytes]) -> None:
         """The leader has refused these groups of this node."""
@@ -138,7 +138,7 @@ class EntryBuilder:
     def _stamp(self) -> int | None:
         """The stamp for the next entry, or None if too few clocks agree with it."""
         self.hand_leadership_to = None
-        own = self._clock.wall_ms()
+        own_wall_ms = self._clock.wall_ms()
         now = self._clock.monotonic()
         voters = self._membership.other_voters
         readings = {peer: self._readings[peer] for peer in voters if peer in self._readings}
@@ -146,8 +146,8 @@ class EntryBuilder:
             # This clock is not trusted, so transfer leadership to a member with another clock.
             self.hand_leadership_to = slowest(readings, now)
             return None
-        stamp_ms = next_stamp(own, self.last_stamp_ms())
-        judgement = judge(stamp_ms, own, readings, len(voters) + 1, now)
+        stamp_ms = next_stamp(own_wall_ms, self.last_stamp_ms())
+        judgement = judge(stamp_ms, own_wall_ms, readings, len(voters) + 1, now)
         if judgement.agreed:
             return stamp_ms
         self.hand_leadership_to = judgement.slowest

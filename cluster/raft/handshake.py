@@ -53,8 +53,8 @@ class Introduction:
 
 
 def encode_introduction(own: Introduction) -> bytes:
-    who = [own.version, own.cluster_id, own.incarnation_counter, own.incarnation_id, own.member_id]
-    packed: bytes = msgpack.packb([*who, own.host, own.port, own.session, own.intended])
+    identity = [own.version, own.cluster_id, own.incarnation_counter, own.incarnation_id, own.member_id]
+    packed: bytes = msgpack.packb([*identity, own.host, own.port, own.session, own.intended])
     return packed
 
 

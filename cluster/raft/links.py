@@ -181,7 +181,7 @@ class Links:
         self._connect_to({**self._strangers, **peers})
 
     def _connect_to(self, peers: Mapping[str, PeerAddress]) -> None:
-        for member_id in [m for m in self._peers if peers.get(m) != self._peers[m]]:
+        for member_id in [peer for peer in self._peers if peers.get(peer) != self._peers[peer]]:
             self._dialling.pop(member_id).cancel()
             for connections in (self._outgoing, self._incoming):
                 if (connection := connections.get(member_id)) is not None:
@@ -191,7 +191,7 @@ class Links:
                 del self._dialling[member_id]
                 reason = "canceled" if task.cancelled() else type(task.exception()).__name__
                 self.warn("peer_unreachable", member_id, reason=reason)
-        new = [m for m in peers if m not in self._dialling]
+        new = [peer for peer in peers if peer not in self._dialling]
         self._peers = dict(peers)
         for member_id in new:
             self._wake[member_id] = asyncio.Event()
@@ -242,7 +242,7 @@ class Links:
 
     @property
     def hosts(self) -> set[str]:
-        return {each.host for each in self._peers.values()}
+        return {address.host for address in self._peers.values()}
 
     def is_connected(self, member_id: str) -> bool:
         return member_id in self._outgoing
@@ -285,8 +285,8 @@ class Links:
         member_id = introduction.member_id
         if member_id in self._peers:
             return True
-        full = len(self._strangers) >= self.settings.strangers_max
-        if not introduction.host or not introduction.port or full or member_id == self.own.member_id:
+        is_full = len(self._strangers) >= self.settings.strangers_max
+        if not introduction.host or not introduction.port or is_full or member_id == self.own.member_id:
             return False
         self.log.info("peer_met", peer=member_id)
         self._strangers[member_id] = PeerAddress(introduction.host, introduction.port)
@@ -341,11 +341,11 @@ class Links:
     def warn(self, event: str, about: str, **fields: object) -> None:
         """Log a warning at most once a minute for each event and peer, so that unknown hosts cannot fill the disk."""
         now = asyncio.get_running_loop().time()
-        before = self._logged.get((event, about))
-        if before is not None and now - before < self.settings.same_log_line_s:
+        logged_at = self._logged.get((event, about))
+        if logged_at is not None and now - logged_at < self.settings.same_log_line_s:
             return
         if len(self._logged) >= 256:
-            self._logged = {k: t for k, t in self._logged.items() if now - t < self.settings.same_log_line_s}
+            self._logged = {key: at for key, at in self._logged.items() if now - at < self.settings.same_log_line_s}
             if len(self._logged) >= 256:
                 return
         self._logged[event, about] = now
@@ -382,7 +382,7 @@ class Links:
     def _welcome(self, accepted: socket.socket, host: str) -> None:
         connection = Accepted(self, host)
 
-        def done(task: asyncio.Task[None]) -> None:  # also if the task is cancelled before it starts
+        def on_handshake_done(task: asyncio.Task[None]) -> None:  # also if the task is cancelled before it starts
             del self._greeting[task]
             self._unauthenticated.pop(connection, None)
             if not connection.is_open:
@@ -392,7 +392,7 @@ class Links:
         self._unauthenticated[connection] = None
         task = asyncio.get_running_loop().create_task(self._greet(connection, accepted, host))
         self._greeting[task] = None
-        task.add_done_callback(done)
+        task.add_done_callback(on_handshake_done)
 
     async def _greet(self, connection: Accepted, accepted: socket.socket, host: str) -> None:
         """Do the TLS handshake and the introduction of an accepted connection, within a time limit."""
@@ -414,8 +414,8 @@ class Links:
         began = loop.time()
         while True:
             connection = Dialled(self, member_id)
-            longest = self.settings.retry_soon_s
-            flaps = False
+            delay_max = self.settings.retry_soon_s
+            is_flapping = False
             try:
                 await self._connect(connection, self._peers[member_id])
                 opened_at = loop.time()
@@ -423,44 +423,44 @@ class Links:
                 if loop.time() - opened_at >= self.settings.settled_s:
                     delay = 0.0
                 else:
-                    longest, flaps = self.settings.retry_late_s, connection.member_id is not None
+                    delay_max, is_flapping = self.settings.retry_late_s, connection.member_id is not None
             except ConnectionRefusedError:
                 self._gone(member_id)
             except ssl.SSLError as error:
                 connection.refusal = describe(error)
             except (OSError, TimeoutError) as error:
-                longest = self.settings.retry_late_s
+                delay_max = self.settings.retry_late_s
                 self.warn("peer_unreachable", member_id, reason=describe(error))
             finally:
                 connection.end()
             if connection.refusal is not None:
-                longest = self.settings.retry_late_s
+                delay_max = self.settings.retry_late_s
                 if not connection.another_answered or loop.time() - began >= self.settings.another_answers_s:
                     self.warn("peer_refused", member_id, reason=connection.refusal)
-            delay = min(max(delay * 2, 0.04), longest)
+            delay = min(max(delay * 2, 0.04), delay_max)
             self._wake[member_id].clear()
             with contextlib.suppress(TimeoutError):
                 async with asyncio.timeout(delay * (0.5 + self._random.random() / 2)):
                     await self._wake[member_id].wait()
-                    if flaps and delay > self.settings.retry_soon_s:
+                    if is_flapping and delay > self.settings.retry_soon_s:
                         await (
                             loop.create_future()
                         )  # both sides refuse each other, so an incoming connection is no reason to retry sooner
 
     async def _connect(self, connection: Dialled, address: PeerAddress) -> None:
         loop = asyncio.get_running_loop()
-        found = await self._resolve(address.host, self.settings.handshake_timeout_s)
-        for each in found:
-            self._known_hosts.add(each)
+        ip_addresses = await self._resolve(address.host, self.settings.handshake_timeout_s)
+        for ip_address in ip_addresses:
+            self._known_hosts.add(ip_address)
         async with asyncio.timeout(self.settings.handshake_timeout_s):
-            for each in found:
+            for ip_address in ip_addresses:
                 try:
                     transport, _ = await loop.create_connection(
-                        lambda: connection, each, address.port, ssl=self._client_tls, server_hostname=address.host
+                        lambda: connection, ip_address, address.port, ssl=self._client_tls, server_hostname=address.host
                     )
                     break
                 except OSError as error:
-                    if each == found[-1] or isinstance(error, ssl.SSLError):
+                    if ip_address == ip_addresses[-1] or isinstance(error, ssl.SSLError):
                         raise
             if (connected := transport.get_extra_info("socket")) is None or connected.fileno() < 0:
                 raise ConnectionResetError(errno.ECONNRESET, "the connection was reset right after the TLS handshake")

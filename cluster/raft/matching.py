@@ -56,19 +56,19 @@ def match(
         if prev_index <= commit_index:
             raise SafetyViolation(f"the leader's log differs at committed index {prev_index}")
         return Rejected(_first_of_term(log, prev_index, commit_index))
-    known = 0
+    known_count = 0
     for entry in entries:
         if log.term_at(entry.index) != entry.term:
             break
-        known += 1
-    new = tuple(entries[known:])
-    if new and new[0].index <= min(commit_index, log.last_index):
-        raise SafetyViolation(f"the leader's log differs at committed index {new[0].index}")
-    before = entries[known - 1] if known else None
+        known_count += 1
+    new_entries = tuple(entries[known_count:])
+    if new_entries and new_entries[0].index <= min(commit_index, log.last_index):
+        raise SafetyViolation(f"the leader's log differs at committed index {new_entries[0].index}")
+    last_known = entries[known_count - 1] if known_count else None
     index = entries[-1].index if entries else prev_index
-    if before is None:
-        return Matched(index, prev_index, prev_term, new)
-    return Matched(index, before.index, before.term, new)
+    if last_known is None:
+        return Matched(index, prev_index, prev_term, new_entries)
+    return Matched(index, last_known.index, last_known.term, new_entries)
 
 
 def _first_of_term(log: LogView, index: int, commit_index: int) -> int:

@@ -54,7 +54,7 @@ class Append:
     synced_index: int = 0
 
     def journal_entries(self) -> list[JournalEntry]:
-        return [JournalEntry(data, self.prev_index + 1 + n, term) for n, (data, term) in enumerate(self.entries)]
+        return [JournalEntry(data, self.prev_index + 1 + offset, term) for offset, (data, term) in enumerate(self.entries)]
 
 
 @dataclass(frozen=True, slots=True)

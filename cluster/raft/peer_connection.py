@@ -192,8 +192,8 @@ class Dialled(PeerConnection):
         self._open(other.member_id)
 
     def _refuse(self, error: Exception) -> None:
-        believed = (self._owner.own.cluster_id, self._expected)
-        actionable = isinstance(error, RemovedError | TwiceError) and self._certified() == believed
+        expected_identity = (self._owner.own.cluster_id, self._expected)
+        actionable = isinstance(error, RemovedError | TwiceError) and self._certified() == expected_identity
         super()._refuse(error)
         if actionable and isinstance(error, RemovedError):
             self._owner.told_of_removal(self._expected)

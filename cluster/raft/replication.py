@@ -179,10 +179,10 @@ class Replication:
         if reply.index > self._journal.last_index:
             # This leader never had such an entry, so the reply is not about its log.
             return
-        filling = progress.mode is Mode.SNAPSHOT
+        was_installing = progress.mode is Mode.SNAPSHOT
         progress.accepted(reply.index, now)
         progress.count_round(self._journal.last_index, now)
-        if filling and progress.mode is not Mode.SNAPSHOT:
+        if was_installing and progress.mode is not Mode.SNAPSHOT:
             self._snapshots.forget(peer)
         self._histories[peer].acknowledged(term, reply.index)
         self._tell_engine(peer)

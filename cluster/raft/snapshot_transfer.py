@@ -115,7 +115,7 @@ class SnapshotSender:
         offset = sending.offset
         length = min(self._settings.snapshot_chunk_bytes, sending.meta.size_bytes - offset)
 
-        def done(data: bytes | None) -> None:
+        def on_read(data: bytes | None) -> None:
             if self._sending.get(peer) is not sending:
                 return
             sending.reading = False
@@ -131,7 +131,7 @@ class SnapshotSender:
                 ),
             )
 
-        self._snapshots.read(sending.meta, offset, length, done)
+        self._snapshots.read(sending.meta, offset, length, on_read)
 
 
 @dataclass(slots=True)
@@ -188,7 +188,7 @@ class SnapshotReceiver:
     def _store(self, peer: str, receiving: _Receiving, data: bytes) -> None:
         receiving.busy = True
 
-        def done(stored: bool) -> None:
+        def on_stored(stored: bool) -> None:
             if self._receiving is not receiving:
                 return
             receiving.busy = False
@@ -201,13 +201,13 @@ class SnapshotReceiver:
             if receiving.stored >= receiving.meta.size_bytes:
                 self._install(peer, receiving)
 
-        self._snapshots.receive(receiving.meta, receiving.stored, data, done)
+        self._snapshots.receive(receiving.meta, receiving.stored, data, on_stored)
 
     def _install(self, peer: str, receiving: _Receiving) -> None:
         receiving.busy = True
         meta = receiving.meta
 
-        def done(file: Installed | None) -> None:
+        def on_verified(file: Installed | None) -> None:
             if self._receiving is receiving:
                 self._receiving = None
             if file is None:
@@ -220,4 +220,4 @@ class SnapshotReceiver:
                 self._installed(meta, file.configuration)
             self._wire.post(peer, AppendReply(True, meta.index), claims=True)
 
-        self._snapshots.install(meta, done)
+        self._snapshots.install(meta, on_verified)

@@ -172,8 +172,8 @@ class StatusReader:
         """
         if self.core.is_leader:
             return False
-        far = self.core.applied_index + LAG_ENTRIES_MAX < (self.follower.leader_commit_index or 0)
-        return far or self.core.commit_index < self.follower.filled_to or self.replication.disk_hangs
+        is_far_behind = self.core.applied_index + LAG_ENTRIES_MAX < (self.follower.leader_commit_index or 0)
+        return is_far_behind or self.core.commit_index < self.follower.filled_to or self.replication.disk_hangs
 
     def _peer_status(self, peer: str, now: float) -> PeerStatus:
         progress = self.replication.progress.get(peer) if self.core.is_leader else None
