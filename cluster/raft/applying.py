@@ -96,9 +96,8 @@ class Applier:
             self._membership.applied(index)
             was_listed = self._listed
             self._listed = self._membership.member_id in configuration.members
-            if (
-                was_listed and not self._listed
-            ):  # while catching up, a member also applies changes from before it joined
+            # While catching up, a member also applies changes from before it joined, which don't list it either.
+            if was_listed and not self._listed:
                 raise RemovedFromCluster
         if digest is not None:
             self.running_digest = digest

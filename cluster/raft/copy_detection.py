@@ -16,7 +16,8 @@ class CopyDetection:
         self._own = own
         self._told_s = told_s
         self._told_again_s = told_again_s
-        self._since = self._last = -math.inf
+        self._since = -math.inf  # when the present series of refusals began
+        self._last = -math.inf
         self.leader: str | None = None  # the member that this process follows, or its own id
 
     def told(self, by: str, now: float) -> bool:

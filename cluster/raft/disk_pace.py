@@ -21,7 +21,10 @@ ABSENT_S: Final = 5.0  # a member that took longer for an entry was away, which 
 
 @dataclass(slots=True)
 class _Stopwatch:
-    """Measures how long a member takes to store an entry, one entry at a time."""
+    """Measures how long a member takes to store an entry, one entry at a time.
+
+    `index` is the entry that is being timed, and `since` when it was appended; None between two measurements.
+    """
 
     index: int
     since: float | None = None
@@ -29,7 +32,7 @@ class _Stopwatch:
     measured_at: float = -math.inf
 
     def observe(self, last_index: int, stored_index: int, now: float) -> bool:
-        """Returns whether there is a new measurement."""
+        """Start or stop the stopwatch, and return whether there is a new measurement."""
         if self.since is None and last_index > self.index:
             self.index = last_index
             self.since = now

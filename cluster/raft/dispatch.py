@@ -43,7 +43,7 @@ from cluster.raft.wire import Clock, Sender, Wire
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Dispatcher:
-    """`sender` is this member's own envelope."""
+    """Admits and routes the frames that one member receives. `sender` is this member's own envelope."""
 
     sender: Sender
     membership: Membership
@@ -62,6 +62,11 @@ class Dispatcher:
     older_copies: set[str] = field(default_factory=set)  # the peers whose latest frame was refused for that reason
 
     def admit(self, member_id: str, frame: Frame) -> bool:
+        """Check a frame's envelope, and record the clock and the digest in it.
+
+        Returns False if the sender runs on an older copy of its files. Raises FrameRefused if no correct peer would
+        send the frame.
+        """
         is_listed = member_id in self.membership.others
         if not is_listed and not self._may_have_joined(frame.body):
             raise FrameRefused("not a member")
@@ -94,6 +99,7 @@ class Dispatcher:
         return isinstance(body, Append | Heartbeat | SnapshotChunk | HandOverRefused | Refused)
 
     def _refuse(self, member_id: str, session: bytes) -> None:
+        """Tell a peer that its files are an older copy, at most once a second."""
         self.older_copies.add(member_id)
         now = self.clock.monotonic()
         if now - self.refused_at.get(member_id, -math.inf) >= 1.0:

@@ -51,7 +51,8 @@ class Elections:
     # -- the leader --------------------------------------------------------------------------------------------------
     def heard_leader(self) -> None:
         self.leader_heard = self._monotonic()
-        self._pre_ballot = self._gone = None
+        self._pre_ballot = None
+        self._gone = None
 
     def leader_is_gone(self, leader: str) -> None:
         """Ask for pre-votes without waiting for the timeout. Peers that still have the leader refuse them.
@@ -60,12 +61,14 @@ class Elections:
         """
         if self._gone is None and self.leader_is_live():
             self._gone = leader
-            earlier_turns = sum(peer < self._membership.member_id for peer in self._membership.other_voters if peer != leader)
+            earlier_turns = sum(
+                peer < self._membership.member_id for peer in self._membership.other_voters if peer != leader
+            )
             self.core.time_out_in(self._settings.heartbeat * (0.5 + earlier_turns))
 
     @property
     def gone_leader(self) -> str | None:
-        """The leader that is being replaced early, until its silence alone would have ended its time."""
+        """The leader that is being replaced early. None once its silence has lasted a whole election timeout."""
         is_early = self._monotonic() - self.leader_heard < self._settings.election_timeout_min
         return self._gone if is_early else None
 

@@ -54,6 +54,7 @@ class EntryBuilder:
                 self._waiting[group.group_id] = (origin, group)
 
     def _objection(self, group: Group) -> str | None:
+        """Return the reason for which the group must be refused, or None."""
         if not self.core.is_leader or self.paused:
             return "not leader"
         if len(group.payload) > self._settings.entry_bytes_max:
@@ -94,6 +95,7 @@ class EntryBuilder:
             self._remember(groups)
 
     def _remember(self, groups: Sequence[Group]) -> None:
+        """Record the index of the entry that was just appended with these groups, and forget the applied ones."""
         term = self._journal.current_term
         applied_index = self.core.applied_index
         kept = self._appended if self._appended_term == term else {}
@@ -154,6 +156,7 @@ class EntryBuilder:
         return None
 
     def _take(self) -> list[Group]:
+        """Remove and return as many waiting groups as fit into one entry, but at least one."""
         taken: list[Group] = []
         size = cost = 0
         for _, group in self._waiting.values():

@@ -27,7 +27,7 @@ class Notice(msgspec.Struct, frozen=True):
 
 
 class Standing(NamedTuple):
-    """An incarnation. `failover_ms`: when the failover that began it took place, or 0."""
+    """The rank of an incarnation: the greater one wins. `failover_ms`: when the failover that began it was, or 0."""
 
     counter: int
     failover_ms: int
@@ -47,7 +47,10 @@ def fences(notice: Notice, own: Standing, lifted: Collection[str] = ()) -> bool:
 
 def may_announce(certified: tuple[str, str] | None, cluster_id: str, was_removed: Callable[[str], bool]) -> bool:
     """Whether a notice counts. `certified`: the cluster id and member id in the sender's certificate, if any."""
-    return certified is not None and certified[0] == cluster_id and not was_removed(certified[1])
+    if certified is None:
+        return False
+    certified_cluster_id, member_id = certified
+    return certified_cluster_id == cluster_id and not was_removed(member_id)
 
 
 def encode_notice(notice: Notice) -> bytes:
@@ -55,7 +58,7 @@ def encode_notice(notice: Notice) -> bytes:
 
 
 def decode_notice(frame: bytes) -> Notice | None:
-    """None if the frame is not a valid notice."""
+    """Decode a notice. Returns None if the frame is not a valid one."""
     try:
         return msgspec.msgpack.decode(frame[len(_MARK) :], type=Notice) if frame.startswith(_MARK) else None
     except (msgspec.DecodeError, UnicodeDecodeError, RecursionError):

@@ -87,7 +87,8 @@ class Follower:
             return
         if not message["success"]:
             raise SafetyViolation("the engine refused entries that match")
-        self._acknowledged, self._acknowledged_at = (self.core.term, matched.index), self._clock.monotonic()
+        self._acknowledged = (self.core.term, matched.index)
+        self._acknowledged_at = self._clock.monotonic()
         self._wire.post(peer, AppendReply(True, matched.index), claims=True)
 
     def _append(self, peer: str, term: int, matched: Matched, commit_index: int) -> None:

@@ -76,7 +76,8 @@ def decode_introduction(frame: bytes) -> Introduction:
     match fields:
         case [int(zero), str(reason), *more] if zero == 0:
             refusal = f"the peer refused this node: {reason[:REASON_LENGTH_MAX]!r}"
-            raise _KINDS.get(more[0] if more and type(more[0]) is int else 0, RefusedError)(refusal)
+            kind = more[0] if more and type(more[0]) is int else 0
+            raise _KINDS.get(kind, RefusedError)(refusal)
         case [int(version), *_] if version != PROTOCOL_VERSION:
             raise RefusedError(
                 f"the peer uses protocol {version}, and this node {PROTOCOL_VERSION}; install the same release on both"

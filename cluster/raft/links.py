@@ -68,6 +68,8 @@ class PeerAddress(NamedTuple):
 
 
 class _Refused(NamedTuple):
+    """A series of refused frames of one peer: when it began, when the latest one was, and the reason for that."""
+
     first: float
     last: float
     reason: str
@@ -181,6 +183,7 @@ class Links:
         self._connect_to({**self._strangers, **peers})
 
     def _connect_to(self, peers: Mapping[str, PeerAddress]) -> None:
+        """Dial exactly these peers. End the connections to those that have left or have another address."""
         for member_id in [peer for peer in self._peers if peers.get(peer) != self._peers[peer]]:
             self._dialling.pop(member_id).cancel()
             for connections in (self._outgoing, self._incoming):
@@ -209,9 +212,11 @@ class Links:
     def refuse(self, member_id: str, reason: str) -> None:
         """Log that a frame of that peer was refused, and end the connection on which it came."""
         now = asyncio.get_running_loop().time()
-        lately = self._refused.get(member_id)
-        goes_on = lately is not None and now - lately.last < self.settings.refused_lately_s
-        self._refused[member_id] = _Refused(lately.first if lately and goes_on else now, now, reason)
+        earlier = self._refused.get(member_id)
+        first = now
+        if earlier is not None and now - earlier.last < self.settings.refused_lately_s:
+            first = earlier.first
+        self._refused[member_id] = _Refused(first, now, reason)
         self.warn("peer_frame_refused", member_id, reason=reason)
         if (connection := self._incoming.get(member_id)) is not None:
             connection.end()
@@ -265,7 +270,9 @@ class Links:
     async def close(self) -> None:
         """End all connections and tasks, without waiting for what is queued."""
         self._closed = True
-        tasks = [*self._dialling.values(), *self._greeting, *([self._accepting] if self._accepting else [])]
+        tasks = [*self._dialling.values(), *self._greeting]
+        if self._accepting is not None:
+            tasks.append(self._accepting)
         for task in tasks:
             task.cancel()
         for connection in [*self._outgoing.values(), *self._incoming.values(), *self._unauthenticated]:
@@ -294,12 +301,13 @@ class Links:
         return True
 
     def is_elsewhere(self, introduction: Introduction, host: str) -> bool:
-        """Whether another live process of that member is connected than the one that introduces itself from `host`."""
+        """Whether the member that introduces itself from `host` is already connected by another, live process."""
         other = self._incoming.get(introduction.member_id)
         if other is None or other.session == introduction.session:
             return False
         now = asyncio.get_running_loop().time()
-        if is_alive := now - other.received_at < self.settings.alive_s:
+        is_alive = now - other.received_at < self.settings.alive_s
+        if is_alive:
             self._second[introduction.member_id] = _Second(host, now, other)
         return is_alive
 
@@ -310,7 +318,7 @@ class Links:
             self._told_of_another()
 
     def opened(self, connection: PeerConnection, member_id: str) -> None:
-        """A connection's peer has introduced itself, and was accepted."""
+        """Start to use a connection whose peer has introduced itself, and was accepted."""
         self._unauthenticated.pop(connection, None)
         if self._closed:
             connection.end()
@@ -326,7 +334,7 @@ class Links:
             self._wake[member_id].set()  # the peer is running: dial it now
 
     def ended(self, connection: PeerConnection, member_id: str | None) -> None:
-        """A connection has ended, opened or not."""
+        """Forget a connection that has ended. `member_id` is None if it was never opened."""
         self._unauthenticated.pop(connection, None)
         if member_id is None:
             return
@@ -423,7 +431,8 @@ class Links:
                 if loop.time() - opened_at >= self.settings.settled_s:
                     delay = 0.0
                 else:
-                    delay_max, is_flapping = self.settings.retry_late_s, connection.member_id is not None
+                    delay_max = self.settings.retry_late_s
+                    is_flapping = connection.member_id is not None
             except ConnectionRefusedError:
                 self._gone(member_id)
             except ssl.SSLError as error:
@@ -443,11 +452,11 @@ class Links:
                 async with asyncio.timeout(delay * (0.5 + self._random.random() / 2)):
                     await self._wake[member_id].wait()
                     if is_flapping and delay > self.settings.retry_soon_s:
-                        await (
-                            loop.create_future()
-                        )  # both sides refuse each other, so an incoming connection is no reason to retry sooner
+                        # Both sides refuse each other, so an incoming connection is no reason to retry sooner.
+                        await loop.create_future()  # only the timeout ends this
 
     async def _connect(self, connection: Dialled, address: PeerAddress) -> None:
+        """Connect to the first of the host's IP addresses that answers, and wait for the peer's introduction."""
         loop = asyncio.get_running_loop()
         ip_addresses = await self._resolve(address.host, self.settings.handshake_timeout_s)
         for ip_address in ip_addresses:
@@ -462,7 +471,8 @@ class Links:
                 except OSError as error:
                     if ip_address == ip_addresses[-1] or isinstance(error, ssl.SSLError):
                         raise
-            if (connected := transport.get_extra_info("socket")) is None or connected.fileno() < 0:
+            connected = transport.get_extra_info("socket")
+            if connected is None or connected.fileno() < 0:
                 raise ConnectionResetError(errno.ECONNRESET, "the connection was reset right after the TLS handshake")
             prepare(connected, self.settings.silence_max_s)
             await connection.introduced

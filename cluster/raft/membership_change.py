@@ -57,7 +57,8 @@ class MembershipChanges:
         if any(not self._replication.is_filled(member) for member in promoted):
             return "the new member has not caught up"
         answering = self._replication.answering() & self._replication.holding(self._index_when_asked(new))
-        if len((answering | {membership.member_id}).intersection(new.voters)) < majority(len(new.voters)):
+        responding_voters = (answering | {membership.member_id}).intersection(new.voters)
+        if len(responding_voters) < majority(len(new.voters)):
             return "too few of the remaining voters are responding: the change would lose the quorum"
         return None
 
@@ -69,6 +70,7 @@ class MembershipChanges:
         asked = (self.core.term, new)
         now = self._monotonic()
         if asked != self._asked or now - self._asked_at > AGAIN_S:
-            self._asked, self._asked_index = asked, self.core.applied_index
+            self._asked = asked
+            self._asked_index = self.core.applied_index
         self._asked_at = now
         return self._asked_index

@@ -54,7 +54,9 @@ class Append:
     synced_index: int = 0
 
     def journal_entries(self) -> list[JournalEntry]:
-        return [JournalEntry(data, self.prev_index + 1 + offset, term) for offset, (data, term) in enumerate(self.entries)]
+        return [
+            JournalEntry(data, self.prev_index + 1 + offset, term) for offset, (data, term) in enumerate(self.entries)
+        ]
 
 
 @dataclass(frozen=True, slots=True)
@@ -252,7 +254,7 @@ def encode(frame: Frame) -> bytes:
 
 
 def decode(data: bytes) -> Frame:
-    """Raises FrameRefused for all bytes that are not exactly a frame of this protocol version."""
+    """Decode a frame. Raises FrameRefused for all bytes that are not exactly a frame of this protocol version."""
     if len(data) > FRAME_BYTES_MAX:
         raise FrameRefused("too large")
     try:

@@ -99,7 +99,8 @@ class Progress:
         if self.mode is Mode.SNAPSHOT:
             return
         if hint <= self.match:
-            self._denying_since = self._denying_since if self._denials else now
+            if not self._denials:
+                self._denying_since = now
             self._denials += 1
         next_index = min(max(hint, self.match + 1), last_index + 1)
         if not (self.waiting and next_index == self.next):  # otherwise it asks for the probe that is on its way
@@ -110,7 +111,7 @@ class Progress:
         return self.match > 0 and self._denials >= DENIALS_MIN and self.heard - self._denying_since >= DENYING_S
 
     def lost_contact(self) -> None:
-        """The connection ended, and entries in flight may be lost."""
+        """Probe the follower again after its connection has ended, since entries in flight may be lost."""
         self._denials = 0
         self._probe(self.match + 1 if self.match else self.next)
         self.sent = -math.inf

@@ -183,6 +183,7 @@ class SnapshotReceiver:
         self._store(peer, receiving, chunk.data)
 
     def _has(self, meta: SnapshotMeta) -> bool:
+        """Whether the log already holds the snapshot's last entry, so that the snapshot is not needed."""
         return meta.index <= self.core.commit_index or self._journal.term_at(meta.index) == meta.term
 
     def _store(self, peer: str, receiving: _Receiving, data: bytes) -> None:

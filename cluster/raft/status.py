@@ -134,13 +134,15 @@ class StatusReader:
         return heard + 1 >= self.membership.majority
 
     def is_cut_off(self) -> bool:
+        """Whether this member has been out of touch with a majority for longer than an election."""
         if self.core.is_leader:
             return False  # it steps down sooner
         # A former leader counts from the last answers of a majority, and not from when it stepped down.
         progress = self.replication.progress
         needed = self.membership.majority - 1
-        answers = sorted(progress[peer].heard for peer in self.membership.other_voters if peer in progress)
-        heard = max(self.elections.leader_heard, answers[-needed] if 0 < needed <= len(answers) else -math.inf)
+        answered_at = sorted(progress[peer].heard for peer in self.membership.other_voters if peer in progress)
+        majority_heard = answered_at[-needed] if 0 < needed <= len(answered_at) else -math.inf
+        heard = max(self.elections.leader_heard, majority_heard)
         return self.clock.monotonic() - heard > self.settings.election_timeout_max + ELECTION_S
 
     def _was_heard(self, peer: str, now: float) -> bool:
@@ -160,10 +162,9 @@ class StatusReader:
         if self.core.is_leader:
             opening = self.core.opening_index
             return opening is not None and self.core.applied_index >= opening
-        heard = (
-            self.core.leader or self.elections.gone_leader
-        ) is not None and self.follower.leader_commit_index is not None
-        return heard and not self.is_behind()
+        leader = self.core.leader or self.elections.gone_leader
+        has_heard_leader = leader is not None and self.follower.leader_commit_index is not None
+        return has_heard_leader and not self.is_behind()
 
     def is_behind(self) -> bool:
         """Whether this member lacks more entries than a follower that keeps up.
@@ -178,8 +179,9 @@ class StatusReader:
     def _peer_status(self, peer: str, now: float) -> PeerStatus:
         progress = self.replication.progress.get(peer) if self.core.is_leader else None
         reading = self.readings.get(peer)
-        fresh = reading is not None and now - reading.at <= self.settings.election_timeout_max
-        offset = reading.estimate_ms(now) - self.clock.wall_ms() if reading is not None and fresh else None
+        offset = None
+        if reading is not None and now - reading.at <= self.settings.election_timeout_max:
+            offset = reading.estimate_ms(now) - self.clock.wall_ms()
         return PeerStatus(
             member_id=peer,
             connected=self._is_connected(peer, now),

@@ -39,12 +39,16 @@ class Transfer:
         self._monotonic = monotonic
         self.core: Core  # set by the engine, which the core needs first
         self._target: str | None = None
-        self._asked = self._awaits_disk = False
+        self._asked = False
+        self._awaits_disk = False
         self._until = 0.0
         self.active = False
 
     def start(self, target: str | None, *, awaits_disk: bool = False) -> None:
-        """With `awaits_disk`, the time limit begins only when this member's own log is synced."""
+        """Begin a transfer to `target`, or to any voter if it is None.
+
+        With `awaits_disk`, the time limit begins only when this member's own log is synced.
+        """
         if not self.core.is_leader or not self._membership.other_voters or self.active:
             return
         self.active = True

@@ -50,6 +50,8 @@ class Sender:
 
 @dataclass(frozen=True, slots=True)
 class _Held:
+    """A frame that may be sent once `journal.synced` has reached `needs`."""
+
     needs: int
     member: str
     term: int
