@@ -30,11 +30,11 @@ def is_address_or_network(text: str) -> bool:
 def matcher(wanted: str) -> Callable[[str], bool]:
     """Return the test for an address, a network or another text. An empty one matches everything."""
     network = network_in(wanted)
-    same = comparable(wanted)
+    wanted_text = comparable(wanted)
 
     def matches(address: str) -> bool:
         if network is None:
-            return not wanted or comparable(address) == same
+            return not wanted or comparable(address) == wanted_text
         with suppress(ValueError):
             return ip_address(comparable(address)) in network
         return False

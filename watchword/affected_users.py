@@ -27,12 +27,12 @@ async def csv_of(pages: AsyncIterator[AccessReview]) -> AsyncIterator[bytes]:
 def members_of(change: AccessChange, user_ids: Sequence[str]) -> list[str]:
     """The users of a page whom one of its changes affects."""
     bits = f"{int.from_bytes(change.members, 'little'):b}"[::-1]
-    return [user_ids[place] for place, bit in enumerate(bits) if bit == "1"]
+    return [user_ids[position] for position, bit in enumerate(bits) if bit == "1"]
 
 
 def _rows(change: AccessChange, user_ids: Sequence[str]) -> bytes:
     application, _, *rest = _row(change)
-    return _written((application, escaped(each), *rest) for each in members_of(change, user_ids))
+    return _written((application, escaped(user_id), *rest) for user_id in members_of(change, user_ids))
 
 
 def _row(change: AccessChange) -> tuple[str, ...]:

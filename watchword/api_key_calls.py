@@ -64,8 +64,8 @@ class ApiKeyCalls(ScopeCalls):
         def method_of(stubs: Stubs) -> Any:
             return getattr(getattr(stubs, method.containing_service.name.lower()), method.name)
 
-        other = copy.copy(self)
-        other._acting_for = ((api_keys.KEY_METADATA, key), (api_keys.ADDRESS_METADATA, address))  # noqa: SLF001
-        response: Message = await other._call(method_of, request, attempt_s_max=PINS_S_MAX)  # noqa: SLF001
-        self._first = other._first  # noqa: SLF001 - the next call begins with the node that has answered
+        acting_client = copy.copy(self)
+        acting_client._acting_for = ((api_keys.KEY_METADATA, key), (api_keys.ADDRESS_METADATA, address))  # noqa: SLF001
+        response: Message = await acting_client._call(method_of, request, attempt_s_max=PINS_S_MAX)  # noqa: SLF001
+        self._first = acting_client._first  # noqa: SLF001 - the next call begins with the node that has answered
         return response

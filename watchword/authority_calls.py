@@ -14,13 +14,13 @@ class AuthorityCalls(SiteCalls):
         """The latest replacement and the caller's part in it; `with_holders` adds all nodes, machines and clients."""
         request = authority.GetAuthorityRequest(with_holders=with_holders)
         with newer_call():
-            whole = await self._call(lambda stubs: stubs.cluster.GetAuthority, request)
-            while whole.next_after:
-                request.after = whole.next_after
+            response = await self._call(lambda stubs: stubs.cluster.GetAuthority, request)
+            while response.next_after:
+                request.after = response.next_after
                 page = await self._call(lambda stubs: stubs.cluster.GetAuthority, request)
-                whole.holders.extend(page.holders)
-                whole.next_after = page.next_after
-        return whole
+                response.holders.extend(page.holders)
+                response.next_after = page.next_after
+        return response
 
     async def step_authority(
         self,

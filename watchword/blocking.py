@@ -108,18 +108,18 @@ class BlockingClient:
     def use_endpoints(self, endpoints: Sequence[str]) -> None:
         """Use these nodes for all new calls; see `Client.use_endpoints`."""
 
-        async def in_loop() -> None:
+        async def call_in_loop() -> None:
             self.client.use_endpoints(endpoints)
 
-        self.run(in_loop())
+        self.run(call_in_loop())
 
     def use_credentials(self, credentials: Credentials) -> None:
         """Use a renewed certificate for all new calls; see `Client.use_credentials`."""
 
-        async def in_loop() -> None:
+        async def call_in_loop() -> None:
             self.client.use_credentials(credentials)
 
-        self.run(in_loop())
+        self.run(call_in_loop())
 
     verify = _blocking(Client.verify)
     add_user = _blocking(Client.add_user)

@@ -13,13 +13,13 @@ class BreakInCalls(Calls):
     async def get_break_in(self) -> messages.GetBreakInResponse:
         """Internal: return the remaining recovery work. This reads all pages of the list."""
         request = messages.GetBreakInRequest()
-        whole = messages.GetBreakInResponse()
+        response = messages.GetBreakInResponse()
         while True:
             with newer_call():
                 page = await self._call(lambda stubs: stubs.site.GetBreakIn, request)
-            whole.MergeFrom(page)
+            response.MergeFrom(page)
             if not page.next_after:
-                return whole
+                return response
             request.after = page.next_after
 
     async def change_break_in(

@@ -115,9 +115,9 @@ class SharingChannel:
     async def close(self) -> None:
         """Close the channel, which cancels the calls in progress."""
         try:
-            await asyncio.gather(*(each.finish() for each in self._streams))
+            await asyncio.gather(*(stream.finish() for stream in self._streams))
         finally:
-            if readers := [each.reader for each in self._streams if each.reader.cancel()]:
+            if readers := [stream.reader for stream in self._streams if stream.reader.cancel()]:
                 await asyncio.wait(readers)
             await self._channel.close()
 

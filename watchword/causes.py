@@ -7,7 +7,7 @@ from watchword.v1.problems_pb2 import SEVERITY_NOTICE, SiteProblem
 
 
 def _here(*names: str) -> tuple[str, ...]:
-    return tuple(f"{each}@{{machine}}" for each in names)
+    return tuple(f"{name}@{{machine}}" for name in names)
 
 
 _SERVICE: Final = _here("service_failed:backups")  # the agent repeats there what its node has reported
@@ -39,7 +39,7 @@ CONSEQUENCES: Final[Mapping[str, tuple[str, ...]]] = {
     ),
     **dict.fromkeys(("service_failed", "service_slow"), ("connector_away:{subject}",)),
 }
-_ORDER: Final = {name: place for place, name in enumerate(CONSEQUENCES)}
+_ORDER: Final = {name: position for position, name in enumerate(CONSEQUENCES)}
 
 
 def mark_consequences(problems: Mapping[str, SiteProblem]) -> None:
@@ -48,10 +48,10 @@ def mark_consequences(problems: Mapping[str, SiteProblem]) -> None:
     A notice or an acknowledged problem hides nothing, since it is not reported itself.
     """
     causes: dict[str, str] = {}
-    for key, each in sorted(problems.items(), key=lambda item: (_ORDER.get(item[1].name, len(_ORDER)), item[0])):
-        each.caused_by = causes.get(key) or causes.get(each.name, "")
-        if each.caused_by:
-            problems[each.caused_by].severity = max(problems[each.caused_by].severity, each.severity)
-        if each.severity != SEVERITY_NOTICE and not each.acknowledged:
-            for pattern in CONSEQUENCES.get(each.name, ()):
-                causes.setdefault(pattern.format(machine=each.machine, subject=each.subject), each.caused_by or key)
+    for key, problem in sorted(problems.items(), key=lambda item: (_ORDER.get(item[1].name, len(_ORDER)), item[0])):
+        problem.caused_by = causes.get(key) or causes.get(problem.name, "")
+        if problem.caused_by:
+            problems[problem.caused_by].severity = max(problems[problem.caused_by].severity, problem.severity)
+        if problem.severity != SEVERITY_NOTICE and not problem.acknowledged:
+            for pattern in CONSEQUENCES.get(problem.name, ()):
+                causes.setdefault(pattern.format(machine=problem.machine, subject=problem.subject), problem.caused_by or key)

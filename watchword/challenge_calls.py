@@ -114,8 +114,8 @@ class ChallengeCalls(Calls):
             # Each call is short, so that the client soon fails over from a node that hangs.
             left_s = max(until_s - time.monotonic(), LOOK_S)
             challenge = challenge_of(await self._call(lambda stubs: stubs.challenges.Await, request, left_s))
-            moved = attempt and challenge.attempt > attempt
-            if not challenge.is_open or moved or time.monotonic() >= until_s:
+            has_next_attempt = attempt and challenge.attempt > attempt
+            if not challenge.is_open or has_next_attempt or time.monotonic() >= until_s:
                 return challenge
 
     async def cancel(self, challenge_id: str, *, request_id: str | None = None) -> None:

@@ -403,15 +403,15 @@ class Client(
     async def has_quorum(self) -> bool:
         """Whether a node reports a quorum. The first such report counts, so a silent node delays nothing."""
         await self._connections.prepare(self._endpoints)
-        asked = [asyncio.create_task(self._status_at(index)) for index in range(len(self._endpoints))]
+        tasks = [asyncio.create_task(self._status_at(index)) for index in range(len(self._endpoints))]
         try:
-            for answer in asyncio.as_completed(asked):
+            for answer in asyncio.as_completed(tasks):
                 if (status := await answer) is not None and status.quorum:
                     return True
             return False
         finally:
-            for each in asked:
-                each.cancel()
+            for task in tasks:
+                task.cancel()
 
     async def report_failed_servers(
         self, reporter: str, servers: Iterable[cluster.FailedServer], load: cluster.FrontEndLoad | None = None
@@ -422,11 +422,11 @@ class Client(
         """
         request = cluster.ReportFailedServersRequest(reporter=reporter, servers=servers, load=load)
 
-        async def tell(stubs: Stubs) -> None:
+        async def send_report(stubs: Stubs) -> None:
             with suppress(grpc.aio.AioRpcError):
                 await stubs.cluster.ReportFailedServers(request, timeout=self._policy.attempt_s_max)
 
-        await asyncio.gather(*(tell(stubs) for _, stubs in self._in_turn()))
+        await asyncio.gather(*(send_report(stubs) for _, stubs in self._in_turn()))
 
     async def _status_at(self, index: int) -> cluster.GetStatusResponse | None:
         """The status from one endpoint; None if it gives none, or is a node from before a restore."""
@@ -555,7 +555,7 @@ class Client(
         leader = self._nearness.leader if at_leader else None
         first = (usual if leader is None else leader) % len(endpoints)  # a copy of a client keeps its earlier endpoints
         failover = Failover(policy, len(endpoints), first, deadline, self._random, attempts_min)
-        failed: list[errors.Unavailable] = []
+        failures: list[errors.Unavailable] = []
         running: dict[asyncio.Task[Answer | _Undecided], int] = {}  # with the index of the endpoint
         in_use: set[Stubs] = set()
         is_due = True
@@ -583,7 +583,7 @@ class Client(
                         self._nearness.failed(first)
                     self._budget.answered()
                     return outcome
-                failed += filter(None, [outcome.error])
+                failures += filter(None, [outcome.error])
                 overloaded = isinstance(outcome.error, errors.Overloaded)
                 is_due = (not overloaded or self._budget.refused()) and task is newest
                 failover.failed(overloaded=overloaded, retry_after_s=outcome.retry_after_s)
@@ -596,7 +596,7 @@ class Client(
             for task in running:
                 if not task.cancel() and not task.cancelled():
                     task.exception()  # otherwise asyncio would log it
-        raise preferred(failed) if failed else errors.NoAnswerInTime("the call timed out before it reached a node")
+        raise preferred(failures) if failures else errors.NoAnswerInTime("the call timed out before it reached a node")
 
     async def _try(
         self,

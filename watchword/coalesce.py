@@ -152,7 +152,7 @@ class CoalescingVerifier:
         """Accept no further requests, wait for those in progress (at most the time of a call), and end the streams."""
         self._closed = True
         await self._idle.wait()
-        await asyncio.gather(*(each.finish() for each in self._streams))
+        await asyncio.gather(*(stream.finish() for stream in self._streams))
 
     def abandon(self) -> None:
         """Accept no further requests, and end the streams at once. Requests in progress fail with `Unavailable`."""
@@ -164,7 +164,7 @@ class CoalescingVerifier:
 
     def use_endpoints(self, names: Sequence[str], first: int) -> None:
         """Use these nodes from now on. The streams to those that stay are kept."""
-        known = {each.name: each for each in self._endpoints}
+        known = {endpoint.name: endpoint for endpoint in self._endpoints}
         self._endpoints = [known.get(name) or _Endpoint(name) for name in names]
         self._first = first
 
@@ -225,7 +225,7 @@ class CoalescingVerifier:
     def _fail(self, pending: Pending, error: errors.WatchwordError) -> None:
         if not pending.answer.done():
             if isinstance(error, errors.Unavailable):  # an attempt that is still open may have reached its node
-                error.not_sent &= sum(each.not_sent for each in pending.failures) >= pending.attempts
+                error.not_sent &= sum(failure.not_sent for failure in pending.failures) >= pending.attempts
             pending.answer.set_exception(error)
 
     def _dispatch(self, pending: Pending) -> None:

@@ -21,9 +21,9 @@ def mixed(color: str, other: str, percent: int) -> str:
 
 def readable(color: str, background: str, ratio: float = CONTRAST_MIN) -> str:
     """Darken or lighten a color just enough to have this contrast with the background."""
-    end = max((BLACK, WHITE), key=lambda each: contrast(each, background))
+    end = max((BLACK, WHITE), key=lambda extreme: contrast(extreme, background))
     shades = (mixed(color, end, percent) for percent in range(100))
-    return next((each for each in shades if contrast(each, background) >= ratio), end)
+    return next((shade for shade in shades if contrast(shade, background) >= ratio), end)
 
 
 def _luminance(color: str) -> float:

@@ -107,10 +107,10 @@ class ConsoleCalls(ScopeCalls):
         Set `unattended` for calls that the user did not trigger, such as those of a page that refreshes automatically.
         They don't keep the session alive.
         """
-        other = copy.copy(self)
-        quiet = (("watchword-unattended", "1"),) if unattended else ()
-        other._acting_for = (("watchword-session-bin", session), *quiet)  # noqa: SLF001 - its own class
-        return other
+        session_client = copy.copy(self)
+        unattended_metadata = (("watchword-unattended", "1"),) if unattended else ()
+        session_client._acting_for = (("watchword-session-bin", session), *unattended_metadata)  # noqa: SLF001 - its own class
+        return session_client
 
     async def find_people(self, request: console.FindPeopleRequest) -> console.FindPeopleResponse:
         return await self._call(lambda stubs: stubs.console.FindPeople, request)
@@ -182,18 +182,18 @@ def _rows(page: _AnyPage) -> Any:
     return page.changes if isinstance(page, console.ListChangesResponse) else page.sign_ins
 
 
-def _fill(best: _AnyPage, pages: Sequence[_AnyPage], most: int) -> None:
+def _fill(best: _AnyPage, pages: Sequence[_AnyPage], rows_max: int) -> None:
     """Add the rows of the other pages to `best`, newest first, unless that would make more than `most`."""
-    found: dict[tuple[Any, ...], Any] = {}
+    rows_by_key: dict[tuple[Any, ...], Any] = {}
     for page in (best, *(each for each in pages if getattr(each, "columns", ()) == getattr(best, "columns", ()))):
         seen = Counter[tuple[Any, ...]]()  # a report may have equal rows
         for row in _rows(page):
             is_report = isinstance(row, console.ReportRow)
             key = (int(row.cells[0]), *row.cells) if is_report else (row.at_ms, row.index, row.number)
             seen[key] += 1
-            found.setdefault((*key, seen[key]), row)
-    if len(_rows(best)) < len(found) <= most:
-        rows = [copy.copy(found[key]) for key in sorted(found, reverse=True)]
+            rows_by_key.setdefault((*key, seen[key]), row)
+    if len(_rows(best)) < len(rows_by_key) <= rows_max:
+        rows = [copy.copy(rows_by_key[key]) for key in sorted(rows_by_key, reverse=True)]
         del _rows(best)[:]
         _rows(best).extend(rows)
         if isinstance(best, console.ListSignInsResponse):  # a caller that follows the trail gets no row twice

@@ -28,7 +28,7 @@ class ErrandCalls(Calls):
             FailedPrecondition: with reason LEASE_LOST if the epoch has ended.
             Unavailable: no node responds, or the one that did has stopped or is silent.
         """
-        failed: list[errors.Unavailable] = []
+        failures: list[errors.Unavailable] = []
         for endpoint, stubs in self._in_turn():
             call = stubs.errands.Attend(errands.AttendRequest(lease=lease), metadata=self._incarnations.report)
             began = False
@@ -45,22 +45,22 @@ class ErrandCalls(Calls):
                             yield errand
                         silence.reschedule(loop.time() + SILENCE_S)
             except TimeoutError:
-                failed.append(errors.NoAnswerInTime(f"{endpoint} did not answer in time"))
+                failures.append(errors.NoAnswerInTime(f"{endpoint} did not answer in time"))
             except errors.OlderIncarnation as older:
-                failed.append(older)
+                failures.append(older)
             except grpc.aio.AioRpcError as rpc_error:
                 error = checked_error(rpc_error, endpoint, self._incarnations)
                 if rpc_error.code() not in RETRIED or not isinstance(error, errors.Unavailable):
                     raise error from rpc_error
-                failed.append(error)
+                failures.append(error)
             else:
                 return
             finally:
                 call.cancel()
-            self._failed(stubs, failed[-1])
+            self._failed(stubs, failures[-1])
             if began:
                 break
-        raise preferred(failed)
+        raise preferred(failures)
 
     async def report(
         self,

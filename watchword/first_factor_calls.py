@@ -170,9 +170,9 @@ class FirstFactorCalls(Calls):
         )
         describe_client(request.client, sign_in.application, sign_in.address, sign_in.access)
         with newer_call():
-            found = await self._call(lambda stubs: stubs.authentication.IdentifyByCode, request)
-        method = name_of(Proof, found.method, "PROOF_")
-        return CodeIdentity(found.user_id, method, found.proved_ms) if found.user_id else None
+            response = await self._call(lambda stubs: stubs.authentication.IdentifyByCode, request)
+        method = name_of(Proof, response.method, "PROOF_")
+        return CodeIdentity(response.user_id, method, response.proved_ms) if response.user_id else None
 
     async def recheck_first_factor(self, user_id: str, permanent_id: str, directory_id: str, *, by_pin: bool) -> bool:
         """Whether a first factor still counts for the user who has this name now."""

@@ -50,23 +50,23 @@ class GroupCalls(Calls):
 
     async def bind_groups(self, lease: HeldLease, bound: Iterable[groups.BoundGroup]) -> None:
         """Replace the bindings of these groups."""
-        left = list(bound)
-        while left:
+        remaining = list(bound)
+        while remaining:
             request = groups.BindGroupsRequest(request_id=self._request_id(None), lease=lease.name, epoch=lease.epoch)
-            while left and (not request.groups or request.ByteSize() + left[-1].ByteSize() < PART_BYTES):
-                request.groups.append(left.pop())
+            while remaining and (not request.groups or request.ByteSize() + remaining[-1].ByteSize() < PART_BYTES):
+                request.groups.append(remaining.pop())
             await self._call(lambda stubs: stubs.rules.BindGroups, request)
 
     async def put_group_names(self, lease: HeldLease, parts: Mapping[int, str], *, is_complete: bool) -> None:
         """Replace these parts of the list of all groups. groups.proto describes them."""
-        left = list(parts.items())
+        remaining = list(parts.items())
         while True:
             request = groups.PutGroupNamesRequest(
                 request_id=self._request_id(None), lease=lease.name, epoch=lease.epoch
             )
-            while left and (not request.parts or request.ByteSize() + len(left[-1][1].encode()) < PART_BYTES):
-                request.parts.update([left.pop()])
-            request.is_complete = is_complete and not left
+            while remaining and (not request.parts or request.ByteSize() + len(remaining[-1][1].encode()) < PART_BYTES):
+                request.parts.update([remaining.pop()])
+            request.is_complete = is_complete and not remaining
             await self._call(lambda stubs: stubs.rules.PutGroupNames, request)
-            if not left:
+            if not remaining:
                 return

@@ -131,10 +131,10 @@ def _nodes_of(statuses: Sequence[GetStatusResponse], problems: Sequence[SiteProb
     if not statuses:
         return []
     best = statuses[0]
-    own = {each.node.id: each.node for each in statuses}
-    nodes = [copy(own.get(each.id, each)) for each in (best.node, *best.peers)]
+    self_reported = {status.node.id: status.node for status in statuses}
+    nodes = [copy(self_reported.get(node.id, node)) for node in (best.node, *best.peers)]
     for node in nodes:
-        if any((each.name, each.machine) == (NODE_AWAY, node.id) for each in problems):
+        if any((problem.name, problem.machine) == (NODE_AWAY, node.id) for problem in problems):
             node.role = NODE_ROLE_UNREACHABLE
             node.ClearField("lag")
         elif best.node.role == NODE_ROLE_LEADER and node.HasField("applied_index"):
@@ -143,7 +143,7 @@ def _nodes_of(statuses: Sequence[GetStatusResponse], problems: Sequence[SiteProb
 
 
 def verdict_of(answers: Answers, problems: Sequence[SiteProblem]) -> Verdict:
-    if any(each.outage for each in problems):
+    if any(problem.outage for problem in problems):
         return Verdict.CRITICAL
     best = next(iter(current_statuses(answers).values()), GetStatusResponse())
     has_no_reserve = len(best.peers) >= 2 and best.HasField("failure_tolerance") and not best.failure_tolerance
@@ -188,17 +188,17 @@ def for_dashboard(found: Iterable[SiteProblem]) -> list[OverviewProblem]:
     """Return the problems that are not acknowledged, in the console's form."""
     return [
         OverviewProblem(
-            name=each.name,
-            urgent=each.severity == SEVERITY_CRITICAL,
-            notice=each.severity == SEVERITY_NOTICE,
-            since_ms=each.since_ms,
-            until_ms=each.until_ms,
-            subject=each.subject or each.machine,
-            count=each.count,
-            text=each.cause or each.text.removeprefix(f"{each.machine}: "),
-            run=each.run,
-            consequence=bool(each.caused_by),
+            name=problem.name,
+            urgent=problem.severity == SEVERITY_CRITICAL,
+            notice=problem.severity == SEVERITY_NOTICE,
+            since_ms=problem.since_ms,
+            until_ms=problem.until_ms,
+            subject=problem.subject or problem.machine,
+            count=problem.count,
+            text=problem.cause or problem.text.removeprefix(f"{problem.machine}: "),
+            run=problem.run,
+            consequence=bool(problem.caused_by),
         )
-        for each in found
-        if not each.acknowledged
+        for problem in found
+        if not problem.acknowledged
     ]

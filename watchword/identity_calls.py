@@ -109,13 +109,13 @@ class IdentityCalls(Calls):
     async def list_deleted_users(self, user_id: str = "", *, since_ms: int = 0) -> list[identities.DeletedUser]:
         """The users who can be restored, in the order of their deletion. Needs release 0.5.0."""
         request = identities.ListDeletedUsersRequest(user_id=text("user_id", user_id), since_ms=since_ms)
-        found: list[identities.DeletedUser] = []
+        users: list[identities.DeletedUser] = []
         with newer_call():
             while True:
                 page = await self._call(lambda stubs: stubs.administration.ListDeletedUsers, request)
-                found += page.users
+                users += page.users
                 if not page.next_after:
-                    return found
+                    return users
                 request.after = page.next_after
 
     async def restore_user(
@@ -152,11 +152,11 @@ class IdentityCalls(Calls):
 
     async def _selected(self, selection: identities.UserSelection.ValueType) -> list[identities.SelectUsersResponse]:
         request = identities.SelectUsersRequest(selection=selection)
-        found = list[identities.SelectUsersResponse]()
+        pages = list[identities.SelectUsersResponse]()
         with newer_call():
             while True:
                 page = await self._call(lambda stubs: stubs.administration.SelectUsers, request)
-                found.append(page)
+                pages.append(page)
                 if not page.next_after:
-                    return found
+                    return pages
                 request.after = page.next_after

@@ -84,12 +84,12 @@ class IncarnationMemory:
         text = _named(metadata)
         if text and text == self._accepted:
             return
-        found = parse(text) or UNNAMED
+        incarnation = parse(text) or UNNAMED
         self._note(text)
         newest = self._newest
-        if newest.refuses(found):
+        if newest.refuses(incarnation):
             self._has_refused = True
-            error = errors.OlderIncarnation(endpoint, found.counter, newest.counter, str(self._file or ""))
+            error = errors.OlderIncarnation(endpoint, incarnation.counter, newest.counter, str(self._file or ""))
             if time.monotonic() >= self._log_at:  # a caller with a short timeout sees only that no answer came
                 self._log_at = time.monotonic() + LOG_INTERVAL_S
                 _log.warning(str(error))
@@ -97,13 +97,13 @@ class IncarnationMemory:
         self._accepted = text
 
     def _note(self, text: str) -> None:
-        found = parse(text)
-        if found is None or found.counter < self._newest.counter or found == self._newest:
+        incarnation = parse(text)
+        if incarnation is None or incarnation.counter < self._newest.counter or incarnation == self._newest:
             return
-        if found.counter > self._newest.counter or not self._newest.id:
-            self._newest = found
+        if incarnation.counter > self._newest.counter or not self._newest.id:
+            self._newest = incarnation
             self._accepted = ""
-            if self._file is not None and found.counter > 1:
+            if self._file is not None and incarnation.counter > 1:
                 self._store(self._file)
 
     def _store(self, file: Path) -> None:
@@ -143,13 +143,13 @@ def _read(file: Path) -> Incarnation:
         raise errors.ProfileError(
             f"{file} cannot be read ({error.strerror})", advice="run this as the user whose profile it is"
         ) from error
-    found = parse(data.decode("ascii", "replace").strip())
-    if found is None:
+    incarnation = parse(data.decode("ascii", "replace").strip())
+    if incarnation is None:
         raise errors.ProfileError(
             f"{file} does not name an incarnation of the cluster",
             advice="make sure that no node from before a restore is running, then remove the file",
         )
-    return found
+    return incarnation
 
 
 def _write(file: Path, incarnation: Incarnation) -> None:

@@ -130,7 +130,7 @@ class Lookups:
                 stored = json.loads(file.read(FILE_BYTES_MAX))
             for host, addresses in stored.items():
                 if not self.recall(host):
-                    self._host(host).addresses = tuple(str(ip_address(str(each))) for each in addresses)
+                    self._host(host).addresses = tuple(str(ip_address(str(address))) for address in addresses)
 
     def forget_threads(self) -> None:
         """Forget the running lookups after a fork, because the child has none of its parent's threads."""
@@ -154,14 +154,14 @@ class Lookups:
 
     def _ask(self, host: str, entry: _Host, lookup: Future[None]) -> None:
         try:
-            found = socket.getaddrinfo(host, None, socket.AF_UNSPEC, socket.SOCK_STREAM)
+            address_infos = socket.getaddrinfo(host, None, socket.AF_UNSPEC, socket.SOCK_STREAM)
         except (OSError, ValueError) as error:
             if isinstance(error, OSError) and error.errno not in _UNKNOWN_NAME:
                 entry.failure = NO_ANSWER
             else:
                 entry.failure, entry.without_tls_until = NO_SUCH_NAME, -math.inf
         else:
-            entry.addresses = tuple(dict.fromkeys(str(address[0]) for *_, address in found))
+            entry.addresses = tuple(dict.fromkeys(str(address[0]) for *_, address in address_infos))
             entry.failure, entry.without_tls_until = "", self._monotonic() + WITHOUT_TLS_S
         finally:
             entry.was_slow = not self._wait_s(host)

@@ -35,11 +35,11 @@ def holders_of(found: ListMachinesResponse, address: str) -> list[str]:
 
 def web_certificates(found: ListMachinesResponse) -> list[CertificateReport]:
     """The certificates that browsers see. For each host name, the worst report counts."""
-    reports = [each for machine in found.machines if not is_silent(machine) for each in machine.report.certificates]
-    reports.sort(key=lambda each: (each.host, bool(each.problem), each.expires_soon, each.temporary))
-    return [*{each.host: each for each in reports}.values()]
+    reports = [report for machine in found.machines if not is_silent(machine) for report in machine.report.certificates]
+    reports.sort(key=lambda report: (report.host, bool(report.problem), report.expires_soon, report.temporary))
+    return [*{report.host: report for report in reports}.values()]
 
 
 def offsite_url(found: ListMachinesResponse) -> str | None:
-    programs = (each for machine in found.machines for each in machine.report.programs)
-    return next((url for each in programs if each.name == "offsite" for url in each.addresses), None)
+    programs = (program for machine in found.machines for program in machine.report.programs)
+    return next((url for program in programs if program.name == "offsite" for url in program.addresses), None)

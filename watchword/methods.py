@@ -54,7 +54,7 @@ FALLBACKS: Final = frozenset(method for method, row in METHODS.items() if row.is
 AMR: Final = {method: row.amr for method, row in METHODS.items()}
 NAMES: Final = {method: row.name for method, row in METHODS.items()}
 ALL_NAMES: Final = tuple(NAMES.values())
-BY_SPELLING: Final = {each: method for method, row in METHODS.items() for each in (row.name, *row.aliases)}
+BY_SPELLING: Final = {spelling: method for method, row in METHODS.items() for spelling in (row.name, *row.aliases)}
 API_VALUES: Final = {method: row.api_value for method, row in METHODS.items() if row.api_value is not None}
 BY_API_VALUE: Final = dict(sorted((value, method) for method, value in API_VALUES.items()))
 
@@ -65,7 +65,7 @@ def methods_of(spellings: Iterable[str]) -> frozenset[str]:
 
 def spellings_of(methods: Iterable[str]) -> tuple[str, ...]:
     wanted = frozenset(methods)
-    return tuple(each for each, method in BY_SPELLING.items() if method in wanted)
+    return tuple(spelling for spelling, method in BY_SPELLING.items() if method in wanted)
 
 
 def standard_name(spelling: str) -> str:

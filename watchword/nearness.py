@@ -114,16 +114,16 @@ class Nearness:
     async def _measure(self, *, had_locations: bool) -> bool:
         """Ask all nodes, and return whether the cluster has locations."""
         answers = await asyncio.gather(*map(self._timed, range(len(self._round_trips))))
-        statuses = {endpoint: each for endpoint, each in enumerate(answers) if each is not None}
-        has_locations = any(each.locations for each in statuses.values()) if statuses else had_locations
+        statuses = {endpoint: status for endpoint, status in enumerate(answers) if status is not None}
+        has_locations = any(status.locations for status in statuses.values()) if statuses else had_locations
         serving = {
-            endpoint: (each.node.location, min(self._round_trips[endpoint]))
-            for endpoint, each in statuses.items()
-            if each.node.serving
+            endpoint: (status.node.location, min(self._round_trips[endpoint]))
+            for endpoint, status in statuses.items()
+            if status.node.serving
         }
         self._near = nearest(serving) if has_locations else []
-        leaders = [endpoint for endpoint, each in statuses.items() if self._wants_leader(each) and _leads(each)]
-        self.leader = next((each for each in leaders if each in self._near or not has_locations), None)
+        leaders = [endpoint for endpoint, status in statuses.items() if self._wants_leader(status) and _leads(status)]
+        self.leader = next((endpoint for endpoint in leaders if endpoint in self._near or not has_locations), None)
         return has_locations
 
     async def _timed(self, endpoint: int) -> GetStatusResponse | None:

@@ -42,10 +42,10 @@ def pem_of(data: bytes) -> bytes:
         return b"-----BEGIN CERTIFICATE-----\n%s-----END CERTIFICATE-----\n" % encodebytes(data)
     data = unmixed(data)
     text = data.decode(errors="replace").translate(ZERO_WIDTH)
-    lines = [*_ARMOUR.finditer(text)]
-    if len(lines) % 2:
+    boundaries = [*_ARMOUR.finditer(text)]
+    if len(boundaries) % 2:
         raise UnusableFile(*_CUT_OFF)
-    return "".join(_pem_block(text, *pair) for pair in zip(lines[::2], lines[1::2], strict=True)).encode() or data
+    return "".join(_pem_block(text, *pair) for pair in zip(boundaries[::2], boundaries[1::2], strict=True)).encode() or data
 
 
 def _pem_block(text: str, first: re.Match[str], last: re.Match[str]) -> str:

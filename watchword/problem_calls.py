@@ -42,9 +42,9 @@ class ProblemCalls(Calls):
                 return await ask(messages.ListProblemsRequest(), timeout=self._timeout_s, metadata=self._metadata)
             except grpc.aio.AioRpcError as error:
                 failures.append(checked_error(error, endpoint, self._incarnations))
-        for each in failures:
-            if isinstance(each, errors.NotAllowed):
-                raise each
+        for failure in failures:
+            if isinstance(failure, errors.NotAllowed):
+                raise failure
         why = "no node has listed the site's problems, so there may be more: start the nodes, or finish their upgrade"
         return messages.ListProblemsResponse(problems=[problems.warning(problems.UNKNOWN, why)])
 
@@ -63,10 +63,10 @@ class ProblemCalls(Calls):
         """
         request = messages.ReportProblemsRequest(problems=found)
 
-        async def tell(stubs: Stubs) -> Sequence[messages.SiteProblem]:
+        async def send_report(stubs: Stubs) -> Sequence[messages.SiteProblem]:
             with suppress(grpc.aio.AioRpcError):
                 return (await stubs.site.ReportProblems(request, timeout=self._policy.attempt_s_max)).problems
             return ()
 
-        answers = await asyncio.gather(*(tell(stubs) for _, stubs in self._in_turn()))
-        return [each for answer in answers for each in answer]
+        answers = await asyncio.gather(*(send_report(stubs) for _, stubs in self._in_turn()))
+        return [problem for answer in answers for problem in answer]

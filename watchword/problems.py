@@ -76,35 +76,35 @@ def line_of(problem: SiteProblem) -> str:
 
 def listed(problems: Iterable[SiteProblem], acknowledgments: Iterable[Acknowledgment]) -> list[SiteProblem]:
     """Keep the first problem with each ID, mark acknowledged ones and consequences, and put the worst first."""
-    at_ms = {each.id: each.at_ms for each in acknowledgments}
-    found: dict[str, SiteProblem] = {}
-    for each in problems:
-        found.setdefault(id_of(each), copy(each))
-    for key, each in found.items():
-        each.acknowledged = key in at_ms and each.severity != SEVERITY_CRITICAL and each.since_ms <= at_ms[key]
-    mark_consequences(found)
-    return sorted(found.values(), key=lambda each: (each.acknowledged, not each.outage, -each.severity, id_of(each)))
+    at_ms = {acknowledgment.id: acknowledgment.at_ms for acknowledgment in acknowledgments}
+    by_id: dict[str, SiteProblem] = {}
+    for problem in problems:
+        by_id.setdefault(id_of(problem), copy(problem))
+    for key, problem in by_id.items():
+        problem.acknowledged = key in at_ms and problem.severity != SEVERITY_CRITICAL and problem.since_ms <= at_ms[key]
+    mark_consequences(by_id)
+    return sorted(by_id.values(), key=lambda problem: (problem.acknowledged, not problem.outage, -problem.severity, id_of(problem)))
 
 
 def current_statuses(answers: Answers) -> dict[str, GetStatusResponse]:
     """The statuses by endpoint, the best informed first, without those from before a restore."""
-    statuses = {at: each for at, each in answers.items() if isinstance(each, GetStatusResponse)}
-    newest = max((each.incarnation.counter for each in statuses.values()), default=0)
+    statuses = {endpoint: answer for endpoint, answer in answers.items() if isinstance(answer, GetStatusResponse)}
+    newest = max((status.incarnation.counter for status in statuses.values()), default=0)
 
-    def rank(at: str) -> tuple[bool, bool, int]:
-        return statuses[at].quorum, statuses[at].node.role == NODE_ROLE_LEADER, statuses[at].node.applied_index
+    def rank(endpoint: str) -> tuple[bool, bool, int]:
+        return statuses[endpoint].quorum, statuses[endpoint].node.role == NODE_ROLE_LEADER, statuses[endpoint].node.applied_index
 
     ordered = sorted(statuses, key=rank, reverse=True)
-    return {at: statuses[at] for at in ordered if statuses[at].incarnation.counter == newest}
+    return {endpoint: statuses[endpoint] for endpoint in ordered if statuses[endpoint].incarnation.counter == newest}
 
 
 def completed(answers: Answers, known: Iterable[SiteProblem]) -> Iterator[SiteProblem]:
     """The problems in the answers, and those from another source on which the answers have no news."""
     yield from of_cluster(answers)
-    answered = {each.node.id for each in current_statuses(answers).values()}
-    for each in known:
-        if each.name not in {NO_QUORUM, NO_NODE_SERVES, NODE_AWAY} and not (each.of_node and each.machine in answered):
-            yield each
+    answered = {status.node.id for status in current_statuses(answers).values()}
+    for problem in known:
+        if problem.name not in {NO_QUORUM, NO_NODE_SERVES, NODE_AWAY} and not (problem.of_node and problem.machine in answered):
+            yield problem
 
 
 def outage_of_nodes(answers: Answers) -> SiteProblem | None:
@@ -122,9 +122,9 @@ def outage_of_nodes(answers: Answers) -> SiteProblem | None:
                 " lost, run `watchword failover` on a remaining machine"
             )
         return outage(NO_QUORUM, text)
-    idle = {each.node.id for each in statuses if not serves(each.node)}
-    running = (each for each in (statuses[0].node, *statuses[0].peers) if each.role != NODE_ROLE_UNREACHABLE)
-    if any(serves(each.node) for each in statuses) or any(each.id not in idle for each in running):
+    idle = {status.node.id for status in statuses if not serves(status.node)}
+    running = (node for node in (statuses[0].node, *statuses[0].peers) if node.role != NODE_ROLE_UNREACHABLE)
+    if any(serves(status.node) for status in statuses) or any(node.id not in idle for node in running):
         return None
     return outage(NO_NODE_SERVES, "no node serves, so no user can sign in: see the problems of the nodes")
 
@@ -144,13 +144,13 @@ def of_cluster(answers: Answers) -> Iterator[SiteProblem]:
             is_explained = any(each.machine == peer.id and each.name != "node_copied" for each in found)
             text = _why_away(peer, answer, is_explained=is_explained)
             yield (warning if best.failure_tolerance else critical)(NODE_AWAY, text, machine=peer.id)
-    for at, answer in answers.items():
+    for endpoint, answer in answers.items():
         if isinstance(answer, GetStatusResponse):
-            if at not in statuses:
-                yield warning("node_before_restore", f"{at} is a node from before a restore: stop it", subject=at)
-        elif all(peer.address != at for peer in best.peers):
-            text = f"{at} {_MAY_BE_FULL}" if _closes_at_once(answer) else str(answer)
-            yield warning("endpoint_failed", text, subject=at)
+            if endpoint not in statuses:
+                yield warning("node_before_restore", f"{endpoint} is a node from before a restore: stop it", subject=endpoint)
+        elif all(peer.address != endpoint for peer in best.peers):
+            text = f"{endpoint} {_MAY_BE_FULL}" if _closes_at_once(answer) else str(answer)
+            yield warning("endpoint_failed", text, subject=endpoint)
     yield from _of_servers(statuses.values())
     yield from _of_loads(statuses.values())
     yield from _of_refusals(statuses.values())
@@ -211,37 +211,37 @@ def _of_loads(statuses: Iterable[GetStatusResponse]) -> Iterator[SiteProblem]:
 
 def _of_refusals(statuses: Iterable[GetStatusResponse]) -> Iterator[SiteProblem]:
     for status in statuses:
-        for each in status.refusing_clients:
+        for refusal in status.refusing_clients:
             text = (
-                f"client {each.client} refuses all answers, because it has seen another restore (incarnation"
-                f" {each.incarnation}; these nodes have {status.incarnation.counter}): after a repeated restore, or if"
+                f"client {refusal.client} refuses all answers, because it has seen another restore (incarnation"
+                f" {refusal.incarnation}; these nodes have {status.incarnation.counter}): after a repeated restore, or if"
                 " it was used in a rehearsal, delete client.incarnation beside its profile and restart it; but if a"
                 " restore or a failover has replaced these nodes, stop them, and give it the new ones"
             )
-            yield warning("client_refuses_nodes", text, subject=each.client)
+            yield warning("client_refuses_nodes", text, subject=refusal.client)
 
 
 def of_node(node: NodeStatus) -> Iterator[SiteProblem]:
-    def own(name: str, text: str, since_ms: int = 0) -> SiteProblem:
+    def node_warning(name: str, text: str, since_ms: int = 0) -> SiteProblem:
         return warning(name, f"{node.id}: {text}", machine=node.id, since_ms=since_ms, of_node=True)
 
-    for each in node.problems:
-        yield own(each.name, each.text, each.since)
+    for reported in node.problems:
+        yield node_warning(reported.name, reported.text, reported.since)
     if node.events_failing:
-        yield own("events_failing", "the node cannot write its audit trail: see its log")
+        yield node_warning("events_failing", "the node cannot write its audit trail: see its log")
     archive = node.archive
     if archive.lag_ms > ARCHIVE_LAGS_MS:
-        yield own("archive_lags", "the archive lags behind: check that its directory is mounted, writable and not full")
+        yield node_warning("archive_lags", "the archive lags behind: check that its directory is mounted, writable and not full")
     if archive.folder == "unmounted":
-        yield own("share_unmounted", "the backup share is in /etc/fstab, but is not mounted: run `mount -a` there")
+        yield node_warning("share_unmounted", "the backup share is in /etc/fstab, but is not mounted: run `mount -a` there")
     elif archive.folder == "unwritable":
-        yield own("share_unwritable", "the backup folder can't be written: check its mount, owner and free space")
+        yield node_warning("share_unwritable", "the backup folder can't be written: check its mount, owner and free space")
     elif archive.folder in {"local", "unproven"} and not archive.HasField("surviving_recovery_point_ms"):
         if node.in_container:
             sharing = "check that the other containers have joined and mount the same volume"
         else:
             sharing = "mount the same share on all machines and run `watchword setup backups`"
-        problem = own(
+        problem = node_warning(
             "backups_not_shared",
             "no other machine sees the backup folder, so the backups may be lost with this machine's own disk:"
             f" {sharing}, or copy the backups off site",

@@ -89,22 +89,22 @@ def profile_file(path: Path) -> Path:
 def profile_of(fields: Mapping[str, Any], path: Path) -> Profile:
     """The profile with these fields. `path` is the file that they come from."""
 
-    def wrong(what: str) -> ProfileError:
+    def make_error(what: str) -> ProfileError:
         return ProfileError(f"the profile {path} {what}", advice=f"it holds {', '.join(FIELDS)}")
 
     for name in fields:
         if name not in FIELDS:
-            raise wrong(f"has the unknown field {name!r}")
+            raise make_error(f"has the unknown field {name!r}")
     endpoints = fields.get("endpoints")
     if not isinstance(endpoints, list) or not 1 <= len(endpoints) <= ENDPOINTS_MAX:
-        raise wrong(f'has no list of 1 to {ENDPOINTS_MAX} endpoints (endpoints = ["HOST:PORT"])')
+        raise make_error(f'has no list of 1 to {ENDPOINTS_MAX} endpoints (endpoints = ["HOST:PORT"])')
     files: dict[str, Path] = {}
     for name in (*REQUIRED_FILES, "kek_file"):
         value = fields.get(name)
         if isinstance(value, str) and value and "\0" not in value:
             files[name] = Path(path.absolute().parent, value)
         elif value is not None or name in REQUIRED_FILES:
-            raise wrong(f"has no file name in the field {name!r}")
+            raise make_error(f"has no file name in the field {name!r}")
     return Profile(tuple(checked_endpoint(endpoint) for endpoint in endpoints), **files)
 
 

@@ -230,14 +230,14 @@ class RuleCalls(Calls):
 
     async def list_forwarded(self) -> list[rules.ForwardedUser]:
         """All users whose sign-ins were forwarded to another RADIUS server, and who still have no factor."""
-        found = list[rules.ForwardedUser]()
+        users = list[rules.ForwardedUser]()
         request = rules.ListForwardedRequest()
         while True:
             with newer_call():
                 page = await self._call(lambda stubs: stubs.rules.ListForwarded, request)
-            found += page.users
+            users += page.users
             if not page.next_after:
-                return found
+                return users
             request.after = page.next_after
 
     # For directory connectors
@@ -260,30 +260,30 @@ class RuleCalls(Calls):
 
         With `part` or `user_ids`, only of those accounts. A node before release 0.6.0 lists all.
         """
-        found = dict[str, frozenset[str]]()
+        groups_by_user = dict[str, frozenset[str]]()
         shared = cache(frozenset[str])
         names = [text("user_ids", each) for each in user_ids]
         request = rules.ListMembershipsRequest(lease=text("lease", lease), part=part, user_ids=names)
         while True:
             page = await self._call(lambda stubs: stubs.rules.ListMemberships, request)
-            found |= {each.user_id: shared(tuple(each.groups)) for each in page.accounts}
+            groups_by_user |= {each.user_id: shared(tuple(each.groups)) for each in page.accounts}
             if not page.next_after:
-                return found
+                return groups_by_user
             request.after = page.next_after
 
     async def put_memberships(self, lease: str, epoch: int, accounts: Mapping[str, Iterable[str]]) -> None:
         """Replace the groups of these accounts. An account without groups is removed."""
-        left = [rules.Membership(user_id=name, groups=sorted(groups)) for name, groups in sorted(accounts.items())]
-        while left:
+        remaining = [rules.Membership(user_id=name, groups=sorted(groups)) for name, groups in sorted(accounts.items())]
+        while remaining:
             request = rules.PutMembershipsRequest(request_id=self._request_id(None), lease=lease, epoch=epoch)
             size = 0
             while (
-                left
+                remaining
                 and len(request.accounts) < MEMBERSHIPS_MAX
-                and (not size or size + left[-1].ByteSize() < PART_BYTES)
+                and (not size or size + remaining[-1].ByteSize() < PART_BYTES)
             ):
-                size += left[-1].ByteSize()
-                request.accounts.append(left.pop())
+                size += remaining[-1].ByteSize()
+                request.accounts.append(remaining.pop())
             await self._call(lambda stubs: stubs.rules.PutMemberships, request)
 
     async def report_groups(self, lease: str, epoch: int, groups: Sequence[rules.RuleGroup]) -> None:
@@ -294,11 +294,11 @@ class RuleCalls(Calls):
 
 def has_gains(checked: rules.ReplaceRulesResponse) -> bool:
     """Whether anybody gains anything through a change. That can't be ruled out if nothing was compared."""
-    return not checked.HasField("review") or checked.review.has_gains or any(e.gain for e in checked.review.changes)
+    return not checked.HasField("review") or checked.review.has_gains or any(change.gain for change in checked.review.changes)
 
 
 def _permitted(groups: Mapping[str, Iterable[str]]) -> dict[str, PermittedGroups]:
-    return {name: PermittedGroups(names=[text("groups", one) for one in each]) for name, each in groups.items()}
+    return {name: PermittedGroups(names=[text("groups", group) for group in group_names]) for name, group_names in groups.items()}
 
 
 def _may_be_user(name: str) -> bool:

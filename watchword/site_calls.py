@@ -86,8 +86,8 @@ class SiteCalls(Calls):
     async def list_applications(self) -> dict[str, str]:
         """The display name of each application, by its name in the site file and in rules."""
         with newer_call():
-            found = await self._call(lambda stubs: stubs.site.ListApplications, site.ListApplicationsRequest())
-        return dict(sorted(found.display_names.items()))
+            response = await self._call(lambda stubs: stubs.site.ListApplications, site.ListApplicationsRequest())
+        return dict(sorted(response.display_names.items()))
 
     async def is_service_account(self, name: str, other_names: Sequence[str], directory_id: str) -> bool:
         """Whether a directory account belongs to no user. Only the site's LDAP proxy may ask."""
@@ -214,28 +214,28 @@ class SiteCalls(Calls):
             return answer
 
         answers = await asyncio.gather(*(ask(*each) for each in self._in_turn()))
-        failures = [each for each in answers if isinstance(each, errors.WatchwordError)]
+        failures = [answer for answer in answers if isinstance(answer, errors.WatchwordError)]
         if len(failures) == len(answers):
-            raise min(failures, key=lambda each: isinstance(each, errors.Unavailable))
-        progress = (each for each in answers if isinstance(each, site.SiteProgress))
-        return max(progress, key=lambda each: (each.changed_ms, each.held_by, each.check_ms))
+            raise min(failures, key=lambda failure: isinstance(failure, errors.Unavailable))
+        progress = (answer for answer in answers if isinstance(answer, site.SiteProgress))
+        return max(progress, key=lambda answer: (answer.changed_ms, answer.held_by, answer.check_ms))
 
     async def deliver_site(self) -> site.Delivery:
         """The site file, and all secrets of this machine's services, from one moment."""
-        whole = site.Delivery()
+        delivery = site.Delivery()
         while True:
-            request = site.DeliverRequest(request_id=self._request_id(None), after=whole.next_after)
+            request = site.DeliverRequest(request_id=self._request_id(None), after=delivery.next_after)
             page = await self._call(lambda stubs: stubs.site.Deliver, request)
             if not request.after:
-                whole = page
-            elif page.progress.changed_ms != whole.progress.changed_ms:
-                whole = site.Delivery()
+                delivery = page
+            elif page.progress.changed_ms != delivery.progress.changed_ms:
+                delivery = site.Delivery()
                 continue
             else:
-                whole.secrets.extend(page.secrets)
-                whole.next_after = page.next_after
-            if not whole.next_after:
-                return whole
+                delivery.secrets.extend(page.secrets)
+                delivery.next_after = page.next_after
+            if not delivery.next_after:
+                return delivery
 
     async def issue_certificate(self, services: Sequence[str], csr: bytes) -> site.MachineCertificate:
         """A certificate with the roles of these services; without any, a new one for the agent."""

@@ -187,7 +187,7 @@ def ungarbled(text: str) -> str:
         with suppress(UnicodeError):
             # Windows makes control characters of the bytes that a code page lacks.
             parts = enumerate(_CONTROLS.split(text))
-            meant = b"".join(part.encode("latin-1" if place % 2 else page) for place, part in parts).decode("utf-8-sig")
+            meant = b"".join(part.encode("latin-1" if position % 2 else page) for position, part in parts).decode("utf-8-sig")
             if _is_no_chance(meant, page):
                 return meant
     return text
@@ -195,13 +195,13 @@ def ungarbled(text: str) -> str:
 
 def _is_no_chance(meant: str, page: str) -> bool:
     """Correct texts can look garbled, too, mostly in capitals: PÅ… would be PŅ, and SPÓŁKA would be SPӣKA."""
-    signs = "".join({each for each in meant if not each.isascii()})
+    signs = "".join({character for character in meant if not character.isascii()})
     if len(signs) <= _CHANCE_MAX and any(map(str.islower, _BEHIND_CAPITALS.findall(meant))):
         return False
     if _is_in(signs, page):
         return True
     # Windows in Western Europe, or a console, has garbled the letters of another country.
-    is_foreign = page in (_WINDOWS_PAGES[0], *_CONSOLE_PAGES) and any(_is_in(signs, each) for each in _WINDOWS_PAGES)
+    is_foreign = page in (_WINDOWS_PAGES[0], *_CONSOLE_PAGES) and any(_is_in(signs, other) for other in _WINDOWS_PAGES)
     return is_foreign and (len(signs) > _CHANCE_MAX or bool(_BESIDE_SMALL_LETTER.search(meant)))
 
 

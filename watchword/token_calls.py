@@ -185,13 +185,13 @@ class TokenCalls(Calls):
         request = administration.ListDeletedTokensRequest(
             token_ids=[text("token_ids", token_id) for token_id in token_ids], since_ms=since_ms
         )
-        found: list[administration.DeletedToken] = []
+        tokens: list[administration.DeletedToken] = []
         with newer_call():
             while True:
                 page = await self._call(lambda stubs: stubs.administration.ListDeletedTokens, request)
-                found += page.tokens
+                tokens += page.tokens
                 if not page.next_after:
-                    return found
+                    return tokens
                 request.after = page.next_after
 
     async def restore_token(

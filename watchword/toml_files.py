@@ -86,22 +86,22 @@ def toml_of(data: bytes) -> dict[str, Any]:
     """The contents of a TOML file. Raises UnusableFile, which names the line and the usual mistakes."""
     text = as_typed(settings_in(data))
     try:
-        found = tomllib.loads(text)
+        fields = tomllib.loads(text)
     except (ValueError, RecursionError) as error:
         raise UnusableFile(f"this is not valid TOML: {error}", _toml_advice(text, str(error))) from error
-    _check_escapes(found)
-    return found
+    _check_escapes(fields)
+    return fields
 
 
 def bounded_toml_of(data: bytes) -> dict[str, Any]:
     """`toml_of` with limits on keys, nesting and numbers, for a file that other machines parse, too."""
     _check_keys(as_typed(settings_in(data)))
     try:
-        found = toml_of(data)
+        fields = toml_of(data)
     except RecursionError:
         raise UnusableFile("the tables are nested too deeply", "remove some levels") from None
-    _check_bounds(found, DEPTH_MAX)
-    return found
+    _check_bounds(fields, DEPTH_MAX)
+    return fields
 
 
 def exact_toml_of(data: bytes) -> dict[str, Any]:
@@ -131,7 +131,7 @@ def check_repaired(data: bytes) -> None:
 
 def escaped(text: str) -> str:
     """The output of `tomli_w`, with an escape for each character that a repair could change."""
-    return _REPAIRED.sub(lambda found: f"\\U{ord(found[0]):08x}", text)
+    return _REPAIRED.sub(lambda match: f"\\U{ord(match[0]):08x}", text)
 
 
 def _check_keys(text: str) -> None:
@@ -200,14 +200,14 @@ def _check_escapes(fields: Mapping[str, Any]) -> None:
         escape = f"{shown}: in double quotes, a backslash begins an escape"
         if _ESCAPED.search(name):
             raise UnusableFile(f"{escape}, so this is another name", "use single quotes")
-        for each in value if isinstance(value, list) else [value]:
-            if isinstance(each, Mapping):
-                _check_escapes(each)
-            elif isinstance(each, str) and (_PATH_OPTION.fullmatch(name) or each.startswith("file:")):
-                if _ESCAPED.search(each):
+        for item in value if isinstance(value, list) else [value]:
+            if isinstance(item, Mapping):
+                _check_escapes(item)
+            elif isinstance(item, str) and (_PATH_OPTION.fullmatch(name) or item.startswith("file:")):
+                if _ESCAPED.search(item):
                     raise UnusableFile(f"{escape}, so this is another file name", USE_SLASHES)
-                if "\\" in each.replace("\\x2d", ""):  # systemd's way to write a hyphen
-                    how = "mount the share, and name that folder" if each.startswith("\\\\") else USE_SLASHES
+                if "\\" in item.replace("\\x2d", ""):  # systemd's way to write a hyphen
+                    how = "mount the share, and name that folder" if item.startswith("\\\\") else USE_SLASHES
                     raise UnusableFile(f"{shown}: this is a path as Windows writes it", how)
-            elif isinstance(each, str) and _DOMAIN_NAME.search(each):
+            elif isinstance(item, str) and _DOMAIN_NAME.search(item):
                 raise UnusableFile(f"{escape}, so this is another name", "use single quotes")

@@ -40,8 +40,8 @@ async def user_meant(client: ConsoleCalls, text: str) -> Meant:
     known = await client.explain_person(text)
     if known.HasField("user") or any(each.kind == console.HINDRANCE_KIND_DELETED for each in known.hindrances):
         return Meant(normalised_name(text))
-    found = await client.find_people(console.FindPeopleRequest(text=text, page_size=EXAMINED_MAX))
-    exact = [each for each in found.people if is_called(text, each.user_id, each.display_name, each.mail)]
-    if len(exact) == 1 and not found.next_page_token:
+    search = await client.find_people(console.FindPeopleRequest(text=text, page_size=EXAMINED_MAX))
+    exact = [each for each in search.people if is_called(text, each.user_id, each.display_name, each.mail)]
+    if len(exact) == 1 and not search.next_page_token:
         return Meant(exact[0].user_id, exact)
-    return Meant("", exact or found.people, is_ambiguous=len(exact) > 1)
+    return Meant("", exact or search.people, is_ambiguous=len(exact) > 1)
