@@ -36,10 +36,12 @@ def _rows(change: AccessChange, user_ids: Sequence[str]) -> bytes:
 
 
 def _row(change: AccessChange) -> tuple[str, ...]:
-    flags = ("yes" if each else "no" for each in (change.partial, change.unconfirmed, change.while_waiting))
+    """Return the cells of a change, in the order of COLUMNS. That of the user is empty."""
+    flags = ["yes" if flag else "no" for flag in (change.partial, change.unconfirmed, change.while_waiting)]
     last_day = f"{datetime.fromtimestamp(change.from_ms // 1000 - 1, UTC):%Y-%m-%d}" if change.from_ms else ""
-    what = "gain" if change.gain else "loss", change.kind, change.option or " ".join(change.methods)
-    return escaped(change.application or "*"), "", *what, *flags, last_day
+    direction = "gain" if change.gain else "loss"
+    detail = change.option or " ".join(change.methods)
+    return escaped(change.application or "*"), "", direction, change.kind, detail, *flags, last_day
 
 
 def _written(rows: Iterable[Sequence[str]]) -> bytes:

@@ -35,7 +35,8 @@ class Batching:
 
     def wait_s(self, now: float, *, unsent: int, unanswered: int) -> float:
         """Return how long the `unsent` requests should wait for others, or 0. `unanswered` includes them."""
-        if (arrived := unsent - self._unsent) > 0:
+        arrived = unsent - self._unsent
+        if arrived > 0:
             # Requests that arrive together while no others are in progress count as one caller's.
             self._peak = max(self._peak, unanswered if unanswered > arrived else 1)
         self._unsent = unsent

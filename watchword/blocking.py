@@ -28,6 +28,8 @@ R = TypeVar("R")
 def _blocking(
     method: Callable[Concatenate[Client, P], Coroutine[Any, Any, R]],
 ) -> Callable[Concatenate["BlockingClient", P], R]:
+    """Turn a method of `Client` into the blocking method of the same name and signature."""
+
     @functools.wraps(method)
     def call(self: "BlockingClient", /, *args: P.args, **kwargs: P.kwargs) -> R:
         return self.run(method(self.client, *args, **kwargs))
@@ -67,6 +69,7 @@ class BlockingClient:
         loop.close()
 
     def _loop(self) -> asyncio.AbstractEventLoop:
+        """Return the client's event loop. The first call starts its thread."""
         if self._closed:
             raise Unavailable("the client is closed", reason="CLOSED", advice="make a new client")
         if self._running is None:

@@ -24,17 +24,23 @@ REVIEWS: Final = ("staff", "site", "emails", "phones", "passkeys")
 
 
 def listed(counts: Mapping[str, int]) -> str:
-    """Such as "2 signing keys, 3 secrets and 1,412 authenticator apps"."""
-    parts = [
-        f"{count:,} {one if count == 1 else many}" if many else one
-        for kind, (one, many) in NOUNS.items()
-        if (count := counts.get(kind))
-    ]
-    return " and ".join(filter(None, (", ".join(parts[:-1]), *parts[-1:])))
+    """List the counts in words, such as "2 signing keys, 3 secrets and 1,412 authenticator apps"."""
+    parts = []
+    for kind, (singular, plural) in NOUNS.items():
+        count = counts.get(kind)
+        if not count:
+            continue
+        if plural:
+            parts.append(f"{count:,} {singular if count == 1 else plural}")
+        else:
+            parts.append(singular)
+    if len(parts) < 2:
+        return "".join(parts)
+    return f"{', '.join(parts[:-1])} and {parts[-1]}"
 
 
 def summary_of(counts: Mapping[str, int]) -> str:
-    """Such as "replace 3 secrets; review the staff". It is empty if nothing is left."""
+    """Summarize the remaining work, such as "replace 3 secrets; review the staff". Empty if nothing is left."""
     replace = listed({kind: count for kind, count in counts.items() if kind not in REVIEWS})
     review = listed({kind: count for kind, count in counts.items() if kind in REVIEWS})
     return "; ".join(f"{verb} {what}" for verb, what in (("replace", replace), ("review", review)) if what)

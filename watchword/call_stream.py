@@ -65,8 +65,11 @@ class SharingChannel:
         return self._tracked(self._channel.stream_stream(path, **options))
 
     def _tracked(self, method: Callable[..., grpc.aio.Call]) -> object:
+        """Wrap a streaming method, so that `has_streams` knows of its calls."""
+
         def begin(*arguments: Any, **options: Any) -> grpc.aio.Call:
-            self._other_streams.add(call := method(*arguments, **options))
+            call = method(*arguments, **options)
+            self._other_streams.add(call)
             return call
 
         return begin
@@ -122,12 +125,14 @@ class SharingChannel:
             await self._channel.close()
 
     def _stream(self, now: float) -> "_Stream | None":
+        """Return the stream for a new call, which this opens if necessary. None if the node has lately refused one."""
         if self._streams and now < self._streams[-1].refused_until:
             return None
         if not self._streams or self._streams[-1].is_retired:
             # The stream serves all callers, so it must not inherit the context of the first, such as its trace.
             stream = Context().run(lambda: _Stream(self._begin()))
-            self._streams = [*(each for each in self._streams if not each.reader.done()), stream]
+            self._streams = [earlier for earlier in self._streams if not earlier.reader.done()]
+            self._streams.append(stream)
         return self._streams[-1]
 
 
@@ -161,8 +166,12 @@ class _Stream:
         self.reader.add_done_callback(self._release)
 
     async def ask(self, call: StreamedCall, deadline: float) -> Outcome:
-        number = call.number = next(self._numbers)
-        pending = self._waiting[number] = self._unsent[number] = _Pending(call, deadline, self._loop.create_future())
+        """Send a call with the next batch, and wait for its outcome. If the caller gives up, the node is told."""
+        number = next(self._numbers)
+        call.number = number
+        pending = _Pending(call, deadline, self._loop.create_future())
+        self._waiting[number] = pending
+        self._unsent[number] = pending
         timer = self._loop.call_at(deadline, self._expire, pending, self._messages)
         is_work = call.method not in LONG_POLLS
         self._busy += is_work
@@ -192,7 +201,8 @@ class _Stream:
         _settle(pending, local_error(grpc.StatusCode.DEADLINE_EXCEEDED, "Deadline Exceeded"))
         if self._messages == messages_before:
             # Otherwise calls would pile up for a frozen node, which would carry them out when it wakes up.
-            self._is_silent = self.is_retired = True
+            self._is_silent = True
+            self.is_retired = True
 
     def retire(self) -> None:
         self.is_retired = True
@@ -250,6 +260,7 @@ class _Stream:
             await asyncio.wait({self._writer})
 
     def _ended(self, error: grpc.aio.AioRpcError) -> None:
+        """End the waiting calls. If the stream never opened, their outcome is None, so that they go out singly."""
         self.is_retired = True
         if self._writer is None and error.code() not in {grpc.StatusCode.UNAVAILABLE, grpc.StatusCode.CANCELLED}:
             self.refused_until = self._loop.time() + REFUSED_S

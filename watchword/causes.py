@@ -7,6 +7,7 @@ from watchword.v1.problems_pb2 import SEVERITY_NOTICE, SiteProblem
 
 
 def _here(*names: str) -> tuple[str, ...]:
+    """Return the patterns for the IDs of these problems on the same machine as their cause."""
     return tuple(f"{name}@{{machine}}" for name in names)
 
 
@@ -54,4 +55,6 @@ def mark_consequences(problems: Mapping[str, SiteProblem]) -> None:
             problems[problem.caused_by].severity = max(problems[problem.caused_by].severity, problem.severity)
         if problem.severity != SEVERITY_NOTICE and not problem.acknowledged:
             for pattern in CONSEQUENCES.get(problem.name, ()):
-                causes.setdefault(pattern.format(machine=problem.machine, subject=problem.subject), problem.caused_by or key)
+                causes.setdefault(
+                    pattern.format(machine=problem.machine, subject=problem.subject), problem.caused_by or key
+                )

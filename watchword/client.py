@@ -547,7 +547,11 @@ class Client(
         at_leader: bool = False,
         attempts_min: int = 0,
     ) -> Answer:
-        """Ask one node after another, until one decides. `ask` gets a connection and the time for its attempt."""
+        """Ask one node after another, until one decides. `ask` gets a connection and the time for its attempt.
+
+        The next attempt is due when the newest one has failed. If the call `is_hedged`, it is also due when the newest
+        one is silent, and the earlier attempts then go on. The first decision counts, and cancels the other attempts.
+        """
         deadline = self._monotonic() + timeout_s
         await self._connections.prepare(self._endpoints)
         endpoints = self._endpoints  # they may be replaced meanwhile
@@ -575,7 +579,9 @@ class Client(
                     is_due = self._budget.hedge()
                     hedge_at = None
                     continue
-                index, outcome = running.pop(task := done.pop()), task.result()
+                task = done.pop()
+                index = running.pop(task)
+                outcome = task.result()
                 if not isinstance(outcome, _Undecided):
                     if index != leader:  # so that clients spread over the nodes again if PINs are turned on
                         self._first = index
@@ -583,7 +589,8 @@ class Client(
                         self._nearness.failed(first)
                     self._budget.answered()
                     return outcome
-                failures += filter(None, [outcome.error])
+                if outcome.error is not None:
+                    failures.append(outcome.error)
                 overloaded = isinstance(outcome.error, errors.Overloaded)
                 is_due = (not overloaded or self._budget.refused()) and task is newest
                 failover.failed(overloaded=overloaded, retry_after_s=outcome.retry_after_s)
@@ -609,9 +616,12 @@ class Client(
         if attempt.delay_s > 0:
             await self._sleep(attempt.delay_s)
         endpoint = endpoints[attempt.endpoint]
-        if (stubs := self._stubs_of(endpoint)) in in_use:
+        stubs = self._stubs_of(endpoint)
+        if stubs in in_use:
+            # The same connection would lead to the same silent node. A new one may reach another.
             self._connections.leave(stubs, is_silent=True)
-            if (stubs := self._stubs_of(endpoint)) in in_use:
+            stubs = self._stubs_of(endpoint)
+            if stubs in in_use:
                 return _Undecided(None)
         in_use.add(stubs)
         try:

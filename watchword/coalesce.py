@@ -171,6 +171,7 @@ class CoalescingVerifier:
     # One request
 
     async def _enter(self, deadline: float) -> None:
+        """Wait until fewer than `in_flight_max` requests are in progress, and take a slot."""
         if self._slots.locked():
             try:
                 async with asyncio.timeout_at(deadline):
@@ -192,10 +193,9 @@ class CoalescingVerifier:
         After a call was canceled, its id stays reserved for the same request until the node answers or the stream
         ends.
         """
-        sent = (each.unanswered.get(pending.request_id) for each in self._streams)
-        if pending.request_id in self._pending or any(
-            other is not None and other.request != pending.request for other in sent
-        ):
+        sent = (stream.unanswered.get(pending.request_id) for stream in self._streams)
+        is_reserved = any(other is not None and other.request != pending.request for other in sent)
+        if pending.request_id in self._pending or is_reserved:
             raise errors.InvalidArgument(
                 "another request with this request_id is in progress",
                 field="request_id",
@@ -259,7 +259,8 @@ class CoalescingVerifier:
         self._first = self._nearness.choose(self._first)
         first = self._first if self._nearness.leader is None else self._nearness.leader
         ring = [self._endpoints[(first + step) % count] for step in range(count)]
-        return next((each for each in ring if each.retry_at <= now), min(ring, key=lambda each: each.retry_at))
+        soonest = min(ring, key=lambda endpoint: endpoint.retry_at)
+        return next((endpoint for endpoint in ring if endpoint.retry_at <= now), soonest)
 
     def _try_again(self, pending: Pending, error: errors.Unavailable, wait_s: float = 0.0) -> None:
         pending.failures.append(error)
@@ -356,7 +357,10 @@ class CoalescingVerifier:
         if ended is not None or unanswered:
             self._avoid(endpoint, stream)
         for pending in unanswered:
-            self._fail(pending, error) if self._closed else self._try_again(pending, error)
+            if self._closed:
+                self._fail(pending, error)
+            else:
+                self._try_again(pending, error)
 
 
 def _end_error(ended: Exception | None, endpoint: str, incarnations: IncarnationMemory) -> errors.WatchwordError:

@@ -27,6 +27,11 @@ def readable(color: str, background: str, ratio: float = CONTRAST_MIN) -> str:
 
 
 def _luminance(color: str) -> float:
-    channels = (each / 255 for each in bytes.fromhex(color[1:]))
-    red, green, blue = (each / 12.92 if each <= 0.04045 else ((each + 0.055) / 1.055) ** 2.4 for each in channels)
+    red, green, blue = map(_to_linear_light, bytes.fromhex(color[1:]))
     return float(0.2126 * red + 0.7152 * green + 0.0722 * blue)
+
+
+def _to_linear_light(channel: int) -> float:
+    """Convert an sRGB channel from 0 to 255 into its share of full brightness, as WCAG defines it."""
+    value = channel / 255
+    return value / 12.92 if value <= 0.04045 else float(((value + 0.055) / 1.055) ** 2.4)

@@ -77,8 +77,10 @@ class Connections:
         The first call also finds out whether DNS answers for those of `endpoints` that could do without it.
         """
         self.check()
-        if not self._current and (names := [each for each in map(name_in, endpoints) if lookups.recall(each)]):
-            await asyncio.gather(*map(lookups.resolve, names))
+        if not self._current:
+            remembered_names = [name for name in map(name_in, endpoints) if lookups.recall(name)]
+            if remembered_names:
+                await asyncio.gather(*map(lookups.resolve, remembered_names))
         if self.files is not None and time.monotonic() - self._read_at >= FILES_AGAIN_S:
             self._read_at = math.inf  # until this reading has ended
             with suppress(RuntimeError):  # Python starts no thread once the main one has ended

@@ -153,7 +153,7 @@ class ConsoleCalls(ScopeCalls):
                     return other
             return page
 
-        others: list[Any] = await asyncio.gather(*(ask(*each) for each in self._in_turn()))
+        others: list[Any] = await asyncio.gather(*(ask(endpoint, stubs) for endpoint, stubs in self._in_turn()))
         pages: list[_Page] = [page, *others]
         best = min(pages, key=_lacking_ms)
         if best.coverage.gaps and not request.page_token and not best.next_page_token:
@@ -185,7 +185,9 @@ def _rows(page: _AnyPage) -> Any:
 def _fill(best: _AnyPage, pages: Sequence[_AnyPage], rows_max: int) -> None:
     """Add the rows of the other pages to `best`, newest first, unless that would make more than `most`."""
     rows_by_key: dict[tuple[Any, ...], Any] = {}
-    for page in (best, *(each for each in pages if getattr(each, "columns", ()) == getattr(best, "columns", ()))):
+    columns = getattr(best, "columns", ())  # only reports have any
+    comparable_pages = [page for page in pages if getattr(page, "columns", ()) == columns]
+    for page in (best, *comparable_pages):
         seen = Counter[tuple[Any, ...]]()  # a report may have equal rows
         for row in _rows(page):
             is_report = isinstance(row, console.ReportRow)

@@ -54,7 +54,8 @@ class CredentialFiles:
 
         Unusable files are read again at the next call, because somebody may still be copying them.
         """
-        if (versions := self._versions()) == self._read:
+        versions = self._versions()
+        if versions == self._read:
             return None
         try:
             credentials = load_credentials(self._profile, datetime.now(UTC))

@@ -9,10 +9,10 @@ def never_enrolled(user: User) -> bool:
 
     A node of release 0.1.0 doesn't report whether the user ever had a token. In that case the result is False.
     """
-    has_other = bool(user.recovery_codes or user.bypass_until_ms or user.HasField("block"))
+    has_code_or_block = bool(user.recovery_codes or user.bypass_until_ms or user.HasField("block"))
     person = user.person
     by_device = {METHOD_UNSPECIFIED, METHOD_OATH_TOKEN, METHOD_APP, METHOD_PASSKEY}
-    methods = {person.method, *person.allowed.methods, *user.methods} - by_device
-    has_other = has_other or bool(person.phone and methods)
+    phone_methods = {person.method, *person.allowed.methods, *user.methods} - by_device
+    has_usable_phone = bool(person.phone and phone_methods)
     is_new = user.HasField("had_token") and not user.had_token
-    return user.state == USER_STATE_ENABLED and is_new and not has_other
+    return user.state == USER_STATE_ENABLED and is_new and not has_code_or_block and not has_usable_phone

@@ -54,7 +54,8 @@ class RetryBudget:
 
     def hedge(self) -> bool:
         """Count a hedged attempt, if one is allowed."""
-        if is_allowed := self._hedges >= 1.0:
+        is_allowed = self._hedges >= 1.0
+        if is_allowed:
             self._hedges -= 1.0
         return is_allowed
 
@@ -72,7 +73,8 @@ class ReconnectBudget:
     EVERY_S = 5.0
 
     def __init__(self) -> None:
-        self._full_at = self._overloaded_at = -math.inf
+        self._full_at = -math.inf  # when the whole budget is available again; each connection adds EVERY_S
+        self._overloaded_at = -math.inf
 
     def overloaded(self, now: float) -> None:
         self._overloaded_at = now

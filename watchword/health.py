@@ -61,8 +61,8 @@ class Period:
     @property
     def parts(self) -> list[tuple[int, int]]:
         """The times between the gaps, including both ends."""
-        edges = [self.from_ms, *(each for gap in self.gaps for each in gap), self.until_ms]
-        return [*zip(edges[::2], edges[1::2], strict=True)]
+        edges = [self.from_ms, *(edge_ms for gap in self.gaps for edge_ms in gap), self.until_ms]
+        return list(zip(edges[::2], edges[1::2], strict=True))
 
 
 @dataclass(frozen=True, slots=True)
@@ -151,30 +151,38 @@ def verdict_of(answers: Answers, problems: Sequence[SiteProblem]) -> Verdict:
 
 
 def recovery_of(statuses: Sequence[GetStatusResponse], site: ListMachinesResponse) -> Recovery:
-    archives = [each.node.archive for each in statuses if each.node.HasField("archive")]
-    points = (each.surviving_recovery_point_ms for each in archives if each.HasField("surviving_recovery_point_ms"))
-    seen = [each for each in archives if each.folder == "shared"] or archives
-    folders = (each.restorable for each in seen if each.restorable.parts)
-    folder = min(folders, key=lambda it: (it.parts[0].from_ms, -it.parts[-1].until_ms), default=RestorablePeriod())
-    requested_ms, index = max(((each.requested_ms, each.requested_index) for each in archives), default=(0, 0))
+    archives = [status.node.archive for status in statuses if status.node.HasField("archive")]
+    points_ms = [each.surviving_recovery_point_ms for each in archives if each.HasField("surviving_recovery_point_ms")]
+    preferred_archives = [archive for archive in archives if archive.folder == "shared"] or archives
+    periods = [archive.restorable for archive in preferred_archives if archive.restorable.parts]
+    longest = min(
+        periods, key=lambda period: (period.parts[0].from_ms, -period.parts[-1].until_ms), default=RestorablePeriod()
+    )
+    requests = [(archive.requested_ms, archive.requested_index) for archive in archives]
+    requested_ms, requested_index = max(requests, default=(0, 0))
+    is_request_written = any(archive.backup_index >= requested_index for archive in preferred_archives)
     return Recovery(
         has_folder=bool(archives),
-        at_risk_ms=min(points, default=None),
-        period=period_of(folder),
-        last_backup_ms=max(
-            _backup_times(statuses) if archives else (it.last_backup.made_ms for it in statuses), default=0
-        )
-        or None,
+        at_risk_ms=min(points_ms, default=None),
+        period=period_of(longest),
+        last_backup_ms=_find_last_backup_ms(statuses, has_folder=bool(archives)),
         last_drill=site.last_drill if site.last_drill.at_ms else None,
         last_offsite_drill=site.last_offsite_drill if site.last_offsite_drill.at_ms else None,
-        backups_ms=folder.backups_ms,
+        backups_ms=longest.backups_ms,
         requested_ms=requested_ms or None,
-        is_request_open=bool(index) and all(each.backup_index < index for each in seen),
+        is_request_open=bool(requested_index) and not is_request_written,
     )
 
 
-def _backup_times(statuses: Iterable[GetStatusResponse]) -> Iterable[int]:
-    return (it.wall_ms - it.node.archive.backup_age_ms for it in statuses if it.node.archive.HasField("backup_age_ms"))
+def _find_last_backup_ms(statuses: Iterable[GetStatusResponse], *, has_folder: bool) -> int | None:
+    """Return the time of the newest backup in any backup folder or, if there is no folder, anywhere."""
+    times_ms = []
+    for status in statuses:
+        if not has_folder:
+            times_ms.append(status.last_backup.made_ms)
+        elif status.node.archive.HasField("backup_age_ms"):
+            times_ms.append(status.wall_ms - status.node.archive.backup_age_ms)
+    return max(times_ms, default=0) or None
 
 
 def period_of(found: RestorablePeriod) -> Period | None:

@@ -145,10 +145,11 @@ class IdentityCalls(Calls):
     async def list_unmatched_leavers(self) -> dict[str, set[str]]:
         """Internal: By name, the IDs of the accounts that have disabled each unmatched leaver. Needs release 0.7.0."""
         pages = await self._selected(identities.USER_SELECTION_UNMATCHED_LEAVER)
-        found = {name: set[str]() for page in pages for name in page.user_ids}
-        for account in (each for page in pages for each in page.accounts):
-            found[account.user_id].add(account.id)
-        return found
+        account_ids = {name: set[str]() for page in pages for name in page.user_ids}
+        for page in pages:
+            for account in page.accounts:
+                account_ids[account.user_id].add(account.id)
+        return account_ids
 
     async def _selected(self, selection: identities.UserSelection.ValueType) -> list[identities.SelectUsersResponse]:
         request = identities.SelectUsersRequest(selection=selection)

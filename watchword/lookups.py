@@ -86,7 +86,8 @@ class Lookups:
             return entry.lookup
         lookup = Future[None]()
         lookup.set_running_or_notify_cancel()  # so that a caller who gives up doesn't cancel it
-        entry.lookup, entry.began = lookup, self._monotonic()
+        entry.began = self._monotonic()
+        entry.lookup = lookup
         if is_address(host):
             entry.addresses = (host,)
             entry.without_tls_until = math.inf
@@ -111,8 +112,10 @@ class Lookups:
     def failure(self, host: str) -> str:
         """Why the latest lookup has failed, or why there is no address yet. Empty if DNS has answered."""
         entry = self._host(host)
-        failure = entry.failure or (NO_ANSWER if not entry.addresses and self._is_overdue(host) else "")
-        return failure and f"{failure} {host}"
+        failure = entry.failure
+        if not failure and not entry.addresses and self._is_overdue(host):
+            failure = NO_ANSWER
+        return f"{failure} {host}" if failure else ""
 
     def names(self) -> list[str]:
         """The names whose addresses are known."""
@@ -159,10 +162,12 @@ class Lookups:
             if isinstance(error, OSError) and error.errno not in _UNKNOWN_NAME:
                 entry.failure = NO_ANSWER
             else:
-                entry.failure, entry.without_tls_until = NO_SUCH_NAME, -math.inf
+                entry.failure = NO_SUCH_NAME
+                entry.without_tls_until = -math.inf
         else:
             entry.addresses = tuple(dict.fromkeys(str(address[0]) for *_, address in address_infos))
-            entry.failure, entry.without_tls_until = "", self._monotonic() + WITHOUT_TLS_S
+            entry.failure = ""
+            entry.without_tls_until = self._monotonic() + WITHOUT_TLS_S
         finally:
             entry.was_slow = not self._wait_s(host)
             lookup.set_result(None)

@@ -26,5 +26,6 @@ def is_visible(text: str) -> bool:
 
 def bare_name(name: str) -> str:
     r"""Return `alice` for `CORP\Alice`, `alice@corp.example` and `uid=alice,dc=example`. It never identifies a user."""
-    own = name.partition(",")[0].rpartition("=")[2].replace("/", "\\").rpartition("\\")[2].partition("@")[0]
-    return normalised_name(own.strip())
+    value = name.partition(",")[0].rpartition("=")[2]  # of the first part of a distinguished name
+    without_domain = value.replace("/", "\\").rpartition("\\")[2].partition("@")[0]
+    return normalised_name(without_domain.strip())

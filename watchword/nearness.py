@@ -65,13 +65,17 @@ class Nearness:
         self.leader: int | None = None  # if it is set, calls try it before the endpoint that `choose` returns
         self._round_trips = [deque[float](maxlen=SAMPLES) for _ in range(endpoints)]
         self._near: list[int] = []
-        self._spread = self._used = first  # random, so that the clients of a location use all of its nodes
+        self._spread = first  # random, so that the clients of a location use all of its nodes
+        self._used = first
         self._used_at = 0.0
         self._may_watch = endpoints > 1
 
     def choose(self, usual: int) -> int:
         """The endpoint that a call should try first: `usual`, unless nearer nodes serve. Call it in the event loop."""
-        self._used = self._near[self._spread % len(self._near)] if self._near and usual not in self._near else usual
+        if self._near and usual not in self._near:
+            self._used = self._near[self._spread % len(self._near)]
+        else:
+            self._used = usual
         self._used_at = time.monotonic()
         if self._may_watch and (self._watching is None or self._watching.done()):
             self._watching = asyncio.get_running_loop().create_task(self._watch(), context=Context())  # in no trace
@@ -108,7 +112,7 @@ class Nearness:
         return wanted if self.leader is None else not (wanted and _leads(status))
 
     def _wants_leader(self, status: GetStatusResponse) -> bool:
-        """Nodes before release 0.4.0 don't say whether PINs are required."""
+        """Whether calls should go to the leader. Nodes before release 0.4.0 don't say whether PINs are required."""
         return self._prefer_leader and status.HasField("pins_required") and not status.pins_required
 
     async def _measure(self, *, had_locations: bool) -> bool:
@@ -127,6 +131,7 @@ class Nearness:
         return has_locations
 
     async def _timed(self, endpoint: int) -> GetStatusResponse | None:
+        """Ask an endpoint for its status, and record the round trip."""
         if not self._round_trips[endpoint] and await self._ask(endpoint) is None:  # this one includes the handshake
             return None
         began = time.monotonic()

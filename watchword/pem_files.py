@@ -45,7 +45,8 @@ def pem_of(data: bytes) -> bytes:
     boundaries = [*_ARMOUR.finditer(text)]
     if len(boundaries) % 2:
         raise UnusableFile(*_CUT_OFF)
-    return "".join(_pem_block(text, *pair) for pair in zip(boundaries[::2], boundaries[1::2], strict=True)).encode() or data
+    blocks = [_pem_block(text, begin, end) for begin, end in zip(boundaries[::2], boundaries[1::2], strict=True)]
+    return "".join(blocks).encode() or data
 
 
 def _pem_block(text: str, first: re.Match[str], last: re.Match[str]) -> str:

@@ -194,4 +194,6 @@ def _old_values(result: people.PersonResult) -> people.Person | None:
 def _effect(result: people.PersonResult) -> Effect:
     if not result.HasField("exists"):
         return "accepted"
-    return "unchanged" if result.unchanged else "changed" if result.exists else "added"
+    if result.unchanged:
+        return "unchanged"
+    return "changed" if result.exists else "added"

@@ -72,7 +72,8 @@ class PhoneCalls(Calls):
     async def report_fraud(self, user_id: str, *, application: str = "", address: str = "") -> None:
         """Tell the helpdesk that the user has disowned a sign-in whose password was correct."""
         request = phones.ReportFraudRequest(request_id=self._request_id(None), user_id=text("user_id", user_id))
-        request.client.application, request.client.address = text("application", application), text("address", address)
+        request.client.application = text("application", application)
+        request.client.address = text("address", address)
         with newer_call():
             await self._call(lambda stubs: stubs.phones.ReportFraud, request)
 

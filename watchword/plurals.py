@@ -2,5 +2,7 @@
 
 
 def counted(number: int, noun: str, plural: str = "") -> str:
-    """Such as "1 user" or "1,200 users". `plural` is needed unless it only adds an s."""
-    return f"{number:,} {noun if number == 1 else plural or f'{noun}s'}"
+    """Return a number with its noun, such as "1 user" or "1,200 users". `plural` is needed unless it only adds an s."""
+    if number != 1:
+        noun = plural or f"{noun}s"
+    return f"{number:,} {noun}"

@@ -51,8 +51,13 @@ notice: Final = partial(_problem, SEVERITY_NOTICE)
 
 
 def id_of(problem: SiteProblem) -> str:
-    """The ID stays the same while the problem lasts, although its text and severity may change."""
-    return problem.name + f":{problem.subject}" * bool(problem.subject) + f"@{problem.machine}" * bool(problem.machine)
+    """Return the problem's ID. It stays the same while the problem lasts, although its text and severity may change."""
+    problem_id = problem.name
+    if problem.subject:
+        problem_id += f":{problem.subject}"
+    if problem.machine:
+        problem_id += f"@{problem.machine}"
+    return problem_id
 
 
 def needs_attention(problem: SiteProblem) -> bool:
@@ -83,7 +88,10 @@ def listed(problems: Iterable[SiteProblem], acknowledgments: Iterable[Acknowledg
     for key, problem in by_id.items():
         problem.acknowledged = key in at_ms and problem.severity != SEVERITY_CRITICAL and problem.since_ms <= at_ms[key]
     mark_consequences(by_id)
-    return sorted(by_id.values(), key=lambda problem: (problem.acknowledged, not problem.outage, -problem.severity, id_of(problem)))
+    return sorted(
+        by_id.values(),
+        key=lambda problem: (problem.acknowledged, not problem.outage, -problem.severity, id_of(problem)),
+    )
 
 
 def current_statuses(answers: Answers) -> dict[str, GetStatusResponse]:
@@ -92,7 +100,11 @@ def current_statuses(answers: Answers) -> dict[str, GetStatusResponse]:
     newest = max((status.incarnation.counter for status in statuses.values()), default=0)
 
     def rank(endpoint: str) -> tuple[bool, bool, int]:
-        return statuses[endpoint].quorum, statuses[endpoint].node.role == NODE_ROLE_LEADER, statuses[endpoint].node.applied_index
+        return (
+            statuses[endpoint].quorum,
+            statuses[endpoint].node.role == NODE_ROLE_LEADER,
+            statuses[endpoint].node.applied_index,
+        )
 
     ordered = sorted(statuses, key=rank, reverse=True)
     return {endpoint: statuses[endpoint] for endpoint in ordered if statuses[endpoint].incarnation.counter == newest}
@@ -103,7 +115,9 @@ def completed(answers: Answers, known: Iterable[SiteProblem]) -> Iterator[SitePr
     yield from of_cluster(answers)
     answered = {status.node.id for status in current_statuses(answers).values()}
     for problem in known:
-        if problem.name not in {NO_QUORUM, NO_NODE_SERVES, NODE_AWAY} and not (problem.of_node and problem.machine in answered):
+        if problem.name not in {NO_QUORUM, NO_NODE_SERVES, NODE_AWAY} and not (
+            problem.of_node and problem.machine in answered
+        ):
             yield problem
 
 
@@ -135,27 +149,31 @@ def of_cluster(answers: Answers) -> Iterator[SiteProblem]:
     best = next(iter(statuses.values()), GetStatusResponse())
     if stopped := outage_of_nodes(answers):
         yield stopped
-    found = [each for status in statuses.values() for node in (status.node, *status.peers) for each in of_node(node)]
-    yield from found
+    nodes = [node for status in statuses.values() for node in (status.node, *status.peers)]
+    node_problems = [problem for node in nodes for problem in of_node(node)]
+    yield from node_problems
     for peer in best.peers:
         answer = answers.get(peer.address)
         is_cut_off = best.quorum and isinstance(answer, GetStatusResponse) and not answer.quorum
         if peer.role == NODE_ROLE_UNREACHABLE or isinstance(answer, WatchwordError) or is_cut_off:
-            is_explained = any(each.machine == peer.id and each.name != "node_copied" for each in found)
+            is_explained = any(each.machine == peer.id and each.name != "node_copied" for each in node_problems)
             text = _why_away(peer, answer, is_explained=is_explained)
-            yield (warning if best.failure_tolerance else critical)(NODE_AWAY, text, machine=peer.id)
+            level = warning if best.failure_tolerance else critical
+            yield level(NODE_AWAY, text, machine=peer.id)
     for endpoint, answer in answers.items():
         if isinstance(answer, GetStatusResponse):
             if endpoint not in statuses:
-                yield warning("node_before_restore", f"{endpoint} is a node from before a restore: stop it", subject=endpoint)
+                yield warning(
+                    "node_before_restore", f"{endpoint} is a node from before a restore: stop it", subject=endpoint
+                )
         elif all(peer.address != endpoint for peer in best.peers):
             text = f"{endpoint} {_MAY_BE_FULL}" if _closes_at_once(answer) else str(answer)
             yield warning("endpoint_failed", text, subject=endpoint)
     yield from _of_servers(statuses.values())
     yield from _of_loads(statuses.values())
     yield from _of_refusals(statuses.values())
-    outdated = (each for status in statuses.values() for each in status.outdated_certificates)
-    for old in sorted(outdated, key=lambda each: each.valid_until_ms):
+    outdated = [certificate for status in statuses.values() for certificate in status.outdated_certificates]
+    for old in sorted(outdated, key=lambda certificate: certificate.valid_until_ms):
         advice = "it was renewed, but the old one is still in use; deploy the new one to every copy of the profile"
         yield certificate_ends(old.client, old.valid_until_ms, best.wall_ms, advice)
 
@@ -184,29 +202,36 @@ def _why_away(peer: NodeStatus, answer: GetStatusResponse | WatchwordError | Non
 
 
 def _of_servers(statuses: Iterable[GetStatusResponse]) -> Iterator[SiteProblem]:
-    reports = sorted((each for status in statuses for each in status.failed_servers), key=lambda each: each.since_ms)
-    for client in {each.client for each in reports}:
-        own = {each.server: each for each in reversed(reports) if each.client == client}
-        alike = {each.problem: [at for at in sorted(own) if own[at].problem == each.problem] for each in own.values()}
-        cause = "; ".join(sorted(f"{', '.join(servers)}: {problem}" for problem, servers in alike.items()))
+    """Yield one problem for each client that has reported failed outside servers."""
+    reports = [report for status in statuses for report in status.failed_servers]
+    reports.sort(key=lambda report: report.since_ms)
+    for client in {report.client for report in reports}:
+        earliest = {report.server: report for report in reversed(reports) if report.client == client}
+        servers_by_problem: dict[str, list[str]] = {}
+        for server in sorted(earliest):
+            servers_by_problem.setdefault(earliest[server].problem, []).append(server)
+        causes = [f"{', '.join(servers)}: {problem}" for problem, servers in servers_by_problem.items()]
+        cause = "; ".join(sorted(causes))
         level = warning
         text = f"client {client} can't use {cause}; check that server and the network"
         if BIND_NAME_REFUSED in cause or any(each.outage for each in reports if each.client == client):
             level = outage
             text = f"{client} can use no directory server, so it can't check passwords: {cause}"
             text += "; `watchword site check` tests the servers from each machine"
-        since_ms = max(each.since_ms for each in own.values())  # so that an acknowledgment covers no further server
+        # The latest time, so that an acknowledgment covers no further server.
+        since_ms = max(report.since_ms for report in earliest.values())
         yield level("server_failed", text, subject=client, since_ms=since_ms, cause=cause)
 
 
 def _of_loads(statuses: Iterable[GetStatusResponse]) -> Iterator[SiteProblem]:
-    for each in sorted((each for status in statuses for each in status.loads), key=lambda each: each.since_ms):
-        if cause := ", ".join(each.overloaded):
+    loads = [load for status in statuses for load in status.loads]
+    for load in sorted(loads, key=lambda load: load.since_ms):
+        if cause := ", ".join(load.overloaded):
             text = (
-                f"client {each.client} keeps turning away sign-ins to {cause}; check for a slow directory, and for a"
+                f"client {load.client} keeps turning away sign-ins to {cause}; check for a slow directory, and for a"
                 " flood of unknown names with `watchword events`"
             )
-            yield warning("overloaded", text, subject=each.client, since_ms=each.since_ms, cause=cause)
+            yield warning("overloaded", text, subject=load.client, since_ms=load.since_ms, cause=cause)
 
 
 def _of_refusals(statuses: Iterable[GetStatusResponse]) -> Iterator[SiteProblem]:
@@ -231,11 +256,17 @@ def of_node(node: NodeStatus) -> Iterator[SiteProblem]:
         yield node_warning("events_failing", "the node cannot write its audit trail: see its log")
     archive = node.archive
     if archive.lag_ms > ARCHIVE_LAGS_MS:
-        yield node_warning("archive_lags", "the archive lags behind: check that its directory is mounted, writable and not full")
+        yield node_warning(
+            "archive_lags", "the archive lags behind: check that its directory is mounted, writable and not full"
+        )
     if archive.folder == "unmounted":
-        yield node_warning("share_unmounted", "the backup share is in /etc/fstab, but is not mounted: run `mount -a` there")
+        yield node_warning(
+            "share_unmounted", "the backup share is in /etc/fstab, but is not mounted: run `mount -a` there"
+        )
     elif archive.folder == "unwritable":
-        yield node_warning("share_unwritable", "the backup folder can't be written: check its mount, owner and free space")
+        yield node_warning(
+            "share_unwritable", "the backup folder can't be written: check its mount, owner and free space"
+        )
     elif archive.folder in {"local", "unproven"} and not archive.HasField("surviving_recovery_point_ms"):
         if node.in_container:
             sharing = "check that the other containers have joined and mount the same volume"

@@ -197,9 +197,9 @@ class RuleCalls(Calls):
     async def _attach_rules(self, request: rules.ReplaceRulesRequest, file: bytes) -> None:
         if len(file) > CONTENT_BYTES_MAX:
             raise errors.InvalidArgument(f"the rule file has {len(file):,} bytes, and the limit is 1 MiB", field="file")
-        stored = max(len(file) - 1, 0) // PART_BYTES * PART_BYTES
-        request.parts.extend(await self._put_parts(file[:stored]))
-        request.file = file[stored:]
+        uploaded_bytes = max(len(file) - 1, 0) // PART_BYTES * PART_BYTES  # the last part goes in the request itself
+        request.parts.extend(await self._put_parts(file[:uploaded_bytes]))
+        request.file = file[uploaded_bytes:]
 
     async def _put_parts(self, content: bytes) -> list[bytes]:
         parts = [content[start : start + PART_BYTES] for start in range(0, len(content), PART_BYTES)]
@@ -294,11 +294,18 @@ class RuleCalls(Calls):
 
 def has_gains(checked: rules.ReplaceRulesResponse) -> bool:
     """Whether anybody gains anything through a change. That can't be ruled out if nothing was compared."""
-    return not checked.HasField("review") or checked.review.has_gains or any(change.gain for change in checked.review.changes)
+    return (
+        not checked.HasField("review")
+        or checked.review.has_gains
+        or any(change.gain for change in checked.review.changes)
+    )
 
 
 def _permitted(groups: Mapping[str, Iterable[str]]) -> dict[str, PermittedGroups]:
-    return {name: PermittedGroups(names=[text("groups", group) for group in group_names]) for name, group_names in groups.items()}
+    return {
+        name: PermittedGroups(names=[text("groups", group) for group in group_names])
+        for name, group_names in groups.items()
+    }
 
 
 def _may_be_user(name: str) -> bool:

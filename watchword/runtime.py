@@ -30,7 +30,8 @@ class _Use:
         # gRPC runs a thread for as long as any channel is in memory, even a closed one.
         self._channels: WeakSet[grpc.aio.Channel] = WeakSet()
         self._inherited: list[grpc.aio.Channel] = []  # kept, since gRPC would wait for that thread after the last one
-        self._may_run = self.is_broken = False
+        self._may_run = False
+        self.is_broken = False
         self._wait_until_s = 0.0
         # gRPC has been imported, so a later change of these variables may have no effect.
         has_fork_support = os.environ.get(FORK_SUPPORT, "").lower() not in {"0", "false"}

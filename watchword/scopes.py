@@ -15,7 +15,10 @@ class ScopeCalls(Calls):
     """A part of `watchword.client.Client`."""
 
     async def _scope(self, groups: Sequence[str]) -> list[str]:
-        """The scope for a request. An older node would ignore it and grant the role without a limit, so ask first."""
+        """Return the scope for a request, after checking that the cluster supports scopes.
+
+        An older node would ignore the scope, and grant the role without a limit.
+        """
         if groups:
             status = await self._call(lambda stubs: stubs.cluster.GetStatus, GetStatusRequest())
             if status.command_version < SINCE:

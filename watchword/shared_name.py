@@ -35,7 +35,8 @@ def target_of(endpoint: str, fallback: Sequence[str] = ()) -> tuple[str, str]:
         return endpoint, ""
     if all(":" not in each for each in addresses):
         return "ipv4:" + ",".join(f"{each}:{port}" for each in addresses), named
-    return "ipv6:" + ",".join(f"[{each if ':' in each else f'::ffff:{each}'}]:{port}" for each in addresses), named
+    ipv6_addresses = [each if ":" in each else f"::ffff:{each}" for each in addresses]
+    return "ipv6:" + ",".join(f"[{each}]:{port}" for each in ipv6_addresses), named
 
 
 def name_in(endpoint: str) -> str:
@@ -53,10 +54,12 @@ class SharedName:
         self._next_s = 0.0
 
     def look_up(self) -> None:
-        """Call it in the event loop, before the first connection and after each failure."""
-        for name in filter(None, map(name_in, self.listed if len(self.listed) > 1 else ())):
-            lookups.begin(name, AGAIN_S)  # DNS may have failed by the time that the other nodes are needed
-        if len(self.listed) > 1 or time.monotonic() < self._next_s or (self._looking and not self._looking.done()):
+        """Start a lookup if one is due. Call it in the event loop, before the first connection and after failures."""
+        if len(self.listed) > 1:
+            for name in filter(None, map(name_in, self.listed)):
+                lookups.begin(name, AGAIN_S)  # DNS may have failed by the time that the other nodes are needed
+            return
+        if time.monotonic() < self._next_s or (self._looking and not self._looking.done()):
             return
         self._next_s = time.monotonic() + AGAIN_S
         if name := name_in(self.listed[0]):
@@ -69,8 +72,9 @@ class SharedName:
 
     async def _find(self, endpoint: str, lookup: Future[None]) -> None:
         await asyncio.wrap_future(lookup)
-        found = lookups.recall(host_of(endpoint))
+        resolved = lookups.recall(host_of(endpoint))
         # An IPv4 and an IPv6 address are usually one machine, so only the preferred kind counts.
-        addresses = sorted(each for each in found if (":" in each) == (":" in found[0]))[: ENDPOINTS_MAX - 1]
+        addresses = sorted(each for each in resolved if (":" in each) == (":" in resolved[0]))[: ENDPOINTS_MAX - 1]
+        further = [f"{endpoint}{_AT}{address}" for address in addresses] if len(addresses) > 1 else []
         if self.listed == (endpoint,):
-            self._use((endpoint, *(f"{endpoint}{_AT}{each}" for each in addresses if len(addresses) > 1)))
+            self._use((endpoint, *further))

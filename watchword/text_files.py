@@ -182,19 +182,26 @@ def secret_of(data: bytes) -> bytes:
 
 def ungarbled(text: str) -> str:
     """Return the text with ü in place of Ã¼ if all of it is garbled that way, and otherwise unchanged."""
+    if text.isascii():
+        return text
     pages = _CONSOLE_PAGES if "├" in text else _WINDOWS_PAGES
-    for page in () if text.isascii() else pages:
+    for page in pages:
         with suppress(UnicodeError):
             # Windows makes control characters of the bytes that a code page lacks.
             parts = enumerate(_CONTROLS.split(text))
-            meant = b"".join(part.encode("latin-1" if position % 2 else page) for position, part in parts).decode("utf-8-sig")
+            meant = b"".join(part.encode("latin-1" if position % 2 else page) for position, part in parts).decode(
+                "utf-8-sig"
+            )
             if _is_no_chance(meant, page):
                 return meant
     return text
 
 
 def _is_no_chance(meant: str, page: str) -> bool:
-    """Correct texts can look garbled, too, mostly in capitals: PÅ… would be PŅ, and SPÓŁKA would be SPӣKA."""
+    """Whether the text was really garbled.
+
+    Correct texts can look garbled, too, mostly in capitals: PÅ… would be PŅ, and SPÓŁKA would be SPӣKA.
+    """
     signs = "".join({character for character in meant if not character.isascii()})
     if len(signs) <= _CHANCE_MAX and any(map(str.islower, _BEHIND_CAPITALS.findall(meant))):
         return False

@@ -212,11 +212,12 @@ class TokenCalls(Calls):
 
 
 def _stored(response: administration.PutTokensResponse) -> Sequence[StoredToken | WatchwordError]:
-    return [
-        failed_of(result.error, "the cluster").error
-        if result.HasField("error")
-        else (DeletedToken if result.was_deleted else StoredToken)(
-            result.token_id, result.user_tokens, result.stored if result.HasField("stored") else None
-        )
-        for result in response.results
-    ]
+    outcomes: list[StoredToken | WatchwordError] = []
+    for result in response.results:
+        if result.HasField("error"):
+            outcomes.append(failed_of(result.error, "the cluster").error)
+        else:
+            kind = DeletedToken if result.was_deleted else StoredToken
+            settings = result.stored if result.HasField("stored") else None
+            outcomes.append(kind(result.token_id, result.user_tokens, settings))
+    return outcomes

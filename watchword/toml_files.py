@@ -143,8 +143,9 @@ def _check_bounds(value: object, depth: int) -> None:
     if isinstance(value, dict | list):
         if not depth:
             raise UnusableFile("the tables are nested too deeply", "remove some levels")
-        for each in value.values() if isinstance(value, dict) else value:
-            _check_bounds(each, depth - 1)
+        children = value.values() if isinstance(value, dict) else value
+        for child in children:
+            _check_bounds(child, depth - 1)
     elif isinstance(value, int) and value.bit_length() > 63:
         raise UnusableFile("a number has more than 63 bits", "write it in quotes")
 

@@ -88,7 +88,8 @@ class VerifyStream:
         self._queue: deque[Pending] = deque()
         self._more = asyncio.Event()
         self._heard_at = self._loop.time()
-        self._silent = self._abandoned = False
+        self._silent = False
+        self._abandoned = False
         self._finishing = False
         self._watch: asyncio.TimerHandle | None = None
         self._call = begin()
