@@ -80,9 +80,8 @@ class BrowserCalls(Calls):
         self, sign_in: SignInDescription, asked: browsers.UseWebSessionRequest
     ) -> browsers.UseWebSessionResponse:
         """Internal: Ask what a session of single sign-on is worth. `asked` has the fields that `sign_in` lacks."""
-        request_id = self._request_id(None)
+        asked.request_id = self._request_id(None)
         asked.user_id = text("user_id", sign_in.user_id)
-        asked.request_id = request_id
         describe_client(asked.client, sign_in.application, sign_in.address, sign_in.access)
         with newer_call():
             return await self._call(lambda stubs: stubs.challenges.UseWebSession, asked)

@@ -123,6 +123,13 @@ async def _silence_timeout(timeout_s: float | None) -> AsyncIterator[None]:
             timer.cancel()
 
 
+def _cancel_attempts(tasks: Iterable[asyncio.Task[object]]) -> None:
+    """Cancel the attempts that are no longer needed, including those that have just failed."""
+    for task in tasks:
+        if not task.cancel() and not task.cancelled():
+            task.exception()  # otherwise asyncio would log it
+
+
 class Client(
     AccountCalls,
     ApiKeyCalls,
@@ -600,9 +607,7 @@ class Client(
                     endpoints = self._endpoints
                     failover = Failover(policy, len(endpoints), 1, deadline, self._random, attempts_min)
         finally:
-            for task in running:
-                if not task.cancel() and not task.cancelled():
-                    task.exception()  # otherwise asyncio would log it
+            _cancel_attempts(running)
         raise preferred(failures) if failures else errors.NoAnswerInTime("the call timed out before it reached a node")
 
     async def _try(

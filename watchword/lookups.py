@@ -86,8 +86,9 @@ class Lookups:
             return entry.lookup
         lookup = Future[None]()
         lookup.set_running_or_notify_cancel()  # so that a caller who gives up doesn't cancel it
-        entry.began = self._monotonic()
+        now = self._monotonic()
         entry.lookup = lookup
+        entry.began = now
         if is_address(host):
             entry.addresses = (host,)
             entry.without_tls_until = math.inf
