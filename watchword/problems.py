@@ -239,9 +239,9 @@ def _of_refusals(statuses: Iterable[GetStatusResponse]) -> Iterator[SiteProblem]
         for refusal in status.refusing_clients:
             text = (
                 f"client {refusal.client} refuses all answers, because it has seen another restore (incarnation"
-                f" {refusal.incarnation}; these nodes have {status.incarnation.counter}): after a repeated restore, or if"
-                " it was used in a rehearsal, delete client.incarnation beside its profile and restart it; but if a"
-                " restore or a failover has replaced these nodes, stop them, and give it the new ones"
+                f" {refusal.incarnation}; these nodes have {status.incarnation.counter}): after a repeated restore,"
+                " or if it was used in a rehearsal, delete client.incarnation beside its profile and restart it; but if"
+                " a restore or a failover has replaced these nodes, stop them, and give it the new ones"
             )
             yield warning("client_refuses_nodes", text, subject=refusal.client)
 

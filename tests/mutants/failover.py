@@ -79,9 +79,14 @@ MUTANTS = (
         ),
         _BY_TRIAL,
     ),
-    _row("fence_by_a_client", ONLY, (_may_announce, "certified is not None and", "certified is None or"), "a client's"),
-    _row("fence_by_another_cluster", ONLY, (_may_announce, "certified[0] == cluster_id and ", ""), "another cluster"),
-    _row("fence_by_a_removed_node", ONLY, (_may_announce, " and not was_removed(certified[1])", ""), "a removed node"),
+    _row("fence_by_a_client", ONLY, (_may_announce, "return False", "return True"), "a client's"),
+    _row(
+        "fence_by_another_cluster",
+        ONLY,
+        (_may_announce, "certified_cluster_id == cluster_id and ", ""),
+        "another cluster",
+    ),
+    _row("fence_by_a_removed_node", ONLY, (_may_announce, " and not was_removed(member_id)", ""), "a removed node"),
     _row(
         "forget_a_fence", KEPT, replacing(fence_files, "write_fence", lambda *_: None), "both accept .* after a restart"
     ),

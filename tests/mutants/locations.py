@@ -44,7 +44,7 @@ _ROWS = (
         ),
     ),
     (
-        ("prefer_a_node_that_does_not_serve", NEAR, Nearness._measure, "if each.node.serving", ""),
+        ("prefer_a_node_that_does_not_serve", NEAR, Nearness._measure, "if status.node.serving", ""),
         (
             "nearness",
             "a_node_that_is_near_is_not_preferred_if_it_does_not_serve_or_is_of_an_old_incarnation",

@@ -44,13 +44,16 @@ _ROWS = (
         ("node/test_last_known_good", "an_older_journal_proves_nothing", "an entry is lost"),
     ),
     (
-        ("hide_behind_an_acknowledgment", mark_consequences, " and not each.acknowledged", ""),
+        ("hide_behind_an_acknowledgment", mark_consequences, " and not problem.acknowledged", ""),
         ("site/test_causes", "whatever_needs_attention_is_shown_or_has_a_cause_that_is", "is hidden for good"),
     ),
     (("hide_for_good", in_effect, "now_ms < found.until_ms", "found.until_ms"), (_LIST, _EXPIRES, "lasts for good")),
-    (("hide_a_later_one", listed, "each.since_ms <= at_ms[key]", "True"), (_LIST, _EXPIRES, "later failure is hidden")),
     (
-        ("hide_a_critical_one", listed, "each.severity != SEVERITY_CRITICAL", "True"),
+        ("hide_a_later_one", listed, "problem.since_ms <= at_ms[key]", "True"),
+        (_LIST, _EXPIRES, "later failure is hidden"),
+    ),
+    (
+        ("hide_a_critical_one", listed, "problem.severity != SEVERITY_CRITICAL", "True"),
         (_LIST, "an_acknowledgment_hides_neither_a_critical_problem_nor_another_machine", "too much is hidden"),
     ),
     (
@@ -90,7 +93,7 @@ _ROWS = (
         ("site/test_slow_machine", "slowness_is_no_failure_of_a_check_or_a_start", "slowness is a failure"),
     ),
     (("trust_the_quorum", outage_of_nodes, "if any(serves", "if True or any(serves"), (_OUTAGES, _SERVES, "is missed")),
-    (("judge_unasked_nodes", outage_of_nodes, "each.id not in idle", "False"), (_OUTAGES, _SERVES, "a false alarm")),
+    (("judge_unasked_nodes", outage_of_nodes, "node.id not in idle", "False"), (_OUTAGES, _SERVES, "a false alarm")),
     (
         ("restart_is_an_outage", FrontEnds.problems, ">= GRACE_MS", "> 0"),
         (_OUTAGES, "a_front_end_is_down_when_no_machine_has_run_it_for_longer_than_a_restart", "a restart is an"),
