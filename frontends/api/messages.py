@@ -92,10 +92,10 @@ def _merge_nested(field: FieldDescriptor, value: Any, message: Message, path: st
     inner = getattr(message, field.name)
     if not isinstance(items, list) or not all(isinstance(each, dict) for each in items):
         raise _invalid(path, f"must be {_expected(field)}", _SEE)
-    for each in items:
+    for item in items:
         part = inner.add() if field.is_repeated else inner
         part.SetInParent()
-        _merge(each, part, f"{path}.")
+        _merge(item, part, f"{path}.")
 
 
 def _expected(field: FieldDescriptor) -> str:

@@ -90,17 +90,17 @@ def breakdowns(period: HourOfSignIns, since_ms: int, names: Mapping[str, str]) -
             Row(name, count, address(SIGN_INS, since=since_ms, **{field: str(key)})) for name, count, key in largest
         ]
 
-    def labeled(counts: Mapping[int, int], labels: Mapping[int, str]) -> list[tuple[str, int, int]]:
+    def label_counts(counts: Mapping[int, int], labels: Mapping[int, str]) -> list[tuple[str, int, int]]:
         return [(translated(labels[key]), count, key) for key, count in counts.items() if key in labels]
 
     spellings = dict[str, str]()
     applications = Counter[str]()
-    for each in period.applications:
-        name = names.get(each.application.casefold(), each.application)
-        applications[spellings.setdefault(name.casefold(), name)] += each.accepted + each.rejected
+    for application in period.applications:
+        name = names.get(application.application.casefold(), application.application)
+        applications[spellings.setdefault(name.casefold(), name)] += application.accepted + application.rejected
     others = translated(said("others"))
     return {
-        "reasons": rows("reason", labeled({each.reason: each.count for each in period.reasons}, REASONS)),
-        "methods": rows("method", labeled({each.method: each.count for each in period.methods}, METHODS)),
+        "reasons": rows("reason", label_counts({each.reason: each.count for each in period.reasons}, REASONS)),
+        "methods": rows("method", label_counts({each.method: each.count for each in period.methods}, METHODS)),
         "applications": rows("application", ((name or others, n, name or UNNAMED) for name, n in applications.items())),
     }

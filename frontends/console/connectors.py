@@ -107,9 +107,9 @@ class ConnectorPages:
     async def console_phones(self, _: Request, staff: Staff) -> Response:
         found = await staff.client.get_phones()
         reached: dict[str, list[int]] = {each.country: [0, 0, 0] for each in found.countries}
-        for each in found.reached:
-            for place, count in enumerate((each.begun, each.accepted, each.denied)):
-                reached.setdefault(each.country, [0, 0, 0])[place] += count
+        for reached_count in found.reached:
+            for place, count in enumerate((reached_count.begun, reached_count.accepted, reached_count.denied)):
+                reached.setdefault(reached_count.country, [0, 0, 0])[place] += count
         return self.console.page("phones", staff, found=found, reached=reached)
 
     @signed_in
@@ -118,9 +118,9 @@ class ConnectorPages:
         form = await form_of(request)
         name = form.get("country", "")
         known: Sequence[Country] = (await staff.client.get_phones()).countries
-        for each in known:
-            if each.country == name:
-                opened = Country(country=name, calls=each.calls, texts=each.texts, home=each.home)
+        for country in known:
+            if country.country == name:
+                opened = Country(country=name, calls=country.calls, texts=country.texts, home=country.home)
                 await staff.client.set_countries([opened], request_id=self.console.request_id(form, "open", name))
                 return self.console.back(staff.visit, "country_opened")
         return self.console.back(staff.visit, "")

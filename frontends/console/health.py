@@ -40,9 +40,9 @@ def shown_problems(
     """A problem that several nodes have is shown once, as in `watchword status`."""
     alike: dict[tuple[str, str, str], list[OverviewProblem]] = {}
     for problem in found:
-        for each in for_dashboard([problem]):
-            if with_consequences or not each.consequence:
-                alike.setdefault((each.name, each.text, "" if problem.of_node else id_of(problem)), []).append(each)
+        for row in for_dashboard([problem]):
+            if with_consequences or not row.consequence:
+                alike.setdefault((row.name, row.text, "" if problem.of_node else id_of(problem)), []).append(row)
     return [
         problems.shown(first, staff.clock)._replace(also_on=", ".join(each.subject for each in others))
         for first, *others in alike.values()

@@ -117,7 +117,7 @@ def signed_in(page: Page) -> Callable[[Any, Request, ConsoleVisit], Awaitable[Re
     """
 
     @functools.wraps(page)
-    async def checked(self: Any, request: Request, visit: ConsoleVisit) -> Response:
+    async def guarded_page(self: Any, request: Request, visit: ConsoleVisit) -> Response:
         console = cast("Console", self.console)
         visit = visit.but(next=await own_address(request))
         if not visit.session:
@@ -130,7 +130,7 @@ def signed_in(page: Page) -> Callable[[Any, Request, ConsoleVisit], Awaitable[Re
             is_dead_end = request.method == "GET" and error.reason in REFUSED  # going back would repeat the refusal
             return console.refused(error, visit.but(next="") if is_dead_end else visit)
 
-    return checked
+    return guarded_page
 
 
 async def own_address(request: Request) -> str:
@@ -147,13 +147,13 @@ def recently_proved(page: Page) -> Page:
     """Decorate a page that requires recent authentication. Apply it below `signed_in`."""
 
     @functools.wraps(page)
-    async def checked(self: Any, request: Request, staff: Staff) -> Response:
+    async def guarded_page(self: Any, request: Request, staff: Staff) -> Response:
         console = cast("Console", self.console)
         if console.site.now_s() - staff.visit.proved_s > PROOF_GOOD_S:
             return console.go(SIGN_IN, staff.visit.but(notice="proof_needed"))
         return await page(self, request, staff)
 
-    return checked
+    return guarded_page
 
 
 def with_passkey(page: Page) -> Page:
@@ -163,7 +163,7 @@ def with_passkey(page: Page) -> Page:
     """
 
     @functools.wraps(page)
-    async def checked(self: Any, request: Request, staff: Staff) -> Response:
+    async def guarded_page(self: Any, request: Request, staff: Staff) -> Response:
         console = cast("Console", self.console)
         visit = staff.visit
         if not staff.is_operator:
@@ -172,7 +172,7 @@ def with_passkey(page: Page) -> Page:
             return console.go(SIGN_IN, visit.but(notice="passkey_needed"))
         return await page(self, request, staff)
 
-    return checked
+    return guarded_page
 
 
 def address(path: str, **query: str | int) -> str:

@@ -102,19 +102,19 @@ class PermittedGroupPages:
         change = Change(name, typed * is_limited, site.revision, found.revision, pair)
         pair_names = [rules[each]["name"] for each in pair]
 
-        async def refused(wrong: str) -> Response:
+        async def show_refusal(wrong: str) -> Response:
             return await self._form(staff, name, typed, pair_names, is_limited=is_limited, wrong=wrong)
 
         if is_limited and not typed:
-            return await refused(NO_GROUP)
+            return await show_refusal(NO_GROUP)
         if is_limited and (options.get("on_unavailable") == "accept" or options.get("require_user_match") is False):
-            return await refused(ESCAPES)
+            return await show_refusal(ESCAPES)
         if wrong := await unusable(staff, change.groups):
-            return await refused(wrong)
+            return await show_refusal(wrong)
         try:
             checked = await reviews.tried(staff, await _proposed(found, change))
         except errors.InvalidArgument:
-            return await refused(WRONG_GROUPS)
+            return await show_refusal(WRONG_GROUPS)
         return self.console.page(
             "permitted-preview",
             staff,

@@ -192,10 +192,10 @@ class Review(NamedTuple):
 
 def review_of(checked: ReplaceRulesResponse, labels: Mapping[str, str], clock: Clock) -> Review:
     alike: dict[Hashable, Row] = {}  # a rule for all applications has the same effect in most of them
-    for each in checked.review.changes:
-        key = (each.kind, each.gain, each.option, each.from_ms, each.partial, each.unconfirmed, *each.methods)
-        row = alike.setdefault((key, each.users, *each.examples), _row(each, clock))
-        row.applications.append(_label(each.application, labels))
+    for change in checked.review.changes:
+        key = (change.kind, change.gain, change.option, change.from_ms, change.partial, change.unconfirmed, *change.methods)
+        row = alike.setdefault((key, change.users, *change.examples), _row(change, clock))
+        row.applications.append(_label(change.application, labels))
     rows = sorted(
         alike.values(), key=lambda row: (not row.change.gain, (*_FIRST, row.change.kind).index(row.change.kind))
     )
@@ -216,8 +216,8 @@ async def download(staff: Staff, change: ProposedChange) -> Response:
 
     async def content() -> AsyncIterator[bytes]:
         yield first
-        async for each in parts:
-            yield each
+        async for part in parts:
+            yield part
 
     headers = {"content-disposition": 'attachment; filename="affected-users.csv"'}
     return StreamingResponse(content(), media_type="text/csv", headers=headers)
@@ -225,15 +225,15 @@ async def download(staff: Staff, change: ProposedChange) -> Response:
 
 def sentences_of(warnings: Iterable[RuleWarning], labels: Mapping[str, str], clock: Clock) -> list[Sentence]:
     found = []
-    for each in warnings:
-        wording = WARNINGS.get((each.kind, each.variant))
-        if wording is None or ("%(detail)s" in wording and not each.detail):
-            found.append(Sentence(each.text[:1].upper() + each.text[1:], is_english=True))
+    for warning in warnings:
+        wording = WARNINGS.get((warning.kind, warning.variant))
+        if wording is None or ("%(detail)s" in wording and not warning.detail):
+            found.append(Sentence(warning.text[:1].upper() + warning.text[1:], is_english=True))
             continue
-        values = {name: getattr(each, name) for name in ("rule", "subject", "detail", "users")}
-        values |= {"application": _label(each.subject, labels), "day": _last_day(each.from_ms, clock)}
-        if each.unconfirmed:
-            values["users"] = translated(UP_TO) % {"number": each.users}
+        values = {name: getattr(warning, name) for name in ("rule", "subject", "detail", "users")}
+        values |= {"application": _label(warning.subject, labels), "day": _last_day(warning.from_ms, clock)}
+        if warning.unconfirmed:
+            values["users"] = translated(UP_TO) % {"number": warning.users}
         found.append(Sentence(translated(wording) % values))
     return list(dict.fromkeys(found))
 

@@ -169,7 +169,7 @@ class UserListPages:
             return self.console.back(staff.visit, "list_over")
         free = asyncio.Semaphore(AT_ONCE)
 
-        async def changed(user: str) -> str:
+        async def change_user(user: str) -> str:
             """Change one user, and return the reason for a failure or an empty string."""
             async with free:
                 try:
@@ -180,7 +180,7 @@ class UserListPages:
                     return FAILURES.get(error.reason, NOT_DONE)
             return ""
 
-        outcomes = await asyncio.gather(*map(changed, chosen.users))
+        outcomes = await asyncio.gather(*map(change_user, chosen.users))
         failed = [(user, why) for user, why in zip(chosen.users, outcomes, strict=True) if why]
         return self.console.page(
             "several-done",

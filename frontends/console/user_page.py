@@ -93,21 +93,21 @@ class UserPage:
         called = {token.token_id: token.name or token.serial for token in found.tokens}
         shown: list[Shown] = []
         offered: list[remedies.Button] = []
-        for each in found.hindrances:
-            device = called.get(each.token_id) or translated(THE_DEVICE)
-            buttons = [button for button in remedies.fixes_for(each, found.may) if button not in offered]
+        for hindrance in found.hindrances:
+            device = called.get(hindrance.token_id) or translated(THE_DEVICE)
+            buttons = [button for button in remedies.fixes_for(hindrance, found.may) if button not in offered]
             offered += buttons
             title, text = (
-                say(each, staff.clock, device) for say in (sign_in_problems.title_of, sign_in_problems.text_of)
+                say(hindrance, staff.clock, device) for say in (sign_in_problems.title_of, sign_in_problems.text_of)
             )
             is_repeated = any((title, text) == earlier[:2] for earlier in shown)
             if buttons or not shown or (text and not is_repeated):
                 needs_operator = (
                     not buttons
                     and not staff.is_operator
-                    and remedies.is_for_operators(each, found.may, for_staff=bool(found.user.role))
+                    and remedies.is_for_operators(hindrance, found.may, for_staff=bool(found.user.role))
                 )
-                shown.append(Shown(title, text, each.total, buttons, needs_operator))
+                shown.append(Shown(title, text, hindrance.total, buttons, needs_operator))
         return self.console.page(
             "user",
             staff,
@@ -166,9 +166,9 @@ async def similar(client: Client, text: str) -> list[console.FoundPerson]:
     """Suggest users for an unknown name, by searching for the text and then for its longest parts."""
     text = text.partition("@")[0] or text  # many have the same domain
     parts = sorted(filter(lambda part: len(part) >= PART_MIN, SEPARATORS.split(text)), key=len, reverse=True)
-    for each in dict.fromkeys((text, *parts[:PARTS_MAX])):
+    for search_text in dict.fromkeys((text, *parts[:PARTS_MAX])):
         try:
-            found = await client.find_people(console.FindPeopleRequest(text=each, page_size=SIMILAR_MAX))
+            found = await client.find_people(console.FindPeopleRequest(text=search_text, page_size=SIMILAR_MAX))
         except (errors.InvalidArgument, errors.Unavailable, errors.Unexpected):  # the suggestions are optional
             return []
         if found.people:

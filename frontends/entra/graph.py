@@ -90,13 +90,13 @@ class Graph:
     async def method(self, discovery: str) -> Method | None:
         """Find the external method with our discovery URL. Returns None if it is not configured."""
         policy = await self._call("GET", f"{self._root}/policies/authenticationMethodsPolicy")
-        for each in policy.get("authenticationMethodConfigurations", ()):
-            setting = each.get("openIdConnectSetting") or {}
+        for configuration in policy.get("authenticationMethodConfigurations", ()):
+            setting = configuration.get("openIdConnectSetting") or {}
             if setting.get("discoveryUrl") == discovery:
-                name = each.get("displayName") or ""
-                application = each.get("appId") or ""
-                enabled = each.get("state") == "enabled"
-                return Method(each["id"], name, setting.get("clientId") or "", application, enabled)
+                name = configuration.get("displayName") or ""
+                application = configuration.get("appId") or ""
+                enabled = configuration.get("state") == "enabled"
+                return Method(configuration["id"], name, setting.get("clientId") or "", application, enabled)
         return None
 
     async def registered(self, accounts: Iterable[Account], method: Method) -> dict[str, bool]:
@@ -125,14 +125,14 @@ class Graph:
                 answer = await self._call("POST", f"{self._root}/$batch", {"requests": asked})
                 wait_s = 0.0
                 has_expired = False
-                for each in answer["responses"]:
-                    if each["status"] in BUSY:
-                        wait_s = max(wait_s, _wait_s(each.get("headers") or {}))
-                    elif each["status"] == httpx.codes.UNAUTHORIZED:
+                for response in answer["responses"]:
+                    if response["status"] in BUSY:
+                        wait_s = max(wait_s, _wait_s(response.get("headers") or {}))
+                    elif response["status"] == httpx.codes.UNAUTHORIZED:
                         has_expired = True
-                    elif each["id"] in left:
-                        del left[each["id"]]
-                        yield each["id"], each["status"], each.get("body") or {}
+                    elif response["id"] in left:
+                        del left[response["id"]]
+                        yield response["id"], response["status"], response.get("body") or {}
                 if not left:
                     break
                 await (self._renew() if has_expired else self._sleep(wait_s))
@@ -225,7 +225,7 @@ def accounts_of(users: Iterable[str], accounts: Sequence[Account]) -> dict[str, 
     """
     by_upn = {each.upn.casefold(): each for each in accounts}
     by_short_name: dict[str, Account | None] = {}
-    for each in accounts:
-        name = each.short_name.casefold()
-        by_short_name[name] = None if name in by_short_name else each
+    for account in accounts:
+        name = account.short_name.casefold()
+        by_short_name[name] = None if name in by_short_name else account
     return {user: by_upn.get(user.casefold()) or by_short_name.get(user.casefold()) for user in users if user}

@@ -147,10 +147,10 @@ async def _json(client: httpx.AsyncClient, url: str) -> dict[str, Any]:
 def keys_of(key_set: dict[str, Any]) -> dict[str, RSAKey]:
     """The RSA keys of a JSON Web Key Set, by their ids. Others are left out."""
     found = {}
-    for each in key_set["keys"]:
-        if each.get("kty") == "RSA" and each.get("use", "sig") == "sig" and "kid" in each:
+    for key in key_set["keys"]:
+        if key.get("kty") == "RSA" and key.get("use", "sig") == "sig" and "kid" in key:
             try:
-                found[str(each["kid"])] = RSAKey.import_key({name: each[name] for name in ("kty", "n", "e")})
+                found[str(key["kid"])] = RSAKey.import_key({name: key[name] for name in ("kty", "n", "e")})
             except (JoseError, ValueError):
                 continue
     return found

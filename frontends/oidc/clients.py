@@ -52,12 +52,12 @@ def browser_origins(clients: Iterable[OidcClient]) -> list[str]:
 def load_clients(options: Iterable[OidcClientOptions], directory: Path) -> dict[str, OidcClient]:
     """The clients by their id. Raises ConfigurationError."""
     clients: dict[str, OidcClient] = {}
-    for each in options:
-        where = f"oidc.clients: {each.id}"
-        if each.id in clients:
+    for client_options in options:
+        where = f"oidc.clients: {client_options.id}"
+        if client_options.id in clients:
             raise ConfigurationError(f"{where}: there are two clients of this id; rename one")
-        secret = read_secret_bytes(each.secret, directory, where) if each.secret else b""
-        clients[each.id] = OidcClient(each, secret)
+        secret = read_secret_bytes(client_options.secret, directory, where) if client_options.secret else b""
+        clients[client_options.id] = OidcClient(client_options, secret)
     return clients
 
 

@@ -82,16 +82,16 @@ class OidcOptions(Struct, frozen=True, forbid_unknown_fields=True):
     def check(self) -> None:
         """Check all that needs no secret, also before a site file is stored. Raises ConfigurationError."""
         Domains(self.domains, self.domain_aliases)
-        for each in self.clients:
-            where = f"applications.{each.application_key}" if each.application_key else f"oidc.clients: {each.id}"
-            check_return_urls(each.redirect_uris, f"{where}.redirect_uris", is_posted=False)
-            check_return_urls(each.post_logout_redirect_uris, f"{where}.post_logout_redirect_uris", is_posted=False)
-            if (uri := each.backchannel_logout_uri) and not is_return_url(uri, is_posted=True):
+        for client in self.clients:
+            where = f"applications.{client.application_key}" if client.application_key else f"oidc.clients: {client.id}"
+            check_return_urls(client.redirect_uris, f"{where}.redirect_uris", is_posted=False)
+            check_return_urls(client.post_logout_redirect_uris, f"{where}.post_logout_redirect_uris", is_posted=False)
+            if (uri := client.backchannel_logout_uri) and not is_return_url(uri, is_posted=True):
                 raise ConfigurationError(
                     f"{where}.backchannel_logout_uri: logouts can't be sent to {uri[:150]}",
                     advice="write https://HOST/PATH (http: only for loopback)",
                 )
-            check_groups(each.groups, where)
+            check_groups(client.groups, where)
         for acr, names in self.acr_methods.items():
             if acr not in self.acr_values:
                 raise ConfigurationError(f"oidc.acr_methods: {acr} is not in acr_values; add it there")

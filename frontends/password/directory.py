@@ -431,8 +431,8 @@ class Directory:
         condition = f"(&(nETBIOSName={escaped(domain)})(nCName={escaped(own)}))"
         context = "configurationNamingContext"
         for root in await session.find("", Scope.BASE, "(objectClass=*)", [context]):
-            for each in _texts(root, context):  # none in other directories
-                if await session.find(f"CN=Partitions,{each}", Scope.ONE_LEVEL, condition, ["cn"]):
+            for naming_context in _texts(root, context):  # none in other directories
+                if await session.find(f"CN=Partitions,{naming_context}", Scope.ONE_LEVEL, condition, ["cn"]):
                     return True
         return False
 
@@ -476,8 +476,8 @@ class Directory:
     async def _service_session(self, server: str) -> AsyncIterator[Session]:
         try:
             async with self._connections.bound(server) as session:
-                for each in [each for each, why in self._servers.problems.items() if why == self._refusal]:
-                    self._servers.answered(each)
+                for refusing_server in [server for server, why in self._servers.problems.items() if why == self._refusal]:
+                    self._servers.answered(refusing_server)
                 with self._timing(server, session):
                     yield session
         except AccountRefused:

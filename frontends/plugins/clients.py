@@ -41,21 +41,21 @@ def load_clients(options: Iterable[PluginClientOptions], directory: Path) -> tup
     """Read the clients' secrets and networks. Raises ConfigurationError."""
     clients: dict[str, PluginClient] = {}
     digests: dict[bytes, str] = {}
-    for each in options:
-        where = f"plugins.clients: {each.name}"
-        if each.name in clients:
+    for client_options in options:
+        where = f"plugins.clients: {client_options.name}"
+        if client_options.name in clients:
             raise ConfigurationError(f"{where}: there are two clients of this name; rename one")
-        digest = _digest_of(each.secret, "the secret", directory, where)
+        digest = _digest_of(client_options.secret, "the secret", directory, where)
         if other := digests.get(digest):
             raise ConfigurationError(f"{where}: {other} has the same secret; give each client its own")
-        digests[digest] = each.name
-        networks = tuple(parse_network(network, where) for network in each.networks)
+        digests[digest] = client_options.name
+        networks = tuple(parse_network(network, where) for network in client_options.networks)
         static = (
             None
-            if each.static_password is None
-            else _digest_of(each.static_password, "static_password", directory, where)
+            if client_options.static_password is None
+            else _digest_of(client_options.static_password, "static_password", directory, where)
         )
-        clients[each.name] = PluginClient(each, networks, digest, static)
+        clients[client_options.name] = PluginClient(client_options, networks, digest, static)
     return tuple(clients.values())
 
 

@@ -84,7 +84,7 @@ def signed_in(
     """Decorate a page that requires a session, and the password if one is due."""
 
     @functools.wraps(page)
-    async def checked(self: Any, request: Request, visit: PortalVisit) -> Response:
+    async def guarded_page(self: Any, request: Request, visit: PortalVisit) -> Response:
         if not visit.session:
             return self.portal.go("/", PortalVisit(notice=visit.notice))  # type: ignore[no-any-return]
         if visit.password_due:
@@ -93,4 +93,4 @@ def signed_in(
             return self.portal.go("/pin", visit)  # type: ignore[no-any-return]
         return await page(self, request, visit)
 
-    return checked
+    return guarded_page

@@ -82,7 +82,7 @@ def groups_of(accepted: steps.Answer) -> str:
 def _of_groups(client: RadiusClient, names: str) -> list[tuple[Attribute, ...]]:
     """The attributes of each group in a text such as `staff; administrators`."""
 
-    def of(name: str) -> tuple[Attribute, ...] | None:
+    def attributes_of_group(name: str) -> tuple[Attribute, ...] | None:
         return next(
             (
                 client.groups[each]
@@ -92,9 +92,9 @@ def _of_groups(client: RadiusClient, names: str) -> list[tuple[Attribute, ...]]:
             None,
         )
 
-    if (whole := of(names)) is not None:
+    if (whole := attributes_of_group(names)) is not None:
         return [whole]
-    return [*filter(None, (of(name.strip()) for name in names.split(GROUP_SEPARATOR)))]
+    return [*filter(None, (attributes_of_group(name.strip()) for name in names.split(GROUP_SEPARATOR)))]
 
 
 def ask(prompt: str, state: bytes, because: str, *, is_secret: bool) -> Challenged:

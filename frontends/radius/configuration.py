@@ -98,9 +98,9 @@ class ClientTable:
 
     def __init__(self, clients: Iterable[RadiusClient]) -> None:
         self._clients: dict[Network, list[RadiusClient]] = {}
-        for each in clients:
-            for network in each.networks:
-                self._clients.setdefault(network, []).append(each)
+        for client in clients:
+            for network in client.networks:
+                self._clients.setdefault(network, []).append(client)
         lengths = {(network.version, network.prefixlen) for network in self._clients}
         self._lengths = {
             version: sorted((length for of, length in lengths if of == version), reverse=True) for version in (4, 6)
@@ -128,8 +128,8 @@ def _resolved(options: Options, base: Path) -> Configuration:
     for name, text in msgspec.structs.asdict(options.prompts).items():
         if len(text.encode()) > VALUE_BYTES_MAX:
             raise ConfigurationError(f"prompts.{name}: longer than {VALUE_BYTES_MAX} bytes; shorten it")
-    for each in clients:
-        _check_password_option(each.options, options)
+    for client in clients:
+        _check_password_option(client.options, options)
     ldap = options.ldap
     upstream = options.upstream
     return Configuration(
@@ -224,9 +224,9 @@ def _client(options: ClientOptions, names: Any, base: Path) -> RadiusClient:
 
 def _check_unique(clients: tuple[RadiusClient, ...]) -> None:
     seen: dict[object, list[tuple[str, ...]]] = {}
-    for each in clients:
-        claims = [(network, each.options.nas_identifiers) for network in each.networks]
-        for thing, identifiers in ((each.options.name, ()), *claims):
+    for client in clients:
+        claims = [(network, client.options.nas_identifiers) for network in client.networks]
+        for thing, identifiers in ((client.options.name, ()), *claims):
             if not all(can_share_address(identifiers, other) for other in seen.setdefault(thing, [])):
-                raise ConfigurationError(f"client {each.options.name}: {thing} is used twice; give each client its own")
+                raise ConfigurationError(f"client {client.options.name}: {thing} is used twice; give each client its own")
             seen[thing].append(identifiers)

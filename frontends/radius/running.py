@@ -48,8 +48,8 @@ async def run(
             ready()
             await stop.wait()
             await server.drain()
-            for each in sockets:
-                each.close()
+            for listening in sockets:
+                listening.close()
 
 
 def sign_in_of(

@@ -67,9 +67,9 @@ def is_encoding(name: str) -> bool:
 
 def decoded(raw: bytes, encoding: str) -> str:
     """UTF-8 if it is valid, otherwise `encoding`. Raises Discarded if it is neither."""
-    for each in ("utf-8", encoding):
+    for candidate in ("utf-8", encoding):
         try:
-            return raw.decode(each)
+            return raw.decode(candidate)
         except UnicodeDecodeError:
             continue
     raise Discarded(f"a text is neither UTF-8 nor {encoding}")

@@ -84,12 +84,12 @@ class SamlOptions(Struct, frozen=True, forbid_unknown_fields=True):
     def check(self) -> None:
         """Check all that needs no secret, also before a site file is stored. Raises ConfigurationError."""
         Domains(self.domains, self.domain_aliases)
-        for each in self.clients:
-            where = f"applications.{each.application_key}"
-            check_return_urls(each.acs_urls, f"{where}.acs_urls", is_posted=True)
-            check_return_urls([each.slo_url] if each.slo_url else [], f"{where}.slo_url", is_posted=True)
-            check_groups(each.groups, where)
-            if each.acs_indexes and len(each.acs_indexes) != len(each.acs_urls):
+        for client in self.clients:
+            where = f"applications.{client.application_key}"
+            check_return_urls(client.acs_urls, f"{where}.acs_urls", is_posted=True)
+            check_return_urls([client.slo_url] if client.slo_url else [], f"{where}.slo_url", is_posted=True)
+            check_groups(client.groups, where)
+            if client.acs_indexes and len(client.acs_indexes) != len(client.acs_urls):
                 raise ConfigurationError(
                     f"{where}.acs_indexes: this doesn't fit acs_urls; list one index for each URL, or write []"
                 )

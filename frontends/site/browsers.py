@@ -149,8 +149,8 @@ def haproxy_options(entrances: Collection[Entrance], machine: MachineOptions) ->
 
 
 def _hosts(entrances: Collection[Entrance]) -> Iterator[Tables]:
-    for each in entrances:
-        host = {"host": each.host, "port": each.port, "listen": [*each.listen], "services": [*each.services]}
-        if each.source == "acme":
-            host["thumbprint_file"] = Derived(each.account, "file", (each.account,), "thumbprint")
-        yield host | each.tls_options()
+    for entrance in entrances:
+        host = {"host": entrance.host, "port": entrance.port, "listen": [*entrance.listen], "services": [*entrance.services]}
+        if entrance.source == "acme":
+            host["thumbprint_file"] = Derived(entrance.account, "file", (entrance.account,), "thumbprint")
+        yield host | entrance.tls_options()

@@ -50,9 +50,9 @@ def _of_saml(base: str, name: str, options: dict[str, Any], certificates: Sequen
         "user_attribute": attributes.username,
         "group_attribute": attributes.groups,
     }
-    for (prefix, query), each in zip((("", ""), ("next_", "?next")), certificates, strict=False):
-        details[f"{prefix}certificate"] = each.pem
+    for (prefix, query), certificate in zip((("", ""), ("next_", "?next")), certificates, strict=False):
+        details[f"{prefix}certificate"] = certificate.pem
         details[f"{prefix}certificate_url"] = urls.certificate_url + query
-        details[f"{prefix}sha256"] = each.sha256
-        details[f"{prefix}expires"] = f"{datetime.fromtimestamp(each.expires_ms // 1000, UTC):%Y-%m-%d}"
+        details[f"{prefix}sha256"] = certificate.sha256
+        details[f"{prefix}expires"] = f"{datetime.fromtimestamp(certificate.expires_ms // 1000, UTC):%Y-%m-%d}"
     return details

@@ -146,23 +146,23 @@ def _info(kind: type[Struct]) -> inspect.Type:
 
 def _resolved(value: Any, kind: inspect.Type, place: str, route: _Route, proxy: str) -> Any:
     """The value with a Reference wherever a program would read a file. Wrong types stay, for `check_as`."""
-    for each in choices_of(kind):
-        if isinstance(each, inspect.StructType) and isinstance(value, dict):
-            types = {field.name: field.type for field in each.fields}
+    for choice in choices_of(kind):
+        if isinstance(choice, inspect.StructType) and isinstance(value, dict):
+            types = {field.name: field.type for field in choice.fields}
             given = {"proxy": proxy, **value} if proxy and "proxy" in types else value
             inner = _route_in({key: item for key, item in given.items() if key in types}, route)
             return {
                 key: _resolved(item, types[key], f"{place}.{key}", inner, proxy) if key in types else item
                 for key, item in given.items()
             }
-        if isinstance(each, inspect.VarTupleType | inspect.ListType) and isinstance(value, list):
-            return [_resolved(item, each.item_type, place, route, proxy) for item in value]
-        if isinstance(each, inspect.DictType) and isinstance(value, dict):
-            return {key: _resolved(item, each.value_type, f"{place}.*", route, proxy) for key, item in value.items()}
-        if isinstance(each, inspect.StrType) and isinstance(value, str) and value:
-            if each.pattern and value.endswith("\n"):  # a pattern's `$` accepts that
+        if isinstance(choice, inspect.VarTupleType | inspect.ListType) and isinstance(value, list):
+            return [_resolved(item, choice.item_type, place, route, proxy) for item in value]
+        if isinstance(choice, inspect.DictType) and isinstance(value, dict):
+            return {key: _resolved(item, choice.value_type, f"{place}.*", route, proxy) for key, item in value.items()}
+        if isinstance(choice, inspect.StrType) and isinstance(value, str) and value:
+            if choice.pattern and value.endswith("\n"):  # a pattern's `$` accepts that
                 raise SiteError(f"{place}: this text ends in a line break", advice="write it on one line")
-            return _reference(value, each, place, route)
+            return _reference(value, choice, place, route)
     return value
 
 
@@ -185,8 +185,8 @@ def _short(value: object) -> str:
 def choices_of(kind: inspect.Type) -> Iterator[inspect.Type]:
     """The types that an option may have."""
     if isinstance(kind, inspect.UnionType):
-        for each in kind.types:
-            yield from choices_of(each)
+        for member in kind.types:
+            yield from choices_of(member)
     elif isinstance(kind, inspect.Metadata):
         yield from choices_of(kind.type)
     else:
@@ -229,25 +229,25 @@ def _check_owners(tables: Tables) -> None:
 def _check_folders(tables: Tables) -> None:
     references = list(references_in(tables))
     files = {each.name for each in references if each.kind != "folder"}
-    for each in references:
-        if each.kind == "folder" and each.name in files:
+    for reference in references:
+        if reference.kind == "folder" and reference.name in files:
             advice = "store the folder as a secret of its own"
-            raise SiteError(f"{each.uses[0]}: the secret {each.name} is also used as a file", advice=advice)
+            raise SiteError(f"{reference.uses[0]}: the secret {reference.name} is also used as a file", advice=advice)
 
 
 def references_in(value: object) -> Iterator[Reference]:
     if isinstance(value, Reference):
         yield value
     elif isinstance(value, dict | list):
-        for each in value.values() if isinstance(value, dict) else value:
-            yield from references_in(each)
+        for child in value.values() if isinstance(value, dict) else value:
+            yield from references_in(child)
 
 
 def uses_in(value: object) -> dict[str, list[str]]:
     """What each secret is used for, by its name."""
     found: dict[str, set[str]] = {}
-    for each in references_in(value):
-        found.setdefault(each.name, set()).update(each.uses)
+    for reference in references_in(value):
+        found.setdefault(reference.name, set()).update(reference.uses)
     return {name: sorted(uses) for name, uses in found.items()}
 
 

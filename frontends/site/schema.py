@@ -82,15 +82,15 @@ def _of(
 ) -> list[Field]:
     """The fields of an option type. `optional`: required ones that the site can fill in, or may not need."""
     found: list[Field] = []
-    for each in msgspec.structs.fields(options):
-        if each.name in (*but, "profile") or (only and each.name not in only):
+    for option in msgspec.structs.fields(options):
+        if option.name in (*but, "profile") or (only and option.name not in only):
             continue
-        if each.name in optional:
-            found.append((each.name, each.type | None, None))
-        elif each.default_factory is not NODEFAULT:
-            found.append((each.name, each.type, field(default_factory=each.default_factory)))
+        if option.name in optional:
+            found.append((option.name, option.type | None, None))
+        elif option.default_factory is not NODEFAULT:
+            found.append((option.name, option.type, field(default_factory=option.default_factory)))
         else:
-            found.append((each.name, each.type, each.default))
+            found.append((option.name, option.type, option.default))
     return found
 
 

@@ -84,9 +84,9 @@ def _check_sign_in_pages(program: Program) -> None:
         return
     options = msgspec.convert(plain(program.options), WebOptions)
     try:
-        for each in (options.oidc, options.saml):
-            if each is not None:
-                each.check()
+        for protocol in (options.oidc, options.saml):
+            if protocol is not None:
+                protocol.check()
     except ConfigurationError as error:
         raise SiteError(error.problem[:300], advice=error.advice) from error
 
@@ -131,32 +131,32 @@ def _check_networks(tables: Tables) -> None:
 def _check_applications(tables: Tables) -> None:
     taken: dict[object, str] = {}
     at_network: dict[object, dict[str, Tables]] = {}
-    for name, each in tables["applications"].items():
+    for name, application in tables["applications"].items():
         place = f"applications.{name}"
         if name in {"portal", "console"}:
             raise SiteError(f"{place}: access rules use this name for Watchword's own {name}", advice="choose another")
-        claims: dict[object, str] = {"entra": "kind: there can be only one Entra ID"} if each["kind"] == "entra" else {}
-        if each["kind"] == "oidc":
-            claims["id", each.get("id", name)] = "id: this client ID is taken"
+        claims: dict[object, str] = {"entra": "kind: there can be only one Entra ID"} if application["kind"] == "entra" else {}
+        if application["kind"] == "oidc":
+            claims["id", application.get("id", name)] = "id: this client ID is taken"
         for option in ("addresses", "networks", "exempt_networks"):
-            for text in each.get(option, ()):
+            for text in application.get(option, ()):
                 try:
                     network = parse_network(text, f"{place}.{option}")
                 except ConfigurationError as error:
                     raise SiteError(error.problem[:300], advice=error.advice) from error
                 if option == "addresses":
-                    _claim_network(name, each, str(network), at_network.setdefault((each["kind"], network), {}))
+                    _claim_network(name, application, str(network), at_network.setdefault((application["kind"], network), {}))
         for claim, problem in claims.items():
             if taken.setdefault(claim, name) != name:
                 raise SiteError(f"{place}.{problem}", advice=f"change it, or remove applications.{taken[claim]}")
-        if each.get("password") == "ldap" and not _password_checks(tables):
+        if application.get("password") == "ldap" and not _password_checks(tables):
             raise SiteError(f'{place}.password: "ldap" needs a directory', advice="add the table [directory]")
-        if each["kind"] == "plugin" and _asks_first_factor(each) and not _has_synchronized_passwords(tables):
+        if application["kind"] == "plugin" and _asks_first_factor(application) and not _has_synchronized_passwords(tables):
             advice = "add the table [directory] with [[directory.items]]"
             raise SiteError(f"{place}.first_factor: this needs a synchronized directory", advice=advice)
-        if each["kind"] == "ldap" and not _password_checks(tables):
+        if application["kind"] == "ldap" and not _password_checks(tables):
             raise SiteError(f"{place}: the LDAP proxy needs a directory", advice="add the table [directory]")
-        if each.get("password") in {"radius", "relay"} and "upstream" not in tables.get("radius", {}):
+        if application.get("password") in {"radius", "relay"} and "upstream" not in tables.get("radius", {}):
             raise SiteError(f"{place}.password: this needs upstream servers", advice="add the table [radius.upstream]")
 
 
@@ -178,24 +178,24 @@ def _check_directories(tables: Tables) -> None:
     )
     needs_ids = any(map(_asks_first_factor, tables["applications"].values()))
     taken: dict[str, str] = {}
-    for name, each in directories_in(tables).items():
+    for name, table in directories_in(tables).items():
         place = name.replace("directory-", "directories.", 1)
-        checks = (is_asked or needs_ids) and each.get("check_passwords", True)
+        checks = (is_asked or needs_ids) and table.get("check_passwords", True)
         needed: dict[str, str] = {}
-        if checks and (not each.get("bind_as") or (needs_ids and each.get("items"))):
+        if checks and (not table.get("bind_as") or (needs_ids and table.get("items"))):
             needed |= dict.fromkeys(("bind_name", "password"), "to check passwords, add it or bind_as")
-            if not (base_of(each) or is_global_catalog(each)):
+            if not (base_of(table) or is_global_catalog(table)):
                 needed["base"] = 'to check passwords, add it, such as base = "DC=corp,DC=example"'
-        if each.get("items"):
+        if table.get("items"):
             needed |= dict.fromkeys(("kind", "bind_name", "password"), f"add it, since [[{place}.items]] needs it")
-        if each.get("change_passwords") and each.get("kind") != "active-directory":
+        if table.get("change_passwords") and table.get("kind") != "active-directory":
             raise SiteError(
                 f'{place}.change_passwords: this needs kind = "active-directory"', advice="remove the option"
             )
         for option, advice in needed.items():
-            if not each.get(option):
+            if not table.get(option):
                 raise SiteError(f"{place}.{option}: missing", advice=advice)
-        for domain in (each.get("domains") or [""]) if checks else ():
+        for domain in (table.get("domains") or [""]) if checks else ():
             if (other := taken.setdefault(domain.casefold(), place)) != place:
                 problem = f"{other} also has {domain}" if domain else f"missing here and in {other}"
                 advice = "give each domain to one directory, or write check_passwords = false"
@@ -206,12 +206,12 @@ def _check_ldap_proxy(tables: Tables) -> None:
     if "ldap" not in services_in(tables):
         return
     options = msgspec.convert(plain(_ldap(tables, MachineOptions()) | {"profile": PROFILE}), ldap.Options)
-    for each in options.clients:
-        if bool(options.certificate_file) != bool(options.key) or not (options.key or each.allow_plain):
+    for client in options.clients:
+        if bool(options.certificate_file) != bool(options.key) or not (options.key or client.allow_plain):
             advice = "add the table [ldap] with certificate_file and key, or the table [web]"
-            raise SiteError(f"applications.{each.name}: the LDAP proxy needs a certificate and its key", advice=advice)
+            raise SiteError(f"applications.{client.name}: the LDAP proxy needs a certificate and its key", advice=advice)
         try:
-            ldap.directory_of(each, options.ldap)
+            ldap.directory_of(client, options.ldap)
         except ConfigurationError as error:
             raise SiteError(error.problem, advice=error.advice) from error
 
@@ -300,9 +300,9 @@ def _supplied(connector: str, tables: Tables, machine: MachineOptions, kept: Pur
 
 
 def _applications(tables: Tables, kind: str) -> Iterator[tuple[str, Tables]]:
-    for name, each in tables["applications"].items():
-        if each["kind"] == kind:
-            yield name, _only(each, each.keys() - {"kind", PERMITTED})
+    for name, application in tables["applications"].items():
+        if application["kind"] == kind:
+            yield name, _only(application, application.keys() - {"kind", PERMITTED})
 
 
 def _keys(name: str) -> Reference:
@@ -352,8 +352,8 @@ def _web_programs(tables: Tables, services: Collection[str], machine: MachineOpt
             pages = tuple(sorted(entrance.services))
             yield Program(entrance.table, "web", pages, _web(tables, pages, machine) | own)
             continue
-        for each in entrance.services:
-            yield Program(each, "web", (each,), _web(tables, (each,), machine) | {"listen": [UNIX + socket_of(each)]})
+        for service in entrance.services:
+            yield Program(service, "web", (service,), _web(tables, (service,), machine) | {"listen": [UNIX + socket_of(service)]})
     if entrances and machine.haproxy:
         served = tuple(each for entrance in entrances for each in entrance.services)
         proxies = _only(tables.get("web", {}), ["proxies"])
@@ -423,9 +423,9 @@ def _web(tables: Tables, pages: Collection[str], machine: MachineOptions) -> Tab
 def _saml(tables: Tables) -> Tables:
     clients = []
     checks = account_checks(tables)
-    for name, each in _applications(tables, "saml"):
+    for name, application in _applications(tables, "saml"):
         key = Reference(saml_key_of(name), "secret", (saml_key_of(name),))
-        clients.append({"name": name, **each, "application_key": name, "signing_key": key})
+        clients.append({"name": name, **application, "application_key": name, "signing_key": key})
     return {**tables.get("saml", {}), "clients": clients, **({"ldap": checks} if checks else {})}
 
 
@@ -456,16 +456,16 @@ def base_of(table: Tables) -> str:
 def _password_checks(tables: Tables) -> list[Tables]:
     """The tables `[[ldap]]` of front ends. With `bind_as`, they don't need the account that reads the directory."""
     checks = []
-    for each in directories_in(tables).values():
-        if not each.get("check_passwords", True):
+    for table in directories_in(tables).values():
+        if not table.get("check_passwords", True):
             continue
-        account = () if each.get("bind_as") else ("bind_name", "password")
-        check = _only(each, ("servers", "base", "ca_file", "allow_plain", *account, *schema.OF_PASSWORDS))
-        if account and (base := base_of(each)):
+        account = () if table.get("bind_as") else ("bind_name", "password")
+        check = _only(table, ("servers", "base", "ca_file", "allow_plain", *account, *schema.OF_PASSWORDS))
+        if account and (base := base_of(table)):
             check["base"] = base
-        if account and (names := each.get("attributes", {}).get("user_name")):
+        if account and (names := table.get("attributes", {}).get("user_name")):
             check.setdefault("name_attribute", names)  # a sign-in must find the name that was synchronized
-        checks.append(check | {"timeout_s": each.get("password_timeout_s", 3.0)})
+        checks.append(check | {"timeout_s": table.get("password_timeout_s", 3.0)})
     return checks
 
 
@@ -487,8 +487,8 @@ def _asks_first_factor(application: Tables) -> bool:
 
 
 def _synchronizations(tables: Tables) -> Iterator[Program]:
-    for name, each in directories_in(tables).items():
-        if each.get("items"):
-            options: dict[str, Any] = {"lease": name[:64], **_only(each, directory.Options.__struct_fields__)}
-            options["directory"] = _only(each, directory.DirectoryOptions.__struct_fields__)
+    for name, table in directories_in(tables).items():
+        if table.get("items"):
+            options: dict[str, Any] = {"lease": name[:64], **_only(table, directory.Options.__struct_fields__)}
+            options["directory"] = _only(table, directory.DirectoryOptions.__struct_fields__)
             yield Program(name, CONNECTORS["directory"].command, ("directory",), options)

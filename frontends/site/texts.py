@@ -110,11 +110,11 @@ def with_tables(text: str, tables: Tables) -> str:
     added = []
     for name, table in tables.items():
         is_named = name in {"applications", "directories"}
-        for key, each in table.items() if is_named else [("", table)]:
+        for key, contents in table.items() if is_named else [("", table)]:
             old = before.get(name, {}).get(key) if is_named else before.get(name)
-            if old != each:
+            if old != contents:
                 text = text if old is None else _cut(text, (name, key) if is_named else (name,))
-                added.append(dumped({name: {key: each} if is_named else each}))
+                added.append(dumped({name: {key: contents} if is_named else contents}))
     return _as_text(tables, "\n".join([text, *added])) if added else text
 
 

@@ -133,8 +133,8 @@ def translated(text: str) -> str:
 def _preferred(accepted: str) -> list[str]:
     """Parse Accept-Language into language tags, the most preferred first."""
     weighed = []
-    for each in accepted.split(","):
-        tag, _, weight = each.partition(";q=")
+    for language in accepted.split(","):
+        tag, _, weight = language.partition(";q=")
         try:
             weighed.append((-float(weight or 1), tag.strip()))
         except ValueError:

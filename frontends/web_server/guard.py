@@ -214,9 +214,9 @@ class Guard:
 
 def _host_of(text: str) -> Host | None:
     """Parse an IP address, or return None. Azure Application Gateway and IIS append the client's port."""
-    for each in (text, PORT.sub("", text)):
+    for candidate in (text, PORT.sub("", text)):
         try:
-            host = ip_address(each.removeprefix("[").removesuffix("]"))
+            host = ip_address(candidate.removeprefix("[").removesuffix("]"))
         except ValueError:
             continue
         return host.ipv4_mapped or host if isinstance(host, IPv6Address) else host
