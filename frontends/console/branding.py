@@ -121,9 +121,11 @@ def _entered(form: Mapping[str, str], uploaded: bytes) -> tuple[ChangeBrandingRe
     logo = None
     color = form.get("accent_color", DEFAULT_ACCENT).lower()
     if not COLOR.fullmatch(color):
-        objections["accent_color"], color = OBJECTIONS["accent_color"], DEFAULT_ACCENT
+        objections["accent_color"] = OBJECTIONS["accent_color"]
+        color = DEFAULT_ACCENT
     elif (darker := readable(color, WHITE)) != color:
-        objections["accent_color"], color = translated(TOO_LIGHT) % {"color": color}, darker
+        objections["accent_color"] = translated(TOO_LIGHT) % {"color": color}
+        color = darker
     removes_logo = "remove_logo" in form and not uploaded
     earlier = form.get("upload", "")
     if (uploaded or earlier) and not removes_logo and (logo := _raster_image(uploaded, earlier)) is None:

@@ -111,7 +111,8 @@ class Reports:
         kind = kind if kind in KINDS else next(iter(KINDS))
         first, last = period(query, staff.clock)
         wanted = request_of(kind, query, staff.clock)
-        wanted.page_size, wanted.page_token = SHOWN, query.get("page", "")
+        wanted.page_size = SHOWN
+        wanted.page_token = query.get("page", "")
         problem = ""
         found = console.GetReportResponse()
         try:
@@ -223,7 +224,8 @@ def request_of(kind: str, query: QueryParams, clock: Clock) -> console.GetReport
         wanted.exemption.CopyFrom(wanted.Exemption(**_selected(query)))
     if kind in OVER_TIME:
         first, last = period(query, clock)
-        wanted.since_ms, wanted.until_ms = clock.start_ms(first), clock.start_ms(last + timedelta(days=1))
+        wanted.since_ms = clock.start_ms(first)
+        wanted.until_ms = clock.start_ms(last + timedelta(days=1))
     return wanted
 
 

@@ -193,7 +193,15 @@ class Review(NamedTuple):
 def review_of(checked: ReplaceRulesResponse, labels: Mapping[str, str], clock: Clock) -> Review:
     alike: dict[Hashable, Row] = {}  # a rule for all applications has the same effect in most of them
     for change in checked.review.changes:
-        key = (change.kind, change.gain, change.option, change.from_ms, change.partial, change.unconfirmed, *change.methods)
+        key = (
+            change.kind,
+            change.gain,
+            change.option,
+            change.from_ms,
+            change.partial,
+            change.unconfirmed,
+            *change.methods,
+        )
         row = alike.setdefault((key, change.users, *change.examples), _row(change, clock))
         row.applications.append(_label(change.application, labels))
     rows = sorted(

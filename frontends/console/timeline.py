@@ -61,7 +61,10 @@ class Axis:
 
     def boxes(self, stretches: Sequence[Stretch]) -> list[tuple[Stretch, float, float]]:
         """The visible stretches with their positions and widths. Gaps come last, so that nothing covers them."""
-        visible = sorted((stretch for stretch in stretches if stretch.until_ms >= self.from_ms), key=lambda stretch: stretch.kind == "gap")
+        visible = sorted(
+            (stretch for stretch in stretches if stretch.until_ms >= self.from_ms),
+            key=lambda stretch: stretch.kind == "gap",
+        )
         widths = ((each, max(WIDTH_MIN, round(self.x(each.until_ms) - self.x(each.from_ms), 2))) for each in visible)
         return [(each, min(self.x(each.from_ms), 100 - width), width) for each, width in widths]
 

@@ -144,7 +144,8 @@ class UserListPages:
         else:
             users = [name.removeprefix(TICK) for name in form if name.startswith(TICK)]
             users += dict.fromkeys(filter(None, map(str.strip, form.get("users", "").splitlines())))
-            users, total = _fitting(users), len(users)
+            total = len(users)
+            users = _fitting(users)
         if not users:
             return self.console.back(staff.visit, "nobody_chosen")
         label, question = TOGETHER[action]

@@ -9,7 +9,9 @@ from frontends.ldap_proxy import frames
 from frontends.ldap_proxy.frames import ENUMERATED, SEQUENCE, SET, STRING, Malformed, Message, Operation, element
 from frontends.password.refusals import refusal_of
 
-ENTRY, REFERENCE = 0x64, 0x73  # the tags of a search's results
+# The tags of a search's results.
+ENTRY = 0x64
+REFERENCE = 0x73
 MECHANISMS: Final = b"supportedsaslmechanisms"
 ROOT_ATTRIBUTES_MAX: Final = 1024
 DISCONNECTION: Final = b"1.3.6.1.4.1.1466.20036"

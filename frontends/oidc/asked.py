@@ -4,7 +4,7 @@ import base64
 import json
 import re
 from collections.abc import Mapping, Sequence
-from typing import Any
+from typing import Any, NamedTuple
 
 from msgspec import Struct
 
@@ -54,7 +54,9 @@ class Unanswerable(Exception):
     """The client or redirect URI is unknown, so no redirect is allowed. `sentence` is shown to the user."""
 
     def __init__(self, reason: str, sentence: str, sent: str = "") -> None:
-        self.reason, self.sentence, self.sent = reason, sentence, sent
+        self.reason = reason
+        self.sentence = sentence
+        self.sent = sent
         super().__init__(reason)
 
 
@@ -64,46 +66,48 @@ class OidcRefusal(Exception):
     def __init__(
         self, error: str, text: str, client: str, redirect_uri: str, state: str, form_post: bool, sent: str
     ) -> None:
-        self.error, self.text, self.client, self.redirect_uri, self.state = error, text, client, redirect_uri, state
-        self.form_post, self.sent = form_post, sent
+        self.error = error
+        self.text = text
+        self.client = client
+        self.redirect_uri = redirect_uri
+        self.state = state
+        self.form_post = form_post
+        self.sent = sent
         super().__init__(error)
+
+
+class _ReturnAddress(NamedTuple):
+    """The registered client and redirect URI to which the answer goes, even if it is a refusal."""
+
+    client: OidcClient
+    redirect_uri: str
+    state: str
+    is_posted: bool
+
+    def refuse_if(self, is_wrong: bool, error: str, text: str, sent: str | None = None) -> None:
+        if is_wrong:
+            client_id = self.client.options.id
+            raise OidcRefusal(error, text, client_id, self.redirect_uri, self.state, self.is_posted, sent or "")
 
 
 def check(fields: Mapping[str, str], clients: Mapping[str, OidcClient], acr_values: Sequence[str]) -> OidcRequest:
     """Validate a request, ignoring unknown parameters. Raises Unanswerable or OidcRefusal."""
-    client = clients.get(fields.get("client_id", ""))
-    redirect_uri, state = fields.get("redirect_uri", ""), fields.get("state", "")
-    mode = fields.get("response_mode") or "query"
-    if client is None:
-        raise Unanswerable("unknown_client", said("The application that sent you here isn’t registered."))
-    if not client.may_redirect_to(redirect_uri):
-        raise Unanswerable("redirect_uri", said("The application’s redirect URI isn’t registered."), redirect_uri)
-    if len(state) > STATE_CHARACTERS_MAX:
-        raise Unanswerable(
-            "state_too_long", said("The application’s request is too large."), f"{len(state)} characters"
-        )
-    modes = ("query",) if has_own_scheme(redirect_uri) else RESPONSE_MODES
-    is_posted = mode == "form_post" and mode in modes
-
-    def refuse_if(wrong: bool, error: str, text: str, sent: str | None = None) -> None:
-        if wrong:
-            raise OidcRefusal(error, text, client.options.id, redirect_uri, state, is_posted, sent or "")
-
-    for name, what in (("request", "request objects are"), ("request_uri", "this request_uri is")):
-        refuse_if(name in fields, f"{name}_not_supported", f"{what} not supported; send the parameters directly")
-    kind, scope = fields.get("response_type"), fields.get("scope", "")
-    refuse_if(kind is None, "invalid_request", "response_type is missing")
-    refuse_if(kind != "code", "unsupported_response_type", "use the code flow", kind)
-    refuse_if(mode not in modes, "invalid_request", f"response_mode must be {' or '.join(modes)}", mode)
-    refuse_if("openid" not in scope.split(), "invalid_scope", "scope must include openid", scope)
+    address = _find_return_address(fields, clients)
+    client = address.client
+    redirect_uri = address.redirect_uri
+    refuse_if = address.refuse_if
+    _check_flow(fields, address)
     prompts = set(fields.get("prompt", "").split())
     refuse_if("none" in prompts and not client.options.single_sign_on, "login_required", NO_SESSIONS)
     refuse_if(prompts > {"none"}, "invalid_request", "prompt=none can't be combined with other values")
-    nonce, challenge, user = (fields.get(each, "") for each in ("nonce", "code_challenge", "login_hint"))
-    if (method := fields.get("code_challenge_method")) or challenge or client.needs_pkce(redirect_uri):
+    challenge = fields.get("code_challenge", "")
+    method = fields.get("code_challenge_method")
+    if method or challenge or client.needs_pkce(redirect_uri):
         refuse_if(method != "S256", "invalid_request", "PKCE with S256 is required", method)
         refuse_if(not _CHALLENGE.fullmatch(challenge), "invalid_request", "code_challenge must be a base64url digest")
+    nonce = fields.get("nonce", "")
     refuse_if(len(nonce) > NONCE_LENGTH_MAX, "invalid_request", f"nonce must be at most {NONCE_LENGTH_MAX} characters")
+    user = fields.get("login_hint", "")
     refuse_if(
         len(user) > LOGIN_HINT_LENGTH_MAX,
         "invalid_request",
@@ -118,11 +122,13 @@ def check(fields: Mapping[str, str], clients: Mapping[str, OidcClient], acr_valu
     subjects = _wanted_subjects(fields)
     refuse_if("" in subjects, "invalid_request", "id_token_hint or the claim sub names no user")
     refuse_if(len(subjects) > 1, "login_required", "id_token_hint and the claim sub name different users")
-    subject, claims = subjects.pop() if subjects else "", _wanted_claims(fields, client)
+    subject = subjects.pop() if subjects else ""
+    claims = _wanted_claims(fields, client)
+    scopes = fields.get("scope", "").split()
     return OidcRequest(
         client.options.id,
         redirect_uri,
-        state,
+        address.state,
         nonce,
         challenge,
         acrs[0],
@@ -132,11 +138,47 @@ def check(fields: Mapping[str, str], clients: Mapping[str, OidcClient], acr_valu
         essential,
         subject,
         max_age_s=_max_age(fields),
-        form_post=is_posted,
+        form_post=address.is_posted,
         claims=claims,
-        scope=" ".join(each for each in user_claims.scopes_of(claims) if each in scope.split()),
+        scope=" ".join(each for each in user_claims.scopes_of(claims) if each in scopes),
         is_passive="none" in prompts,
     )
+
+
+def _find_return_address(fields: Mapping[str, str], clients: Mapping[str, OidcClient]) -> _ReturnAddress:
+    """Return where the answer may be sent. Raises Unanswerable."""
+    client = clients.get(fields.get("client_id", ""))
+    redirect_uri = fields.get("redirect_uri", "")
+    state = fields.get("state", "")
+    if client is None:
+        raise Unanswerable("unknown_client", said("The application that sent you here isn’t registered."))
+    if not client.may_redirect_to(redirect_uri):
+        raise Unanswerable("redirect_uri", said("The application’s redirect URI isn’t registered."), redirect_uri)
+    if len(state) > STATE_CHARACTERS_MAX:
+        raise Unanswerable(
+            "state_too_long", said("The application’s request is too large."), f"{len(state)} characters"
+        )
+    is_posted = fields.get("response_mode") == "form_post" and "form_post" in _response_modes_for(redirect_uri)
+    return _ReturnAddress(client, redirect_uri, state, is_posted)
+
+
+def _response_modes_for(redirect_uri: str) -> tuple[str, ...]:
+    return ("query",) if has_own_scheme(redirect_uri) else RESPONSE_MODES
+
+
+def _check_flow(fields: Mapping[str, str], address: _ReturnAddress) -> None:
+    """Raise OidcRefusal unless the request asks for OpenID Connect's code flow, in a way that is supported."""
+    refuse_if = address.refuse_if
+    for name, what in (("request", "request objects are"), ("request_uri", "this request_uri is")):
+        refuse_if(name in fields, f"{name}_not_supported", f"{what} not supported; send the parameters directly")
+    response_type = fields.get("response_type")
+    refuse_if(response_type is None, "invalid_request", "response_type is missing")
+    refuse_if(response_type != "code", "unsupported_response_type", "use the code flow", response_type)
+    mode = fields.get("response_mode") or "query"
+    modes = _response_modes_for(address.redirect_uri)
+    refuse_if(mode not in modes, "invalid_request", f"response_mode must be {' or '.join(modes)}", mode)
+    scope = fields.get("scope", "")
+    refuse_if("openid" not in scope.split(), "invalid_scope", "scope must include openid", scope)
 
 
 def _wanted_claims(fields: Mapping[str, str], client: OidcClient) -> tuple[str, ...]:
@@ -172,7 +214,8 @@ def _claim(fields: Mapping[str, str], name: str) -> dict[str, Any]:
 
 def _wanted_acr(fields: Mapping[str, str]) -> tuple[list[str], bool]:
     """The values of `acr` in the order of preference, and whether one of them is essential (section 5.5.1.1)."""
-    claim, wanted = _claim(fields, "acr"), fields.get("acr_values", "").split()
+    claim = _claim(fields, "acr")
+    wanted = fields.get("acr_values", "").split()
     values = claim.get("values") or [claim.get("value")]
     wanted = [each for each in (values if isinstance(values, list) else [values]) if isinstance(each, str)] or wanted
     return wanted, bool(wanted) and claim.get("essential") is True

@@ -12,7 +12,8 @@ PASSWORD_TIMES: Final = (_LAST_SET, *_CHANGED)
 _COMPUTED = "msDS-User-Account-Control-Computed"
 _EXPIRED_FLAG = 0x80_0000
 _RESET: Final = "pwdReset"
-_HOURS, _HOURS_OF_WEEK = "logonHours", 7 * 24  # one bit for each hour, from Sunday 00:00 UTC
+_HOURS = "logonHours"
+_HOURS_OF_WEEK = 7 * 24  # one bit for each hour, from Sunday 00:00 UTC
 _SUNDAY_TO_1970_H: Final = 4 * 24
 PASSWORD_STATE: Final = (*PASSWORD_TIMES, _COMPUTED, _RESET, _HOURS, account_marks.PASSWORD_EXPIRES)
 

@@ -52,7 +52,8 @@ PROBE_S = 10.0  # between two attempts to reach the servers while all have faile
 SLOW_SHARE = 1 / 3  # of `timeout_s`, for all requests of a check together
 _AS_MEANT = str.maketrans("\u2019İ", "'i")
 _PREFIXES = {"proxyaddresses": "smtp:"}  # the prefix that Exchange adds to each value
-_UUID, _GUID = "entryUUID", "objectGUID"  # an entry's permanent ID: the standard one, and Active Directory's
+_UUID = "entryUUID"  # an entry's permanent ID, by the standard
+_GUID = "objectGUID"  # the same in Active Directory
 _IS_GUID = re.compile("[0-9a-f]{32}")
 _NO_ACCOUNTS = frozenset({b"contact", b"group"})  # Active Directory's entries with an email address and no password
 
@@ -476,7 +477,9 @@ class Directory:
     async def _service_session(self, server: str) -> AsyncIterator[Session]:
         try:
             async with self._connections.bound(server) as session:
-                for refusing_server in [server for server, why in self._servers.problems.items() if why == self._refusal]:
+                for refusing_server in [
+                    server for server, why in self._servers.problems.items() if why == self._refusal
+                ]:
                     self._servers.answered(refusing_server)
                 with self._timing(server, session):
                     yield session

@@ -85,7 +85,8 @@ class PhoneSignIn:
                 refusal = await self.portal.passwords.refusal(visit.user, secret, sign_in_address(request))
                 if refusal is not None and not refusal.is_changeable:
                     return visit.but(call="", notice="password_expired") if refusal.is_expired else None
-                has_password, visit = True, visit.but(expired=refusal.account.directory_id if refusal else "")
+                has_password = True
+                visit = visit.but(expired=refusal.account.directory_id if refusal else "")
             sign_in = self._sign_in(request, visit, bytes.fromhex(request_id)[:SESSION_BYTES])
             step = (await sign_in.take(BeginByPhone(method, without_separators(secret) if by_pin else ""))).step
         except NoDecision as error:

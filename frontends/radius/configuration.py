@@ -165,7 +165,8 @@ def _upstream(options: UpstreamOptions, names: Any, base: Path, table: str = "up
 
 def _check_password_option(client: ClientOptions, options: Options) -> None:
     """Refuse options that accept users without any password, or that name a password check without its table."""
-    ldap, upstream = client.password == "ldap", client.password in {"radius", "relay"}  # noqa: S105  # the option's values
+    ldap = client.password == "ldap"  # noqa: S105  # a value of the option
+    upstream = client.password in {"radius", "relay"}
     option = "require_user_match" if not client.require_user_match else "require_token"
     exempt = not (client.require_user_match and client.require_token)
     checked = 'it needs password = "ldap" or "radius"'
@@ -228,5 +229,7 @@ def _check_unique(clients: tuple[RadiusClient, ...]) -> None:
         claims = [(network, client.options.nas_identifiers) for network in client.networks]
         for thing, identifiers in ((client.options.name, ()), *claims):
             if not all(can_share_address(identifiers, other) for other in seen.setdefault(thing, [])):
-                raise ConfigurationError(f"client {client.options.name}: {thing} is used twice; give each client its own")
+                raise ConfigurationError(
+                    f"client {client.options.name}: {thing} is used twice; give each client its own"
+                )
             seen[thing].append(identifiers)

@@ -26,9 +26,20 @@ from frontends.sealing import unseal
 from frontends.sign_in.admission import FrontEndAdmission
 
 PURPOSE = b"watchword radius eap 1"
-REQUEST, RESPONSE, SUCCESS, FAILURE = 1, 2, 3, 4  # codes
-IDENTITY, NAK, GTC, MS_CHAP = 1, 3, 6, 26  # types
-CHALLENGE, ANSWER, PROOF = 1, 2, 3  # of EAP-MSCHAPv2 (draft-kamath-pppext-eap-mschapv2)
+# Codes
+REQUEST = 1
+RESPONSE = 2
+SUCCESS = 3
+FAILURE = 4
+# Types
+IDENTITY = 1
+NAK = 3
+GTC = 6
+MS_CHAP = 26
+# Operations of EAP-MSCHAPv2 (draft-kamath-pppext-eap-mschapv2)
+CHALLENGE = 1
+ANSWER = 2
+PROOF = 3
 BEFORE_IDENTITY = b"-"  # the State of the request for the name
 HEADER_BYTES = 4
 RESPONSE_BYTES = 54  # of an EAP-MSCHAPv2 response, before the name

@@ -12,7 +12,8 @@ from frontends.radius.typed import DEFAULT_ENCODING, CodePlace
 from watchword.challenge import Challenge
 from watchword.methods import APP, TEXT
 
-SHORT_REQUEST_S_MAX, REQUEST_S_MAX = 30, 120  # the longer time is allowed only where a phone may ring
+SHORT_REQUEST_S_MAX = 30
+REQUEST_S_MAX = 120  # allowed only where a phone may ring
 RequestSeconds = Annotated[float, Meta(gt=0, le=REQUEST_S_MAX)]
 AttributeText = Annotated[str, Meta(min_length=1, max_length=253)]
 Values = str | int | tuple[str | int, ...]

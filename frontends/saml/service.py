@@ -267,7 +267,8 @@ class SamlPages:
         name_id = {"name": question.user, "permanent_id": question.permanent_id}.get(options.name_id)
         wanted = WantedClaims(groups=options.groups)
         if name_id is None:  # only the cluster knows the email address
-            wanted.needs_email, wanted.email = True, asked.subject
+            wanted.needs_email = True
+            wanted.email = asked.subject
         is_other = name_id is not None and asked.subject.lower() not in {"", name_id.lower()}
         is_unsuitable = context_class is None or is_other
         lifetime_s = self._lifetime_at(options)

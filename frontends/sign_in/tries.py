@@ -129,5 +129,6 @@ class RefusalPace:
         now_s = asyncio.get_running_loop().time()
         taken_s = min(now_s - began_s, _SLOW_S_MAX)
         if taken_s >= self._slowest_s or now_s >= self._until_s:
-            self._slowest_s, self._until_s = taken_s, now_s + _SLOW_KEPT_S
+            self._slowest_s = taken_s
+            self._until_s = now_s + _SLOW_KEPT_S
         await asyncio.sleep(max(REFUSED_AFTER_S, self._slowest_s) - taken_s)

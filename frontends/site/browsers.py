@@ -150,7 +150,12 @@ def haproxy_options(entrances: Collection[Entrance], machine: MachineOptions) ->
 
 def _hosts(entrances: Collection[Entrance]) -> Iterator[Tables]:
     for entrance in entrances:
-        host = {"host": entrance.host, "port": entrance.port, "listen": [*entrance.listen], "services": [*entrance.services]}
+        host = {
+            "host": entrance.host,
+            "port": entrance.port,
+            "listen": [*entrance.listen],
+            "services": [*entrance.services],
+        }
         if entrance.source == "acme":
             host["thumbprint_file"] = Derived(entrance.account, "file", (entrance.account,), "thumbprint")
         yield host | entrance.tls_options()

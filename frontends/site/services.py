@@ -135,7 +135,9 @@ def _check_applications(tables: Tables) -> None:
         place = f"applications.{name}"
         if name in {"portal", "console"}:
             raise SiteError(f"{place}: access rules use this name for Watchword's own {name}", advice="choose another")
-        claims: dict[object, str] = {"entra": "kind: there can be only one Entra ID"} if application["kind"] == "entra" else {}
+        claims: dict[object, str] = (
+            {"entra": "kind: there can be only one Entra ID"} if application["kind"] == "entra" else {}
+        )
         if application["kind"] == "oidc":
             claims["id", application.get("id", name)] = "id: this client ID is taken"
         for option in ("addresses", "networks", "exempt_networks"):
@@ -145,13 +147,19 @@ def _check_applications(tables: Tables) -> None:
                 except ConfigurationError as error:
                     raise SiteError(error.problem[:300], advice=error.advice) from error
                 if option == "addresses":
-                    _claim_network(name, application, str(network), at_network.setdefault((application["kind"], network), {}))
+                    _claim_network(
+                        name, application, str(network), at_network.setdefault((application["kind"], network), {})
+                    )
         for claim, problem in claims.items():
             if taken.setdefault(claim, name) != name:
                 raise SiteError(f"{place}.{problem}", advice=f"change it, or remove applications.{taken[claim]}")
         if application.get("password") == "ldap" and not _password_checks(tables):
             raise SiteError(f'{place}.password: "ldap" needs a directory', advice="add the table [directory]")
-        if application["kind"] == "plugin" and _asks_first_factor(application) and not _has_synchronized_passwords(tables):
+        if (
+            application["kind"] == "plugin"
+            and _asks_first_factor(application)
+            and not _has_synchronized_passwords(tables)
+        ):
             advice = "add the table [directory] with [[directory.items]]"
             raise SiteError(f"{place}.first_factor: this needs a synchronized directory", advice=advice)
         if application["kind"] == "ldap" and not _password_checks(tables):
@@ -209,7 +217,9 @@ def _check_ldap_proxy(tables: Tables) -> None:
     for client in options.clients:
         if bool(options.certificate_file) != bool(options.key) or not (options.key or client.allow_plain):
             advice = "add the table [ldap] with certificate_file and key, or the table [web]"
-            raise SiteError(f"applications.{client.name}: the LDAP proxy needs a certificate and its key", advice=advice)
+            raise SiteError(
+                f"applications.{client.name}: the LDAP proxy needs a certificate and its key", advice=advice
+            )
         try:
             ldap.directory_of(client, options.ldap)
         except ConfigurationError as error:
@@ -353,7 +363,9 @@ def _web_programs(tables: Tables, services: Collection[str], machine: MachineOpt
             yield Program(entrance.table, "web", pages, _web(tables, pages, machine) | own)
             continue
         for service in entrance.services:
-            yield Program(service, "web", (service,), _web(tables, (service,), machine) | {"listen": [UNIX + socket_of(service)]})
+            yield Program(
+                service, "web", (service,), _web(tables, (service,), machine) | {"listen": [UNIX + socket_of(service)]}
+            )
     if entrances and machine.haproxy:
         served = tuple(each for entrance in entrances for each in entrance.services)
         proxies = _only(tables.get("web", {}), ["proxies"])
@@ -397,7 +409,8 @@ def _web(tables: Tables, pages: Collection[str], machine: MachineOptions) -> Tab
         if (own_state := state_of(["console"])) != state_of(pages):
             options["console"]["cookie_keys"] = _keys(own_state)
         if url := console_url(tables):
-            options["base"], options["console"]["own_host_name"] = url, True
+            options["base"] = url
+            options["console"]["own_host_name"] = True
     if "plugins" in pages:
         clients = [{"name": name, **each} for name, each in _applications(tables, "plugin")]
         options["plugins"] = {**tables.get("plugins", {}), "clients": clients}

@@ -86,12 +86,15 @@ def _page_fields(step: new.PromptStep) -> tuple[object, ...]:
     prompt = step.prompt
     phone = _ReleasedPhone(ways=prompt.ways, turn=prompt.turn)
     if isinstance(step, new.AskPhonePin):
-        phone.method, phone.pin_for = _PIN, step.method
+        phone.method = _PIN
+        phone.pin_for = step.method
     if isinstance(step, new.AwaitPhone):
         phone.method = step.method
         phone.challenge_id = step.challenge_id
         phone.attempt = step.attempt
-        phone.where, phone.number, phone.reply = step.where, step.number, step.reply
+        phone.where = step.where
+        phone.number = step.number
+        phone.reply = step.reply
     passcode, method = (step.passcode, step.method) if isinstance(step, new.AskNewPin) else ("", CODE)
     rest = prompt.rejected, PASSKEY in prompt.offered, method, prompt.offered, prompt.view, prompt.remember_s
     return prompt.until_s, prompt.shown_s, prompt.attempt, passcode, phone, *rest

@@ -61,7 +61,10 @@ from watchword.methods import (
 from watchword.verification import Verification
 
 REMEMBERED_S = 50  # the cluster remembers request ids for at least this time after the page was shown
-ACCEPTED, PIN_DUE, BY = "accepted", "pin due", " by "  # an outcome is stored like "accepted by text"
+# An outcome is stored like "accepted by text".
+ACCEPTED = "accepted"
+PIN_DUE = "pin due"
+BY = " by "
 WAIT_S = 8.0  # for the end of a challenge, in each poll; shorter than the timeouts of load balancers
 PAUSE_S = 1.0
 RINGING = 202  # tells the script that the page has not changed
