@@ -590,11 +590,7 @@ class Client(
                 index = running.pop(task)
                 outcome = task.result()
                 if not isinstance(outcome, _Undecided):
-                    if index != leader:  # so that clients spread over the nodes again if PINs are turned on
-                        self._first = index
-                    if index != first:
-                        self._nearness.failed(first)
-                    self._budget.answered()
+                    self._record_answer(index, first, leader)
                     return outcome
                 if outcome.error is not None:
                     failures.append(outcome.error)
@@ -609,6 +605,14 @@ class Client(
         finally:
             _cancel_attempts(running)
         raise preferred(failures) if failures else errors.NoAnswerInTime("the call timed out before it reached a node")
+
+    def _record_answer(self, index: int, first: int, leader: int | None) -> None:
+        """Remember that the endpoint `index` has decided a call that began at the endpoint `first`."""
+        if index != leader:  # so that clients spread over the nodes again if PINs are turned on
+            self._first = index
+        if index != first:
+            self._nearness.failed(first)
+        self._budget.answered()
 
     async def _try(
         self,

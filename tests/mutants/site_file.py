@@ -114,7 +114,7 @@ SITE_FILE = (
     _row(
         "accept_a_final_line_break",
         TEXTS,
-        editing(reading._resolved, "if each.pattern and", "if False and"),
+        editing(reading._resolved, "if choice.pattern and", "if False and"),
         "no_value_adds_to_the_sip_configuration",
         ACCEPTED,
     ),
