@@ -33,7 +33,7 @@ class Generations:
         self._directory = directory
         self._name = name
         self.keep = keep
-        self._previous = re.compile(re.escape(name) + r"\.(\d+)")
+        self._older_name_pattern = re.compile(re.escape(name) + r"\.(\d+)")
 
     @property
     def path(self) -> str:
@@ -125,7 +125,7 @@ class Generations:
         return min(generation.index for generation in generations)
 
     def _list_previous(self) -> list[Generation]:
-        matches = ((name, self._previous.fullmatch(name)) for name in self._files.list(self._directory))
+        matches = ((name, self._older_name_pattern.fullmatch(name)) for name in self._files.list(self._directory))
         generations = [
             Generation(os.path.join(self._directory, name), int(match[1])) for name, match in matches if match
         ]

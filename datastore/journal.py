@@ -80,7 +80,7 @@ class Journal:
         self._pending: PendingSync | None = None
         self._cut_index: int | None = None  # the lowest truncation point during the sync in progress
         self._held_segments = False
-        self._leaving: tuple[int, ...] = ()  # the segments that are being removed from disk, by number
+        self._being_removed: tuple[int, ...] = ()  # the segments that are being removed from disk, by number
         self.written = 0  # the number of changes that were made in memory
         self.synced = 0  # how many of them are on disk
         self.synced_index = self.last_index
@@ -261,14 +261,14 @@ class Journal:
         Returns a function that deletes the files. It may run in any thread, also during a sync. Call `end_removal`
         after it. None: there is nothing to remove, or it is not possible now.
         """
-        if self._held_segments or self._leaving or (self._pending is not None and self._pending.reset):
+        if self._held_segments or self._being_removed or (self._pending is not None and self._pending.reset):
             return None  # the segments are being resealed or removed, or the current sync removes all of them
         count = 0
         while count + 1 < len(self._segments) and self._segments[count + 1].index <= below_index:
             count += 1
-        self._leaving = tuple(segment.sequence for segment in self._segments[:count])
+        self._being_removed = tuple(segment.sequence for segment in self._segments[:count])
         del self._segments[:count]
-        return partial(self._remove, self._leaving) if count else None
+        return partial(self._remove, self._being_removed) if count else None
 
     def _remove(self, sequences: tuple[int, ...]) -> None:
         """Delete segments, oldest first, with a sync after each so that a crash leaves no gap. Performs only I/O."""
@@ -279,7 +279,7 @@ class Journal:
 
     def end_removal(self) -> None:
         """Finish a removal. Call this after running the function that `begin_removal` returned."""
-        self._leaving = ()
+        self._being_removed = ()
 
     def remove_segments(self, below_index: int) -> None:
         """Removes segments in this thread. See `begin_removal`."""
@@ -304,7 +304,7 @@ class Journal:
             self._directory,
             self.member_id,
             tuple(self._segments),
-            frozenset((*self._leaving, *sequences)),
+            frozenset((*self._being_removed, *sequences)),
             self._output.writing,
         )
 

@@ -47,7 +47,7 @@ class CredentialFiles:
 
     def __init__(self, profile: Profile) -> None:
         self._profile = profile
-        self._read = self._versions()
+        self._loaded_versions = self._versions()
 
     def changed(self) -> Credentials | None:
         """Return the credentials if the files have changed and are usable.
@@ -55,13 +55,13 @@ class CredentialFiles:
         Unusable files are read again at the next call, because somebody may still be copying them.
         """
         versions = self._versions()
-        if versions == self._read:
+        if versions == self._loaded_versions:
             return None
         try:
             credentials = load_credentials(self._profile, datetime.now(UTC))
         except CredentialsError:
             return None
-        self._read = versions
+        self._loaded_versions = versions
         return credentials
 
     def _versions(self) -> list[tuple[int, int, int]] | None:

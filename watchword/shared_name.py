@@ -50,7 +50,7 @@ class SharedName:
     def __init__(self, listed: tuple[str, ...], use: Callable[[tuple[str, ...]], None]) -> None:
         self.listed = listed
         self._use = use
-        self._looking: asyncio.Task[None] | None = None
+        self._lookup_task: asyncio.Task[None] | None = None
         self._next_s = 0.0
 
     def look_up(self) -> None:
@@ -59,16 +59,16 @@ class SharedName:
             for name in filter(None, map(name_in, self.listed)):
                 lookups.begin(name, AGAIN_S)  # DNS may have failed by the time that the other nodes are needed
             return
-        if time.monotonic() < self._next_s or (self._looking and not self._looking.done()):
+        if time.monotonic() < self._next_s or (self._lookup_task and not self._lookup_task.done()):
             return
         self._next_s = time.monotonic() + AGAIN_S
         if name := name_in(self.listed[0]):
-            self._looking = asyncio.get_running_loop().create_task(self._find(self.listed[0], lookups.begin(name)))
+            self._lookup_task = asyncio.get_running_loop().create_task(self._find(self.listed[0], lookups.begin(name)))
 
     async def close(self) -> None:
         self._next_s = float("inf")
-        if self._looking is not None and self._looking.cancel():
-            await asyncio.wait({self._looking})
+        if self._lookup_task is not None and self._lookup_task.cancel():
+            await asyncio.wait({self._lookup_task})
 
     async def _find(self, endpoint: str, lookup: Future[None]) -> None:
         await asyncio.wrap_future(lookup)

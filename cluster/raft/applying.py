@@ -57,8 +57,8 @@ class Applier:
         self.running_digest = applied.running_digest
         self._settings = settings
         self._monotonic = monotonic
-        self._announced = 0
-        self._listed = membership.is_listed_at_base
+        self._announced_index = 0
+        self._is_listed = membership.is_listed_at_base
         self.core: Core  # set by the engine, because the core needs the engine first
         self.busy = False
 
@@ -73,13 +73,13 @@ class Applier:
                 self.busy = True
                 break
             self._apply(self.core.entry_applied())
-        moved = committed > self._announced
-        self._announced = committed
+        moved = committed > self._announced_index
+        self._announced_index = committed
         return moved
 
     def snapshot_installed(self, stamp_ms: int, running_digest: bytes, configuration: Configuration) -> None:
         self.stamp_ms = stamp_ms
-        self._listed = self._membership.member_id in configuration.members
+        self._is_listed = self._membership.member_id in configuration.members
         self.running_digest = running_digest
 
     def _apply(self, index: int) -> None:
@@ -94,10 +94,10 @@ class Applier:
         else:
             digest = self._state_machine.configure(index, entry.term, self.stamp_ms, configuration)
             self._membership.applied(index)
-            was_listed = self._listed
-            self._listed = self._membership.member_id in configuration.members
+            was_listed = self._is_listed
+            self._is_listed = self._membership.member_id in configuration.members
             # While catching up, a member also applies changes from before it joined, which don't list it either.
-            if was_listed and not self._listed:
+            if was_listed and not self._is_listed:
                 raise RemovedFromCluster
         if digest is not None:
             self.running_digest = digest

@@ -13,7 +13,7 @@ class CopyDetection:
 
     def __init__(self, own: str, told_s: float, told_again_s: float) -> None:
         """Treat this process as the copy once refusals have lasted `told_s`, with gaps of at most `told_again_s`."""
-        self._own = own
+        self._member_id = own
         self._told_s = told_s
         self._told_again_s = told_again_s
         self._since = -math.inf  # when the present series of refusals began
@@ -22,7 +22,7 @@ class CopyDetection:
 
     def told(self, by: str, now: float) -> bool:
         """Count a refusal by a peer, and return whether this process is the copy."""
-        if self.leader not in (None, self._own, by):
+        if self.leader not in (None, self._member_id, by):
             return False
         if now - self._last > self._told_again_s:
             self._since = now

@@ -41,10 +41,10 @@ class Elections:
         self.core: Core  # set by the engine, which the core needs first
         # A node that has just started does not know whether there is a leader, so at first it assumes that there is.
         self.leader_heard = clock.monotonic()
-        self._gone: str | None = None
+        self._gone_leader_id: str | None = None
         self._pre_ballot: Ballot | None = None
         self._next_round = 0.0
-        self._clocks_wanted = -math.inf
+        self._clocks_requested_at = -math.inf
         self._ballot: Ballot | None = None
         self._transfer_term: int | None = None
 
@@ -52,15 +52,15 @@ class Elections:
     def heard_leader(self) -> None:
         self.leader_heard = self._monotonic()
         self._pre_ballot = None
-        self._gone = None
+        self._gone_leader_id = None
 
     def leader_is_gone(self, leader: str) -> None:
         """Ask for pre-votes without waiting for the timeout. Peers that still have the leader refuse them.
 
         The voters take turns, so that they don't split the vote. A frame from the leader undoes all this.
         """
-        if self._gone is None and self.leader_is_live():
-            self._gone = leader
+        if self._gone_leader_id is None and self.leader_is_live():
+            self._gone_leader_id = leader
             earlier_turns = sum(
                 peer < self._membership.member_id for peer in self._membership.other_voters if peer != leader
             )
@@ -70,10 +70,10 @@ class Elections:
     def gone_leader(self) -> str | None:
         """The leader that is being replaced early. None once its silence has lasted a whole election timeout."""
         is_early = self._monotonic() - self.leader_heard < self._settings.election_timeout_min
-        return self._gone if is_early else None
+        return self._gone_leader_id if is_early else None
 
     def _supports_leader(self) -> bool:
-        return self.core.is_leader or (self.leader_is_live() and self._gone is None)
+        return self.core.is_leader or (self.leader_is_live() and self._gone_leader_id is None)
 
     def leader_is_live(self) -> bool:
         """Whether this node leads, or has heard from a leader within the shortest election timeout."""
@@ -130,8 +130,8 @@ class Elections:
         if self._clock.trusted() or not self._membership.is_voter:
             return
         now = self._monotonic()
-        if now - self._clocks_wanted >= self._settings.election_timeout_min / 2:
-            self._clocks_wanted = now
+        if now - self._clocks_requested_at >= self._settings.election_timeout_min / 2:
+            self._clocks_requested_at = now
             for peer in self._membership.other_voters:
                 self._wire.post(peer, CLOCK_WANTED)
 

@@ -11,7 +11,7 @@ class KnownHosts:
         self._at_once = float(at_once)
         self._a_second = a_second
         self._tokens = self._at_once
-        self._looked_at = -math.inf
+        self._refilled_at = -math.inf
 
     def add(self, host: str) -> None:
         self._hosts.add(host)
@@ -20,8 +20,8 @@ class KnownHosts:
         """Whether a connection from `host` is allowed at `now`, in monotonic seconds."""
         if host in self._hosts:
             return True
-        self._tokens = min(self._at_once, self._tokens + (now - self._looked_at) * self._a_second)
-        self._looked_at = now
+        self._tokens = min(self._at_once, self._tokens + (now - self._refilled_at) * self._a_second)
+        self._refilled_at = now
         if self._tokens < 1.0:
             return False
         self._tokens -= 1.0

@@ -123,7 +123,7 @@ class Links:
         self.told_of_removal = told_of_removal
         self.told_of_failover: Callable[[Notice], None] = lambda _: None  # the node sets this
         self._told_of_another = told_of_another
-        self._gone = gone
+        self._on_peer_gone = gone
         self._resolve = resolve
         self._copy_detection = CopyDetection(own.member_id, settings.told_s, settings.told_again_s)
         self._strangers: dict[str, PeerAddress] = {}
@@ -142,9 +142,9 @@ class Links:
         self._accepting: asyncio.Task[None] | None = None
         self._greeting: dict[asyncio.Task[None], None] = {}
         self._known_hosts = KnownHosts(settings.unauthenticated_max, settings.unknown_hosts_a_second)
-        self._logged: dict[tuple[str, str], float] = {}
+        self._logged_at: dict[tuple[str, str], float] = {}
         self._refused: dict[str, _Refused] = {}
-        self._second: dict[str, _Second] = {}
+        self._second_processes: dict[str, _Second] = {}
         self._closed = False
 
     # Called by the node
@@ -262,7 +262,7 @@ class Links:
 
         It counts only if the first one went on sending afterward. Otherwise the peer has merely restarted.
         """
-        second = self._second.get(member_id)
+        second = self._second_processes.get(member_id)
         if second is None or second.first.received_at < second.at + self.settings.alive_s:
             return None
         return second.host if asyncio.get_running_loop().time() - second.at < within_s else None
@@ -308,7 +308,7 @@ class Links:
         now = asyncio.get_running_loop().time()
         is_alive = now - other.received_at < self.settings.alive_s
         if is_alive:
-            self._second[introduction.member_id] = _Second(host, now, other)
+            self._second_processes[introduction.member_id] = _Second(host, now, other)
         return is_alive
 
     def told_of_another(self, by: str) -> None:
@@ -349,14 +349,16 @@ class Links:
     def warn(self, event: str, about: str, **fields: object) -> None:
         """Log a warning at most once a minute for each event and peer, so that unknown hosts cannot fill the disk."""
         now = asyncio.get_running_loop().time()
-        logged_at = self._logged.get((event, about))
+        logged_at = self._logged_at.get((event, about))
         if logged_at is not None and now - logged_at < self.settings.same_log_line_s:
             return
-        if len(self._logged) >= 256:
-            self._logged = {key: at for key, at in self._logged.items() if now - at < self.settings.same_log_line_s}
-            if len(self._logged) >= 256:
+        if len(self._logged_at) >= 256:
+            self._logged_at = {
+                key: at for key, at in self._logged_at.items() if now - at < self.settings.same_log_line_s
+            }
+            if len(self._logged_at) >= 256:
                 return
-        self._logged[event, about] = now
+        self._logged_at[event, about] = now
         self.log.warning(event, peer=about, **fields)
 
     # Accepting
@@ -434,7 +436,7 @@ class Links:
                     delay_max = self.settings.retry_late_s
                     is_flapping = connection.member_id is not None
             except ConnectionRefusedError:
-                self._gone(member_id)
+                self._on_peer_gone(member_id)
             except ssl.SSLError as error:
                 connection.refusal = describe(error)
             except (OSError, TimeoutError) as error:
