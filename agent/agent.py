@@ -227,8 +227,8 @@ class Agent:
         if endpoints != self._kept.endpoints:
             self._kept.endpoints = endpoints
             self._client.use_endpoints(endpoints)
-            for each in self._running.values():
-                each.use_profile(certificates.program_profile(endpoints))
+            for program in self._running.values():
+                program.use_profile(certificates.program_profile(endpoints))
 
     async def _take(self) -> None:
         delivery = await self._client.deliver_site()
@@ -343,9 +343,9 @@ class Agent:
             release=__version__,
             problem=self._problem,
         )
-        for name, each in sorted(self._running.items()):
-            addresses = list(dict.fromkeys(map(self._reached_at, each.plan.listen)))
-            report.programs.add(name=name, services=each.plan.services, addresses=addresses, problem=each.problem)
+        for name, program in sorted(self._running.items()):
+            addresses = list(dict.fromkeys(map(self._reached_at, program.plan.listen)))
+            report.programs.add(name=name, services=program.plan.services, addresses=addresses, problem=program.problem)
             if name == offsite.SERVICE:
                 self._offsite.add_to(report.programs[-1])
         report.programs.extend(await self._backups.reports(self._client))

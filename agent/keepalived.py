@@ -20,8 +20,8 @@ def run(file: Path) -> None:
     """Does not return. Raises ConfigurationError."""
     options = load_options(file, KeepalivedOptions, "docs/web.md")
     base = file.parent
-    for each in options.places:
-        if why := network.why_taken(IPv4Address(each.address)):
+    for place in options.places:
+        if why := network.why_taken(IPv4Address(place.address)):
             advice = "correct web.floating_addresses, or let VRRP (IP protocol 112) pass between the machines"
             raise ConfigurationError(f"{why}; {advice}")
     handicap = (base / SOCKETS / keepalived.KEEPALIVED).resolve() / keepalived.HANDICAP_FILE

@@ -15,12 +15,12 @@ async def start_all(programs: Sequence[Supervised], start: Callable[[Supervised]
     """Returns each program's problem, or "". HAProxy also starts if a web program has failed, for the other pages."""
     pages = {each: asyncio.ensure_future(start(each)) for each in programs if each.plan.command == "web"}
 
-    async def in_turn(program: Supervised) -> str:
+    async def start_in_turn(program: Supervised) -> str:
         if program.plan.command == HAPROXY:
             await asyncio.gather(*pages.values())
         return await start(program)
 
-    return await asyncio.gather(*(pages.get(each) or in_turn(each) for each in programs))
+    return await asyncio.gather(*(pages.get(each) or start_in_turn(each) for each in programs))
 
 
 async def stop_all(programs: Sequence[Supervised]) -> None:

@@ -41,17 +41,20 @@ def plan_of(program: services.Program, delivery: Delivery) -> Plan:
     secrets = {each.name: each for each in delivery.secrets}
     with_previous = frozenset(each.name for each in delivery.secrets if each.previous)
     files = {OPTIONS_FILE: msgspec.json.encode(plain(program.options, with_previous), order="sorted")}
-    for each in references_in(program.options):
-        if each.name not in secrets:
+    for reference in references_in(program.options):
+        if reference.name not in secrets:
             advice = "apply the site file with `watchword site apply`"
-            raise SiteError(f"{program.name}: the secret {each.name} was not delivered", advice=advice)
-        value = secrets[each.name].value
-        if each.kind == "folder":
-            files |= {f"{each.path}/{path}": contents for path, contents in folders.unpacked(each.name, value).items()}
+            raise SiteError(f"{program.name}: the secret {reference.name} was not delivered", advice=advice)
+        value = secrets[reference.name].value
+        if reference.kind == "folder":
+            files |= {
+                f"{reference.path}/{path}": contents
+                for path, contents in folders.unpacked(reference.name, value).items()
+            }
         else:
-            files[each.path] = derived_file(each, value) if isinstance(each, Derived) else value
-        if each.kind == "keys" and each.name in with_previous:
-            files[each.previous_path] = secrets[each.name].previous
+            files[reference.path] = derived_file(reference, value) if isinstance(reference, Derived) else value
+        if reference.kind == "keys" and reference.name in with_previous:
+            files[reference.previous_path] = secrets[reference.name].previous
     listen = tuple(each for each in program.options.get("listen", ()) if not each.startswith(UNIX))
     return Plan(program.name, program.command, program.services, listen, files)
 
@@ -85,12 +88,12 @@ def _with_new_access(tables: Tables, applications: Tables, failed: Delivery) -> 
     delivered = {each.name for each in failed.secrets}
     changed = dict(applications)
     try:
-        for name, each in services.validated(failed.file)["applications"].items():
+        for name, application in services.validated(failed.file)["applications"].items():
             if name not in changed:
                 continue
             changed[name] = {option: value for option, value in changed[name].items() if option not in ACCESS}
-            changed[name] |= {option: each[option] for option in ACCESS if option in each}
-            if (secret := each.get("secret")) and secret.name in delivered:
+            changed[name] |= {option: application[option] for option in ACCESS if option in application}
+            if (secret := application.get("secret")) and secret.name in delivered:
                 changed[name]["secret"] = PREFIX + secret.name
         if changed != applications:
             services.validated(dumped(tables | {"applications": changed}).encode())

@@ -47,8 +47,8 @@ class Probe:
 def probe(command: list[str], file: Path) -> int:
     probes_of = globals()[BY_COMMAND[" ".join(command)].probe]
     probes = {(each.kind, each.server): each for each in probes_of(file)}.values()
-    for each in probes:
-        _tell(each, "not checked", "the check did not finish")
+    for unfinished in probes:
+        _tell(unfinished, "not checked", "the check did not finish")
 
     async def run_all() -> None:
         await asyncio.gather(*map(_run, probes))
@@ -77,8 +77,8 @@ async def _run(probe: Probe) -> None:
 def front_end(file: Path) -> Iterator[Probe]:
     options = json.loads(file.read_bytes())
     for table in (options, *(options.get(service, {}) for service in ROUTES)):
-        for each in table.get("ldap", ()):
-            yield from _password_checks(each, file.parent)
+        for directory_options in table.get("ldap", ()):
+            yield from _password_checks(directory_options, file.parent)
     if "upstream" in options:
         yield Probe("radius", "upstream", partial(_skip, "this needs a user's password"))
 

@@ -26,8 +26,8 @@ class ProblemReports:
 
     async def send(self, client: Client, of_agent: Iterable[SiteProblem] = ()) -> None:
         found = [*self._of_node, *of_agent, *await asyncio.to_thread(lambda: list(of_machine(self._directory)))]
-        for each in found:
-            each.text = one_line(each.text).encode()[:PROBLEM_BYTES_MAX].decode(errors="ignore")
+        for problem in found:
+            problem.text = one_line(problem.text).encode()[:PROBLEM_BYTES_MAX].decode(errors="ignore")
         self._of_node = await client.report_problems(found[:MACHINE_PROBLEMS_MAX])
 
 

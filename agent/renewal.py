@@ -107,10 +107,10 @@ class Renewal:
         self._changed_ms, self._is_trial = changed_ms, delivery.HasField("trial")
 
     def reports(self) -> Iterator[CertificateReport]:
-        for each in self._served:
-            report = report_of(each.entrance, each.chain, datetime.now(UTC))
-            is_unable = each.entrance.source == "acme" and each.order is None
-            report.problem = WITHOUT_HAPROXY if is_unable else self._problems.get(each.entrance.host, "")
+        for served in self._served:
+            report = report_of(served.entrance, served.chain, datetime.now(UTC))
+            is_unable = served.entrance.source == "acme" and served.order is None
+            report.problem = WITHOUT_HAPROXY if is_unable else self._problems.get(served.entrance.host, "")
             yield report
 
     async def run(self) -> None:
@@ -135,8 +135,8 @@ class Renewal:
             while is_held and (await self._client.follow_site()).changed_ms == self._changed_ms:
                 occasion, due = self._occasion(), self._due()
                 seconds = min((pause_s(time.monotonic() - since_s, each.chain) for each in due), default=0)
-                for each in due:
-                    seconds = max(seconds, await self._order(each))
+                for certificate in due:
+                    seconds = max(seconds, await self._order(certificate))
                 await self._pause(seconds, served, occasion)
                 if self._served is not served or self._occasion() == occasion:
                     return  # the next attempt may be another machine's

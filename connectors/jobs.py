@@ -66,7 +66,7 @@ async def serve_jobs(
     """
     has_given_up = False
 
-    async def until_free() -> None:
+    async def wait_until_free() -> None:
         """Return as soon as no connector has the lease, and after POLL_S in any case."""
         nonlocal has_given_up
         if has_given_up:
@@ -91,7 +91,7 @@ async def serve_jobs(
                 has_given_up = True
                 raise
 
-    async def under_this_one(lease: HeldLease) -> NoReturn:
+    async def work_under_lease(lease: HeldLease) -> NoReturn:
         if prepare is not None:
             await prepare(lease)
         attendance = _Attendance(client, lease, work, log)
@@ -100,10 +100,10 @@ async def serve_jobs(
     await always_under_lease(
         client,
         lease_name,
-        under_this_one,
+        work_under_lease,
         log,
         ttl_s=TTL_S,
-        pause=until_free,
+        pause=wait_until_free,
     )
 
 

@@ -260,8 +260,8 @@ class Failover(Generic[Server]):
 
     def refused(self, server: Server, problem: str) -> None:
         """Note a refusal that every server would repeat. They are down at once, and until one of them answers."""
-        for each in (*self._order, server):  # this one goes last
-            self.failed(each, problem)
+        for failing in (*self._order, server):  # this one goes last
+            self.failed(failing, problem)
         self._down_s = -math.inf, math.inf
 
     def have_all_failed(self) -> bool:

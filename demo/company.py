@@ -62,8 +62,8 @@ class DevelopmentCompany(DevelopmentProgram):
     def make(cls, place: DevelopmentDirectory, *, is_demo: bool) -> DevelopmentCompany:
         """Create the directories."""
         directory = place.path / COMPANY
-        for each in (directory, directory / BACKUPS):
-            each.mkdir(mode=0o700, exist_ok=True)
+        for folder in (directory, directory / BACKUPS):
+            folder.mkdir(mode=0o700, exist_ok=True)
         # An agent configures the backups of one node. Here it has several, so the others read the first one's file.
         first, *others = place.configurations()
         for link in (place.path / name / SITE_BACKUPS for name in others):
@@ -80,11 +80,11 @@ class DevelopmentCompany(DevelopmentProgram):
         present = await client.get_site()
         oldest, _ = await unfinished_upgrade(client)
         tables = self.completed(reading.parsed(present.file), takes_alerts=oldest != FIRST_WITH_AGENTS)
-        for each in SAMPLES if self.is_demo and oldest not in BEFORE_0_6 else ():
-            logout = f"http://{self.place.layout.demo}{each.logout}"
-            own = tables["applications"][each.key]
+        for sample in SAMPLES if self.is_demo and oldest not in BEFORE_0_6 else ():
+            logout = f"http://{self.place.layout.demo}{sample.logout}"
+            own = tables["applications"][sample.key]
             own.update({"single_sign_on": True, "backchannel_logout_uri": logout} | own)
-            own.setdefault("post_logout_redirect_uris", [f"http://{self.place.layout.demo}{each.signed_out}"])
+            own.setdefault("post_logout_redirect_uris", [f"http://{self.place.layout.demo}{sample.signed_out}"])
         text = texts.with_tables(present.file.decode(errors="replace"), tables)
         await store(client, present, text, {site.SECRET: entries.PASSWORD.encode})
         await site.bind_unsynchronized(client)

@@ -38,8 +38,8 @@ class DevelopmentMail(DevelopmentProgram):
         if find_spec("aiosmtplib") is None:
             raise DirectoryError("--web needs the package aiosmtplib, which is not installed; see docs/install.md")
         directory = place.path / "mail"
-        for each in (directory, directory / BOX):
-            each.mkdir(mode=0o700, exist_ok=True)
+        for folder in (directory, directory / BOX):
+            folder.mkdir(mode=0o700, exist_ok=True)
         return cls(directory, address=place.layout.mail_server, printed=printed)
 
     def serve(self) -> int:

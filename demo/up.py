@@ -468,10 +468,10 @@ class DevelopmentCluster:
 
     def _end(self) -> None:
         """Stop all programs at the same time, then all nodes, and kill what takes too long."""
-        for each in self._programs:
-            each.stop()
-        for each in self._programs:
-            each.end()
+        for child in self._programs:
+            child.stop()
+        for child in self._programs:
+            child.end()
         for process in self._running.values():
             process.terminate()
         deadline = time.monotonic() + END_S

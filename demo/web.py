@@ -253,8 +253,8 @@ class DevelopmentWeb:
         certificate = self.directory / "web.pem"
         _write(certificate, value_of(tables["web"], "certificate_file"))
         _write(self.directory / "web.key", secrets.get(KEY, b""))
-        for each in (each for each in SAMPLES if self.demo and each.key in tables["applications"]):
-            _write(self.directory / each.secret_file, value_of(tables["applications"][each.key], "secret"))
+        for sample in (each for each in SAMPLES if self.demo and each.key in tables["applications"]):
+            _write(self.directory / sample.secret_file, value_of(tables["applications"][sample.key], "secret"))
         plugin = value_of(tables["applications"][PLUGIN], "secret").decode(errors="replace").strip()
         addresses = {
             "base": self.base,

@@ -33,23 +33,23 @@ def peers_in(text: str) -> tuple[Address, ...]:
     """Raises InvalidArgument."""
     from cluster.state.members.records import MEMBERS_MAX  # every command imports this module, and few need that one
 
-    def wrong(what: str) -> InvalidArgument:
+    def make_error(what: str) -> InvalidArgument:
         return InvalidArgument(f"WATCHWORD_PEERS {what}", field="peers", advice="such as node-1,node-2,node-3")
 
     try:
         words = text.replace(",", " ").split()
         peers = tuple(parse_address(each if ":" in each else f"{each}:{CLIENT_PORT}") for each in words)
-        for each in peers:
-            each.host.encode("idna")
+        for peer in peers:
+            peer.host.encode("idna")
     except ValueError:
-        raise wrong("must list HOST or HOST:PORT") from None
+        raise make_error("must list HOST or HOST:PORT") from None
     if not 1 <= len(peers) <= MEMBERS_MAX:
-        raise wrong(f"must list 1 to {MEMBERS_MAX} containers")
+        raise make_error(f"must list 1 to {MEMBERS_MAX} containers")
     names = {name_of(each) for each in peers}
     if len(names) < len(peers) or not all(map(NODE_NAME.fullmatch, names)):
-        raise wrong("must list host names that differ before their first dot, in at most 64 characters")
+        raise make_error("must list host names that differ before their first dot, in at most 64 characters")
     if any(each.port + PEERS_PORT_OFFSET > PORT_MAX for each in peers):
-        raise wrong(f"must have ports up to {PORT_MAX - PEERS_PORT_OFFSET}")
+        raise make_error(f"must have ports up to {PORT_MAX - PEERS_PORT_OFFSET}")
     return peers
 
 

@@ -27,11 +27,11 @@ def hand_over(path: Path, like: Path) -> None:
     owner = other_owner(like)
     if owner is None:
         return
-    for each in (path, *path.rglob("*")):
+    for entry in (path, *path.rglob("*")):
         # not permitted on a network share, or already deleted
         with contextlib.suppress(PermissionError, FileNotFoundError):
-            if each.lstat().st_uid == ROOT:
-                os.chown(each, *owner, follow_symlinks=False)
+            if entry.lstat().st_uid == ROOT:
+                os.chown(entry, *owner, follow_symlinks=False)
 
 
 def foreign_files(directory: Path) -> list[Path]:

@@ -74,10 +74,10 @@ def incarnation_of(identity: Identity) -> str:
 def following(archives: Sequence[ArchiveFile], after: int) -> list[ArchiveFile]:
     """The sorted files that continue after this entry, up to the first gap."""
     found = []
-    for each in archives:
-        if each.first_index <= after + 1 <= each.last_index:
-            found.append(each)
-            after = each.last_index
+    for archive in archives:
+        if archive.first_index <= after + 1 <= archive.last_index:
+            found.append(archive)
+            after = archive.last_index
     return found
 
 
@@ -136,12 +136,12 @@ class Copier:
         archives = list_archives(self._files, str(self._folder), identity)
         readable = []
         refusal = None
-        for each in (it for it in archives if it.last_index > after):
+        for archive in (each for each in archives if each.last_index > after):
             try:
-                header_of(self._files, each.path)
-                readable.append(each)
+                header_of(self._files, archive.path)
+                readable.append(archive)
             except UNREADABLE as error:
-                refusal = error if each.last_index > backup_index else refusal
+                refusal = error if archive.last_index > backup_index else refusal
         waiting = following(readable, after) or following(readable, max(after, backup_index))
         if refusal is not None and not waiting:
             raise refusal
@@ -182,17 +182,17 @@ def _pack(archives: Sequence[ArchiveFile], path: Path) -> Sequence[ArchiveFile]:
     """Write the first of the files to a tar file, and return them."""
     size = 0
     with tarfile.open(path, "w", format=tarfile.USTAR_FORMAT) as bundle:
-        for count, each in enumerate(archives, 1):
+        for count, archive in enumerate(archives, 1):
             try:
-                with open(each.path, "rb") as file:
-                    member = tarfile.TarInfo(os.path.basename(each.path))
+                with open(archive.path, "rb") as file:
+                    member = tarfile.TarInfo(os.path.basename(archive.path))
                     member.size = os.fstat(file.fileno()).st_size
                     bundle.addfile(member, file)
             except FileNotFoundError:
-                raise NotFound(each.path) from None
+                raise NotFound(archive.path) from None
             except OSError as error:
                 if error.errno == errno.ESTALE:  # other errors may come from the tar file's disk
-                    raise make_folder_error(each.path, "read", error) from error
+                    raise make_folder_error(archive.path, "read", error) from error
                 raise
             if (size := size + tarfile.BLOCKSIZE + member.size) > BUNDLE_BYTES:
                 return archives[:count]
@@ -227,8 +227,8 @@ class Service:
             for each in (("archive", self._copier.copy_archive), ("backups", self._copy_backup))
         ]
         manager.tell("READY=1")
-        for each in threads:
-            each.start()
+        for thread in threads:
+            thread.start()
         while all(each.is_alive() for each in threads):
             problem = self._problems["archive"] or self._problems["backups"]
             progress = replace(self._copier.progress(), weakness=self._weakness, problem=problem)

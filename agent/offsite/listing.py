@@ -34,7 +34,9 @@ class Copies:
 
     def bundles(self, after_index: int, or_after_s: float = float("inf")) -> list[Stored]:
         """The bundles whose names claim a later entry, or a later time."""
-        return [it.stored for it in self._bundles() if it.said.last > after_index or it.said.created_s > or_after_s]
+        return [
+            copy.stored for copy in self._bundles() if copy.said.last > after_index or copy.said.created_s > or_after_s
+        ]
 
     def list_ends(self) -> Iterator[tuple[int, int]]:
         """The last entry and the time in milliseconds that each name claims."""
@@ -43,7 +45,9 @@ class Copies:
     def _bundles(self) -> Iterator[Copy]:
         self.spool.seek(0)
         copies = map(msgspec.json.Decoder(Copy).decode, self.spool)
-        return (it for it in copies if (it.said.counter, it.said.prefix) == (self.said.counter, self.said.prefix))
+        return (
+            copy for copy in copies if (copy.said.counter, copy.said.prefix) == (self.said.counter, self.said.prefix)
+        )
 
 
 def by_incarnation(files: Iterable[Stored], cluster_id: str, spool: IO[bytes]) -> dict[str, Copies]:

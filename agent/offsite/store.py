@@ -82,8 +82,8 @@ class Store:
         return self
 
     def __exit__(self, *_: object) -> None:
-        for each in [*self._running]:
-            each.kill()
+        for process in [*self._running]:
+            process.kill()
         self._closing.close()
         shutil.rmtree(self._home, ignore_errors=True)
 
@@ -160,11 +160,11 @@ class Store:
 
     def try_reading(self, cluster_id: str) -> bool:
         """Find and download one of the cluster's backups, as a restore would. Returns False if there is none."""
-        for each in self.versions():
-            if (said := described_by(each.name)) and said.is_backup and cluster_id.startswith(said.cluster):
+        for version in self.versions():
+            if (said := described_by(version.name)) and said.is_backup and cluster_id.startswith(said.cluster):
                 folder = self.new_folder()
                 self._closing.callback(shutil.rmtree, folder, ignore_errors=True)
-                self.get([each], folder)
+                self.get([version], folder)
                 return True
         return False
 

@@ -60,14 +60,14 @@ def confined(plan: Plan, networks: Sequence[str]) -> Plan:
     options = {
         name: each for name, each in msgspec.json.decode(plan.files[OPTIONS_FILE]).items() if name not in LEFT_OUT
     }
-    for each in options["clients"] if plan.command == "radius" else ():
-        if each.get("phones") != "hold" and "timeout_s" in each:  # `forward` may have allowed a longer one
-            each["timeout_s"] = min(each["timeout_s"], SHORT_REQUEST_S_MAX)
+    for client in options["clients"] if plan.command == "radius" else ():
+        if client.get("phones") != "hold" and "timeout_s" in client:  # `forward` may have allowed a longer one
+            client["timeout_s"] = min(client["timeout_s"], SHORT_REQUEST_S_MAX)
     directories = [
         each for table in (options, *(options.get(name, {}) for name in ROUTES)) for each in table.get("ldap", ())
     ]
-    for each in directories:
-        each["change_passwords"] = False
+    for directory in directories:
+        directory["change_passwords"] = False
     if this_host().container:
         options = _on_loopback(options)
         plan = replace(plan, listen=tuple(map(_loopback, plan.listen)))

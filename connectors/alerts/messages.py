@@ -85,9 +85,9 @@ def without_details(alerts: Sequence[Alert]) -> list[Alert]:
 
 def _counts(alerts: Sequence[Alert]) -> Counter[str]:
     counts = Counter[str]()
-    for each in alerts:
-        if not each.caused_by:
-            counts[each.kind] += each.count
+    for alert in alerts:
+        if not alert.caused_by:
+            counts[alert.kind] += alert.count
     return counts
 
 

@@ -71,15 +71,15 @@ class Comparing:
     def add(self, page: Iterable[KnownUser]) -> None:
         """A user may come more than once."""
         alone = {}
-        for each in page:
-            if each.id in self._done:
+        for known_user in page:
+            if known_user.id in self._done:
                 continue
-            if each.id and self._holders.get(each.user_id) == each.id:
-                alone[each.id] = each
-            elif self._is_concerned(each):
-                self._waiting[each.id] = each
+            if known_user.id and self._holders.get(known_user.user_id) == known_user.id:
+                alone[known_user.id] = known_user
+            elif self._is_concerned(known_user):
+                self._waiting[known_user.id] = known_user
             else:
-                self._done.add(each.id)
+                self._done.add(known_user.id)
                 self.known += 1
         self._compare_alone(alone, [*alone.values()])
 

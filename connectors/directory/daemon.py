@@ -36,7 +36,7 @@ async def serve(configuration: Configuration, log: FilteringBoundLogger) -> NoRe
     async with cluster_client(configuration.profile, timeout_s=TIMEOUT_S_MAX) as client:
         requested_ms = 0
 
-        async def until_due_s() -> float:
+        async def get_wait_s() -> float:
             nonlocal requested_ms
             connector = await client.get_connector(options.lease)
             memory = unpacked(connector.memory if connector else b"")
@@ -50,7 +50,7 @@ async def serve(configuration: Configuration, log: FilteringBoundLogger) -> NoRe
         async def sleep(seconds: float) -> None:
             await _follow_new_groups(client, configuration, seconds, known_request_ms=requested_ms)
 
-        await run_repeatedly(lambda: _run(client, configuration, log), until_due_s, log, sleep)
+        await run_repeatedly(lambda: _run(client, configuration, log), get_wait_s, log, sleep)
 
 
 async def _follow_new_groups(

@@ -92,24 +92,24 @@ def plan(
                 yield Change(Action.DISABLE, there.id, there.user_id, departs=there.person.enabled is True)
 
     def arrivals_and_updates() -> Iterator[Change]:
-        for each in wanted.values():
-            there = before.get(each.id)
-            if there is not None and there.left_ms and each.active is None:
+        for user in wanted.values():
+            there = before.get(user.id)
+            if there is not None and there.left_ms and user.active is None:
                 continue  # only an account whose state is known can return
             if there is not None:
-                former = there.user_id if there.user_id != each.user_id else ""
-                difference = each.person.differing(there.person, there.overrides)
-                former_id = moved[each.id].id if each.id in moved else ""
-                welcome = each.welcome and becomes_reachable(there.person, difference)
-                if ends_overrides and "enabled" in there.overrides and there.person.enabled and each.person.enabled:
+                former = there.user_id if there.user_id != user.user_id else ""
+                difference = user.person.differing(there.person, there.overrides)
+                former_id = moved[user.id].id if user.id in moved else ""
+                welcome = user.welcome and becomes_reachable(there.person, difference)
+                if ends_overrides and "enabled" in there.overrides and there.person.enabled and user.person.enabled:
                     difference = replace(difference, enabled=True)
                 if former or former_id or there.left_ms or difference != NOTHING:
                     departs = difference.enabled is False
                     yield Change(
-                        Action.CHANGE, each.id, each.user_id, difference, welcome, former, departs, former_id=former_id
+                        Action.CHANGE, user.id, user.user_id, difference, welcome, former, departs, former_id=former_id
                     )
-            elif each.active:
-                yield Change(Action.ADD, each.id, each.user_id, each.person, each.welcome)
+            elif user.active:
+                yield Change(Action.ADD, user.id, user.user_id, user.person, user.welcome)
 
     return in_order((*departures(), *arrivals_and_updates()))
 
@@ -124,13 +124,13 @@ def with_successions(
     """
     removals = []
     others = []
-    for each in changes:
-        is_new = each.action is Action.ADD
-        own = leavers.get(each.user_id) if is_new or each.former_user_id else None
-        is_moved = own is not None and each.id not in own and is_new and by_names
-        if own and each.id not in own and not is_moved:
-            removals.append(Change(Action.REMOVE, each.id, each.user_id, departs=True))
-        others.append(replace(each, former_id=min(own or {each.id})) if is_moved else each)
+    for change in changes:
+        is_new = change.action is Action.ADD
+        own = leavers.get(change.user_id) if is_new or change.former_user_id else None
+        is_moved = own is not None and change.id not in own and is_new and by_names
+        if own and change.id not in own and not is_moved:
+            removals.append(Change(Action.REMOVE, change.id, change.user_id, departs=True))
+        others.append(replace(change, former_id=min(own or {change.id})) if is_moved else change)
     return (*removals, *others)
 
 

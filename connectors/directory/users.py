@@ -222,12 +222,12 @@ def with_further_groups(desired: DesiredUsers, found: Iterable[tuple[ItemOptions
             groups.setdefault(entry.id, {})[item.group] = None
     users = dict(desired.people)
     problems = [*desired.problems]
-    for key, each in desired.people.items():
-        further = GROUP_SEPARATOR.join(name for name in groups.get(key, ()) if name != each.person.group)
+    for key, desired_user in desired.people.items():
+        further = GROUP_SEPARATOR.join(name for name in groups.get(key, ()) if name != desired_user.person.group)
         if len(further.encode()) > FURTHER_GROUPS_BYTES_MAX:
-            problems.append(Problem(each.user_id, Trouble.MANY_GROUPS))
+            problems.append(Problem(desired_user.user_id, Trouble.MANY_GROUPS))
         else:
-            users[key] = replace(each, person=replace(each.person, further_groups=further))
+            users[key] = replace(desired_user, person=replace(desired_user.person, further_groups=further))
     return replace(desired, people=users, problems=tuple(problems))
 
 

@@ -144,7 +144,7 @@ class Templates:
             _check_layout(layout)
         files: set[Path] = set()
 
-        def included(name: str) -> tuple[str, str, None] | None:
+        def load_included(name: str) -> tuple[str, str, None] | None:
             """A template that another one includes or extends, such as `layout.html` or `de/enrolment.html`."""
             *folders, file = split_template_path(name)
             ours = LANGUAGES.joinpath(*folders, FOLDER, file) if folders else PARTS if file == PARTS.name else LAYOUT
@@ -154,7 +154,7 @@ class Templates:
                     return _source(path), str(path), None
             return None
 
-        environment = _sandbox(FunctionLoader(included))
+        environment = _sandbox(FunctionLoader(load_included))
 
         def read(folders: Iterable[tuple[str, Path]]) -> dict[tuple[str, str], _Parts]:
             """The templates in the folders, each with its language."""

@@ -142,12 +142,12 @@ class Forwarding:
         options = self._configuration.options
         name = self._configuration.host_name
         trail = Trail(self._client, self.sent)
-        async for each in trail.events(time.time_ns() // 1_000_000):
-            if isinstance(each, EventGap):
-                self._log.warning("events_missing", from_index=each.from_index, to_index=each.to_index)
-                message = framed(gap_message(each, trail.place.at_ms, name), options.framing)
+        async for event in trail.events(time.time_ns() // 1_000_000):
+            if isinstance(event, EventGap):
+                self._log.warning("events_missing", from_index=event.from_index, to_index=event.to_index)
+                message = framed(gap_message(event, trail.place.at_ms, name), options.framing)
             else:
-                message = framed(event_message(each, name, names=options.names), options.framing)
+                message = framed(event_message(event, name, names=options.names), options.framing)
             writer.write(message)
             self._written += len(message)
             async with asyncio.timeout(options.timeout_s):

@@ -68,13 +68,13 @@ class Trail:
             if len(found) >= AT_ONCE and width_ms > 1:
                 width_ms //= 2
                 continue
-            for each in filter(self._is_new, found):
-                yield each
+            for event in filter(self._is_new, found):
+                yield event
             since_ms = since_ms + width_ms
             width_ms = 2 * width_ms
-        async for each in self._read(ReadEventsRequest(limit=AT_ONCE, since_ms=since_ms, follow=True)):
-            if self._is_new(each):
-                yield each
+        async for event in self._read(ReadEventsRequest(limit=AT_ONCE, since_ms=since_ms, follow=True)):
+            if self._is_new(event):
+                yield event
 
     def _is_new(self, each: AuditEvent | EventGap) -> bool:
         """Whether an event or gap comes after `place`. A new event advances `place`."""

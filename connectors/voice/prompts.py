@@ -56,11 +56,11 @@ class Prompts:
         """Find the file of a part. The languages are tried in order: `de-CH`, `de`, the connector's, English."""
         wanted = (*fallbacks(language), *fallbacks(self._language), "en")
         places = (self._applications.get(application.casefold(), {}), self._own, self._built_in)
-        for each in wanted:
-            if each not in self._built_in and not any(each in place for place in places):
+        for tag in wanted:
+            if tag not in self._built_in and not any(tag in place for place in places):
                 continue
             for place in places:
-                if (file := place.get(each, {}).get(part)) is not None:
+                if (file := place.get(tag, {}).get(part)) is not None:
                     return str(file)
         raise AssertionError(f"English lacks {part}")
 

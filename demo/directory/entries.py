@@ -70,17 +70,17 @@ def entries_of(*, samples: bool) -> Entries:
             "cn": [name],
             "member": members,
         }
-    for each in accounts:
-        entries[each.distinguished_name] = {
+    for account in accounts:
+        entries[account.distinguished_name] = {
             "objectClass": ["person", "organizationalPerson", "inetOrgPerson"],
-            "entryUUID": [each.id],
-            "uid": [each.name],
-            "cn": [each.display_name],
-            "givenName": each.display_name.split()[:-1],
-            "sn": each.display_name.split()[-1:],
-            "mail": [mail] if (mail := mail_of(each.name)) else [],
+            "entryUUID": [account.id],
+            "uid": [account.name],
+            "cn": [account.display_name],
+            "givenName": account.display_name.split()[:-1],
+            "sn": account.display_name.split()[-1:],
+            "mail": [mail] if (mail := mail_of(account.name)) else [],
             "pwdChangedTime": ["20260101000000Z"],  # single sign-on needs it
-            "memberOf": [_group(name) for name, members in groups.items() if each.distinguished_name in members],
+            "memberOf": [_group(name) for name, members in groups.items() if account.distinguished_name in members],
         }
     return entries
 

@@ -97,18 +97,18 @@ class Company:
         start_ms = self._past.now_ms
         story = self._story
         yield start_ms, self._set_up
-        for each in self._others:
+        for employee in self._others:
             if story.random() < 0.88:
                 enrolled_ms = start_ms + int(story.random() ** 3 * 24 * DAY_MS)
-                yield enrolled_ms, partial(self._add_app, each)
+                yield enrolled_ms, partial(self._add_app, employee)
                 if story.random() < 0.6:
-                    yield enrolled_ms + story.randrange(3 * DAY_MS), partial(self._add_passkey, each)
+                    yield enrolled_ms + story.randrange(3 * DAY_MS), partial(self._add_passkey, employee)
         yield now_ms - 9 * DAY_MS, partial(self._set_rule, report_only=True)
         yield now_ms - 2 * DAY_MS, self._set_rule
-        for days, each in enumerate(story.sample([each for each in self._others if not each.home], 3), 1):
+        for days, employee in enumerate(story.sample([each for each in self._others if not each.home], 3), 1):
             yield (
                 now_ms - days * DAY_MS,
-                partial(self._change, ADMINISTRATOR, SetMembership(each.name, VPN_GROUP, True)),
+                partial(self._change, ADMINISTRATOR, SetMembership(employee.name, VPN_GROUP, True)),
             )
         yield now_ms - 3 * DAY_MS, partial(self._change, ADMINISTRATOR, DisableUser(self._others[-1].name))
 
@@ -117,12 +117,12 @@ class Company:
         today = now_ms // DAY_MS
         for day in range(today - DAYS, today + 1):
             usual = SIGN_INS_WEEKDAY if (day + 3) % 7 < 5 else SIGN_INS_WEEKEND  # day 0 was a Thursday
-            for each in story.sample(self._others, int(usual * story.uniform(0.85, 1.15))):
+            for employee in story.sample(self._others, int(usual * story.uniform(0.85, 1.15))):
                 at_ms = day * DAY_MS + int(story.triangular(2, 23, 9) * HOUR_MS)
                 (application,) = story.choices([*APPLICATIONS], (9, 5, 4, 2))
                 if story.random() < 0.04:
-                    yield at_ms - 20_000, partial(self._sign_in, each, application, mistyped=True)
-                yield at_ms, partial(self._sign_in, each, application)
+                    yield at_ms - 20_000, partial(self._sign_in, employee, application, mistyped=True)
+                yield at_ms, partial(self._sign_in, employee, application)
         unlucky, yesterday_ms = self._employees[LOCKED_YESTERDAY], now_ms - DAY_MS  # in every time zone
         for attempt in range(self._past.state.settings.lockout_failures):
             yield yesterday_ms + attempt * 15_000, partial(self._sign_in, unlucky, "demo", mistyped=True)
@@ -132,21 +132,23 @@ class Company:
     def _set_up(self) -> None:
         """Add the users as the directory connector would have, so that its first run changes none of them."""
         epoch = AcquireLease.ANSWER.of(self._past.run(AcquireLease(LEASE, 60_000)))
-        for each in self._employees.values():
+        for employee in self._employees.values():
             values = (
-                ("display_name", each.account.display_name),
-                ("given_name", each.account.display_name.split()[0]),
-                ("family_name", each.account.display_name.split()[-1]),
+                ("display_name", employee.account.display_name),
+                ("given_name", employee.account.display_name.split()[0]),
+                ("family_name", employee.account.display_name.split()[-1]),
                 ("group", PHONE_USERS),
-                ("mail", mail_of(each.name)),
+                ("mail", mail_of(employee.name)),
                 ("method", str(API_VALUES[CODE])),
             )
-            self._past.run(PutUser(each.name, values=values, lease=LEASE, epoch=epoch, source_id=each.account.id))
-            is_external = each.account.department == "Contractors"
-            for group in (GROUP, *[VPN_GROUP] * bool(each.home), *[EXTERNAL] * is_external):
-                self._past.run(SetMembership(each.name, group, True))
-        for each in self._cast:
-            self._add_app(each)
+            self._past.run(
+                PutUser(employee.name, values=values, lease=LEASE, epoch=epoch, source_id=employee.account.id)
+            )
+            is_external = employee.account.department == "Contractors"
+            for group in (GROUP, *[VPN_GROUP] * bool(employee.home), *[EXTERNAL] * is_external):
+                self._past.run(SetMembership(employee.name, group, True))
+        for employee in self._cast:
+            self._add_app(employee)
         for name, role in ((ADMINISTRATOR, Role.OPERATOR), (HELPDESK, Role.HELPDESK)):
             self._add_passkey(self._employees[name])
             self._past.run(SetUserRole(name, role))

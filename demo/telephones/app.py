@@ -123,7 +123,7 @@ async def run_users(
     """
     async with AsyncExitStack() as stack:
 
-        async def equipped(person: str) -> AppPhone:
+        async def add_user_with_phone(person: str) -> AppPhone:
             with suppress(NotFound):
                 await operator.delete_user(person)
             await operator.add_user(person)
@@ -131,7 +131,7 @@ async def run_users(
             await phone.activate((await operator.issue_activation(person)).code)
             return phone
 
-        phones = await asyncio.gather(*map(equipped, USERS))
+        phones = await asyncio.gather(*map(add_user_with_phone, USERS))
         ready()
         await asyncio.gather(*(_live(*each, number_shown, tell) for each in zip(USERS, phones, strict=True)))
 

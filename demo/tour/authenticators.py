@@ -28,9 +28,9 @@ class Authenticators:
     async def unused_code(self, user: str) -> str:
         """Return the current code, or the next one if the user's sign-ins have used it."""
         used = 0
-        for each in reversed((await self._client.get_user(user)).attempts):
-            if each.reason == REASON_ACCEPTED:
-                used = max(used + 1, each.at_ms // 1000 // STEP_S)
+        for attempt in reversed((await self._client.get_user(user)).attempts):
+            if attempt.reason == REASON_ACCEPTED:
+                used = max(used + 1, attempt.at_ms // 1000 // STEP_S)
         current = int(time.time()) // STEP_S
         if used > current:
             raise NotSignedIn(f"Each code works only once. Wait {STEP_S} seconds for a new one.")

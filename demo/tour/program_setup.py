@@ -48,8 +48,8 @@ async def add_program(operator: Client, place: DevelopmentDirectory) -> None:
 
 async def new_token(operator: Client) -> pyotp.HOTP:
     """Replace the user's token, so that no secret or counter has to outlast this process. Raises WatchwordError."""
-    for each in await operator.list_tokens(USER):
-        await operator.delete_token(each.token_id)
+    for old_token in await operator.list_tokens(USER):
+        await operator.delete_token(old_token.token_id)
     token = pyotp.HOTP(pyotp.random_base32())
     await operator.add_token(USER, TOKEN_TYPE_HOTP, secret=token.byte_secret())
     return token

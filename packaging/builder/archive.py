@@ -13,10 +13,10 @@ def build_archive(tree: Tree, out: Path, *, is_fast: bool) -> Path:
     folder.mkdir()
     (tree.root / ENVIRONMENT).rename(folder / "environment")
     (tree.root / "usr/share/doc/watchword").rename(folder / "doc")
-    for each in (*folder.glob("environment/bin/python*"), folder / "environment/pyvenv.cfg"):
-        each.unlink()  # install.sh chooses the Python
-    for each in (*list_units(), PACKAGING / "watchword.needrestart", PACKAGING / "install.sh", CHECKOUT / "LICENSE"):
-        shutil.copyfile(each, folder / each.name)
+    for path in (*folder.glob("environment/bin/python*"), folder / "environment/pyvenv.cfg"):
+        path.unlink()  # install.sh chooses the Python
+    for path in (*list_units(), PACKAGING / "watchword.needrestart", PACKAGING / "install.sh", CHECKOUT / "LICENSE"):
+        shutil.copyfile(path, folder / path.name)
     (folder / "install.sh").chmod(0o755)
     file = out / f"watchword_{tree.version}_linux_{tree.architecture}.tar.gz"
     options = ("--owner=0", "--group=0", "--sort=name", f"--use-compress-program=gzip -{1 if is_fast else 6}")

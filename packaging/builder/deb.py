@@ -64,9 +64,9 @@ def add_debian_files(root: Path, values: dict[str, str]) -> None:
     write(root / "usr/share/lintian/overrides" / root.name, (PACKAGING / "deb/lintian-overrides").read_text())
     write(root / "DEBIAN/md5sums", checksums(root))
     size_kib = run("du", "--summarize", "--apparent-size", "-k", root).split()[0]
-    for each in PACKAGING.glob(f"deb/{root.name}.*"):
-        file = root / "DEBIAN" / each.suffix[1:]
-        text = each.read_text()
+    for source in PACKAGING.glob(f"deb/{root.name}.*"):
+        file = root / "DEBIAN" / source.suffix[1:]
+        text = source.read_text()
         write(file, text.format(size_kib=size_kib, **values) if file.name == "control" else text)
         file.chmod(0o755 if text.startswith("#!") else 0o644)
 

@@ -84,10 +84,10 @@ def on_page_markdown(markdown: str, page: Page, config: MkDocsConfig, **_: objec
     page.meta["search"] = {"boost": weight} if weight else {"exclude": True}
     page.meta["hide"] = ["navigation", "toc"] if name in config.extra["wide_pages"] else []
 
-    def relinked(link: re.Match[str]) -> str:
+    def relink(link: re.Match[str]) -> str:
         return posixpath.relpath(address(target(source, link[0])), posixpath.dirname(name) or ".")
 
-    return RELATIVE_LINK.sub(relinked, "\n".join(converted(with_includes(markdown, source.parent))))
+    return RELATIVE_LINK.sub(relink, "\n".join(converted(with_includes(markdown, source.parent))))
 
 
 def converted(markdown: str) -> Iterator[str]:

@@ -39,7 +39,7 @@ def _of(guards, test, *rows):
 MUTANTS = (
     *_of(UNKNOWN, f"{HIDDEN}a_hardened_domain_enables_no_user_and_empties_no_group",
          ("hidden-state", active_directory._is_enabled, "return None", "return True", "hidden state was enabled"),
-         ("hidden-returns", plan.plan, "each.active is None", "False", "with a hidden state was"),
+         ("hidden-returns", plan.plan, "user.active is None", "False", "with a hidden state was"),
          ("hidden-member-of", domain_groups.nesting_of, "tuple(readable)", "()", "lost its members"),
          ("hidden-unreported", run_state.Memory.with_problems, "tuple(troubles)", "()", "right is not named")),
     *_of(UNKNOWN, f"{HIDDEN}hidden_and_foreign_members_are_reported",

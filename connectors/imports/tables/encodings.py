@@ -94,12 +94,12 @@ def is_mixed(head: bytes, end: bytes) -> bool:
 def page_with_words(head: bytes, is_known: Callable[[str], object], first: str) -> str:
     """Return the code page in which most non-ASCII cells are known, preferring `first`; "" if none is known."""
 
-    def known(page: str) -> int:
+    def count_known_cells(page: str) -> int:
         cells = re.split(r'[,;|\t\r\n"]', head.decode(page, "replace"))
         return sum(not cell.isascii() and "\ufffd" not in cell and bool(is_known(cell)) for cell in cells)
 
-    best = max((first or USUAL, *PAGES, *OTHER_SCRIPTS), key=known)
-    return best if known(best) else ""
+    best = max((first or USUAL, *PAGES, *OTHER_SCRIPTS), key=count_known_cells)
+    return best if count_known_cells(best) else ""
 
 
 def utf_16_order(head: bytes) -> str:

@@ -121,25 +121,25 @@ def without_odd_secrets(rows: Rows) -> Rows:
 
 
 def _with_periods(rows: Rows, defaults: TokenDefaults, notes: LineList) -> Iterator[FoundToken | Problem]:
-    for each in rows:
-        if isinstance(each, Problem) or each.period_s != UNKNOWN:
-            yield each
+    for row in rows:
+        if isinstance(row, Problem) or row.period_s != UNKNOWN:
+            yield row
             continue
         if not defaults.interval:
-            notes.add(each.line, NO_INTERVAL)
-        yield replace(each, period_s=int(defaults.interval or PERIOD_S))
+            notes.add(row.line, NO_INTERVAL)
+        yield replace(row, period_s=int(defaults.interval or PERIOD_S))
 
 
 def _without_repetitions(rows: Iterable[FoundToken | Problem], notes: LineList) -> Iterator[FoundToken | Problem]:
     seen: set[tuple[object, ...]] = set()
-    for each in rows:
-        if isinstance(each, Problem):
-            yield each
-        elif _contents(each) in seen:
-            notes.add(each.line, worded("skipped, since an earlier line has the same token"))
+    for row in rows:
+        if isinstance(row, Problem):
+            yield row
+        elif _contents(row) in seen:
+            notes.add(row.line, worded("skipped, since an earlier line has the same token"))
         else:
-            seen.add(_contents(each))
-            yield each
+            seen.add(_contents(row))
+            yield row
 
 
 def _without_contradictions(rows: Rows) -> Rows:
@@ -153,29 +153,29 @@ def _without_contradictions(rows: Rows) -> Rows:
     )
     same_secret = _shared(tokens, lambda each: each.secret, lambda each: each.serial.upper())
 
-    def checked(each: FoundToken | Problem) -> FoundToken | Problem:
-        if isinstance(each, Problem) or not each.serial:
-            return each
-        if are_rounded and len(each.serial) > EXACT_DIGITS_MAX:
-            return Problem(each.line, worded("a spreadsheet has rounded its serial number; get the original file"))
-        if lines := same_serial.get(each.serial.upper()):
+    def check_row(row: FoundToken | Problem) -> FoundToken | Problem:
+        if isinstance(row, Problem) or not row.serial:
+            return row
+        if are_rounded and len(row.serial) > EXACT_DIGITS_MAX:
+            return Problem(row.line, worded("a spreadsheet has rounded its serial number; get the original file"))
+        if lines := same_serial.get(row.serial.upper()):
             how = worded("keep only the right line, which is the last one if the token was reprogrammed")
             return Problem(
-                each.line,
+                row.line,
                 worded(
                     "several tokens have this serial number: %(lines)s; %(how)s", lines=lines_in_words(lines), how=how
                 ),
             )
-        if lines := same_secret.get(each.secret):
+        if lines := same_secret.get(row.secret):
             return Problem(
-                each.line,
+                row.line,
                 worded(
                     "several tokens have this secret: %(lines)s; get the original file", lines=lines_in_words(lines)
                 ),
             )
-        return each
+        return row
 
-    return [*map(checked, rows)]
+    return [*map(check_row, rows)]
 
 
 def _shared(
@@ -192,9 +192,9 @@ def _shared(
     }
 
 
-def _unless_lost(each: FoundToken | Problem) -> FoundToken | Problem:
-    status = next(filter(None, map(status_in, each.remarks)), None) if isinstance(each, FoundToken) else None
-    return Verdict(status, worded("a remark")).refusal(each.line) if status else each
+def _unless_lost(row: FoundToken | Problem) -> FoundToken | Problem:
+    status = next(filter(None, map(status_in, row.remarks)), None) if isinstance(row, FoundToken) else None
+    return Verdict(status, worded("a remark")).refusal(row.line) if status else row
 
 
 def _warnings(tokens: Sequence[FoundToken]) -> list[str]:

@@ -108,9 +108,9 @@ class TokenImport:
 
     async def check(self, cluster: Cluster, show: Show | None = None) -> Outcome:
         """Check all tokens, and change nothing. `show` is called for each valid token, with what would happen to it."""
-        for each in self.rows:
-            if isinstance(each, Problem):
-                self._report(each)
+        for row in self.rows:
+            if isinstance(row, Problem):
+                self._report(row)
         settings = await cluster.get_settings()
         most = settings.tokens_per_user_max
         checked: list[tuple[FoundToken, StoredToken]] = []
@@ -201,8 +201,8 @@ def _labeled(problem: Problem, labels: Mapping[int, str]) -> Problem:
 def _left_behind(file: TokenFile) -> list[str]:
     """Return one note for each reason why entries are not imported."""
     lines: dict[str, list[int]] = {}
-    for each in file.left_behind:
-        lines.setdefault(each.why, []).append(each.line)
+    for entry in file.left_behind:
+        lines.setdefault(entry.why, []).append(entry.line)
     return [
         worded("not imported, %(why)s: %(entries)s", why=why, entries=_entries(found, file.labels))
         for why, found in lines.items()

@@ -42,9 +42,9 @@ class Exports:
         codes = about.get(_CODES, 1)
         known = self._codes.setdefault(about.get(_EXPORT, 0), (line, codes if isinstance(codes, int) else 1, set()))
         known[2].add(about.get(_INDEX, 0))
-        for each in found:
+        for token_fields in found:
             try:
-                yield _exported(line, each, user_in)
+                yield _exported(line, token_fields, user_in)
             except (KeyError, UnicodeDecodeError):
                 yield Problem(line, worded("its codes are of an unsupported kind"))
 

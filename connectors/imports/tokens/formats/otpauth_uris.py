@@ -124,8 +124,8 @@ def _tokens(lines: Iterable[str], defaults: TokenDefaults, issuers: set[str]) ->
                 break
             usual[kind] &= names
             try:
-                for each in _tokens_of(number, uri, defaults, exports, issuers):
-                    yield replace(each, remarks=(*each.remarks, above)) if isinstance(each, FoundToken) else each
+                for row in _tokens_of(number, uri, defaults, exports, issuers):
+                    yield replace(row, remarks=(*row.remarks, above)) if isinstance(row, FoundToken) else row
             except ValueError as error:
                 yield Problem(number, message_of(error))
             above = above if is_section_comment(above) else ""

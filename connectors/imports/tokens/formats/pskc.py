@@ -126,13 +126,13 @@ def tokens_in_container(
     counters = EncryptedCounters(data, container) if elements.found["EncryptedValue"] > len(tokens) else None
     if counters and counters.unclear:
         warn(labeled(lines_in_words(counters.unclear), _UNCLEAR_COUNTER))
-    for number, each in tokens:
-        found = _token(number, each, defaults, now)
+    for number, pskc_key in tokens:
+        found = _token(number, pskc_key, defaults, now)
         if isinstance(found, FoundToken) and counters and number in counters.corrected:
             found = replace(found, counter=counters.corrected[number])
-        if isinstance(found, FoundToken) and keys[each.serial] > 1 and each.crypto_module:
+        if isinstance(found, FoundToken) and keys[pskc_key.serial] > 1 and pskc_key.crypto_module:
             # The crypto module tells apart the keys of one device, such as the two slots of a YubiKey.
-            found = replace(found, serial=f"{found.serial}-{each.crypto_module}")
+            found = replace(found, serial=f"{found.serial}-{pskc_key.crypto_module}")
         yield found
 
 
