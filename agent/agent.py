@@ -95,7 +95,9 @@ class Agent:
         self._dealt_with: SiteProgress | None = None
         self._problem = ""  # why the latest change has failed here
         self._has_interrupted = False  # whether the latest attempt has stopped a working program
-        self._pause_s, self._due_s = 0.0, time.monotonic() + REVIEW_S  # until the delivery is taken again
+        # Until the delivery is taken again:
+        self._pause_s = 0.0
+        self._due_s = time.monotonic() + REVIEW_S
         self._reported = (MachineReport(), 0.0)
         self._trouble = ""  # with the cluster, as it was last logged
 
@@ -326,7 +328,8 @@ class Agent:
 
     def _keep(self, delivery: Delivery) -> None:
         """Make the delivery the last good one."""
-        self._good, self._kept.delivery = delivery, delivery.SerializeToString()
+        self._good = delivery
+        self._kept.delivery = delivery.SerializeToString()
         used = {"+".join(each.plan.services) for each in self._running.values()}
         self._kept.certificates = {name: each for name, each in self._kept.certificates.items() if name in used}
         try:

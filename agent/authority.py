@@ -42,7 +42,9 @@ class AuthorityFollower:
             for name, chain in zip(names, wanted.chains[1:], strict=True):
                 kept.certificates[name] = kept.certificates[name][0], chain
             client.use_credentials(load_credentials(self._profile, datetime.now(UTC)))
-        self._stamp, self._status, self._own = stamp, status, Held(wanted.roots, wanted.chains[:1])
+        self._stamp = stamp
+        self._status = status
+        self._own = Held(wanted.roots, wanted.chains[:1])
         return wanted != held
 
     async def report(self, client: Client, running: Iterable[Plan]) -> None:

@@ -163,7 +163,9 @@ class NodeBackups:
             if not only_check:
                 await asyncio.to_thread(write_table, path, table)
                 if table != self._table:
-                    self._table, self._written_s, self._asked_s = table, time.monotonic(), float("-inf")
+                    self._table = table
+                    self._written_s = time.monotonic()
+                    self._asked_s = float("-inf")
         except FolderHangs:
             return ""
         except SiteError as error:
@@ -211,7 +213,8 @@ class NodeBackups:
             while found == _NOT_BEGUN and time.monotonic() < self._written_s + RELOAD_S:
                 await asyncio.sleep(0.25)
                 found = problem_in(await self._node_status(client))
-            self._problem, self._asked_s = found, time.monotonic()
+            self._problem = found
+            self._asked_s = time.monotonic()
         return (ProgramReport(name=SERVICE, services=[SERVICE], problem=short(self._problem)),)
 
     async def probe(self) -> list[ConnectionReport]:

@@ -75,7 +75,9 @@ async def certified(plan: Plan, kept: Kept, profile: Profile, client: Client | N
     if client is not None and (not is_usable or not is_trusted or is_due(chain, datetime.now(UTC))):
         private = ec.generate_private_key(ec.SECP256R1())
         answer = await client.issue_certificate(plan.services, signed_request(private))
-        key, chain = kept.certificates[name] = key_pem(private), answer.certificate_chain
+        key = key_pem(private)
+        chain = answer.certificate_chain
+        kept.certificates[name] = key, chain
     elif not is_usable:
         return None
     files = {

@@ -75,7 +75,9 @@ def plan_of(share: Share, routes: list[network.Route]) -> Plan | None:
 async def is_healthy(port: int) -> bool:
     """Ask this machine's own pages, as a load balancer would."""
     tls = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
-    tls.check_hostname, tls.verify_mode = False, ssl.CERT_NONE  # it may be a temporary one, and nothing secret is sent
+    # The certificate may be a temporary one, and nothing secret is sent.
+    tls.check_hostname = False
+    tls.verify_mode = ssl.CERT_NONE
     with suppress(OSError, ValueError):
         async with asyncio.timeout(ANSWER_S):
             reader, writer = await asyncio.open_connection("127.0.0.1", port, ssl=tls)

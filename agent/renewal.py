@@ -104,7 +104,8 @@ class Renewal:
             self._served = served
             self._due_since_s = None
             self._problems = {}
-        self._changed_ms, self._is_trial = changed_ms, delivery.HasField("trial")
+        self._changed_ms = changed_ms
+        self._is_trial = delivery.HasField("trial")
 
     def reports(self) -> Iterator[CertificateReport]:
         for served in self._served:
@@ -133,7 +134,8 @@ class Renewal:
         async with holding(self._client, RENEWAL, 0) as is_held:
             # Otherwise another machine may just have stored a certificate.
             while is_held and (await self._client.follow_site()).changed_ms == self._changed_ms:
-                occasion, due = self._occasion(), self._due()
+                occasion = self._occasion()
+                due = self._due()
                 seconds = min((pause_s(time.monotonic() - since_s, each.chain) for each in due), default=0)
                 for certificate in due:
                     seconds = max(seconds, await self._order(certificate))

@@ -71,7 +71,8 @@ async def under_lease(
             except (Unavailable, TimeoutError):
                 wait_s = RETRY_S
             else:
-                until_s, wait_s = now_s + ttl_s, ttl_s * RENEWED_AT
+                until_s = now_s + ttl_s
+                wait_s = ttl_s * RENEWED_AT
         await sleep(max(0.0, until_s - now_s))
 
     working = asyncio.ensure_future(work(HeldLease(name=name, epoch=epoch)))

@@ -303,7 +303,8 @@ class Failover(Generic[Server]):
             if server in self._took_s and server == self._order[0]:  # all were slow, so they had a cause in common
                 self._took_s.clear()
         elif began_s >= self._first_slow_s.setdefault(server, now_s):
-            self._took_s[server], self._failed_s[server] = waited_s, now_s
+            self._took_s[server] = waited_s
+            self._failed_s[server] = now_s
             self._sort()
 
     def _sort(self) -> None:

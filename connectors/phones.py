@@ -14,7 +14,9 @@ from phonenumbers import NumberParseException, PhoneNumber
 from connectors.exponents import written_out
 from connectors.messages import worded
 
-DIGITS_MIN, DIGITS_MAX = 7, 15  # the cluster's limits; some countries have valid numbers beyond them
+# The cluster's limits; some countries have valid numbers beyond them.
+DIGITS_MIN: Final = 7
+DIGITS_MAX: Final = 15
 EXTENSION_DIGITS_MAX: Final = 11
 DIGITS_BEFORE_MIN: Final = 5  # a second number can't begin within this many characters
 NATIONAL_DIGITS_MAX: Final = 11  # without the country code; no country assigns longer numbers to subscribers

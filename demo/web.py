@@ -62,7 +62,10 @@ ADDRESSES_FILE: Final = "addresses.json"
 APPS_FILE: Final = "apps.json"
 PLUGIN: Final = "dev"  # the application, and its secret
 LOCKOUT_THRESHOLD: Final = 30
-CERTIFICATE, KEY, STAND_IN = "development-certificate", "development-key", "development-stand-in"  # secrets
+# The names of secrets:
+CERTIFICATE = "development-certificate"
+KEY = "development-key"
+STAND_IN = "development-stand-in"
 FILES_OF_0_2_0: Final = {
     PLUGIN: "plugin-secret",
     SIGNING_KEYS["entra"]: "entra.pem",

@@ -64,7 +64,8 @@ def dismiss_clients(address: IPv4Address) -> None:
     """
     with socket.socket(socket.AF_INET, socket.SOCK_RAW, socket.IPPROTO_RAW) as raw:
         for _, own, other, state, *_ in _rows("tcp"):
-            (host, port), (client, client_port) = own.split(":"), other.split(":")
+            host, port = own.split(":")
+            client, client_port = other.split(":")
             if _address(host) == address and state not in _WITHOUT_CLIENT:
                 packet = _acknowledgment(address, int(port, 16), _address(client), int(client_port, 16))
                 with suppress(OSError):  # such as a firewall's refusal

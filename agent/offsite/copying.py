@@ -120,12 +120,14 @@ class Copier:
             return False
         with tempfile.NamedTemporaryFile(suffix=".tar") as file:
             packed = _pack(waiting, Path(file.name))
-            first, last = packed[0].first_index, packed[-1].last_index
+            first = packed[0].first_index
+            last = packed[-1].last_index
             bundle = replace(backup, first=first, last=last, created_s=int(time.time()), is_backup=False)
             self._put(Path(file.name), bundle.name(os.urandom(8)), BUNDLE_S)
         before = sent.archives
         if before and first <= before[-1].last_index + 1:
-            before, first = before[:-1], min(first, before[-1].first_index)
+            first = min(first, before[-1].first_index)
+            before = before[:-1]
         sent.archives = [*before, ArchiveFile(first, last, "")]
         sent.after = last
         return len(packed) < len(waiting)
@@ -136,7 +138,9 @@ class Copier:
         archives = list_archives(self._files, str(self._folder), identity)
         readable = []
         refusal = None
-        for archive in (each for each in archives if each.last_index > after):
+        for archive in archives:
+            if archive.last_index <= after:
+                continue
             try:
                 header_of(self._files, archive.path)
                 readable.append(archive)
@@ -162,8 +166,9 @@ class Copier:
         """The incarnation's newest readable backup. One that a wrong clock has dated ahead does not count."""
         until_ms = time.time() * 1000 + CLOCK_DIFFERENCE_MS_MAX
         refusal: DatastoreError | None = None
-        named = ((parse_backup_name(each), each) for each in self._files.list(str(self._folder)))
-        for name, file in sorted(((it, each) for it, each in named if it), key=lambda it: -it[0].created_ms):
+        parsed = [(parse_backup_name(file), file) for file in self._files.list(str(self._folder))]
+        named = [(name, file) for name, file in parsed if name]
+        for name, file in sorted(named, key=lambda pair: -pair[0].created_ms):
             is_named = self._incarnation.startswith(f"{name.cluster_prefix}-{name.incarnation_counter}-")
             if is_named and name.created_ms <= until_ms:
                 try:
@@ -241,7 +246,8 @@ class Service:
         if time.monotonic() > self._check_at_s:
             self._check_at_s = time.monotonic() + CHECK_AGAIN_S
             with suppress(StoreFailed):  # the uploads show whether the storage works
-                self._weakness, self._check_at_s = self._store.weakness(), time.monotonic() + CHECK_S
+                self._weakness = self._store.weakness()
+                self._check_at_s = time.monotonic() + CHECK_S
 
     def _repeat(self, what: str, work: Callable[[], None]) -> None:
         failures = 0
@@ -256,7 +262,8 @@ class Service:
                 pauses.note_success()
             except (StoreFailed, DatastoreError, OSError) as error:
                 may_be_stored = isinstance(error, StoreFailed) and error.may_be_stored
-                failures, problem = failures + 1, problem_in(error, self._folder)
+                failures += 1
+                problem = problem_in(error, self._folder)
                 if problem != self._problems[what]:
                     self._log.error("offsite_failed", why=problem, detail=getattr(error, "detail", ""))
                 self._problems[what] = problem if failures >= FAILURES_REPORTED else ""

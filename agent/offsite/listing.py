@@ -59,7 +59,8 @@ def by_incarnation(files: Iterable[Stored], cluster_id: str, spool: IO[bytes]) -
         at_ms = said.created_s * 1000
         if (own := found.get(said.incarnation)) is None:
             own = found[said.incarnation] = Copies(said, at_ms, at_ms, spool)
-        own.first_ms, own.last_ms = min(own.first_ms, at_ms), max(own.last_ms, at_ms)
+        own.first_ms = min(own.first_ms, at_ms)
+        own.last_ms = max(own.last_ms, at_ms)
         if said.is_backup:
             own.backups.append(Copy(stored, said))
         else:

@@ -34,7 +34,10 @@ class Patience:
                 return request()
             except StoreFailed as error:
                 if progress() > furthest:
-                    deadline, pause_s, attempts, furthest = None, PAUSE_S_MIN, 1, progress()
+                    deadline = None
+                    pause_s = PAUSE_S_MIN
+                    attempts = 1
+                    furthest = progress()
                 deadline = deadline or time.monotonic() + self.seconds
                 if error.is_lasting or (attempts >= attempts_min and time.monotonic() >= deadline):
                     raise

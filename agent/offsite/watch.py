@@ -75,10 +75,14 @@ class OffsiteWatch:
         """Ask the service and the node how far they are, if that is due."""
         program = self._program()
         if (url := _url_of(program) if program else "") != self._url:
-            self._freshness, self._progress, self._url = Freshness(), Progress(), url
+            self._freshness = Freshness()
+            self._progress = Progress()
+            self._url = url
         if program is None or time.monotonic() < self._asked_s + ASK_S:
             return
-        self._asked_s, self._progress = time.monotonic(), progress_in(await program.status())
+        asked_s = time.monotonic()
+        self._progress = progress_in(await program.status())
+        self._asked_s = asked_s
         self._is_outdated = await asyncio.to_thread(self._own_incarnation) != self._incarnation
         status = await self._backups.status(client)
         # A node without a quorum doesn't know what it lacks. Without a recovery point, its folder has another history.

@@ -83,7 +83,8 @@ class Alerter:
 
     async def hold(self, lease: HeldLease) -> NoReturn:
         """Be the machine that sends. Raises Unavailable if no channel works from here."""
-        self._lease, self._failures = lease, dict.fromkeys(self._collectors, 0)
+        self._lease = lease
+        self._failures = dict.fromkeys(self._collectors, 0)
         self._giving_up.clear()
         try:
             await self._giving_up.wait()
@@ -216,7 +217,8 @@ class Alerter:
                     entries = f"log entries {event.from_index} to {event.to_index}"
                     alert = Alert(GAP, f"{entries} were not checked for alerts, because the node was offline then")
                 else:
-                    place, alert = trail.place, alert_of(event) if causes_alert(event.kind, event.subject) else None
+                    place = trail.place
+                    alert = alert_of(event) if causes_alert(event.kind, event.subject) else None
                 for collector in self._collectors.values():
                     collector.see_event(place, alert, self._wall_ms())
 

@@ -60,7 +60,8 @@ async def explain(client: Client, configuration: Configuration, name: str) -> Ex
         compared = await planned(client, configuration)
         error = ""
     except DirectoryRefused as refusal:
-        compared, error = Comparison((), (), 0, 0, full=True), str(refusal)
+        compared = Comparison((), (), 0, 0, full=True)
+        error = str(refusal)
     ids = [entry.id for entry, _ in found]
     known = {each.id: each async for page in known_among(client, options.lease, ids, ()) for each in page}
     changes = {each.id: each for each in compared.changes}

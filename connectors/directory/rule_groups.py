@@ -267,10 +267,8 @@ async def _read(configuration: Configuration, wanted: GetWantedGroupsResponse, s
         with suppress(DirectoryRefused):  # such as for too many changes
             if since and result.position and (newer := await reader.newer(since)):
                 changed = await reader.selected(ItemOptions(top, base=top, filter="(objectClass=*)"), newer)
-                result.newer, result.changed = (
-                    newer,
-                    {normalised_name(each.first(attribute).strip()) for each in changed},
-                )
+                result.changed = {normalised_name(each.first(attribute).strip()) for each in changed}
+                result.newer = newer
         while waiting:
             name = waiting[0]
             stopped.append(connection.server)
@@ -335,7 +333,8 @@ def _pass_on_foreign(result: _Read) -> None:
             foreign = {*bound.foreign, *(each.who for each in members.problems if each.trouble is Trouble.OTHER_DOMAIN)}
             size = sum(len(each.encode()) + 3 for each in foreign)
             if size <= min(left, FOREIGN_BYTES_MAX) and all(map(_shown, foreign)):
-                bound.foreign[:], left = sorted(foreign), left - size
+                bound.foreign[:] = sorted(foreign)
+                left -= size
                 result.found[name] = GroupMembers(members.entries, others, listed=members.listed)
 
 
@@ -349,12 +348,15 @@ def _report(found: Mapping[str, Found], before: Mapping[str, RuleGroup]) -> list
         group = RuleGroup(name=name, known=True)
         problem = members if isinstance(members, str) else ""
         if isinstance(members, GroupMembers):
-            group.exists, group.members = True, len(members.entries)
+            group.exists = True
+            group.members = len(members.entries)
             problem = next((INCOMPLETE[each.trouble] for each in members.problems), "")
         if _is_unread(members):
             last = before.get(name, RuleGroup())
             is_new = group.exists and not last.exists  # it has no last members to keep
-            group.known, group.exists, group.members = last.known and not is_new, last.exists, last.members
+            group.known = last.known and not is_new
+            group.exists = last.exists
+            group.members = last.members
         if problem:
             text = problem.encode("ascii", "replace").decode()[:PROBLEM_CHARACTERS_MAX]
             problems = problems + 1

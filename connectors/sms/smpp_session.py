@@ -184,7 +184,8 @@ class Session:
                 self._has_tried.set()
                 await asyncio.sleep(self._pause_s)
                 continue
-            self._connection, self._bound_s = connection, time.monotonic()
+            self._connection = connection
+            self._bound_s = time.monotonic()
             self._has_tried.set()
             self._hosts.failed(host, await self._keep_alive(connection))
             self._connection = None

@@ -131,7 +131,9 @@ class Conversation:
 
     def _listen_anew(self, tones_from_s: float) -> None:
         """Discard the audio analysis so far, because another party is now on the line."""
-        self._ear, self._keys, self._tones_from_s = Ear(), Keys(), tones_from_s
+        self._ear = Ear()
+        self._keys = Keys()
+        self._tones_from_s = tones_from_s
         self._told -= {"tritone", "beep"}
 
     def _tell_once(self, what: str, event: messages.Event) -> None:

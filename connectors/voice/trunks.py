@@ -62,7 +62,8 @@ class Trunk:
         return now_s - self.failed_s < AVOIDED_S or bool(self.registration_error)
 
     def works(self) -> None:
-        self.error, self.failed_s = "", -inf
+        self.error = ""
+        self.failed_s = -inf
 
     def try_again(self, now_s: float) -> None:
         """One call finds out whether a trunk that has failed works again. The others avoid it meanwhile."""

@@ -18,8 +18,12 @@ from frontends.ldap_proxy.responses import ENTRY
 FRAME_BYTES_MAX: Final = 16 * 1024
 FILTER_DEPTH_MAX: Final = 32
 ACCOUNT_CLASSES: Final = frozenset({"person", "applicationprocess"})
-_AND, _OR, _NOT, _EQUALS, _SUBSTRINGS, _AT_LEAST, _AT_MOST, _PRESENT = *range(0xA0, 0xA7), 0x87  # the tags of filters
-_INITIAL, _FINAL = 0x80, 0x82  # the tags of substrings
+# The tags of filters:
+_AND, _OR, _NOT, _EQUALS, _SUBSTRINGS, _AT_LEAST, _AT_MOST = range(0xA0, 0xA7)
+_PRESENT = 0x87
+# The tags of substrings:
+_INITIAL = 0x80
+_FINAL = 0x82
 
 
 class Entry:
@@ -57,7 +61,8 @@ class LdapServer:
             while received := await reader.read(FRAME_BYTES_MAX):
                 data += received
                 while end := frames.frame_end(data, 0, FRAME_BYTES_MAX):
-                    request, data = frames.message_of(data[:end]), data[end:]
+                    request = frames.message_of(data[:end])
+                    data = data[end:]
                     if request.tag == Operation.ABANDON:
                         continue
                     if request.tag not in frames.RESPONSES:

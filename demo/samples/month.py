@@ -123,7 +123,8 @@ class Company:
                 if story.random() < 0.04:
                     yield at_ms - 20_000, partial(self._sign_in, employee, application, mistyped=True)
                 yield at_ms, partial(self._sign_in, employee, application)
-        unlucky, yesterday_ms = self._employees[LOCKED_YESTERDAY], now_ms - DAY_MS  # in every time zone
+        unlucky = self._employees[LOCKED_YESTERDAY]
+        yesterday_ms = now_ms - DAY_MS  # in every time zone
         for attempt in range(self._past.state.settings.lockout_failures):
             yield yesterday_ms + attempt * 15_000, partial(self._sign_in, unlucky, "demo", mistyped=True)
         yield yesterday_ms + 240_000, partial(self._change, HELPDESK, UnlockUser(unlucky.name))

@@ -37,7 +37,8 @@ class Handset:
     def press(self, key: str) -> None:
         """Press a key, or only answer if it is empty. A key also answers a ringing call."""
         if self.state and len(self.typed) < TYPED_MAX:
-            self.state, self.typed = "answered", self.typed + key
+            self.state = "answered"
+            self.typed += key
             self._actions.put_nowait(key)
 
     def hang_up(self) -> None:

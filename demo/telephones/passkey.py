@@ -29,7 +29,8 @@ class Browser:
     def create(self, options: str) -> str:
         """Register the passkey, and return the equivalent of `navigator.credentials.create(…).toJSON()`."""
         asked = json.loads(options)
-        self.domain, self.handle = asked["rp"]["id"], websafe_decode(asked["user"]["id"])
+        self.domain = asked["rp"]["id"]
+        self.handle = websafe_decode(asked["user"]["id"])
         public = ES256.from_cryptography_key(self.key.public_key())  # type: ignore[no-untyped-call]
         made = AttestedCredentialData.create(Aaguid(bytes(16)), self.credential_id, public)
         data = AuthenticatorData.create(self._domain_hash, self._flags | FLAG.AT | self.backup_flags, 0, made)

@@ -31,4 +31,5 @@ class CommandRun:
         finally:
             with suppress(ProcessLookupError):
                 process.terminate()
-            self.exit_code, self.mark.until_s = await process.wait(), time.monotonic()
+            self.exit_code = await process.wait()
+            self.mark.until_s = time.monotonic()

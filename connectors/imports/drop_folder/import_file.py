@@ -47,7 +47,8 @@ class Report:
         self.lines.append(f"line {problem.line}: {in_configuration(problem.what)}")
 
     def add_outcome(self, outcome: Outcome, plan: Plan) -> None:
-        self.good, self.has_warnings = outcome.wrong == 0, bool(plan.warnings)
+        self.good = outcome.wrong == 0
+        self.has_warnings = bool(plan.warnings)
         self.lines.insert(0, f"rows: {outcome.rows}, in the cluster: {outcome.done}, wrong: {outcome.wrong}")
         self.lines += map(in_configuration, plan.notes + plan.warnings)
         if outcome.done and plan.counts:  # a resumed import has no plan

@@ -237,16 +237,25 @@ def table_in_lines(
         if re.match(pattern, start):
             raise FileRefused(worded("this is %(what)s, not a table", what=what), advice=advice)
     if not layout.separator and is_database_output(head):
-        printed, lines, layout = lines, lambda: as_csv(printed()), replace(layout, separator="pipe")
+        lines = partial(_read_as_csv, lines)
+        layout = replace(layout, separator="pipe")
         head = list(islice(lines(), HEAD_LINES))
     elif not layout.separator and head and "," in head[0] and all(map(_PADDED.fullmatch, filter(str.strip, head))):
-        padded, lines = lines, lambda: (line.rstrip("; \r\n") + "\n" for line in padded())
+        lines = partial(_read_without_padding, lines)
         head = list(islice(lines(), HEAD_LINES))
     source = _separated(name_of(encoding), lines, head, headings, layout)
     code_page = "" if encoding.startswith("utf") else name_of(encoding)
     return _table_of(
         replace(source, is_unfinished=is_unfinished, code_page=code_page), headings, layout, without_header
     )
+
+
+def _read_as_csv(lines: Callable[[], Iterable[str]]) -> Iterable[str]:
+    return as_csv(lines())
+
+
+def _read_without_padding(lines: Callable[[], Iterable[str]]) -> Iterable[str]:
+    return (line.rstrip("; \r\n") + "\n" for line in lines())
 
 
 def _separated(

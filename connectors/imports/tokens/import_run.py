@@ -78,7 +78,8 @@ class TokenImport:
         self.rows = [each if isinstance(each, Problem) else _completed(each, assigner, domain) for each in file.found]
         self._accepted: list[FoundToken] = []
         self.plan = Plan()
-        self.plan.mapping, self.plan.notes = file.mapping, [*file.notes, *assignments.notes]
+        self.plan.mapping = file.mapping
+        self.plan.notes = [*file.notes, *assignments.notes]
         self.plan.warn_of_file(*file.warnings, *assigner.warnings())
         self.plan.notes += _left_behind(file)
         phones = [replace(each, user=_without_domain(each.user, domain)) for each in file.phones]

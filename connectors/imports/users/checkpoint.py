@@ -48,7 +48,8 @@ class Checkpoint:
 
     def reach(self, line: int, refused: int = 0) -> None:
         """Record that all rows before `line` are done, and that `refused` more of them were refused."""
-        self.line, self.refused = line, self.refused + refused
+        self.line = line
+        self.refused += refused
 
     def store(self) -> None:
         """Replace the checkpoint file atomically. Raises OSError if it can't be written."""

@@ -163,7 +163,8 @@ class UserImport:
         review.finish()
         if cluster:
             await review.compare(cluster, count, self._monotonic, self._sleep)
-        self.plan, self._checked = review.plan, checked if checked.is_complete else None
+        self.plan = review.plan
+        self._checked = checked if checked.is_complete else None
         return Outcome(count, wrong, 0)
 
     async def _plan(

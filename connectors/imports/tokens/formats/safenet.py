@@ -38,7 +38,8 @@ def _tokens(root: ET.Element, defaults: TokenDefaults) -> Iterator[FoundToken | 
         found = [(element.tag.rpartition("}")[2], (element.text or "").strip()) for element in token.iter()]
         seeds = [text for name, text in found if name == "Seed"]
         try:
-            (secret,), counter = map(bytes.fromhex, seeds), int(dict(found).get("MovingFactor") or 0)
+            (secret,) = map(bytes.fromhex, seeds)
+            counter = int(dict(found).get("MovingFactor") or 0)
         except ValueError:
             yield Problem(number, worded("the token must have exactly one hexadecimal seed, and a numeric counter"))
             continue
