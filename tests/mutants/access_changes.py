@@ -35,5 +35,5 @@ MUTANTS = (
          ("own-users-fraud", overview.fraud_reports, "if is_own:", "if False:", _SHOWN),
          ("own-users-figures", own_users.limit, 'response.ClearField("period")', "pass", _SHOWN),
          ("own-users-attempts", own_users.limit, 'response.ClearField("attempts")', "pass", _SHOWN),
-         ("own-users-lockout", own_users._limit_explanation, 'each.ClearField("client")', "pass", _SHOWN)),
+         ("own-users-lockout", own_users._limit_explanation, 'problem.ClearField("client")', "pass", _SHOWN)),
 )

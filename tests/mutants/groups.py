@@ -36,7 +36,7 @@ MUTANTS = (
          ("groups-ambiguous", KnownGroups.membership, "self.names[group].is_ambiguous", "False", _NAMESAKE),
          ("groups-no-wait", revisions.awaited_groups, "known.is_ambiguous(reads, group)", "False", "did not wait")),
     *_of(_IDENTITY, f"{_BOUND}an_inherited_name_keeps_its_groups_and_a_namesake_gets_only_its_restrictions",
-         ("groups-namesake-grants", KnownGroups.membership, "each not in meant", "False", _NAMESAKE),
+         ("groups-namesake-grants", KnownGroups.membership, "followed not in meant", "False", _NAMESAKE),
          ("groups-not-inherited", group_uses.inherited_names, "inherited=True", "inherited=False", _NAMESAKE)),
     *_of(_IDENTITY, f"{_ENTRIES}a_group_survives_a_rename_and_a_namesake_and_is_gone_after_two_runs",
          ("groups-by-name", group_entries.entry_of, "if bound.is_released or", "if True or", _NAMESAKE),

@@ -13,7 +13,7 @@ _FILE = "tests/sign_in/test_password_changes.py::test_"
 # By test: the mutants' names, and the functions with the text to replace.
 _ROWS = {
     "mistakes_can_be_corrected_and_a_repeated_form_is_sent_once": [
-        ("repeated", deciding._begin, "each.change_id == command.change_id", "False"),
+        ("repeated", deciding._begin, "change.change_id == command.change_id", "False"),
     ],
     "only_a_second_factor_that_stands_earns_one_change_of_its_own_account": [
         ("no_factor", deciding._second_factor, "is Reason.ACCEPTED", "is not None"),

@@ -182,14 +182,14 @@ def pseudonyms_in(events: Iterable[EventRecord]) -> frozenset[str]:
 
 
 def _change_message(change: Change, names: dict[str, str]) -> events_pb2.ValueChange:
-    def named(text: str) -> str:
+    def resolve_pseudonym(text: str) -> str:
         prefix, _, pseudonym = text.rpartition(PSEUDONYM_MARK)
         return prefix + names[pseudonym] if change.field == USERS_FIELD and pseudonym in names else text
 
     return events_pb2.ValueChange(
         field=change.field,
-        old=map(named, change.old),
-        new=map(named, change.new),
+        old=map(resolve_pseudonym, change.old),
+        new=map(resolve_pseudonym, change.new),
         unchanged=change.unchanged,
         omitted=change.omitted,
     )

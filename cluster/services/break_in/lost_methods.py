@@ -44,8 +44,8 @@ def find_unusable_applications(
     now_ms = state.position.stamp_ms
     draft = state.draft()
     left = remaining.list_user_items(state, key)
-    for each in left:
-        draft.delete(TOKENS, each.name.encode())
+    for item in left:
+        draft.delete(TOKENS, item.name.encode())
     working = working_factors.methods(draft, key, now_ms, slack_ms=working_factors.SET_UP_MS)
     lasting = {Proof.PASSKEY, *(PROOF_OF[each] for each in working)}
     if any(each.kind is Kind.PHONES for each in left):
@@ -64,7 +64,8 @@ def find_unusable_applications(
         rules = [None] if name == UNNAMED else []
         asking = (each for each in _rules(state, name, user_id) if each is None or each.action is Action.REQUIRE)
         if any(
-            is_lost(enforcement.narrowed(Verdict(it), application.access).rule, offered) for it in (*rules, *asking)
+            is_lost(enforcement.narrowed(Verdict(candidate), application.access).rule, offered)
+            for candidate in (*rules, *asking)
         ):
             found.append(name)
     return found

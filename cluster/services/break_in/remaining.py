@@ -75,9 +75,9 @@ def _store_apps(state: State, break_in: BreakIn, key: bytes) -> Iterator[Item]:
     """These phones trust a key of the cluster that can't be replaced."""
     trusted = state.read(STORE_APP_KEY, SINGLE)
     if trusted and site_secrets.is_known(state, break_in, trusted) and (user := state.read(USERS, key)):
-        for each in user.token_ids:
-            if (token := state.read(TOKENS, each.encode())) and token.type is TokenType.STORE_APP:
-                yield Item(Kind.STORE_APPS, each)
+        for token_id in user.token_ids:
+            if (token := state.read(TOKENS, token_id.encode())) and token.type is TokenType.STORE_APP:
+                yield Item(Kind.STORE_APPS, token_id)
 
 
 def list_items_of_owners(

@@ -49,14 +49,14 @@ class StatusWithReports:
         status = self._source.cluster_status()
         reports = sorted(self._current().items(), key=lambda item: (item[1].is_outage, -item[1].since_ms))
         earliest = {key[:3]: each for key, each in reports}  # of several processes, one with an outage goes first
-        for (client, kind, server), each in sorted(earliest.items()):
+        for (client, kind, server), failure in sorted(earliest.items()):
             status.failed_servers.add(
                 client=client,
                 kind=kind,
                 server=server,
-                problem=each.problem,
-                since_ms=each.since_ms,
-                outage=each.is_outage,
+                problem=failure.problem,
+                since_ms=failure.since_ms,
+                outage=failure.is_outage,
             )
         status.loads.extend(self.loads())
         return status

@@ -51,8 +51,8 @@ def of_user(state: State, user_id: str, now_ms: int) -> list[DisconnectReceipt]:
     is_revoked = bool(own.revoked_ms) and now_ms < own.revoked_ms + SHOWN_MS
     recent = {e.application for e in own.signed_in if e.progress is Progress.HELD or now_ms < e.changed_ms + SHOWN_MS}
     results: dict[str, list[tuple[DisconnectResult.ValueType, int]]] = {}
-    for each in (each for each in own.signed_in if is_revoked or each.application in recent):
-        results.setdefault(each.application, []).append((_result(state, each, now_ms), each.changed_ms))
+    for sign_in in (sign_in for sign_in in own.signed_in if is_revoked or sign_in.application in recent):
+        results.setdefault(sign_in.application, []).append((_result(state, sign_in, now_ms), sign_in.changed_ms))
     attempts = state.read(ATTEMPTS, key) or []
     shown = {each.application for each in attempts if each.reason in ACCEPTANCES and now_ms < each.at_ms + SHOWN_MS}
     applications = applications_in(site_file(state)) if is_revoked or results or shown else {}
@@ -110,6 +110,6 @@ def _result(state: State, one: SignedIn, now_ms: int) -> DisconnectResult.ValueT
 
 def waiting(state: State, lease: str) -> Iterator[WaitingDisconnects]:
     """The disconnects that this directory has caused, or with OF_SITE any other change, and that need an approval."""
-    for hold, each in departures.holds_of(state, lease):
-        if each.is_waiting and (users := len(state.find(SIGNED_IN, hold_term(hold)))):
-            yield WaitingDisconnects(run=hold, application=each.application, users=users)
+    for hold, record in departures.holds_of(state, lease):
+        if record.is_waiting and (users := len(state.find(SIGNED_IN, hold_term(hold)))):
+            yield WaitingDisconnects(run=hold, application=record.application, users=users)

@@ -15,8 +15,8 @@ def find_folder_problems(reads: Reads) -> Iterator[SiteProblem]:
     members = members_of(reads)
     found = {members[key].name: each for key, each in open_losses(reads).items()}
     if lost := [span for each in found.values() for span in each.lost]:
-        first = min(it.from_ms for it in lost)
-        last = max(max(it.until_ms, it.backup_ms) for it in lost)
+        first = min(span.from_ms for span in lost)
+        last = max(max(span.until_ms, span.backup_ms) for span in lost)
         text = (
             f"files in the backup folder of {', '.join(sorted(found))} have vanished or are damaged, so times between"
             f" {_moment(first)} and {_moment(max(first, last))} can no longer be restored: find out why, and bring"

@@ -32,14 +32,14 @@ def of_records(reads: Reads, now_ms: int) -> Iterator[SiteProblem]:
         yield critical(AHEAD, text, since_ms=foreign.found_ms)
     members = members_of(reads)
     found = {members[member_id].name: each for member_id, each in findings(reads).items()}
-    for name, each in found.items():
-        if each.is_outvoted:
+    for name, compared in found.items():
+        if compared.is_outvoted:
             text = (
                 f"{name}: its data differs from that of a majority of the nodes; stop it, run `watchword node recover"
                 f" --although-good --dir NODE_DIR` on its machine, and start it again ({CASE})"
             )
-            yield critical("records_differ", text, machine=name, since_ms=each.differs_ms)
-        if each.missed_ms >= MISSED_MS_MAX:
+            yield critical("records_differ", text, machine=name, since_ms=compared.differs_ms)
+        if compared.missed_ms >= MISSED_MS_MAX:
             text = f"{name}: its data has not been compared for over a day; check that it is running, and check its log"
             yield warning("records_not_compared", text, machine=name)
     disputed = {name: each.differs_ms for name, each in found.items() if each.differs_ms and not each.is_outvoted}

@@ -18,8 +18,8 @@ def problems(state: State, now_ms: int) -> Iterator[SiteProblem]:
     known = known_groups.of(state, now_ms)
     for group, uses in group_uses.in_use(state, now_ms).items():
         yield from _of_name(state, known, group, uses)
-        for each in known.meant_by(group):
-            yield from _of_entry(known, each)
+        for meant in known.meant_by(group):
+            yield from _of_entry(known, meant)
 
 
 def _of_name(state: State, known: KnownGroups, group: SourcedGroup, uses: Sequence[Use]) -> Iterator[SiteProblem]:

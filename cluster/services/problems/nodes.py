@@ -17,8 +17,8 @@ def of_status(status: GetStatusResponse, created_ms: int, now_ms: int) -> Iterat
     """`created_ms` is when the cluster was created."""
     if status.HasField("keys") and (text := rotation_line(status.keys)):
         yield warning("key_rotation_unfinished", text, since_ms=status.keys.rotated_ms)
-    for each in status.unsafe_settings:
-        yield notice("unsafe_setting", each.text, subject=each.name)
+    for setting in status.unsafe_settings:
+        yield notice("unsafe_setting", setting.text, subject=setting.name)
     archive = status.node.archive
     scheduled_ms = now_ms - archive.backup_age_ms if archive.HasField("backup_age_ms") else 0
     if not status.node.HasField("archive"):  # another node may make the backups, and reports its own failures

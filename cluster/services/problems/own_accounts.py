@@ -43,14 +43,14 @@ def _comparable(name: str) -> str:
 
 
 def problems(accounts: Sequence[OwnAccount], state: State) -> Iterator[SiteProblem]:
-    for each in accounts:
-        users = (*resolver.spelled_like(state, each.name), own_user_of(state, each.lease))
-        uses = [f"the LDAP application {name} lists it" for name in each.applications]
+    for account in accounts:
+        users = (*resolver.spelled_like(state, account.name), own_user_of(state, account.lease))
+        uses = [f"the LDAP application {name} lists it" for name in account.applications]
         if any(claims.is_active(state, name, state.position.stamp_ms) for name in users):
             uses.append("it is an enabled Watchword user's")
         if uses:
             text = (
-                f"wrong passwords can lock the account in bind_name of {each.lease}, because {' and '.join(uses)}:"
+                f"wrong passwords can lock the account in bind_name of {account.lease}, because {' and '.join(uses)}:"
                 " give Watchword a separate account that no item selects"
             )
-            yield notice("bind_account_shared", text, subject=each.lease)
+            yield notice("bind_account_shared", text, subject=account.lease)

@@ -85,9 +85,9 @@ def find_state_problems(state: State, now_ms: int) -> Iterator[SiteProblem]:
     yield from islice(groups.problems(state, now_ms), review.WARNINGS_MAX)
     yield from _of_phones(state)
     yield from _of_sign_ins(state, now_ms)
-    for each in islice(review.problems(state, now_ms), review.WARNINGS_MAX):
-        if each.kind != "group_unreadable" or each.subject not in groups.gone_names(state, now_ms):
-            yield warning(f"rule_{each.kind}", each.text, subject=each.subject or each.rule)
+    for problem in islice(review.problems(state, now_ms), review.WARNINGS_MAX):
+        if problem.kind != "group_unreadable" or problem.subject not in groups.gone_names(state, now_ms):
+            yield warning(f"rule_{problem.kind}", problem.text, subject=problem.subject or problem.rule)
 
 
 def _of_connectors(state: State, now_ms: int) -> Iterator[SiteProblem]:
@@ -155,16 +155,16 @@ def _of_mail(state: State, now_ms: int) -> Iterator[SiteProblem]:
 
 
 def _find_waiting_disconnects(state: State, lease: str, otherwise: str) -> Iterator[SiteProblem]:
-    for each in receipts.waiting(state, lease):
-        subject = f"{lease} {each.application} {each.run}"
+    for waiting in receipts.waiting(state, lease):
+        subject = f"{lease} {waiting.application} {waiting.run}"
         option = "" if lease in {DIRECTORY, OF_SITE} else f" --lease {lease}"
-        approve = f"watchword directory approve {each.run}{option}"
+        approve = f"watchword directory approve {waiting.run}{option}"
         text = (
-            f"{counted(each.users, 'user')} left the permitted groups of {each.application}, and may"
+            f"{counted(waiting.users, 'user')} left the permitted groups of {waiting.application}, and may"
             f" still be connected:"
             f" run `{approve}` to disconnect them, or {otherwise}"
         )
-        yield warning("disconnects_wait", text, subject=subject, run=each.run, count=each.users)
+        yield warning("disconnects_wait", text, subject=subject, run=waiting.run, count=waiting.users)
 
 
 def _find_directory_problems(state: State) -> Iterator[SiteProblem]:

@@ -50,14 +50,16 @@ def _of_machine(machine: Machine, *, in_container: bool) -> Iterator[SiteProblem
     if report.problem and not is_slow(machine):
         text = f"{name} could not take the latest change of the site: {report.problem}"
         yield warning("change_failed", text, machine=name, since_ms=report.changed_ms)
-    for each in report.programs:
-        if each.problem == STILL_STARTING:
-            text = f"{each.name} is slow to start on {name}: wait, or check that machine's load and the service's log"
-            yield warning("service_slow", text, machine=name, subject=each.name)
-        elif each.problem and each.problem not in report.problem:
-            state = "is failing" if each.name == "offsite" else "is not running"
-            text = f"{each.name} {state} on {name}: {each.problem}"
-            yield warning("service_failed", text, machine=name, subject=each.name)
+    for program in report.programs:
+        if program.problem == STILL_STARTING:
+            text = (
+                f"{program.name} is slow to start on {name}: wait, or check that machine's load and the service's log"
+            )
+            yield warning("service_slow", text, machine=name, subject=program.name)
+        elif program.problem and program.problem not in report.problem:
+            state = "is failing" if program.name == "offsite" else "is not running"
+            text = f"{program.name} {state} on {name}: {program.problem}"
+            yield warning("service_failed", text, machine=name, subject=program.name)
 
 
 def _may_back_up(machine: Machine, found: ListMachinesResponse) -> bool:
@@ -80,21 +82,21 @@ def _of_offsite(found: ListMachinesResponse) -> Iterator[SiteProblem]:
 
 
 def _of_certificates(found: ListMachinesResponse) -> Iterator[SiteProblem]:
-    for each in web_certificates(found):
-        is_ordered = each.source == "acme"
-        if each.problem:
-            text = f"the certificate for {each.host} can't be ordered by ACME: {each.problem}"
-            yield warning("acme_failed", text, subject=each.host)
-        if each.expires_soon:
+    for certificate in web_certificates(found):
+        is_ordered = certificate.source == "acme"
+        if certificate.problem:
+            text = f"the certificate for {certificate.host} can't be ordered by ACME: {certificate.problem}"
+            yield warning("acme_failed", text, subject=certificate.host)
+        if certificate.expires_soon:
             # An agent has reported the time, and no value may keep the list from being made.
-            day = datetime.fromtimestamp(min(max(each.expires_ms // 1000, 0), 1 << 33), UTC).date()
+            day = datetime.fromtimestamp(min(max(certificate.expires_ms // 1000, 0), 1 << 33), UTC).date()
             advice = "check ACME" if is_ordered else "store a new one with `watchword secret set`"
-            text = f"the certificate for {each.host} is valid only until {day}: {advice}"
-            yield warning("web_certificate_expiring", text, subject=each.host, until_ms=each.expires_ms)
-        if each.temporary:
+            text = f"the certificate for {certificate.host} is valid only until {day}: {advice}"
+            yield warning("web_certificate_expiring", text, subject=certificate.host, until_ms=certificate.expires_ms)
+        if certificate.temporary:
             advice = "the CA has not issued one yet" if is_ordered else "add certificate_file and key, or [web.acme]"
-            text = f"{each.host} has a temporary certificate, which browsers don't trust: {advice}"
-            yield notice("web_certificate_temporary", text, subject=each.host)
+            text = f"{certificate.host} has a temporary certificate, which browsers don't trust: {advice}"
+            yield notice("web_certificate_temporary", text, subject=certificate.host)
 
 
 def of_kit(

@@ -167,8 +167,8 @@ class Comparison:
             devices = population.devices_of(kind)
             if (cases, devices) not in known:
                 known[cases, devices] = [*self._changes(cases, devices), *self._strandings(cases, devices)]
-            for each in (*known[cases, devices], *overlaps):
-                found[each] += users
+            for finding in (*known[cases, devices], *overlaps):
+                found[finding] += users
             yield
         if self._exemptions[_AFTER].remember_call_s:
             for cases, _ in decided.values():
@@ -206,10 +206,12 @@ class Comparison:
         edges = edges_of([*self._own, *map(at_gateways.as_rule, self._exemptions)])
         has_address = any(one and one.has_address for one in self._applications)
         addresses: dict[Hashable, tuple[bytes, tuple[bool, ...]]] = {}
-        for each in filter(any, edges) if has_address or any(one.exempt_networks for one in self._exemptions) else ():
-            are_exempt = tuple(one.covers(each) for one in self._exemptions)
-            matching = before.for_address(each) & own_before, after.for_address(each) & own_after, are_exempt
-            addresses.setdefault(matching, (each, are_exempt))
+        for address in (
+            filter(any, edges) if has_address or any(one.exempt_networks for one in self._exemptions) else ()
+        ):
+            are_exempt = tuple(one.covers(address) for one in self._exemptions)
+            matching = before.for_address(address) & own_before, after.for_address(address) & own_after, are_exempt
+            addresses.setdefault(matching, (address, are_exempt))
             yield
         if not addresses or any(rule.networks for rule in self._own):
             addresses[UNKNOWN] = UNKNOWN, (False, False)
@@ -227,16 +229,16 @@ class Comparison:
         supposed = self._supposed(self._users.after.facts(kind))
         cases = set[_Case]()
         overlaps = [set[Overlap]() for _ in supposed]
-        for (supposition, user), each in product(enumerate(supposed), situations):
+        for (supposition, user), situation in product(enumerate(supposed), situations):
             rules = []
             for at_ms in self._moments:
-                old = self._verdict(_BEFORE, before, each.address, at_ms, each.hours_before)
-                new = self._verdict(_AFTER, user, each.address, at_ms, each.hours_after)
+                old = self._verdict(_BEFORE, before, situation.address, at_ms, situation.hours_before)
+                new = self._verdict(_AFTER, user, situation.address, at_ms, situation.hours_after)
                 rules.append((self._number(old), self._number(new)))
                 if at_ms == self._now_ms and (watched := self._users.after.watched & user.groups):
                     overlaps[supposition].update(self._overlaps.find(new, watched))
                 yield
-            cases.add(_Case(supposition, each.are_exempt, tuple(rules)))
+            cases.add(_Case(supposition, situation.are_exempt, tuple(rules)))
         certain = set.intersection(*overlaps)
         return frozenset(cases), [each._replace(is_unconfirmed=each not in certain) for each in set().union(*overlaps)]
 
@@ -292,9 +294,9 @@ class Comparison:
         seen_methods = set[Proof]()
         for moment, at_ms in enumerate(self._moments):
             found: dict[int, list[_Difference]] = defaultdict(list)
-            for each in cases:
-                old, new = (self._terms_of(side, each, moment, devices) for side in (_BEFORE, _AFTER))
-                found[each.supposition].append(_difference(old, new))
+            for case in cases:
+                old, new = (self._terms_of(side, case, moment, devices) for side in (_BEFORE, _AFTER))
+                found[case.supposition].append(_difference(old, new))
             if not any(map(any, (one for own in found.values() for one in own))):
                 continue
             if weaker := {method for own in found.values() for one in own for method in one.weaker} - seen_methods:
@@ -311,10 +313,10 @@ class Comparison:
 
     def _strandings(self, cases: frozenset[_Case], devices: int) -> set[Stranding]:
         found = set()
-        for each in cases:
-            grants = (self._terms_of(_AFTER, each, moment, devices).grant for moment in range(len(self._moments)))
+        for case in cases:
+            grants = (self._terms_of(_AFTER, case, moment, devices).grant for moment in range(len(self._moments)))
             for at_ms, (earlier, later) in zip(self._moments[1:], pairwise(grants), strict=True):
-                if not each.supposition and Grant.METHOD in differences(earlier, later)[1]:
+                if not case.supposition and Grant.METHOD in differences(earlier, later)[1]:
                     found.add(Stranding(at_ms))
         return found
 

@@ -90,22 +90,22 @@ def try_change(
     rows = list[Row]()
     tightened = list[RuleWarning]()
     stranded = list[RuleWarning]()
-    for name, each in counts.items():
+    for name, application_counts in counts.items():
         options = after.applications.get(name) or before.applications.get(name, {})
         changed = loosened(before.applications.get(name, {}), after.applications.get(name, {}))
-        rows += _option_rows(name, options, changed, each.findings)
-        for finding in sorted(one for one in each.findings if isinstance(one, Change)):
-            rows.append(_row(_change(name, options, finding), each.findings[finding]))
+        rows += _option_rows(name, options, changed, application_counts.findings)
+        for finding in sorted(one for one in application_counts.findings if isinstance(one, Change)):
+            rows.append(_row(_change(name, options, finding), application_counts.findings[finding]))
             yield
         if before.permitted.get(name) != after.permitted.get(name) and is_reachable(after.applications.get(name, {})):
             rows += yield from _disconnected(users, name, options, unread)
         if keeps_rules or (name in before.of_site and name not in after.of_site):
             continue
-        stranded += _warn_of_stranded_users(name, each.findings)
-        warnings += _warn_of_missing_methods(name, each.without_method, now_ms)
+        stranded += _warn_of_stranded_users(name, application_counts.findings)
+        warnings += _warn_of_missing_methods(name, application_counts.without_method, now_ms)
         warnings += review.of_application(state, index, name, options, now_ms)
         warnings += review.warn_of_static_challenge(index, name, options)
-        tightened += _warn_of_tightening(index, name, options, *each.tightened)
+        tightened += _warn_of_tightening(index, name, options, *application_counts.tightened)
         yield
     covered = {(each.rule, each.detail) for each in warnings if each.kind == "never_matches"}
     first = [each for each in first if each.kind != "preempted" or (each.rule, each.detail) not in covered]
@@ -269,8 +269,8 @@ def _overlapping(index: RuleIndex, counts: Mapping[str, _Counts]) -> Generator[N
     """One warning for each pair of rules, with those about denials first. It counts a user once."""
     sizes: dict[Overlap, dict[int, int]] = defaultdict(dict)
     places: dict[Overlap, list[str]] = defaultdict(list)
-    for name, each in counts.items():
-        for finding, users in each.findings.items():
+    for name, application_counts in counts.items():
+        for finding, users in application_counts.findings.items():
             if isinstance(finding, Overlap):
                 sizes[finding].update(zip(map(id, users), map(len, users), strict=True))
                 places[finding].append(name)
@@ -283,12 +283,13 @@ def _overlapping(index: RuleIndex, counts: Mapping[str, _Counts]) -> Generator[N
 
 
 def _warn_of_stranded_users(name: str, findings: Mapping[Finding, Users]) -> Iterator[RuleWarning]:
-    for each in sorted(one for one in findings if isinstance(one, Stranding)):
-        users = population.count(findings[each])
+    for stranding in sorted(one for one in findings if isinstance(one, Stranding)):
+        users = population.count(findings[stranding])
         text = (
-            f"after {last_day(each.at_ms)}, {counted(users, 'user')} will have no usable method for {name or _OTHERS}"
+            f"after {last_day(stranding.at_ms)}, {counted(users, 'user')} will have"
+            f" no usable method for {name or _OTHERS}"
         )
-        yield RuleWarning(kind="ends_without_method", subject=name, users=users, from_ms=each.at_ms, text=text)
+        yield RuleWarning(kind="ends_without_method", subject=name, users=users, from_ms=stranding.at_ms, text=text)
 
 
 def _warn_of_missing_methods(name: str, counts: Mapping[int, int], now_ms: int) -> Iterator[RuleWarning]:

@@ -178,9 +178,9 @@ class _Examination:
         exemptions = self._application.exemptions
         rules = list(index.rules_of(self._own))
         places: dict[Hashable, tuple[bytes, bool]] = {UNKNOWN: (UNKNOWN, False)}
-        for each in filter(any, edges_of([*rules, as_rule(exemptions)])):
-            seen = each if self._application.has_address else UNKNOWN
-            is_exempt = exemptions.covers(each)
+        for address in filter(any, edges_of([*rules, as_rule(exemptions)])):
+            seen = address if self._application.has_address else UNKNOWN
+            is_exempt = exemptions.covers(address)
             places.setdefault((index.for_address(seen) & self._own, is_exempt), (seen, is_exempt))
             yield
         hours = set[int]()
@@ -196,13 +196,13 @@ class _Examination:
         """The different decisions for these facts, each with a key that stands for its effect."""
         if facts not in self._decisions:
             found: dict[Hashable, tuple[Hashable, _Decision]] = {}
-            for each in situations:
-                verdict = self._verdict(facts, each)
-                if (verdict.applied, each.in_exempt_network, not each.address) not in found:
+            for situation in situations:
+                verdict = self._verdict(facts, situation)
+                if (verdict.applied, situation.in_exempt_network, not situation.address) not in found:
                     rule = verdict.rule
-                    effect = rule and (results_of(rule), bool(rule.applications)), each.in_exempt_network
-                    decision = _decision_of(self._index, verdict, in_exempt_network=each.in_exempt_network)
-                    found[verdict.applied, each.in_exempt_network, not each.address] = effect, decision
+                    effect = rule and (results_of(rule), bool(rule.applications)), situation.in_exempt_network
+                    decision = _decision_of(self._index, verdict, in_exempt_network=situation.in_exempt_network)
+                    found[verdict.applied, situation.in_exempt_network, not situation.address] = effect, decision
                 yield
             self._decisions[facts] = list(found.values())
         return self._decisions[facts]

@@ -110,10 +110,10 @@ def wanted(state: State, lease: str, *, with_digests: bool) -> rules_pb2.GetWant
 def _foreign(known: KnownGroups, lease: str) -> Iterator[messages.BoundGroup]:
     """Yield the groups of other directories that have members from outside. `status` reports those that don't fit."""
     count = names = size = 0
-    for group, each in known.bound.items():
+    for group, bound_group in known.bound.items():
         name = foreign_name(group)
-        if each.foreign and group.source != lease and len(name) <= GROUP_CHARACTERS_MAX:
-            message = messages.BoundGroup(name=name, foreign=each.foreign)
+        if bound_group.foreign and group.source != lease and len(name) <= GROUP_CHARACTERS_MAX:
+            message = messages.BoundGroup(name=name, foreign=bound_group.foreign)
             count = count + 1
             names = names + len(name.encode())
             size = size + message.ByteSize()

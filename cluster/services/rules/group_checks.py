@@ -41,9 +41,9 @@ def checked(state: State, use: Use, texts: Iterable[str]) -> list[Finding]:
             problem = "a machine with the previous release can't read a group without its source"
             raise CallError(ErrorKind.CLUSTER_VERSION, problem, advice="write directory:NAME or local:NAME")
     found = findings(state, [use], texts)
-    for each in found:
-        if each.state is GroupState.AMBIGUOUS and known.is_tightened:
-            raise CallError(ErrorKind.GROUP_AMBIGUOUS, each.group, advice=f"write {_either(each.spellings)}")
+    for finding in found:
+        if finding.state is GroupState.AMBIGUOUS and known.is_tightened:
+            raise CallError(ErrorKind.GROUP_AMBIGUOUS, finding.group, advice=f"write {_either(finding.spellings)}")
     return found
 
 

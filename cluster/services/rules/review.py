@@ -48,9 +48,9 @@ def problems(state: State, now_ms: int) -> Iterator[RuleWarning]:
             if group.problem:
                 text = f'{lease} can\'t read all members of the group "{group.name}": {group.problem}'
                 yield RuleWarning(kind="group_unreadable", subject=group.name, text=text, detail=group.problem)
-    for name, each in permitted.by_application(state).items():
-        if each.written != each.active:
-            admitted = "the previous ones still apply" if each.active else "everyone may still sign in"
+    for name, permission in permitted.by_application(state).items():
+        if permission.written != permission.active:
+            admitted = "the previous ones still apply" if permission.active else "everyone may still sign in"
             text = (
                 f"the new permitted groups of {name} are not in effect until they have been read, so {admitted}; "
                 "check that the directory connector runs"

@@ -63,7 +63,7 @@ class Reviews:
             stages.append(await self._pool.run(lambda: population.sides_of(old, interim), 1))
         apart = await in_slices(traits.apart(state, after, new.index, now_ms))
 
-        async def tried(keys: Sequence[bytes] | None) -> dry_run.DryRun:
+        async def run_stages(keys: Sequence[bytes] | None) -> dry_run.DryRun:
             found = []
             for sides in stages:
                 samples = await self._samples(apart) if keys is None else traits.read_samples(state, keys, apart)
@@ -71,9 +71,9 @@ class Reviews:
             return await in_slices(dry_run.with_interim(*found)) if found[1:] else found[0]
 
         if request.HasField("list_after"):
-            answer.review.CopyFrom(await _page(state, request.list_after, tried))
+            answer.review.CopyFrom(await _page(state, request.list_after, run_stages))
         else:
-            found = await tried(None)
+            found = await run_stages(None)
             answer.MergeFrom(
                 ReplaceRulesResponse(warnings=found.warnings, tightened=found.tightened, review=found.review)
             )

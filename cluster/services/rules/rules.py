@@ -177,8 +177,8 @@ class RulesService(group_calls.GroupCalls):
             after = gateway.after(state, *await repeating.command_of(state, request, rules))
             return await self._reviews.answer(request, None, messages.ReplaceRulesResponse(), context, after)
         command, facts = await repeating.command_of(gateway.state, request, rules)
-        for name, each in zip("fr", contents, strict=False):
-            await self._stored(each, f"{request.request_id}/{name}", context)
+        for name, content in zip("fr", contents, strict=False):
+            await self._stored(content, f"{request.request_id}/{name}", context)
         result = await gateway.change(command, request.request_id, context, facts)
         return messages.ReplaceRulesResponse(revision=command.ANSWER.of(result))
 

@@ -274,8 +274,8 @@ class SelfService(self_service_pb2_grpc.SelfServiceServicer):
         state = await self._gateway.fresh(context)
         own = self_message(state, self._session(state, request.session, for_pin=True))
         names = await asyncio.to_thread(display_names_in, site_file(state)) if own.web_sessions else {}
-        for each in own.web_sessions:
-            each.application_names.extend(names.get(key, key) for key in each.application.split(", "))
+        for web_session in own.web_sessions:
+            web_session.application_names.extend(names.get(key, key) for key in web_session.application.split(", "))
         return own
 
     def _session(self, state: State, secret: bytes, *, for_pin: bool = False) -> Session:

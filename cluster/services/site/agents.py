@@ -174,17 +174,17 @@ class AgentCalls(site_pb2_grpc.SiteServicer):
         if not request.after and (found := state.read(REVISIONS, revisions.key_of(revision))):
             page.file = content_of(state, found.parts)
         size, last = len(page.file), request.after or " "  # a space sorts before all names
-        for each in machines.secrets_of(state, name):
-            if each <= request.after or (secret := state.read(SECRETS, each.encode())) is None:
+        for secret_name in machines.secrets_of(state, name):
+            if secret_name <= request.after or (secret := state.read(SECRETS, secret_name.encode())) is None:
                 continue
             if size > PAGE_BYTES:
                 page.next_after = last
                 break
             value = content_of(state, secret.parts)
             previous = content_of(state, secret.previous)
-            page.secrets.add(name=each, value=value, previous=previous)
+            page.secrets.add(name=secret_name, value=value, previous=previous)
             size = size + len(value) + len(previous)
-            last = each
+            last = secret_name
         return page
 
     async def StoreCertificate(

@@ -165,11 +165,11 @@ def _destinations(value: object, path: tuple[str, ...] = ()) -> Iterator[tuple[s
     """Yield the option and the value of each destination. One that is not confirmed receives nothing."""
     if isinstance(value, dict):
         is_off = ".".join(path) in CONFIRMABLE.values() and value.get(CONFIRMED) is False
-        for key, each in () if is_off else value.items():
-            yield from _destinations(each, (*path, key))
+        for key, inner in () if is_off else value.items():
+            yield from _destinations(inner, (*path, key))
     elif isinstance(value, list):
-        for each in value:
-            yield from _destinations(each, path)
+        for item in value:
+            yield from _destinations(item, path)
     elif isinstance(value, str) and value and path[-1] in _OPTIONS:
         yield ".".join(path), value
 

@@ -26,22 +26,22 @@ def new_options(written: Mapping[str, Any], release: str) -> Iterator[str]:
     for name, table in written.items():
         has_tables = isinstance(table, dict) and all(isinstance(each, dict) for each in table.values())
         if name == "applications" and has_tables:
-            for key, each in table.items():
-                options = {option: value for option, value in each.items() if option != "kind"}
-                yield from _new_in(release, options, f"{name}.{each.get('kind')}", f"{name}.{key}")
-                yield from _new_redirects(release, each.get("redirect_uris"), f"{name}.{key}.redirect_uris")
+            for key, application in table.items():
+                options = {option: value for option, value in application.items() if option != "kind"}
+                yield from _new_in(release, options, f"{name}.{application.get('kind')}", f"{name}.{key}")
+                yield from _new_redirects(release, application.get("redirect_uris"), f"{name}.{key}.redirect_uris")
         elif name == "directories" and has_tables:
-            for key, each in table.items():
-                yield from _new_in(release, each, "directory", f"{name}.{key}")
+            for key, directory in table.items():
+                yield from _new_in(release, directory, "directory", f"{name}.{key}")
         else:
             yield from _new_in(release, table, name, name)
 
 
 def _new_redirects(release: str, uris: object, shown: str) -> Iterator[str]:
     """The recordings have no patterns. These releases take neither an app's own scheme nor a long URI."""
-    for each in uris if release in BEFORE_0_5 and isinstance(uris, list) else ():
-        if not re.fullmatch(r"(?i)(?=https?:).{1,200}", str(each)):
-            yield f"{shown} = {json.dumps(str(each)[:200])}"
+    for uri in uris if release in BEFORE_0_5 and isinstance(uris, list) else ():
+        if not re.fullmatch(r"(?i)(?=https?:).{1,200}", str(uri)):
+            yield f"{shown} = {json.dumps(str(uri)[:200])}"
 
 
 def _new_in(release: str, value: object, place: str, shown: str) -> Iterator[str]:
@@ -49,12 +49,12 @@ def _new_in(release: str, value: object, place: str, shown: str) -> Iterator[str
     if place not in known:
         yield shown
     elif isinstance(value, dict) and place in tables:
-        for key, each in value.items():
+        for key, inner in value.items():
             yield from _new_in(
-                release, each, f"{place}.*" if f"{place}.*" in known else f"{place}.{key}", f"{shown}.{key}"
+                release, inner, f"{place}.*" if f"{place}.*" in known else f"{place}.{key}", f"{shown}.{key}"
             )
     elif isinstance(value, list):
-        for each in value:
-            yield from _new_in(release, each, place, shown)
+        for item in value:
+            yield from _new_in(release, item, place, shown)
     elif place in with_fixed_values and f"{place}={value}" not in known:
         yield f"{shown} = {json.dumps(value)}"

@@ -203,9 +203,9 @@ class SiteService(AgentCalls):
             raise CallError(ErrorKind.SITE_CHANGED)
         file = content_of(state, revision.parts)
         place = await asyncio.to_thread(permitted_groups.place_in, file, command.name, command.groups)
-        for each in permitted_groups.checked(self._gateway.state, {command.name: command.groups}):
-            if each.state is GroupState.MISSING:
-                raise invalid("groups", f"must exist, but {each.text}")
+        for finding in permitted_groups.checked(self._gateway.state, {command.name: command.groups}):
+            if finding.state is GroupState.MISSING:
+                raise invalid("groups", f"must exist, but {finding.text}")
         result = await self._gateway.change(command, request.request_id, context, msgspec.msgpack.encode(place))
         stored = permitted.of(self._gateway.state, command.name)
         return messages.PermitGroupsResponse(revision=command.ANSWER.of(result), waits=stored.active != stored.written)

@@ -151,9 +151,9 @@ class ConsoleService(ConsoleReads):
             await self._add_sign_ins(answer)
             if request.with_bypass:
                 answer.bypass.CopyFrom(await self._bypass_use(user_id))
-        for each in answer.hindrances:
-            if each.kind == messages.HINDRANCE_KIND_DISABLED:
-                await self._add_author(each, answer.user)
+        for problem in answer.hindrances:
+            if problem.kind == messages.HINDRANCE_KIND_DISABLED:
+                await self._add_author(problem, answer.user)
         if [each.kind for each in answer.hindrances] == [messages.HINDRANCE_KIND_NOT_SEEN]:
             answer.hindrances[0].detail = await self._name_in_vain(answer.user)
         if answer.user.person.mail and any(map(_may_be_another, answer.hindrances)):

@@ -65,10 +65,10 @@ class ConsoleSessions:
             self._noted.clear()
         self._noted[key] = session.used_ms
 
-        def answered(outcome: object) -> None:
+        def on_outcome(outcome: object) -> None:
             if isinstance(outcome, CallError):
                 self._noted.pop(key, None)
 
         request_id = f"use-{session.used_ms:x}-{key.hex()[:40]}"
         with suppress(CallError):
-            self._gateway.begin(UseSession(key), request_id, client, NOTE_S, answered)
+            self._gateway.begin(UseSession(key), request_id, client, NOTE_S, on_outcome)

@@ -119,10 +119,10 @@ def user_rows(found: Mapping[str, Mapping[Way, Reach]], only: Cells, after: Cell
     """The rows of exempt users that follow the row `after`, the most serious first. `only` selects one exemption."""
     every = ((CAUSES[way.cause].risk, name or OTHER_APPLICATIONS, *way) for name in found for way in found[name])
     rows: list[Cells] = []
-    for each in sorted(every, key=_place):
-        if only in ((), each[1:]) and (not after or _place(each) >= _place(after[:-1])):
-            last = after[-1] if each == after[:-1] else ""
-            rows += ((*each, name) for name in _first_names(_users_with(found, each[1:]), limit - len(rows), last))
+    for entry in sorted(every, key=_place):
+        if only in ((), entry[1:]) and (not after or _place(entry) >= _place(after[:-1])):
+            last = after[-1] if entry == after[:-1] else ""
+            rows += ((*entry, name) for name in _first_names(_users_with(found, entry[1:]), limit - len(rows), last))
     return rows
 
 

@@ -67,8 +67,8 @@ def _limit_explanation(response: console.ExplainPersonResponse) -> None:
     kept = [each for each in response.hindrances if each.kind in _OF_ACCOUNTS]
     for field in ("hindrances", "attempts", "browsers", "web_sessions", "disconnects", "lacks_password_time"):
         response.ClearField(field)
-    for each in kept:
-        each.ClearField("client")
+    for problem in kept:
+        problem.ClearField("client")
     response.hindrances.extend(kept)
     for phone in response.phones:
         phone.CopyFrom(console.PersonPhone(number=phone.number, backup=phone.backup, country=phone.country))

@@ -208,9 +208,9 @@ def signed_in_ms(state: State, key: bytes) -> int:
     """The time of the last acceptance among a user's latest attempts; 0 without one."""
     packed = state.packed(ATTEMPTS, key)
     if packed is not None:
-        for each in reversed(_tries(packed)):
-            if each.reason in _ACCEPTED:
-                return each.at_ms
+        for attempt in reversed(_tries(packed)):
+            if attempt.reason in _ACCEPTED:
+                return attempt.at_ms
     return 0
 
 
@@ -333,8 +333,8 @@ class UserIndex:
             return None
         details = state.read(USER_DETAILS, key) or NOBODY
         known = 0 if user.enabled else _DISABLED
-        for each in user.token_ids:
-            token = state.packed(TOKENS, each.encode())
+        for token_id in user.token_ids:
+            token = state.packed(TOKENS, token_id.encode())
             if token is not None and _owned(token).status == TokenStatus.ACTIVE:
                 break
         else:
@@ -464,8 +464,8 @@ class UserIndex:
         found = list[bytes]()
         for part in self._parts:
             alike = [each.devices for each in part.traits]
-            for each in set(alike).difference(verdicts):
-                verdicts[each] = holds(part.keys[alike.index(each)])
+            for devices in set(alike).difference(verdicts):
+                verdicts[devices] = holds(part.keys[alike.index(devices)])
             found += filter(after.__lt__, compress(part.keys, map(verdicts.__getitem__, alike)))
             if len(found) > 2 * limit:
                 found = sorted(found)[:limit]

@@ -85,10 +85,10 @@ def explained(gateway: StateGateway, user_id: str, now_ms: int, *, has_quorum: b
     has_browsers = bool(answer.browsers or answer.web_sessions)
     answer.may_forget_browsers = has_browsers and gateway.trial(ForgetBrowser(user_id, "")).code is Code.OK
     answer.may.extend(map(messages.Remedy.ValueType, _allowed(gateway, user, tokens)))
-    for each in found.problems:
+    for problem in found.problems:
         if (
-            each.kind is problems.Kind.RESTORABLE
-            and _may(gateway, RestoreUser(user_id, bytes.fromhex(each.detail))) is Code.OK
+            problem.kind is problems.Kind.RESTORABLE
+            and _may(gateway, RestoreUser(user_id, bytes.fromhex(problem.detail))) is Code.OK
         ):
             answer.may.append(messages.REMEDY_RESTORE_USER)
     if (refusal := gateway.trial(UnlockUser(user_id)).field) in scopes.REFUSALS:

@@ -135,8 +135,8 @@ def _issued(
     )
     own = sessions.access_of(transaction, user_id)
     kept = (*own.activations, key)
-    for each in kept[:-ACTIVATIONS_OF_A_USER_MAX]:
-        transaction.delete(ACTIVATIONS, each)
+    for displaced_key in kept[:-ACTIVATIONS_OF_A_USER_MAX]:
+        transaction.delete(ACTIVATIONS, displaced_key)
     sessions.write_access(transaction, user_id, replace(own, activations=kept[-ACTIVATIONS_OF_A_USER_MAX:]))
     return context.done("activation_issued", user_id)
 

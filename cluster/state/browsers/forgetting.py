@@ -52,9 +52,9 @@ def of_browser(reads: Reads, user_id: str, digest: bytes) -> list[SpentSession]:
 
 def sign_out(transaction: Transaction, user_id: str, ended: Sequence[SpentSession], context: Context) -> None:
     """Queue the logouts of these sessions, and forget them."""
-    for each in ended:
-        for application in each.applications:
-            queue.put_sign_out(transaction, user_id, application, bytes.fromhex(each.index_at(application)), context)
+    for session in ended:
+        for application in session.applications:
+            queue.put_sign_out(transaction, user_id, application, bytes.fromhex(session.index_at(application)), context)
     own = sessions_of(transaction, user_id)
     live = (e for e in own.sessions if e.as_spent not in ended)
     spent = (e for e in own.spent if e not in ended)

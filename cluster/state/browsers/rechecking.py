@@ -45,11 +45,11 @@ def is_on_record(reads: Reads, command: RecheckSignIn, rule: Rule | None, create
     if 0 < command.proved_ms < revoked_ms:
         return False
     recent = [each for each in reads.read(ATTEMPTS, key) or () if max(earliest_ms, revoked_ms) <= each.at_ms <= now_ms]
-    for each in recent:
+    for attempt in recent:
         # A change of the PIN is a sign-in and a revocation at once, whichever method came before it.
-        is_meant = method_of(reads, each) is command.method or each.at_ms == revoked_ms
-        counts = each.reason in ACCEPTANCES and devices.counts(reads, rule, key, each.token_id)
-        if is_meant and counts and callers.is_own(each, command, context):
+        is_meant = method_of(reads, attempt) is command.method or attempt.at_ms == revoked_ms
+        counts = attempt.reason in ACCEPTANCES and devices.counts(reads, rule, key, attempt.token_id)
+        if is_meant and counts and callers.is_own(attempt, command, context):
             return True
     # A stranger's attempts can push it off the list, which must not keep the user out.
     is_usable = command.method in requirements.usable_methods(reads, rule, key, now_ms)

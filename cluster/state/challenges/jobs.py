@@ -225,9 +225,9 @@ def _note(challenge: Challenge) -> str:
     """Summarize the attempts for operators, for example "busy (486), then backup phone: pressed"."""
     told = []
     second = BACKUP_MARK if challenge.method is Method.PHONE_CALL else ""
-    for each in challenge.tried:
-        outcome = Outcome(each.outcome).name.lower().replace("_", " ")
-        told.append(f"{second if each.attempt > 1 else ''}{outcome}{f' ({each.detail})' if each.detail else ''}")
+    for tried in challenge.tried:
+        outcome = Outcome(tried.outcome).name.lower().replace("_", " ")
+        told.append(f"{second if tried.attempt > 1 else ''}{outcome}{f' ({tried.detail})' if tried.detail else ''}")
     return ", then ".join(told)
 
 

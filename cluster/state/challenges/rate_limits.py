@@ -194,18 +194,18 @@ def set_countries(transaction: Transaction, command: SetCountries, context: Cont
     if not command.countries or len({each.country for each in command.countries}) < len(command.countries):
         raise Refused(Code.INVALID_ARGUMENT, "countries")
     events = []
-    for each in command.countries:
-        if _COUNTRY.fullmatch(each.country) is None:
+    for rule in command.countries:
+        if _COUNTRY.fullmatch(rule.country) is None:
             raise Refused(Code.INVALID_ARGUMENT, "countries")
-        key = each.country.encode()
-        if each.calls or each.texts:
-            transaction.write(COUNTRIES, key, Country(each.calls, each.texts, each.home))
+        key = rule.country.encode()
+        if rule.calls or rule.texts:
+            transaction.write(COUNTRIES, key, Country(rule.calls, rule.texts, rule.home))
         else:
             transaction.delete(COUNTRIES, key)
         allowed = [
-            name for name, is_open in (("calls", each.calls), ("texts", each.texts), ("home", each.home)) if is_open
+            name for name, is_open in (("calls", rule.calls), ("texts", rule.texts), ("home", rule.home)) if is_open
         ]
-        events.append(context.change("country_set", f"{each.country}={'+'.join(allowed) or 'closed'}"))
+        events.append(context.change("country_set", f"{rule.country}={'+'.join(allowed) or 'closed'}"))
     if transaction.count(COUNTRIES) > COUNTRIES_MAX:
         raise Refused(Code.INVALID_ARGUMENT, "countries")
     return Result(Code.OK, events=tuple(events))

@@ -88,24 +88,24 @@ def _follow_memberships(transaction: Transaction, users: list[bytes], lease: str
         if each.progress <= Progress.HELD
     ]
     holds: dict[str, str] = {}
-    for key, each, has_left in found:
-        if not has_left and each.progress is Progress.HELD:
-            signed_in.advance(transaction, key, each, Progress.NONE, context)
-        elif has_left and each.progress is Progress.NONE and not lease:
-            _disconnect(transaction, key, each, context)
-        elif has_left and each.progress is Progress.NONE:
-            hold = holds.get(each.application) or _open_hold(transaction, lease, each.application, context)
-            holds[each.application] = hold
-            signed_in.advance(transaction, key, each, Progress.HELD, context, hold)
+    for key, sign_in, has_left in found:
+        if not has_left and sign_in.progress is Progress.HELD:
+            signed_in.advance(transaction, key, sign_in, Progress.NONE, context)
+        elif has_left and sign_in.progress is Progress.NONE and not lease:
+            _disconnect(transaction, key, sign_in, context)
+        elif has_left and sign_in.progress is Progress.NONE:
+            hold = holds.get(sign_in.application) or _open_hold(transaction, lease, sign_in.application, context)
+            holds[sign_in.application] = hold
+            signed_in.advance(transaction, key, sign_in, Progress.HELD, context, hold)
 
 
 def _open_hold(transaction: Transaction, lease: str, application: str, context: Context) -> str:
     """Later users of a slow script join its waiting hold, so that one approval covers them all."""
-    for hold, each in holds_of(transaction, lease):
-        is_open = not each.is_waiting or (lease == OF_SITE and context.now_ms < each.changed_ms + PERIOD_MS)
-        if each.application == application and is_open and not each.revision:
+    for hold, record in holds_of(transaction, lease):
+        is_open = not record.is_waiting or (lease == OF_SITE and context.now_ms < record.changed_ms + PERIOD_MS)
+        if record.application == application and is_open and not record.revision:
             if lease == OF_SITE:
-                transaction.write(HOLDS, hold.encode(), replace(each, changed_ms=context.now_ms))
+                transaction.write(HOLDS, hold.encode(), replace(record, changed_ms=context.now_ms))
             return hold
     return _new_hold(transaction, lease, application, context)
 
@@ -130,10 +130,10 @@ def settle_disconnects(transaction: Transaction, command: SettleDisconnects, con
     check_lease(transaction, command.lease, command.epoch, context)
     most = 0
     events = []
-    for hold, each in holds_of(transaction, command.lease):
+    for hold, record in holds_of(transaction, command.lease):
         count = transaction.count_before(SIGNED_IN, hold_term(hold))
-        most = max(most, 0 if each.is_waiting else count)
-        events += settle(transaction, hold, each, context, command.allowed)
+        most = max(most, 0 if record.is_waiting else count)
+        events += settle(transaction, hold, record, context, command.allowed)
     return Result(Code.OK, value=command.ANSWER.encode(most), events=tuple(events))
 
 
@@ -178,9 +178,9 @@ def settle(
 def approve_revision(transaction: Transaction, command: ApproveRevision, context: Context) -> Result:
     """It also succeeds if nothing is held. The sweeps disconnect the users whose hold is gone."""
     found = [(hold, each) for hold, each in holds_of(transaction, OF_SITE) if 0 < each.revision == command.revision]
-    for hold, each in found:
+    for hold, record in found:
         transaction.delete(HOLDS, hold.encode())
-        transaction.write(SWEEPS, each.application.encode(), b"")
+        transaction.write(SWEEPS, record.application.encode(), b"")
     return context.changed("connector_approved", OF_SITE) if found else Result(Code.OK)
 
 
@@ -214,8 +214,8 @@ def _follow_permitted(before: Reads, transaction: Transaction, context: Context,
         if new.active != old.active:
             transaction.write(SWEEPS, application.encode(), b"")
         if new.written != old.written and application in earlier:
-            hold, each = earlier[application]
-            transaction.write(HOLDS, hold.encode(), replace(each, revision=0))
+            hold, record = earlier[application]
+            transaction.write(HOLDS, hold.encode(), replace(record, revision=0))
             if not transaction.count_before(SIGNED_IN, hold_term(hold)):
                 transaction.delete(HOLDS, hold.encode())
         if new.written not in {old.written, ()} and is_limited:
@@ -224,8 +224,8 @@ def _follow_permitted(before: Reads, transaction: Transaction, context: Context,
         for key in transaction.keys(table):
             if not permitted.is_of_site(transaction, key.decode()):
                 transaction.delete(table, key)
-    for hold, each in holds_of(transaction):
-        if not permitted.is_of_site(transaction, each.application):
+    for hold, record in holds_of(transaction):
+        if not permitted.is_of_site(transaction, record.application):
             transaction.delete(HOLDS, hold.encode())
 
 
@@ -251,10 +251,10 @@ def _check(transaction: Transaction, application: str, users: list[bytes], conte
     of_file = [
         hold for hold, each in holds_of(transaction, OF_SITE) if each.application == application and each.revision
     ]
-    for key, each, has_left in found:
-        if has_left and of_file and each.progress is Progress.NONE:
-            signed_in.advance(transaction, key, each, Progress.HELD, context, of_file[0])
-        elif has_left and transaction.packed(HOLDS, each.hold.encode()) is None:
-            _disconnect(transaction, key, each, context)
-        elif not has_left and each.progress is Progress.HELD:
-            signed_in.advance(transaction, key, each, Progress.NONE, context)
+    for key, sign_in, has_left in found:
+        if has_left and of_file and sign_in.progress is Progress.NONE:
+            signed_in.advance(transaction, key, sign_in, Progress.HELD, context, of_file[0])
+        elif has_left and transaction.packed(HOLDS, sign_in.hold.encode()) is None:
+            _disconnect(transaction, key, sign_in, context)
+        elif not has_left and sign_in.progress is Progress.HELD:
+            signed_in.advance(transaction, key, sign_in, Progress.NONE, context)

@@ -154,8 +154,8 @@ def _put_sign_outs(
 ) -> bool:
     """Returns whether the queue has room."""
     has_room = len(transaction.before(DISCONNECTS)) < SIGN_OUTS_MAX
-    for each in indexes if has_room else ():
-        message = Disconnect(one.application, one.name, (each,), user_id, context.now_ms, is_sign_out=True)
+    for index in indexes if has_room else ():
+        message = Disconnect(one.application, one.name, (index,), user_id, context.now_ms, is_sign_out=True)
         _put(transaction, replace(message, is_departure=is_departure), context)
     return has_room
 

@@ -53,8 +53,8 @@ def _disconnect_everywhere(before: Reads, transaction: Transaction, user_id: str
     due = [each for each in own.signed_in if each.progress not in DONE or Role.CONNECTOR not in context.roles]
     if exists:
         transaction.write(SIGNED_IN, key, replace(own, revoked_ms=context.now_ms))
-    for each in due:
-        queue.put(transaction, key, own, each, context)
+    for sign_in in due:
+        queue.put(transaction, key, own, sign_in, context)
 
 
 @handles(TakeDisconnects)
@@ -64,8 +64,8 @@ def take_disconnects(transaction: Transaction, command: TakeDisconnects, context
         raise Refused(Code.INVALID_ARGUMENT, "applications")
     if len(command.finished) > FINISHED_MAX or not ANSWERS.issuperset(answer for _, answer in command.finished):
         raise Refused(Code.INVALID_ARGUMENT, "finished")
-    for each in command.applications:
-        signed_in.check_application(each)
+    for application in command.applications:
+        signed_in.check_application(application)
     own = [each for each in dict.fromkeys(command.applications) if signed_in.is_callers(each, context)]
     complete = departures.complete_holds(transaction, own, context.now_ms)[:1]
     events = [event for each in complete for event in departures.settle(transaction, *each, context)]
@@ -74,9 +74,9 @@ def take_disconnects(transaction: Transaction, command: TakeDisconnects, context
         departures.sweep(transaction, swept, transaction.read(SWEEPS, swept.encode()) or b"", context)
     events += [event for key, answer in command.finished for event in queue.finish(transaction, key, answer, context)]
     taken = 0
-    for each in own:
+    for application in own:
         if taken <= ALL_TAKEN_MAX:
-            count, withheld = queue.take(transaction, each, context)
+            count, withheld = queue.take(transaction, application, context)
             taken = taken + count
             events = events + withheld
     return Result(Code.OK, value=command.ANSWER.encode(int(bool(complete or swept or taken))), events=tuple(events))

@@ -56,12 +56,12 @@ def _begin(transaction: Transaction, command: BeginPasswordChange, context: Cont
     if method is Proof.NONE or not _is_own_account(transaction, command):
         return PasswordChange.NOT_ALLOWED
     own = transaction.read(PASSWORD_CHANGES, key := command.user_id.encode()) or PasswordChanges()
-    for each in own.latest:
-        is_pending = each.state is PasswordChange.PENDING
-        if is_pending and each.at_ms <= context.now_ms < each.at_ms + PENDING_MS:
+    for change in own.latest:
+        is_pending = change.state is PasswordChange.PENDING
+        if is_pending and change.at_ms <= context.now_ms < change.at_ms + PENDING_MS:
             return PasswordChange.PENDING
-        if each.change_id == command.change_id and each.state is not PasswordChange.NOT_SENT:
-            return PasswordChange.UNKNOWN if is_pending else each.state
+        if change.change_id == command.change_id and change.state is not PasswordChange.NOT_SENT:
+            return PasswordChange.UNKNOWN if is_pending else change.state
     if proved_ms <= own.changed_ms <= context.now_ms:  # one second factor earns one change
         return PasswordChange.NOT_ALLOWED
     holder = allowance.holder_of(transaction, command.user_id, command.directory_id)

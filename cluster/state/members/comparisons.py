@@ -71,9 +71,9 @@ def begin_comparison(transaction: Transaction, _: BeginComparison, context: Cont
         return RESULT_OK
     # The limit keeps the time for which the whole cluster was off from counting against a member.
     waited_ms = min(context.now_ms - (begun_ms(transaction) or context.now_ms), INTERVAL_MS)
-    for member_id, each in findings(transaction).items():
-        missed_ms = 0 if each.records_hash else each.missed_ms + waited_ms
-        transaction.write(COMPARED, member_id.encode(), replace(each, records_hash=b"", missed_ms=missed_ms))
+    for member_id, compared in findings(transaction).items():
+        missed_ms = 0 if compared.records_hash else compared.missed_ms + waited_ms
+        transaction.write(COMPARED, member_id.encode(), replace(compared, records_hash=b"", missed_ms=missed_ms))
     transaction.write(COMPARISON, SINGLE, context.now_ms)
     return RESULT_OK
 
@@ -87,8 +87,8 @@ def report_records(transaction: Transaction, command: ReportRecords, context: Co
     found = findings(transaction)
     if found and command.begun_ms == transaction.read(COMPARISON, SINGLE):
         found[member_id] = replace(found[member_id], records_hash=command.records_hash, missed_ms=0)
-        for each_id, each in _judged(found, context.now_ms).items():
-            transaction.write(COMPARED, each_id.encode(), each)
+        for judged_id, compared in _judged(found, context.now_ms).items():
+            transaction.write(COMPARED, judged_id.encode(), compared)
     return RESULT_OK
 
 
@@ -100,11 +100,13 @@ def _judged(found: dict[str, Compared], now_ms: int) -> dict[str, Compared]:
     # A member that is known to differ casts no doubt on the others.
     is_disputed = len({each.records_hash for each in answers.values() if not each.is_outvoted}) > 1
 
-    def judged(each: Compared) -> Compared:
-        if has_majority and each.records_hash == common:
+    def judge(compared: Compared) -> Compared:
+        if has_majority and compared.records_hash == common:
             return Compared(common)
         if has_majority or is_disputed:
-            return replace(each, differs_ms=each.differs_ms or now_ms, is_outvoted=each.is_outvoted or has_majority)
-        return each
+            return replace(
+                compared, differs_ms=compared.differs_ms or now_ms, is_outvoted=compared.is_outvoted or has_majority
+            )
+        return compared
 
-    return {member_id: judged(each) for member_id, each in answers.items()}
+    return {member_id: judge(each) for member_id, each in answers.items()}

@@ -32,8 +32,8 @@ def refused_methods(reads: Reads, rule: Rule | None, key: bytes) -> set[Proof]:
     active = [each for each, token in tokens if token is not None and token.status is TokenStatus.ACTIVE]
     counting = set[Proof]()
     others = set[Proof]()
-    for each in (*active, PHONE_CALL, TEXT_MESSAGE, RECOVERY_CODE):
-        (counting if counts(reads, rule, key, each) else others).add(proof_of(reads, each))
+    for token_id in (*active, PHONE_CALL, TEXT_MESSAGE, RECOVERY_CODE):
+        (counting if counts(reads, rule, key, token_id) else others).add(proof_of(reads, token_id))
     return others - counting
 
 

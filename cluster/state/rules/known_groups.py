@@ -242,9 +242,9 @@ class KnownGroups:
         # Members are stored before their directory first reports.
         unreported = () if meant else (SourcedGroup(lease, group.name) for lease, _ in account.stored)
         found = Membership.NO
-        for each in (*self.followed_for(group), *unreported):
-            answer = self._in(each, account, purpose)
-            if meant and (each not in meant or self.names[group].is_ambiguous):
+        for followed in (*self.followed_for(group), *unreported):
+            answer = self._in(followed, account, purpose)
+            if meant and (followed not in meant or self.names[group].is_ambiguous):
                 answer = Membership.NO if purpose is Purpose.CLAIM else min(answer, Membership.POSSIBLY)
             found = max(found, answer)
         return found

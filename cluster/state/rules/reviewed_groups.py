@@ -53,8 +53,8 @@ def read_groups(transaction: Transaction, command: ReadGroups, context: Context)
     ):
         raise Refused(Code.INVALID_ARGUMENT, "groups")
     ends = dict.fromkeys(wanted, context.now_ms + REVIEWED_MS)
-    for each in transaction.read(REVIEWED_GROUPS, SINGLE) or ():
-        if context.now_ms < each.until_ms:
-            ends.setdefault(SourcedGroup(each.lease, each.name), each.until_ms)
+    for reviewed in transaction.read(REVIEWED_GROUPS, SINGLE) or ():
+        if context.now_ms < reviewed.until_ms:
+            ends.setdefault(SourcedGroup(reviewed.lease, reviewed.name), reviewed.until_ms)
     transaction.write(REVIEWED_GROUPS, SINGLE, tuple(ReviewedGroup(*each, ends[each]) for each in fitting([*ends])))
     return RESULT_OK

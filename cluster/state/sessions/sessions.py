@@ -62,9 +62,9 @@ def begin(
     key = expiring.key_of(secret_of(transaction, context.client, context.request_id, expiring.minute_after(until_ms)))
     own = access_of(transaction, user_id)
     open_ = [each for each in own.sessions if transaction.packed(SESSIONS, each) is not None and each != key]
-    for each in open_[: max(0, len(open_) + 1 - SESSIONS_OF_A_USER_MAX)]:
-        transaction.delete(SESSIONS, each)
-        open_.remove(each)
+    for displaced_key in open_[: max(0, len(open_) + 1 - SESSIONS_OF_A_USER_MAX)]:
+        transaction.delete(SESSIONS, displaced_key)
+        open_.remove(displaced_key)
     used_ms = context.now_ms if in_console else 0
     session = Session(
         user_id, context.client_short, proof, until_ms, confirmed, in_console, used_ms, for_pin, by_earlier_passkey
@@ -144,11 +144,11 @@ def drop(transaction: Transaction, user_id: str) -> None:
             transaction.delete(WEB_SESSIONS, user_id.encode())
     own = transaction.read(OWN_ACCESS, user_id.encode())
     if own is not None:
-        for each in own.sessions:
-            transaction.delete(SESSIONS, each)
+        for session_key in own.sessions:
+            transaction.delete(SESSIONS, session_key)
         transaction.delete(LINKS, own.link)
-        for each in own.activations:
-            transaction.delete(ACTIVATIONS, each)
+        for activation_key in own.activations:
+            transaction.delete(ACTIVATIONS, activation_key)
         transaction.delete(OWN_ACCESS, user_id.encode())
 
 

@@ -897,9 +897,9 @@ def settings_out_of_range(settings: Settings) -> str | None:
 
 def unsafe_settings(settings: Settings, command_version: int) -> Iterator[tuple[str, str]]:
     """Yield the name and a warning for each setting that has its unsafe default and can be changed at this version."""
-    for name, each in DECLARATIONS.items():
-        if each.risk and each.since <= command_version and getattr(settings, name) == each.default:
-            yield name, f"{each.risk}: run `watchword {remedy_of(name)}` to prevent this"
+    for name, declaration in DECLARATIONS.items():
+        if declaration.risk and declaration.since <= command_version and getattr(settings, name) == declaration.default:
+            yield name, f"{declaration.risk}: run `watchword {remedy_of(name)}` to prevent this"
 
 
 def remedy_of(name: str) -> str:

@@ -98,15 +98,15 @@ def _replace_logo(transaction: Transaction, parts: Parts, context: Context) -> s
 def _deliver_logo(transaction: Transaction, index: ApplicationIndex, former: str, logo: str) -> ApplicationIndex:
     """Give the new logo to the services that show it, and to those that a new application would start."""
 
-    def swapped(secrets: tuple[str, ...]) -> tuple[str, ...]:
+    def swap_logo(secrets: tuple[str, ...]) -> tuple[str, ...]:
         return tuple(sorted({*secrets, logo} - {former, ""}))
 
     for service in WITH_LOOK:
         if need := transaction.read(NEEDS, service.encode()):
-            transaction.write(NEEDS, service.encode(), replace(need, secrets=swapped(need.secrets)))
+            transaction.write(NEEDS, service.encode(), replace(need, secrets=swap_logo(need.secrets)))
     offers = dict(index.offers)
-    for kind, each in offers.items():
+    for kind, offer in offers.items():
         if kind in EDITABLE_KINDS and EDITABLE_KINDS[kind][0] in WITH_LOOK:
-            directory = None if each.directory is None else swapped(each.directory)
-            offers[kind] = Offer(replace(each.need, secrets=swapped(each.need.secrets)), each.is_needed, directory)
+            directory = None if offer.directory is None else swap_logo(offer.directory)
+            offers[kind] = Offer(replace(offer.need, secrets=swap_logo(offer.need.secrets)), offer.is_needed, directory)
     return replace(index, offers=offers, uses=index.uses | {LOGO: LOGO_USES})

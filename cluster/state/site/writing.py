@@ -65,9 +65,9 @@ def spliced(file: bytes, index: ApplicationIndex, start: int, end: int, table: b
     """Replace a part of the file, and move the places of the tables behind it."""
     shift = len(table) - (end - start)
     editable = dict(index.editable)
-    for name, each in editable.items():
-        if each.start >= end:
-            editable[name] = Editable(each.application, each.comments + shift, each.start + shift, each.end + shift)
+    for name, entry in editable.items():
+        if entry.start >= end:
+            editable[name] = Editable(entry.application, entry.comments + shift, entry.start + shift, entry.end + shift)
     if (organization := index.extended.organization) and organization.start >= end:
         moved = replace(organization, start=organization.start + shift, end=organization.end + shift)
         index = replace(index, extension=replace(index.extended, organization=moved))

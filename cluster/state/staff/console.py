@@ -191,8 +191,8 @@ def roles_of(reads: Reads, user_id: str, now_ms: int) -> frozenset[Role]:
 
 def confirmed_sessions(reads: Reads, user_id: str, now_ms: int) -> Iterator[Session]:
     """Yield the user's open console sessions that are confirmed, which normally takes more than a code."""
-    for each in sessions.access_of(reads, user_id).sessions:
-        session = reads.read(SESSIONS, each)
+    for session_key in sessions.access_of(reads, user_id).sessions:
+        session = reads.read(SESSIONS, session_key)
         if session is not None and session.confirmed and _is_open(session, now_ms):
             yield session
 

@@ -155,8 +155,8 @@ def forget_user(transaction: Transaction, command: ForgetUser, context: Context)
     if transaction.packed(FORMER_USERS, key) is None and not kept:
         raise Refused(Code.NOT_FOUND, "former_user")
     transaction.delete(FORMER_USERS, key)
-    for table, each in kept:
-        transaction.delete(table, each)
+    for table, record_key in kept:
+        transaction.delete(table, record_key)
     restorable_tokens.follow_forgotten_user(transaction, command.user_id)
     return context.done("user_forgotten", command.user_id)
 
