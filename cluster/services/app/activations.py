@@ -74,5 +74,8 @@ class Searches:
 
     def may_begin(self) -> bool:
         minute = self._wall_ms() // _MINUTE_MS
-        self._minute, self._number = minute, self._number + 1 if minute == self._minute else 1
+        if minute != self._minute:
+            self._minute = minute
+            self._number = 0
+        self._number += 1
         return self._number <= limits.ACTIVATION_SEARCHES_MAX

@@ -133,7 +133,8 @@ class SiteWithBreakIn(SiteService):
         answer = messages.ReplaceExposedResponse()
         until_s = monotonic() + PAGE_S
         for owner in remaining.owners_after(self._gateway.state, after):
-            answer.next_after, member = owner, self._membership(owner, group)
+            answer.next_after = owner
+            member = self._membership(owner, group)
             if member is not Membership.NO and (change := self._change_for(owner, also, applications)):
                 message = change.with_result(self._gateway.trial(change.command, change.generated))
                 if member is Membership.POSSIBLY:

@@ -293,7 +293,8 @@ class ChallengesService(BrowserCalls, DisconnectCalls):
         if standing.decision is Decision.ACCEPT:
             answer.token_id = challenge.token_id
             details = get_details(state, challenge.user_id)
-            answer.group, answer.further_groups = details.group, details.other_groups
+            answer.group = details.group
+            answer.further_groups = details.other_groups
         if may_know_reasons(state.roles_of(current_caller().identity)):
             answer.reason = authentication.Reason.ValueType(standing.reason)
             answer.tried.extend(tried_messages(challenge))

@@ -47,7 +47,9 @@ class AuthorityAdministration(cluster_pb2_grpc.ClusterServicer):
             raise invalid("with_holders", "needs the role operator or auditor")
         response.after_break_in = new_keys.are_due(state)
         member_id, response.node_roots = self._trust()
-        response.node, size, latest = authority.NODE + member_id, 0, authority.replacement(state)
+        response.node = authority.NODE + member_id
+        size = 0
+        latest = authority.replacement(state)
         for path, name, since_ms in sorted(authority.holders(state, state.position.stamp_ms)):
             if path <= request.after:
                 continue

@@ -51,7 +51,8 @@ def of_user(state: State, user_id: str, now_ms: int) -> list[DisconnectReceipt]:
     is_revoked = bool(own.revoked_ms) and now_ms < own.revoked_ms + SHOWN_MS
     recent = {e.application for e in own.signed_in if e.progress is Progress.HELD or now_ms < e.changed_ms + SHOWN_MS}
     results: dict[str, list[tuple[DisconnectResult.ValueType, int]]] = {}
-    for sign_in in (sign_in for sign_in in own.signed_in if is_revoked or sign_in.application in recent):
+    relevant = [each for each in own.signed_in if is_revoked or each.application in recent]
+    for sign_in in relevant:
         results.setdefault(sign_in.application, []).append((_result(state, sign_in, now_ms), sign_in.changed_ms))
     attempts = state.read(ATTEMPTS, key) or []
     shown = {each.application for each in attempts if each.reason in ACCEPTANCES and now_ms < each.at_ms + SHOWN_MS}

@@ -66,4 +66,6 @@ class BreakInProblem:
     async def _count(self, state: State, break_in: BreakIn) -> None:
         index = state.position.index
         self._counts = await in_slices(remaining.counted(state, break_in))
-        self._counted, self._index, self._at_ms = break_in, index, self._wall_ms()
+        self._counted = break_in
+        self._index = index
+        self._at_ms = self._wall_ms()

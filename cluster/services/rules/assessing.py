@@ -96,7 +96,8 @@ async def assess_sign_in(
     if decided in requirements.WITHOUT_METHOD:
         message.never_enrolled = requirements.is_unenrolled(state, who.user_id.encode(), now_ms)
     if decided is Outcome.SECOND_FACTOR and access.password and (user := state.read(USERS, who.user_id.encode())):
-        message.disabled, message.blocked = not user.enabled, blocks.is_blocked(state, who.user_id.encode(), now_ms)
+        message.disabled = not user.enabled
+        message.blocked = blocks.is_blocked(state, who.user_id.encode(), now_ms)
         message.others.CopyFrom(people_pb2.Methods(methods=others(who.user_id, Method.OATH_TOKEN, verdict.rule)))
     if decided is Outcome.SECOND_FACTOR and required is not ANY_FACTOR:
         message.last_method = authentication.Proof.ValueType(_last_method(state, command, required.methods))
@@ -144,5 +145,6 @@ def requirement_message(state: State, required: Requirement, verdict: Verdict, u
     )
     if required.outcome in {Outcome.ACCEPT, Outcome.FORWARD}:
         details = get_details(state, user_id)
-        message.group, message.further_groups = details.group, details.other_groups
+        message.group = details.group
+        message.further_groups = details.other_groups
     return message

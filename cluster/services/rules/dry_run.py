@@ -261,7 +261,8 @@ def _change(name: str, options: Options, change: Change) -> AccessChange:
 
 def _row(change: AccessChange, users: Users) -> Row:
     examples = () if change.unconfirmed else islice(chain.from_iterable(users), EXAMPLES)
-    change.users, change.examples[:] = population.count(users), sorted(each.decode() for each in examples)
+    change.users = population.count(users)
+    change.examples[:] = sorted(each.decode() for each in examples)
     return Row(change, users)
 
 

@@ -27,7 +27,10 @@ SINGLE_SIGN_ON: Final = "single_sign_on"
 CODE_ONLY: Final = "code_only"
 ANY_APPLICATION: Final = "any_application"
 # What a cause means for a sign-in, the most serious first.
-ONE_FACTOR, EARLIER_FACTOR, OTHER_PROOF = RISKS = ("one_factor", "earlier_factor", "other_proof")
+ONE_FACTOR: Final = "one_factor"
+EARLIER_FACTOR: Final = "earlier_factor"
+OTHER_PROOF: Final = "other_proof"
+RISKS: Final = (ONE_FACTOR, EARLIER_FACTOR, OTHER_PROOF)
 _FALLBACKS: Final = frozenset({Proof.RECOVERY_CODE, Proof.BYPASS})
 
 

@@ -54,7 +54,8 @@ class Side:
         self._limits = {each: 1 << place for place, each in enumerate(self.lists, len(index.rules))}
         self._shift = shift
         self.width = len(index.rules) + len(self.lists)
-        self._all, self._of_lists = (1 << self.width) - 1, sum(self._limits.values())
+        self._all = (1 << self.width) - 1
+        self._of_lists = sum(self._limits.values())
         self.end = shift + 2 * self.width
         self._always = watched | self._of_lists | index.for_application(PORTAL) | index.for_application(CONSOLE)
         self._final = index.for_application("") & sum(
@@ -190,7 +191,8 @@ class _Groups:
             for lease, names in account.stored:
                 for name in names:
                     stored |= self._asked((_NO_NAMES, account.directory, ((lease, (name,)),), False))
-        self._local[alike.local_groups], self._stored[alike.directory_groups] = local, stored
+        self._local[alike.local_groups] = local
+        self._stored[alike.directory_groups] = stored
         return local | stored
 
     def _asked(self, fields: tuple[frozenset[str], str, tuple[tuple[str, tuple[str, ...]], ...], bool]) -> int:

@@ -173,7 +173,8 @@ class AgentCalls(site_pb2_grpc.SiteServicer):
         )
         if not request.after and (found := state.read(REVISIONS, revisions.key_of(revision))):
             page.file = content_of(state, found.parts)
-        size, last = len(page.file), request.after or " "  # a space sorts before all names
+        size = len(page.file)
+        last = request.after or " "  # a space sorts before all names
         for secret_name in machines.secrets_of(state, name):
             if secret_name <= request.after or (secret := state.read(SECRETS, secret_name.encode())) is None:
                 continue

@@ -180,7 +180,8 @@ class ConsoleService(ConsoleReads):
             is_latest = not event.earlier and all(0 < gap.until_ms <= event.at_ms for gap in page.missing)
             if event.kind == "user_disabled" and is_latest:
                 by = client_shown(event.client, await self._names(page.events))
-                problem.since_ms, problem.by = event.at_ms, client_prefix(self._gateway.state.identity.cluster_id) + by
+                problem.since_ms = event.at_ms
+                problem.by = client_prefix(self._gateway.state.identity.cluster_id) + by
 
     async def _bypass_use(self, user_id: str) -> messages.BypassUse:
         now_ms = max(self._wall_ms(), self._gateway.state.position.stamp_ms)

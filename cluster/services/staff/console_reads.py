@@ -377,7 +377,8 @@ def _place(token: str) -> EventPlace | None:
     """Decode a page token into a position in the audit trail. Raises CallError (INVALID_ARGUMENT)."""
     if not token:
         return None
-    entry, number, earlier, *_ = *decode_page_token(token).split(" ", 2), "", ""
+    entry, _, rest = decode_page_token(token).partition(" ")
+    number, _, earlier = rest.partition(" ")
     if not (entry.isdecimal() and number.isdecimal()) or (earlier and not EARLIER.fullmatch(earlier)):
         raise invalid("page_token", "must be the next_page_token of the previous response")
     return EventPlace(int(entry), int(number), earlier)

@@ -280,7 +280,9 @@ class UserIndex:
         changed: dict[int, set[bytes]] = defaultdict(set)
         directories = (*state.keys(DIRECTORY_REPORTS), state.settings.lenient_directory)
         if pieces[GROUP_METHODS] != before.get(GROUP_METHODS) or directories != self._directories:
-            before, self._kinds = {}, {}  # the methods or groups of any user may have changed
+            # The methods or groups of any user may have changed.
+            before = {}
+            self._kinds = {}
             for number, part in enumerate(self._parts):  # some of these users may have been deleted meanwhile
                 changed[number].update(part.keys)
                 yield

@@ -404,11 +404,14 @@ def _taken_message(state: State, key: bytes, mail: Mail) -> messages.Mail:
     message = mail_message(key, mail)
     user_key = mail.user_id.encode()
     details = user_reads.get_details(state, mail.user_id)
-    message.pin, message.codes_alone = mail.pin, state.settings.oath_pin != OathPin.REQUIRED
+    message.pin = mail.pin
+    message.codes_alone = state.settings.oath_pin != OathPin.REQUIRED
     if mail.link:
         link = state.read(LINKS, expiring.key_of(mail.link))
-        message.link_secret, message.link_expires_ms = links.text_of(mail.link), link.until_ms if link else 0
-    message.display_name, message.phone_ending = details.display_name, last_digits(details.phone).lstrip("…")
+        message.link_secret = links.text_of(mail.link)
+        message.link_expires_ms = link.until_ms if link else 0
+    message.display_name = details.display_name
+    message.phone_ending = last_digits(details.phone).lstrip("…")
     message.method = messages.Method.ValueType(working_factors.asked_first(state, user_key, details))
     message.was_enrolled = working_factors.has_enrolled(state, user_key)
     message.reminder = not message.was_enrolled and state.packed(INVITED, user_key) is not None

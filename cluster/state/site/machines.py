@@ -66,7 +66,8 @@ def machine_of(reads: Reads, path: str) -> Machine | None:
     """The machine of an identity; None if it was removed or has enrolled again since."""
     if not path.startswith(MACHINE):
         return None
-    name, enrolled, *_ = (*path.removeprefix(MACHINE).split("/"), "")
+    name, _, rest = path.removeprefix(MACHINE).partition("/")
+    enrolled, _, _ = rest.partition("/")
     machine = reads.read(MACHINES, name.encode())
     return machine if machine is not None and str(machine.enrolled_ms) == enrolled else None
 
