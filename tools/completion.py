@@ -20,10 +20,10 @@ _PLAIN = re.compile(r"\w[\w.@+-]*")
 
 
 def user_names(context: typer.Context, incomplete: str) -> list[str]:
-    async def listed(client: "Client") -> list[str]:
+    async def list_user_names(client: "Client") -> list[str]:
         return [each.user_id for each in (await client.list_users(prefix=incomplete, page_size=NAMES_MAX)).users]
 
-    return _from_cluster(context, listed)
+    return _from_cluster(context, list_user_names)
 
 
 def application_names(context: typer.Context, incomplete: str) -> list[str]:
@@ -38,13 +38,13 @@ def _from_cluster(context: typer.Context, ask: "Callable[[Client], Awaitable[Ite
     profiles = (each.params.get("profile") for each in _with_parents(context))
     session = Session(Common(next((Path(each) for each in profiles if each), None), as_json=True))
 
-    async def listed() -> Iterable[str]:
+    async def ask_cluster() -> Iterable[str]:
         async with session.client(timeout_s=TIMEOUT_S) as client:
             return await ask(client)
 
     with suppress(WatchwordError):
         # Users' names are other people's text, and shells insert a completion without quoting it.
-        return [name for name in asyncio.run(listed()) if _PLAIN.fullmatch(name)]
+        return [name for name in asyncio.run(ask_cluster()) if _PLAIN.fullmatch(name)]
     return []
 
 

@@ -52,8 +52,8 @@ async def warn_of_groups(client: "Client", groups: Sequence[str], note: Callable
     from watchword.errors import InvalidArgument
 
     with suppress(InvalidArgument):  # the change is refused too, with the reason
-        for each in await client.check_groups(groups) if groups else ():
-            note(f"warning: {each.text}")
+        for warning in await client.check_groups(groups) if groups else ():
+            note(f"warning: {warning.text}")
 
 
 def with_scope(roles: str, scope: Sequence[str]) -> str:

@@ -77,11 +77,11 @@ class Command(_Help, TyperCommand):
         sections: dict[str, list[tuple[str, str]]] = {
             each: [] for each in ("Arguments", *self.option_groups, "Options")
         }
-        for each in self.get_params(ctx):
-            if row := each.get_help_record(ctx):
-                sections[headings.get(each.opts[0], "Options") if isinstance(each, TyperOption) else "Arguments"] += [
-                    row
-                ]
+        for parameter in self.get_params(ctx):
+            if row := parameter.get_help_record(ctx):
+                sections[
+                    headings.get(parameter.opts[0], "Options") if isinstance(parameter, TyperOption) else "Arguments"
+                ] += [row]
         for heading, rows in sections.items():
             if rows:
                 with formatter.section(heading):

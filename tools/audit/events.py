@@ -384,8 +384,8 @@ async def import_(
     warnings = [*dict.fromkeys(done.warnings)]
     line = f"This node now has the audit trail of {source} (files: {done.files:,}, new or longer: {done.added:,})."
     session.output.answer({"files": done.files, "added": done.added, "warnings": warnings}, line)
-    for each in warnings:
-        session.output.note(f"warning: {each}")
+    for warning in warnings:
+        session.output.note(f"warning: {warning}")
     return ExitCode.OK
 
 

@@ -35,7 +35,7 @@ def search(backups: Request, request: ReadEventsRequest, output: Output, *, trac
     backups = backups.for_period(request.since_ms, request.until_ms)
     with preparation.open_source(backups, output) as source:
 
-        def replayed() -> tuple[Found, set[str]]:
+        def replay() -> tuple[Found, set[str]]:
             with Progress("replaying") as progress:
                 new_observer = partial(_Observer, request, progress, trace=trace)
                 done, warnings = preparation.read_period(source, backups, new_observer, output)
@@ -43,7 +43,7 @@ def search(backups: Request, request: ReadEventsRequest, output: Output, *, trac
             found.warnings += warnings
             return found, done.observer.meant
 
-        found, meant = replayed()
+        found, meant = replay()
         name = request.user_id
         if not name or request.pseudonym or normalised_name(name) in {*meant, *(e.user_id for e in found.events)}:
             return found
@@ -52,7 +52,7 @@ def search(backups: Request, request: ReadEventsRequest, output: Output, *, trac
         if meant:
             request.user_id = meant.pop()
             output.note(f"{name} is the user {request.user_id}, so the search is repeated with that name.")
-            return replayed()[0]
+            return replay()[0]
         if not found.events:
             found.warnings.append(f"no user in these backups has the name or email address {name}")
         return found

@@ -124,8 +124,8 @@ async def import_trails(session: Session, source: str, directory: Path) -> Impor
 async def _address_of(session: Session, node: str) -> str:
     async with session.client() as client:
         status = await client.get_status()
-    for each in (status.node, *status.peers):
-        if node in (each.id, each.member_id):
-            return each.address
+    for member in (status.node, *status.peers):
+        if node in (member.id, member.member_id):
+            return member.address
     advice = "if it was removed, copy its directory to this machine, and give that path, such as ./node"
     raise NotFound(f"the cluster has no node {node}", advice=advice)

@@ -133,18 +133,18 @@ def signed(key: IssuingKey, holder: CertificateHolder) -> list[bytes] | None:
     now = now_ms()
     chains = []
     try:
-        for each in holder.certificates:
-            identity, public_key = x509.identity_of(each), x509.parsed(each).public_key()
+        for certificate in holder.certificates:
+            identity, public_key = x509.identity_of(certificate), x509.parsed(certificate).public_key()
             if identity is None:
                 return None
             path = f"{identity.kind}/{identity.name}"
             if path != holder.holder and not (identity.kind == "machine" and path.startswith(f"{holder.holder}/")):
                 return None
             if identity.kind == "node":
-                hosts, site_names = x509.hosts_of(each), x509.site_names_of(each)
+                hosts, site_names = x509.hosts_of(certificate), x509.site_names_of(certificate)
                 chains.append(x509.sign_node(issuing, public_key, identity.uri, hosts, now, site_names))
                 continue
-            serial, until = int.from_bytes(serial_of(path, str(now), each)), now + x509.CLIENT_DAYS * x509.DAY_MS
+            serial, until = int.from_bytes(serial_of(path, str(now), certificate)), now + x509.CLIENT_DAYS * x509.DAY_MS
             chains.append(
                 x509.sign_client(
                     issuing, public_key, identity=identity.uri, serial=serial, issued_ms=now, until_ms=until
@@ -258,8 +258,8 @@ class _Run:
         if not (behind := [each for each in self._of("client") if each.step < SWITCH]):
             return True
         self._output.note("These clients have no new certificate yet. If you go on, they are cut off and revoked:")
-        for each in behind:
-            self._output.note(f"  {described(each)}")
+        for holder in behind:
+            self._output.note(f"  {described(holder)}")
         self._output.note(
             "To keep a client, run `watchword authority follow` with its profile first. The clients root@… and"
             " recovery-kit-… are made anew afterward."
@@ -282,7 +282,9 @@ class _Run:
             self.status = await client.get_authority(with_holders=True)
             if waiting := [each for each in self._of("node") if each.holder not in retired or each.step < RETIRE]:
                 return waiting
-            if self.status.after_break_in and (waiting := [it for it in self._of("node") if not it.has_no_recipients]):
+            if self.status.after_break_in and (
+                waiting := [holder for holder in self._of("node") if not holder.has_no_recipients]
+            ):
                 return waiting
             cleaned = await after_break_in.clean_revisions(client) if self.is_recovery else None
             await client.step_authority(DONE, self._root, self._key.certificate, self._key.private_key, cleaned=cleaned)

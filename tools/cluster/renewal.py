@@ -45,20 +45,20 @@ async def renew_installed(output: Output, renew: Callable[[Path], Awaitable[str]
     """Renew the certificates that expire soon. A failure sets the exit code, but does not stop the other renewals."""
     code = ExitCode.OK
     found = []
-    for each in installed(ROOT):
-        document = {"profile": str(each.profile), "unit": each.unit or None, "renewed": False}
+    for program in installed(ROOT):
+        document = {"profile": str(program.profile), "unit": program.unit or None, "renewed": False}
         found.append(document)
         try:
-            days = _days_left(each.profile)
+            days = _days_left(program.profile)
             if days >= DAYS_LOW:
-                output.note(f"{each.profile}: {days} days are left")
+                output.note(f"{program.profile}: {days} days are left")
                 continue
-            output.note(f"{each.profile}: {await renew(each.profile)}")
+            output.note(f"{program.profile}: {await renew(program.profile)}")
             document["renewed"] = True
-            if each.unit:
-                _restart(each.unit)
+            if program.unit:
+                _restart(program.unit)
         except WatchwordError as error:
-            output.note(f"{each.profile}: {error}")
+            output.note(f"{program.profile}: {error}")
             document["error"] = error.reason
             code = exit_code_of(error)
     renewed = sum(bool(document["renewed"]) for document in found)

@@ -182,9 +182,9 @@ def drain_lines(view: "ClusterView") -> Iterator[str]:
     from cluster.state.site.records import MAINTENANCE
     from watchword.machines import machine_in
 
-    for each in view.leases:
-        if each["name"] == MAINTENANCE and each["held"]:
-            yield f"{machine_in(each['holder'])} is drained until it is back, or until {moment(each['until_ms'])}"
+    for lease in view.leases:
+        if lease["name"] == MAINTENANCE and lease["held"]:
+            yield f"{machine_in(lease['holder'])} is drained until it is back, or until {moment(lease['until_ms'])}"
 
 
 def problem_lines(problems: "Sequence[SiteProblem]", *, is_brief: bool) -> list[str]:
@@ -196,9 +196,9 @@ def problem_lines(problems: "Sequence[SiteProblem]", *, is_brief: bool) -> list[
     notices = {each.name: each for each in problems if not needs_attention(each) and not each.acknowledged}
     shown = (*filter(needs_attention, problems), *[*notices.values()][:NOTICES_SHOWN])
     alike: dict[tuple[str, int, str], list[SiteProblem]] = {}
-    for each in shown:
-        what = each.text.removeprefix(f"{each.machine}: ") if each.of_node else line_of(each)
-        alike.setdefault((each.name, each.severity, what), []).append(each)
+    for problem in shown:
+        what = problem.text.removeprefix(f"{problem.machine}: ") if problem.of_node else line_of(problem)
+        alike.setdefault((problem.name, problem.severity, what), []).append(problem)
     lines = [
         line_of(first) + f" (also on {', '.join(each.machine for each in others)})" * bool(others)
         for first, *others in alike.values()

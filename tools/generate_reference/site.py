@@ -148,16 +148,16 @@ def _section(title: str, text: str, kind: type[Struct], name: str) -> Section:
 
 def _rows(table: inspect.StructType, prefix: str, seen: dict[type, str]) -> Iterator[tuple[str, str, str]]:
     """`seen`: where each kind of table is listed first. Its options are not repeated."""
-    for each in table.fields:
-        name = prefix + each.name
-        first = next(choices_of(each.type))
+    for field in table.fields:
+        name = prefix + field.name
+        first = next(choices_of(field.type))
         inner = first.item_type if isinstance(first, inspect.CollectionType) else first
         if not isinstance(inner, inspect.StructType):
-            yield f"`{name}`", _type(each.type, each.name), _default(each)
+            yield f"`{name}`", _type(field.type, field.name), _default(field)
             continue
         listed = seen.setdefault(inner.cls, name)
         same = "" if listed == name else f", like `{listed}`"
-        yield f"`{name}`", _type(each.type, each.name) + same, _default(each)
+        yield f"`{name}`", _type(field.type, field.name) + same, _default(field)
         if not same:
             yield from _rows(inner, f"{name}.", seen)
 

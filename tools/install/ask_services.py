@@ -115,8 +115,8 @@ async def _ask_floating(dialog: Dialog, host: Host, name: str, present: list[str
     advice = "enter an unused address in the machines' subnet"
     if not (near := [each for each in addresses if host.is_in_subnet(each)]) and listed != present:
         raise InvalidArgument(f"{listed[0]} is in none of this machine's subnets", advice=advice)
-    for each in near:
-        if str(each) not in present and (why := await asyncio.to_thread(host.why_taken, each)):
+    for address in near:
+        if str(address) not in present and (why := await asyncio.to_thread(host.why_taken, address)):
             raise InvalidArgument(why, advice=advice)
     if await _resolves(name) != {*listed}:
         dialog.say(f"In DNS, let {name} point only to {' and '.join(listed)}.")

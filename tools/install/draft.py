@@ -49,9 +49,9 @@ class Draft(msgspec.Struct):
         with tempfile.TemporaryDirectory(dir=host.memory) as name:
             folder = Path(name)
             (program,) = services.programs_of(checked, [service], MachineOptions(), folder)
-            for each in references_in(program.options):
-                (folder / each.path).parent.mkdir(exist_ok=True)
-                replace_file(folder / each.path, self.secrets[each.name])
+            for reference in references_in(program.options):
+                (folder / reference.path).parent.mkdir(exist_ok=True)
+                replace_file(folder / reference.path, self.secrets[reference.name])
             replace_file(folder / OPTIONS_FILE, msgspec.json.encode(plain(program.options)))
             try:
                 yield folder / OPTIONS_FILE

@@ -75,9 +75,9 @@ class _Draining:
         answers = await self.agent.get_statuses()
         voters = voters_in(answers)
         statuses = current_statuses(answers).values()
-        for each in answers.values() if not statuses else ():
-            if isinstance(each, WatchwordError) and not isinstance(each, Unavailable):
-                raise each
+        for answer in answers.values() if not statuses else ():
+            if isinstance(answer, WatchwordError) and not isinstance(answer, Unavailable):
+                raise answer
         if not voters.quorum:
             return "the cluster has no quorum"
         if max(each.command_version for each in statuses) < features.MAINTENANCE_LEASE:

@@ -83,9 +83,9 @@ async def new_reader(client: Client, host: Host, former: Kit | None, given: Give
 def _delivered(host: Host, name: str) -> bytes:
     """The value of a secret that this machine's agent has. No call gives it to a command."""
     kept = load_kept(host.agent)
-    for each in Delivery.FromString(kept.delivery if kept else b"").secrets:
-        if each.name == name:
-            return each.value
+    for secret in Delivery.FromString(kept.delivery if kept else b"").secrets:
+        if secret.name == name:
+            return secret.value
     raise FailedPrecondition(f"this machine lacks the file {name}", advice="run this where the service offsite runs")
 
 

@@ -160,9 +160,9 @@ async def verify(client: Client, host: Host, path: Path, output: Output) -> list
         )
     known.verified = True
     await client.record_kit(known)
-    for each in await all_clients(client):
-        if each.name.startswith(CLIENT_PREFIX) and each.name != kit.client and not each.revoked_ms:
-            await client.revoke_client(each.name)
+    for other in await all_clients(client):
+        if other.name.startswith(CLIENT_PREFIX) and other.name != kit.client and not other.revoked_ms:
+            await client.revoke_client(other.name)
     root_key = host.node / ROOT_KEY
     is_kept = root_key.exists() and root_key.read_bytes() == kit.files.get(ROOT_KEY)
     removed = [each for each, is_removed in ((host.kit, host.kit.exists()), (root_key, is_kept)) if is_removed]

@@ -101,15 +101,17 @@ async def until_enrolled(host: Host, client: Client, name: str) -> None:
 async def services_here(client: Client, name: str, output: Output) -> list[str]:
     """Wait until the agent has dealt with the site. Returns the services that run, and warns about the others."""
 
-    async def settled() -> list[list[dict[str, str]]]:
+    async def list_services_if_settled() -> list[list[dict[str, str]]]:
         found = await client.list_machines()
         own = [each for each in services_of(found) if each["machine"] == name]
         return [own] if all(each["state"] in {"running", "failed"} for each in own) else []
 
-    (own,) = await until(settled, "the services have not started", this_host().log_advice(AGENT))
-    for each in own:
-        if each["state"] == "failed":
-            output.note(f"warning: {each['service']} does not run here: {each['problem'] or 'see `watchword status`'}")
+    (own,) = await until(list_services_if_settled, "the services have not started", this_host().log_advice(AGENT))
+    for service in own:
+        if service["state"] == "failed":
+            output.note(
+                f"warning: {service['service']} does not run here: {service['problem'] or 'see `watchword status`'}"
+            )
     return [each["service"] for each in own if each["state"] == "running"]
 
 

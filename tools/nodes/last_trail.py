@@ -46,8 +46,8 @@ class LastTrail:
 
     def warn(self, output: Output, *, will_ask: bool) -> None:
         output = replace(output, as_json=False) if will_ask else output  # a question needs its reason
-        for each in self.warnings:
-            output.note(f"warning: {each}")
+        for warning in self.warnings:
+            output.note(f"warning: {warning}")
             if will_ask and self.has_answered:
                 output.note("To keep it, first run this as root on a machine that stays:")
                 output.note(f"  watchword events import {self.node}")

@@ -198,9 +198,9 @@ async def _added(
 
 async def _warn_of_unread(client: "Client", name: str, groups: list[str], output: Output) -> None:
     """A new application's permitted groups apply at once."""
-    for each in (await client.review_permitted_groups({name: groups})).warnings if groups else ():
-        if each.kind == "waits":
-            output.note(f"warning: members of {each.detail} can sign in once the directory connector has read them")
+    for warning in (await client.review_permitted_groups({name: groups})).warnings if groups else ():
+        if warning.kind == "waits":
+            output.note(f"warning: members of {warning.detail} can sign in once the directory connector has read them")
 
 
 async def _report_added(
@@ -220,8 +220,8 @@ async def _report_added(
         document["warnings"] = warnings
     once = " The secret is not shown again." if secret else ""
     session.output.answer(document, f"Enter this in {name}.{once}", *_lines(document))
-    for each in notes:
-        session.output.note(each)
+    for note in notes:
+        session.output.note(note)
     changes.warn_without_password(text, session.output, name)
     if failure is not None:
         raise failure
@@ -348,8 +348,8 @@ def _lines(document: dict[str, Any]) -> list[str]:
     }
     width = 17 if document["kind"] == "saml" else 15
     lines = []
-    for label, each in values.items():
-        value = ", ".join(each) if isinstance(each, list) else each
+    for label, given in values.items():
+        value = ", ".join(given) if isinstance(given, list) else given
         is_fingerprint = label.endswith(LABELS["sha256"])  # it would not fit beside its label
         lines += [f"  {label}:", f"    {value}"] if is_fingerprint else [f"  {label + ':':{width}} {value}"]
     if published:

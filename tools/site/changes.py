@@ -82,9 +82,9 @@ async def check_new_options(client: Client, text: str) -> None:
 
 
 def warn_without_password(text: str, output: Output, only: str = "") -> None:
-    for each in without_password(text.encode()):
-        if only in {"", each.subject}:
-            output.note(f"warning: {each.text}")
+    for warning in without_password(text.encode()):
+        if only in {"", warning.subject}:
+            output.note(f"warning: {warning.text}")
 
 
 async def activate(client: Client, text: str, replaces: int, kept: KeptWithRevision | None = None) -> int:
@@ -152,8 +152,8 @@ async def groups_read(client: Client, output: Output, *, with_rules: bool = Fals
         if time.monotonic() > deadline:
             break
         await asyncio.sleep(POLL_S)
-    for each in waiting:
-        output.note(f"warning: {each.text}")
+    for warning in waiting:
+        output.note(f"warning: {warning.text}")
     return not waiting
 
 
@@ -219,10 +219,10 @@ async def taken(client: Client, output: Output) -> ListMachinesResponse:
             )
         await asyncio.sleep(POLL_S)
         found = await client.list_machines()
-    for each in found.machines:
-        if each.report.problem and not (is_pending(each, found) or is_slow(each)):
+    for machine in found.machines:
+        if machine.report.problem and not (is_pending(machine, found) or is_slow(machine)):
             raise FailedPrecondition(
-                f"the change is stored, but has failed on {each.name}: {each.report.problem}{_elsewhere(found)}",
+                f"the change is stored, but has failed on {machine.name}: {machine.report.problem}{_elsewhere(found)}",
                 reason="SITE_NOT_TAKEN",
                 advice="correct it, or go back with `watchword site revert`",
             )

@@ -247,8 +247,12 @@ def _warn_of_applications(text: str, before: dict[str, Any], after: dict[str, An
     from tools.site import changes
 
     changes.warn_without_password(text, output)
-    for name, each in after.get("applications", {}).items():
-        if each["kind"] == "oidc" and "token_lifetime_s" not in each and name not in before.get("applications", {}):
+    for name, application in after.get("applications", {}).items():
+        if (
+            application["kind"] == "oidc"
+            and "token_lifetime_s" not in application
+            and name not in before.get("applications", {})
+        ):
             output.note(f"the tokens of {name} last five minutes; if its sessions end with them, set token_lifetime_s")
 
 

@@ -68,19 +68,19 @@ def essential(
     """
 
     def walk(value: Any, expected: inspect.Type, place: str) -> Any:
-        for each in choices_of(expected):
-            if isinstance(each, inspect.StructType) and isinstance(value, dict):
-                fields = {one.name: one for one in each.fields}
+        for choice in choices_of(expected):
+            if isinstance(choice, inspect.StructType) and isinstance(value, dict):
+                fields = {one.name: one for one in choice.fields}
                 given = {**value, "proxy": value.get("proxy", proxy)} if "proxy" in fields else value
                 found = {key: walk(item, fields[key].type, f"{place}.{key}") for key, item in given.items()}
                 return {
                     key: item for key, item in found.items() if key == "proxy" or not _is_default(item, fields[key])
                 }
-            if isinstance(each, inspect.VarTupleType | inspect.ListType) and isinstance(value, list):
-                return [walk(item, each.item_type, place) for item in value]
-            if isinstance(each, inspect.StrType) and isinstance(value, str) and value and read is not None:
+            if isinstance(choice, inspect.VarTupleType | inspect.ListType) and isinstance(value, list):
+                return [walk(item, choice.item_type, place) for item in value]
+            if isinstance(choice, inspect.StrType) and isinstance(value, str) and value and read is not None:
                 is_file = place.rpartition(".")[2] in schema.FILES | schema.FOLDERS
-                return read(value, place[1:], is_secret(each)) if is_file or is_secret(each) else value
+                return read(value, place[1:], is_secret(choice)) if is_file or is_secret(choice) else value
         return value
 
     return dict(walk(table, inspect.type_info(kind), ""))
@@ -144,9 +144,9 @@ def _proxies(value: object) -> Iterator[Tables]:
     if isinstance(value, dict) and isinstance(value.get("proxy"), str):
         yield value
     if isinstance(value, dict | list):
-        for key, each in value.items() if isinstance(value, dict) else enumerate(value):
+        for key, item in value.items() if isinstance(value, dict) else enumerate(value):
             if key not in {"fields", "unicode_fields", "headers", "domains", "domain_aliases", "groups"}:  # any keys
-                yield from _proxies(each)
+                yield from _proxies(item)
 
 
 def _copied(value: Any) -> Any:
@@ -294,8 +294,8 @@ class _Site:
         self._password_checks(options.pop("ldap", []), "ldap")
         if options.pop("bind_names", None):
             self.notes.append(f"{self._file}: bind_names is left out, since the site takes them from its directories")
-        for each in options.pop("clients"):
-            self._application("radius", each.pop("name"), each)
+        for client in options.pop("clients"):
+            self._application("radius", client.pop("name"), client)
         self._put("radius", options)
 
     def _web(self, options: Tables) -> None:
@@ -343,17 +343,17 @@ class _Site:
             table |= {} if checks else {"ask_password": False}
         if name == "saml":
             self._saml(table)
-        for each in table.pop("clients", ()):
-            self._application(*(("oidc", each["id"]) if name == "oidc" else ("plugin", each.pop("name"))), each)
+        for client in table.pop("clients", ()):
+            self._application(*(("oidc", client["id"]) if name == "oidc" else ("plugin", client.pop("name"))), client)
         self._put(name, table, f"{name}.", {"ask_password": "ldap"})
 
     def _saml(self, table: Tables) -> None:
         """An application keeps its name and its key, since gateways know both."""
         self._password_checks(table.pop("ldap", []), "saml.ldap")
-        for each in table.pop("clients"):
-            name = each.pop("application_key")
-            key = each.pop("signing_key")
-            self._application("saml", name, each)
+        for client in table.pop("clients"):
+            name = client.pop("application_key")
+            key = client.pop("signing_key")
+            self._application("saml", name, client)
             if self._applications["saml", name] != name or self.keys.setdefault(saml_key_of(name), [key]) != [key]:
                 advice = "give it another application_key in lowercase, and enter its new URLs at the gateway"
                 raise SiteError(f"{self._file}: the SAML application {name} can't keep its name", advice=advice)
@@ -393,13 +393,13 @@ class _Site:
     def _password_checks(self, given: Tables | list[Tables], option: str) -> None:
         """All front ends check passwords in the same directories, so the first file decides."""
         checks = [given] if isinstance(given, dict) else given
-        for each in checks:
-            if "timeout_s" in each:
-                each["password_timeout_s"] = each.pop("timeout_s")
+        for check in checks:
+            if "timeout_s" in check:
+                check["password_timeout_s"] = check.pop("timeout_s")
         present = {place: each for place, each in self._directories().items() if each.get("check_passwords", True)}
         if not present:
-            for each in checks:
-                self._directory(each, each.get("domains", ["passwords"])[0])
+            for check in checks:
+                self._directory(check, check.get("domains", ["passwords"])[0])
         elif checks:
             by_domains = {frozenset(each.get("domains", ())): each for each in checks}
             if by_domains.keys() != {frozenset(each.get("domains", ())) for each in present.values()}:

@@ -57,8 +57,8 @@ async def _store(client: Client, imported: Imported, replaces: int, stored: set[
     for name, values in imported.secrets.items():
         if name in stored:  # a generated key that no service uses; it must not remain as the previous value
             await client.remove_secret(name)
-        for version, each in enumerate(values):
-            await client.set_secret(name, each.data, version)
+        for version, content in enumerate(values):
+            await client.set_secret(name, content.data, version)
     return await changes.activate(client, imported.text, replaces)
 
 

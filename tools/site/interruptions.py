@@ -176,8 +176,8 @@ def _of_floating_addresses(before: Tables, after: Tables, host: Host) -> list[In
 
 def lines_of(found: Sequence[Interruption]) -> list[str]:
     lines = []
-    for each in found:
-        more = len(each.names) - NAMES_SHOWN_MAX
+    for interruption in found:
+        more = len(interruption.names) - NAMES_SHOWN_MAX
         rest = f", and {more:,} more (`site apply --dry-run --json` lists all)" if more > 0 else ""
-        lines.append(f"- {each.text} {', '.join(each.names[:NAMES_SHOWN_MAX])}{rest}".rstrip())
+        lines.append(f"- {interruption.text} {', '.join(interruption.names[:NAMES_SHOWN_MAX])}{rest}".rstrip())
     return ["", HEADING, *lines, ""] if lines else []

@@ -69,9 +69,9 @@ def show(checked: "ReplaceRulesResponse", output: Output) -> None:
     is_compared = checked.HasField("review")
     if is_compared:
         output.answer({}, "", *(lines_of(checked) or [_NO_CHANGE]), "")
-    for each in checked.warnings:
-        if each.kind != "no_usable_method" or not is_compared:
-            output.note(f"warning: {each.text}")
+    for warning in checked.warnings:
+        if warning.kind != "no_usable_method" or not is_compared:
+            output.note(f"warning: {warning.text}")
 
 
 def gains(checked: "ReplaceRulesResponse") -> bool:

@@ -67,8 +67,8 @@ async def show(session: Session) -> ExitCode:
         )
     else:
         print(text, end="")
-    for each in found.warnings:
-        session.output.note(f"warning: {each.text}")
+    for warning in found.warnings:
+        session.output.note(f"warning: {warning.text}")
     return ExitCode.OK
 
 
@@ -185,8 +185,8 @@ async def replaced(
         await asyncio.sleep(POLL_S)
     for finding in await client.check_groups(stored.awaited_groups, in_rules=True):
         output.note(f"warning: {finding.text}")
-    for each in found.warnings:
-        output.note(f"warning: {each.text}")
+    for warning in found.warnings:
+        output.note(f"warning: {warning.text}")
     return stored.revision, found.active_revision >= stored.revision
 
 
@@ -332,17 +332,17 @@ def _matches(found: "ExplainRulesResponse") -> list[str]:
     lines = []
     is_decided = found.not_permitted
     is_combined = any(each.applies and (each.continues or (each.unknown and not each.missed)) for each in found.matches)
-    for each in found.matches:
-        why = "report only" if each.report_only and not is_decided else "not reached"
-        if each.applies or each.rule == found.rule:
+    for match in found.matches:
+        why = "report only" if match.report_only and not is_decided else "not reached"
+        if match.applies or match.rule == found.rule:
             why = "must be satisfied" if is_combined else "decides"
-            is_decided = not (each.unknown or each.continues)
-            suffix = ", and continues" if each.continues else ""
-            why = "an earlier rule overrides its skip" if each.overridden else why + suffix
-        notes = [", ".join(each.missed) or why, *(_UNKNOWN.get(name, name) for name in each.unknown)]
-        lines.append(f"{'miss' if each.missed else 'hit':6}{each.rule} ({'; '.join(notes)})")
-        if each.schedule:
-            lines.append(f"      {each.schedule}")
+            is_decided = not (match.unknown or match.continues)
+            suffix = ", and continues" if match.continues else ""
+            why = "an earlier rule overrides its skip" if match.overridden else why + suffix
+        notes = [", ".join(match.missed) or why, *(_UNKNOWN.get(name, name) for name in match.unknown)]
+        lines.append(f"{'miss' if match.missed else 'hit':6}{match.rule} ({'; '.join(notes)})")
+        if match.schedule:
+            lines.append(f"      {match.schedule}")
     return lines
 
 

@@ -87,8 +87,8 @@ async def _offer(client: "Client", output: Output, name: str, *, dry_run: bool, 
     value = bool(declared.initial) if declared.allowed == SWITCH else declared.initial
     affected = await PREVIEWS[name](client, output)
     show(name, *_wrapped(f"Risk: {declared.risk}."), *_wrapped(f"After the change: {declared.affects}"))
-    for each in affected:
-        show(*_wrapped(each.text), *_wrapped(_listed(each.names), "    "))
+    for effect in affected:
+        show(*_wrapped(effect.text), *_wrapped(_listed(effect.names), "    "))
     if not affected:
         show("  Nothing is affected at present.")
     is_possible = not dry_run and not any(each.prevents for each in affected)

@@ -37,17 +37,17 @@ async def collected(session: Session, host: Host, logs: Sequence[Path]) -> tuple
     """Return the redacted files by name, and for each missing file the reason."""
     kept = await asyncio.to_thread(_last_good, host)
 
-    def own(*words: str) -> Awaitable[str]:
+    def run_own_command(*words: str) -> Awaitable[str]:
         return asyncio.to_thread(
             _output, sys.executable, "-P", "-m", "tools.main", *session.arguments(*words, "--json")
         )
 
     parts: dict[str, Awaitable[str]] = {
         "versions.txt": asyncio.to_thread(_versions),
-        "status.json": own("status"),
-        "machines.json": own("machine", "list"),
-        "site-check.json": own("site", "check"),
-        "diagnose.json": own("diagnose", "--config", str(host.config)),
+        "status.json": run_own_command("status"),
+        "machines.json": run_own_command("machine", "list"),
+        "site-check.json": run_own_command("site", "check"),
+        "diagnose.json": run_own_command("diagnose", "--config", str(host.config)),
         "site.toml": _site(session, kept),
         "journal.log": asyncio.to_thread(_output, *JOURNAL),
         **{f"log-{number}.log": asyncio.to_thread(_end_of, path) for number, path in enumerate(logs, 1)},

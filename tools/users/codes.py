@@ -147,7 +147,7 @@ async def bypass(
     """
     expires_ms = 0
 
-    async def issued(client: "Client", name: str) -> dict[str, Any]:
+    async def issue_for_user(client: "Client", name: str) -> dict[str, Any]:
         nonlocal expires_ms
         with suppress(WatchwordError):  # issuing it reports the same error
             if is_one(user) and (await client.explain_person(name, with_bypass=True)).bypass.useless:
@@ -165,7 +165,7 @@ async def bypass(
         passcode = str(document["passcode"])
         return passcode if is_one(user) else f"{document['user_id']}\t{passcode}"
 
-    code = await change_users(session, user, issued, line_of)
+    code = await change_users(session, user, issue_for_user, line_of)
     if expires_ms:
         session.output.note(f"valid once, until {moment(expires_ms)}; shown only now")
     return code

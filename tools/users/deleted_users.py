@@ -178,8 +178,8 @@ async def forget(session: Session, user: UsersArgument) -> ExitCode:
     With --json: {"user_id", "forgotten"}; for several users as `watchword user disable`
     """
 
-    async def forgotten(client: "Client", name: str) -> dict[str, Any]:
+    async def forget_user(client: "Client", name: str) -> dict[str, Any]:
         await client.forget_user(name)
         return {"user_id": name, "forgotten": True}
 
-    return await change_users(session, user, forgotten, lambda each: f"erased the name {each['user_id']}")
+    return await change_users(session, user, forget_user, lambda each: f"erased the name {each['user_id']}")

@@ -19,7 +19,7 @@ def method_option(flag: str, explanation: str, among: Collection[str] = API_VALU
     """An option that accepts each spelling of these methods. Its value is the key in `watchword.methods.METHODS`."""
     names = [name for method, name in NAMES.items() if method in among]
 
-    def parsed(spelling: str) -> str:
+    def parse_spelling(spelling: str) -> str:
         if BY_SPELLING.get(spelling) not in among:
             raise typer.BadParameter(f"{spelling!r} is not one of {', '.join(map(repr, names))}.")
         return BY_SPELLING[spelling]
@@ -27,7 +27,7 @@ def method_option(flag: str, explanation: str, among: Collection[str] = API_VALU
     return typer.Option(
         flag,
         help=explanation,
-        parser=parsed,
+        parser=parse_spelling,
         metavar=f"<{'|'.join(names)}>",
         autocompletion=lambda: names,
         show_default=False,

@@ -256,7 +256,7 @@ async def approve(
         connector = await client.get_connector(lease)
         waiting = unpacked(connector.memory).waiting if connector else None
         causes = filter(None, (connector, await client.get_connector(OF_SITE)))
-        for name, each in ((cause.name, each) for cause in causes for each in cause.waiting_disconnects):
+        for name, each in ((cause.name, waiting) for cause in causes for waiting in cause.waiting_disconnects):
             if each.run == run:
                 await client.approve_connector(name, run)
                 text = f"disconnecting {counted(each.users, 'user')} from {each.application}"

@@ -64,8 +64,10 @@ def problem_lines(problems: list[dict[str, str]], count: int) -> list[str]:
     if not count:
         return []
     lines = [f"problems ({count}):"]
-    for each in problems[:SHOWN_MAX]:  # a connector of a later release may know more troubles
-        lines += indented(f"{each['who']}: {TROUBLES.get(each['trouble'], each['trouble'])} {each['where']}".rstrip())
+    for problem in problems[:SHOWN_MAX]:  # a connector of a later release may know more troubles
+        lines += indented(
+            f"{problem['who']}: {TROUBLES.get(problem['trouble'], problem['trouble'])} {problem['where']}".rstrip()
+        )
     return [*lines, *(["  …"] if count > SHOWN_MAX else [])]
 
 
@@ -99,9 +101,16 @@ def checked_lines(checked: "Preview") -> list[str]:
     lines += failed_server_lines(failed_servers_document(checked.failed_servers))
     for item in checked.items:
         lines.append(f"{item.name}: {counted(item.people, 'user')}")
-        for each in item.sample:
-            person = each.person
-            known = [each.user_id, person.display_name, person.phone, person.backup_phone, person.mail, person.language]
+        for sampled in item.sample:
+            person = sampled.person
+            known = [
+                sampled.user_id,
+                person.display_name,
+                person.phone,
+                person.backup_phone,
+                person.mail,
+                person.language,
+            ]
             lines.append("  " + "  ".join(text for text in known if text) + _STATES[person.enabled])
     return [*lines, *problem_lines(problems_document(checked.problems), len(checked.problems))]
 
@@ -229,24 +238,27 @@ def status_lines(document: dict[str, Any]) -> list[str]:
         )
         lines += _about_replaced(document["replaced"])
         lines.append(f"to approve: watchword directory approve {document['run']}")
-    for each in document.get("disconnects", ()):
-        lines.append(f"{counted(each['users'], 'user')} left the permitted groups of {each['application']}")
-        lines.append(f"to disconnect them: watchword directory approve {each['run']}")
+    for disconnect in document.get("disconnects", ()):
+        lines.append(f"{counted(disconnect['users'], 'user')} left the permitted groups of {disconnect['application']}")
+        lines.append(f"to disconnect them: watchword directory approve {disconnect['run']}")
     return [*lines, *problem_lines(document["problems"], document["problem_count"])]
 
 
 def print_explanation(session: Session, explained: "Explanation") -> ExitCode:
     accounts = [*map(_account_document, explained.accounts)]
     lines = [] if accounts else ["The directory has no user with this name, or Watchword's account can't read it."]
-    for each in accounts:
-        lines += [f"{each['user_id']} ({each['entry']})", f"  in the directory: {_IN_DIRECTORY[each['enabled']]}"]
-        for item in each["items"]:
+    for account in accounts:
+        lines += [
+            f"{account['user_id']} ({account['entry']})",
+            f"  in the directory: {_IN_DIRECTORY[account['enabled']]}",
+        ]
+        for item in account["items"]:
             lines += indented(f"item {item['name']}: {_RESULTS[item['result']]}")
-        lines.append(f"  in Watchword: {each['in_cluster'].replace('missing', 'not synchronized')}")
-        if each["overrides"]:
-            lines += indented(f"set by an operator, and not synchronized: {', '.join(each['overrides'])}")
-        lines.append(f"  next run: {each['next'] or 'no change'}")
-        lines += problem_lines(each["problems"], len(each["problems"]))
+        lines.append(f"  in Watchword: {account['in_cluster'].replace('missing', 'not synchronized')}")
+        if account["overrides"]:
+            lines += indented(f"set by an operator, and not synchronized: {', '.join(account['overrides'])}")
+        lines.append(f"  next run: {account['next'] or 'no change'}")
+        lines += problem_lines(account["problems"], len(account["problems"]))
     if explained.needs_approval:
         lines.append("The next run needs an approval; see `watchword directory status`.")
     if explained.error:

@@ -43,11 +43,11 @@ async def enroll(
     disable`
     """
 
-    async def mailed(client: "Client", name: str) -> dict[str, Any]:
+    async def mail_link(client: "Client", name: str) -> dict[str, Any]:
         await client.send_enrolment(name)
         return {"user_id": name, "mailed": True}
 
-    async def shown(client: "Client", name: str) -> dict[str, Any]:
+    async def show_link(client: "Client", name: str) -> dict[str, Any]:
         base = portal or await _portal_of(client)
         link = await client.show_link(name)
         url = f"{base.rstrip('/')}/enrol?t={link.secret}"
@@ -58,7 +58,7 @@ async def enroll(
             return f"a setup link will be emailed to {each['user_id']}"
         return f"the link for {each['user_id']} expires {moment(each['until_ms'])}:\n{each['url']}"
 
-    return await change_users(session, user, shown if show else mailed, line)
+    return await change_users(session, user, show_link if show else mail_link, line)
 
 
 command(users, "enrol", hidden=True)(enroll)  # the name in earlier releases

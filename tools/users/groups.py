@@ -85,9 +85,9 @@ async def show(
         request = FindPeopleRequest(group=name, group_source=found[0].source, page_size=PAGE_SIZE)
         while True:
             page = await client.find_people(request)
-            for each in page.people:
-                enrolled = PERSON_STATE_NO_FACTOR not in each.states
-                users.append({"user_id": each.user_id, "display_name": each.display_name, "enrolled": enrolled})
+            for person in page.people:
+                enrolled = PERSON_STATE_NO_FACTOR not in person.states
+                users.append({"user_id": person.user_id, "display_name": person.display_name, "enrolled": enrolled})
             request.page_token = page.next_page_token
             if not request.page_token:
                 break
@@ -148,10 +148,10 @@ async def rebind(
 
 async def _set(session: Session, name: str, users: list[str], *, member: bool) -> ExitCode:
     async with session.client() as client:
-        for each in dict.fromkeys(users):
-            await client.set_membership(each, name, member=member)
+        for user in dict.fromkeys(users):
+            await client.set_membership(user, name, member=member)
             if not session.output.as_json:
-                session.output.answer({}, f"{each} is {'in' if member else 'no longer in'} the local group {name}")
+                session.output.answer({}, f"{user} is {'in' if member else 'no longer in'} the local group {name}")
     session.output.answer({"group": name, "users": users})
     return ExitCode.OK
 
@@ -181,8 +181,8 @@ def _table(session: Session, found: list["GroupSummary"]) -> None:
     keys = ("name", "source", "members", "enrolled", "rule_count", "state")
     rows = [["unknown" if each[key] is None else str(each[key]) for key in keys] for each in map(_document, found)]
     session.output.table(COLUMNS, rows, COLUMNS, empty="no groups: create one with `watchword group add GROUP USER`")
-    for each in found:
-        if each.new_name:
-            session.output.note(f"{each.source}:{each.name} is now named {each.new_name}")
-        if each.problem:
-            session.output.note(f"{each.source} can't read {each.name}: {each.problem}")
+    for group in found:
+        if group.new_name:
+            session.output.note(f"{group.source}:{group.name} is now named {group.new_name}")
+        if group.problem:
+            session.output.note(f"{group.source} can't read {group.name}: {group.problem}")

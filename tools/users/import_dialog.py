@@ -68,8 +68,8 @@ class ImportDialog:
         """Return this command line with further options and columns."""
         words = [*self._words]
         for name, value in {**self._options, **options, "column": [*self._options["column"], *columns]}.items():
-            for each in filter(None, value if isinstance(value, list) else [value]):
-                words += [f"--{name.replace('_', '-')}", *([] if each is True else [str(each)])]
+            for item in filter(None, value if isinstance(value, list) else [value]):
+                words += [f"--{name.replace('_', '-')}", *([] if item is True else [str(item)])]
         return self._session.command_line(*words)
 
     def progress(self, step: str, done: int, total: int) -> None:

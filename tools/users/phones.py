@@ -159,14 +159,14 @@ def status_document(found: "GetPhonesResponse") -> dict[str, Any]:
 
 def _print_status(session: Session, document: dict[str, Any]) -> None:
     lines = []
-    for each in document["connectors"]:
-        at_work = f"running ({each['holder'].split('/', 3)[-1]})" if each["held"] else "not running"
-        lines.append(f"{CONNECTORS.get(each['name'], each['name'])}: {at_work}")
-        if each["held"] and each["name"] == "voice":
+    for connector in document["connectors"]:
+        at_work = f"running ({connector['holder'].split('/', 3)[-1]})" if connector["held"] else "not running"
+        lines.append(f"{CONNECTORS.get(connector['name'], connector['name'])}: {at_work}")
+        if connector["held"] and connector["name"] == "voice":
             all_lines = sum(route["lines"] or 0 for route in document["routes"])
             lines[-1] += f", {max(0, all_lines - document['calls'])} of {all_lines} lines free"
-        routes = (route for route in document["routes"] if route["connector"] == each["name"])
-        lines.extend(route_line(route, is_running=each["held"]) for route in routes)
+        routes = (route for route in document["routes"] if route["connector"] == connector["name"])
+        lines.extend(route_line(route, is_running=connector["held"]) for route in routes)
     if not lines:
         lines.append("no connector has run yet: see docs/phones.md")
     session.output.answer({}, *lines, "")

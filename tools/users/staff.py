@@ -111,11 +111,11 @@ async def approve(
         raise InvalidArgument("--token and --reject need a user, and exclude each other", advice="name the user")
     async with session.client() as client:
         found = await client.list_approvals(user)
-        for each in found:
+        for approval in found:
             if token or reject:
-                each.token_ids[:] = token or ()
+                approval.token_ids[:] = token or ()
             if token:
-                each.ClearField("change")
+                approval.ClearField("change")
         found = [each for each in found if each.token_ids or each.HasField("change")]
         lines = [line for each in found for line in await _lines(client, each)]
         document = {"users": [_document(each) for each in found], "decided": False}

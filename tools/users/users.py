@@ -257,12 +257,12 @@ async def _problem_lines(client: "Client", user: str) -> list[str]:
     clock = Clock(now.tzinfo or UTC, now)
     commands = {REMEDY_UNLOCK: "unlock", REMEDY_UNBLOCK: "unblock"}
     lines = [] if problems else ["No sign-in problems found."]
-    for each in problems:
-        title, text = (say(each, clock, "a device").striptags() for say in (title_of, text_of))
-        verbs = [commands[remedy] for remedy in each.remedies if remedy in commands]
+    for problem in problems:
+        title, text = (say(problem, clock, "a device").striptags() for say in (title_of, text_of))
+        verbs = [commands[remedy] for remedy in problem.remedies if remedy in commands]
         lines += [title[:1].upper() + title[1:], *(f"  {line}" for line in textwrap.wrap(text, 78))]
         lines += [f"  To end this now, run: watchword user {verb} {shlex.quote(user)}" for verb in verbs]
-        if REMEDY_CONFIRM_PHONES in each.remedies:
+        if REMEDY_CONFIRM_PHONES in problem.remedies:
             lines.append("  To confirm the change now, run:")
             lines.append(f"    watchword {shlex.join(confirming_words(explained.user))}")
     lines += ["", "Disconnects"] * bool(explained.disconnects)
@@ -355,9 +355,9 @@ async def _search(client: "Client", text: str, limit: int, page: str) -> tuple[l
 
     answer = await client.find_people(FindPeopleRequest(text=text, page_size=limit, page_token=page))
     found = []
-    for each in answer.people:
+    for person in answer.people:
         with suppress(NotFound):  # deleted in the meantime
-            found.append((await client.get_user(each.user_id)).user)
+            found.append((await client.get_user(person.user_id)).user)
     return found, answer.next_page_token
 
 
@@ -373,11 +373,11 @@ async def disable(session: Session, user: UsersArgument) -> ExitCode:
     For example: watchword user disable - < leavers.txt
     """
 
-    async def disabled(client: "Client", name: str) -> dict[str, Any]:
+    async def disable_user(client: "Client", name: str) -> dict[str, Any]:
         await client.disable_user(name)
         return {"user_id": name, "state": "disabled"}
 
-    return await change_users(session, user, disabled, lambda each: f"disabled {each['user_id']}")
+    return await change_users(session, user, disable_user, lambda each: f"disabled {each['user_id']}")
 
 
 @command(users, "enable")
@@ -387,11 +387,11 @@ async def enable(session: Session, user: UsersArgument) -> ExitCode:
     With --json: {"user_id", "state"}; for several users as `watchword user disable`
     """
 
-    async def enabled(client: "Client", name: str) -> dict[str, Any]:
+    async def enable_user(client: "Client", name: str) -> dict[str, Any]:
         await client.enable_user(name)
         return {"user_id": name, "state": "enabled"}
 
-    return await change_users(session, user, enabled, lambda each: f"enabled {each['user_id']}")
+    return await change_users(session, user, enable_user, lambda each: f"enabled {each['user_id']}")
 
 
 @command(users, "delete")
@@ -432,8 +432,8 @@ async def unlock(session: Session, user: UsersArgument) -> ExitCode:
     With --json: {"user_id", "locked"}; for several users as `watchword user disable`
     """
 
-    async def unlocked(client: "Client", name: str) -> dict[str, Any]:
+    async def unlock_user(client: "Client", name: str) -> dict[str, Any]:
         await client.unlock_user(name)
         return {"user_id": name, "locked": False}
 
-    return await change_users(session, user, unlocked, lambda each: f"unlocked {each['user_id']}")
+    return await change_users(session, user, unlock_user, lambda each: f"unlocked {each['user_id']}")
