@@ -88,7 +88,8 @@ async def replace_authority(session: Session, asked: Asked) -> ExitCode:
         try:
             code = await run.replace(key_file.unlink)
         except _Waiting as waiting:
-            code, lines = ExitCode.NO_ANSWER, [str(waiting)]
+            code = ExitCode.NO_ANSWER
+            lines = [str(waiting)]
         else:
             afterward = after_break_in.NEXT_STEPS if run.is_recovery else _AFTERWARD
             lines = [*_REPLACED, *afterward] if code is ExitCode.OK else ["No client was cut off."]
@@ -134,17 +135,20 @@ def signed(key: IssuingKey, holder: CertificateHolder) -> list[bytes] | None:
     chains = []
     try:
         for certificate in holder.certificates:
-            identity, public_key = x509.identity_of(certificate), x509.parsed(certificate).public_key()
+            identity = x509.identity_of(certificate)
+            public_key = x509.parsed(certificate).public_key()
             if identity is None:
                 return None
             path = f"{identity.kind}/{identity.name}"
             if path != holder.holder and not (identity.kind == "machine" and path.startswith(f"{holder.holder}/")):
                 return None
             if identity.kind == "node":
-                hosts, site_names = x509.hosts_of(certificate), x509.site_names_of(certificate)
+                hosts = x509.hosts_of(certificate)
+                site_names = x509.site_names_of(certificate)
                 chains.append(x509.sign_node(issuing, public_key, identity.uri, hosts, now, site_names))
                 continue
-            serial, until = int.from_bytes(serial_of(path, str(now), certificate)), now + x509.CLIENT_DAYS * x509.DAY_MS
+            serial = int.from_bytes(serial_of(path, str(now), certificate))
+            until = now + x509.CLIENT_DAYS * x509.DAY_MS
             chains.append(
                 x509.sign_client(
                     issuing, public_key, identity=identity.uri, serial=serial, issued_ms=now, until_ms=until

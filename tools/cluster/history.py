@@ -66,7 +66,8 @@ async def of_site(session: Session, client: Client, request: ReadEventsRequest) 
 
 async def in_parts(read: Read, client: Client, request: ReadEventsRequest) -> AsyncIterator[Found]:
     """All events that match, oldest first. A period with too many events for one answer is divided."""
-    request, periods = copy(request), [(request.since_ms, request.until_ms)]
+    periods = [(request.since_ms, request.until_ms)]
+    request = copy(request)
     request.limit = PART_EVENTS
     while periods:
         request.since_ms, request.until_ms = since_ms, until_ms = periods.pop()

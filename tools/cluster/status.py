@@ -97,28 +97,37 @@ async def status(
         raise refusal
     view = view_of(answers)
     site, problems = await asyncio.gather(ask_for_services(session, answers), ask_for_problems(session, answers))
-    services, health = services_view.services_of(site), health_of(answers, problems, site)
+    services = services_view.services_of(site)
+    health = health_of(answers, problems, site)
     is_brief = is_terminal() and not (session.output.verbose or session.output.wide)
     if session.output.as_json:
-        certificates = services_view.certificates_of(site)
-        of_site: dict[str, Any] = {
-            "certificates": certificates,
-            "services": services,
-            "offsite": services_view.offsite_of(site),
-        }
-        of_site["floating_addresses"] = services_view.holders_in(site)
-        of_site |= {"verdict": health.verdict.name, "recovery": recovery_view.document_of(health.recovery)}
+        of_site = _describe_site(site, services, health)
         session.output.answer(view.document() | of_site | {"problems": [*map(document_of, problems)]})
     else:
         session.output.answer({}, *trial_lines(view), first_line(view, health))
         print_tables(session, view, services, is_brief=is_brief)
         recovery = recovery_view.lines_of(health.recovery, now_ms(), is_brief=is_brief)
-        floating, offsite = services_view.floating_lines(site), services_view.offsite_lines(site)
+        floating = services_view.floating_lines(site)
+        offsite = services_view.offsite_lines(site)
         session.output.answer({}, *drain_lines(view), *floating, *recovery, *offsite)
     shown = [each for each in problems if session.output.verbose or not each.caused_by]
     for line in problem_lines(shown, is_brief=is_brief):
         session.output.note(line, indent="  ")
     return ExitCode.OK if view.quorum else ExitCode.NO_ANSWER
+
+
+def _describe_site(site: "ListMachinesResponse", services: list[dict[str, str]], health: "Health") -> dict[str, Any]:
+    """Return the part of `status --json` that is about the services and the recovery."""
+    from tools.cluster import recovery_view, services_view
+
+    return {
+        "certificates": services_view.certificates_of(site),
+        "services": services,
+        "offsite": services_view.offsite_of(site),
+        "floating_addresses": services_view.holders_in(site),
+        "verdict": health.verdict.name,
+        "recovery": recovery_view.document_of(health.recovery),
+    }
 
 
 def note_unfinished(session: Session) -> None:
@@ -283,7 +292,9 @@ async def print_check(session: Session) -> int:
         if refusal is not None:
             raise refusal
     except WatchwordError as error:
-        verdict, lines, problems = Verdict.UNKNOWN, [str(error)], None
+        verdict = Verdict.UNKNOWN
+        lines = [str(error)]
+        problems = None
         said = lines
     else:
         view = view_of(answers)
@@ -294,7 +305,8 @@ async def print_check(session: Session) -> int:
         outages = [each.name for each in problems if each.outage]
         if NO_NODE_SERVES not in outages:  # otherwise it doesn't matter how many may fail
             said.insert(len(outages) if view.quorum else 0, view.check_line())
-        lines, said = [*lines, *trial_lines(view)], [*said, *trial_lines(view)]
+        lines = [*lines, *trial_lines(view)]
+        said = [*said, *trial_lines(view)]
         verdict = verdict_of(answers, problems)
     shown = None if problems is None else [*map(document_of, problems)]
     document = {"verdict": verdict.name, "lines": lines, "problems": shown}

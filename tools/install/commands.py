@@ -156,7 +156,8 @@ async def join(
     from tools.install import join as steps
 
     with _changing() as here, _resumable(session, "join"):
-        name, host = name or here.name(), host or here.address()
+        name = name or here.name()
+        host = host or here.address()
         return await steps.join(here, server, code, name, host, session.output, location or "")
 
 

@@ -105,7 +105,8 @@ async def only_at(leaving: str, others: Sequence[str], ask: Ask, settled_ms: int
             return lacking, False
         if not sample.events:
             continue
-        request.limit, request.since_ms = PART_EVENTS, min(each.at_ms for each in sample.events)
+        request.limit = PART_EVENTS
+        request.since_ms = min(each.at_ms for each in sample.events)
         theirs = await asyncio.gather(*(ask(each, request) for each in others))
         is_shared = {*map(key_of, sample.events)} <= {key_of(event) for each in theirs for event in each.events}
         may_have_more = len(sample.events) == COMPARED_EVENTS and not _is_within(period, own.missing)

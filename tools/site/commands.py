@@ -116,7 +116,8 @@ async def apply_written(
     from tools.site import changes, interruptions, programs
 
     tables = services.validated(given.text.encode())
-    present, before = await client.get_site(), settings_document(await client.get_settings())
+    present = await client.get_site()
+    before = settings_document(await client.get_settings())
     old = interruptions.tables_of(present.file)
     given = given._replace(text=interruptions.with_entity_ids(old, given.text))
     new = interruptions.tables_of(given.text.encode())
@@ -144,16 +145,14 @@ async def apply_written(
     _confirm(
         found := await interruptions.find(client, old, new, after, this_host()), review, output, yes=yes or dry_run
     )
-    revision, is_new = present.revision, differs or await _is_worth_repeating(client, present, given.text, tables)
+    revision = present.revision
+    is_new = differs or await _is_worth_repeating(client, present, given.text, tables)
     if not dry_run and names:
         await client.set_settings(settings)
     if not dry_run and is_new:
         revision = await changes.activate(client, given.text, present.revision, kept)
         await reviews.approve_disconnects(client, review, revision, output, is_confirmed=yes or is_interactive())
-        if kept:
-            await changes.groups_read(client, output, with_rules=True)
-        if single := list(changes.single_servers(await changes.taken(client, output))):
-            output.note(f"only one machine runs {', '.join(single)}, so each change of it causes a short gap")
+        await _wait_for_machines(client, output, is_revert=bool(kept))
     if not dry_run:
         await _replace_rules(client, rules, rules_revision, output, waits=bool(groups) and not kept)
     _warn_of_applications(given.text, old, new, output)
@@ -167,6 +166,17 @@ async def apply_written(
     }
     output.answer(document, verdict if is_new or names or rule_lines else "There is nothing to change.")
     return ExitCode.OK
+
+
+async def _wait_for_machines(client: "Client", output: Output, *, is_revert: bool) -> None:
+    """Wait until the machines have applied the new revision, and name the services that only one of them runs."""
+    from tools.site import changes
+
+    if is_revert:
+        await changes.groups_read(client, output, with_rules=True)
+    machines = await changes.taken(client, output)
+    if single := list(changes.single_servers(machines)):
+        output.note(f"only one machine runs {', '.join(single)}, so each change of it causes a short gap")
 
 
 def _show(diff: list[str], present: bytes, text: str, output: Output) -> list[str]:

@@ -185,7 +185,8 @@ class _Site:
         self._proxy = self.tables.get("proxy", {}).get("address", "")
 
     def add(self, source: Source) -> None:
-        self._file, options = source.name, _copied(source.options)
+        self._file = source.name
+        options = _copied(source.options)
         del options["profile"]
         self._inherit_proxy(options)
         match source.command:
@@ -264,7 +265,8 @@ class _Site:
         name = _free(name, applications)
         if kind in {"radius", "plugin"} and name != former:
             table.setdefault("application", former)
-        applications[name], self._applications[kind, former] = table, name
+        applications[name] = table
+        self._applications[kind, former] = name
         self._origins[f"[applications.{name}]"] = self._file
 
     def _state_keys(self, name: str, keys: list[Content]) -> None:
@@ -436,9 +438,11 @@ class _Site:
             )
         table = new if is_check else new | {"check_passwords": False}
         if "directory" not in self.tables:
-            self.tables["directory"], place = table, "[directory]"
+            self.tables["directory"] = table
+            place = "[directory]"
         else:
             further = self.tables.setdefault("directories", {})
             name = _free(re.sub(r"[^a-z0-9]+", "-", name.lower()).strip("-")[:50] or "other", further)
-            further[name], place = table, f"[directories.{name}]"
+            further[name] = table
+            place = f"[directories.{name}]"
         self._origins[place] = self._file

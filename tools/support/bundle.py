@@ -72,8 +72,11 @@ def archive_of(files: Mapping[str, str]) -> bytes:
     packed = io.BytesIO()
     with tarfile.open(fileobj=packed, mode="w:gz") as archive:
         for name, text in files.items():
-            entry, data = tarfile.TarInfo(f"watchword-support/{name}"), text.encode(errors="replace")
-            entry.size, entry.mode, entry.mtime = len(data), 0o600, int(time.time())
+            entry = tarfile.TarInfo(f"watchword-support/{name}")
+            data = text.encode(errors="replace")
+            entry.size = len(data)
+            entry.mode = 0o600
+            entry.mtime = int(time.time())
             archive.addfile(entry, io.BytesIO(data))
     return packed.getvalue()
 

@@ -256,12 +256,13 @@ async def approve(
         connector = await client.get_connector(lease)
         waiting = unpacked(connector.memory).waiting if connector else None
         causes = filter(None, (connector, await client.get_connector(OF_SITE)))
-        for name, each in ((cause.name, waiting) for cause in causes for waiting in cause.waiting_disconnects):
-            if each.run == run:
-                await client.approve_connector(name, run)
-                text = f"disconnecting {counted(each.users, 'user')} from {each.application}"
-                session.output.answer({"run": run, "departures": each.users}, text)
-                return ExitCode.OK
+        for cause in causes:
+            for disconnect in cause.waiting_disconnects:
+                if disconnect.run == run:
+                    await client.approve_connector(cause.name, run)
+                    text = f"disconnecting {counted(disconnect.users, 'user')} from {disconnect.application}"
+                    session.output.answer({"run": run, "departures": disconnect.users}, text)
+                    return ExitCode.OK
         if waiting is None or run not in {"", waiting.run}:
             raise NotFound(
                 f"no run {run} waits for an approval".replace("  ", " "),

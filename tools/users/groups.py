@@ -181,8 +181,8 @@ def _table(session: Session, found: list["GroupSummary"]) -> None:
     keys = ("name", "source", "members", "enrolled", "rule_count", "state")
     rows = [["unknown" if each[key] is None else str(each[key]) for key in keys] for each in map(_document, found)]
     session.output.table(COLUMNS, rows, COLUMNS, empty="no groups: create one with `watchword group add GROUP USER`")
-    for group in found:
-        if group.new_name:
-            session.output.note(f"{group.source}:{group.name} is now named {group.new_name}")
-        if group.problem:
-            session.output.note(f"{group.source} can't read {group.name}: {group.problem}")
+    for listed_group in found:
+        if listed_group.new_name:
+            session.output.note(f"{listed_group.source}:{listed_group.name} is now named {listed_group.new_name}")
+        if listed_group.problem:
+            session.output.note(f"{listed_group.source} can't read {listed_group.name}: {listed_group.problem}")

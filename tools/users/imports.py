@@ -156,18 +156,15 @@ async def import_users(
     from tools.users.import_preview import ReplacedValues, UserPreview
     from tools.users.standard_input import open_source, place_for_progress
 
-    columns, country = named_columns(session, column, COLUMNS), country and known_country(country)
-    layout, decisions = Layout(separator, header_line, sheet), Decisions.of(value, skip_lines, disable_lines)
+    columns = named_columns(session, column, COLUMNS)
+    country = country and known_country(country)
+    layout = Layout(separator, header_line, sheet)
+    decisions = Decisions.of(value, skip_lines, disable_lines)
     mapping = UserMapping(columns, ignore_columns, country, welcome, layout, disable_leavers, decisions)
     options = {"column": column, "country": country, **asdict(layout), "ignore-columns": ignore_columns}
     options |= {"welcome": welcome, "disable-leavers": disable_leavers, "value": value, "skip-lines": skip_lines}
-    options |= {
-        "disable-lines": disable_lines,
-        "encoding": encoding,
-        "partial": partial,
-        "dry-run": dry_run,
-        "yes": yes,
-    }
+    options |= {"disable-lines": disable_lines, "encoding": encoding, "partial": partial, "dry-run": dry_run}
+    options["yes"] = yes
     with ImportDialog(session, "user", file, options) as dialog, open_source(file, encoding, country) as source:
         async with session.client(timeout_s=TIMEOUT_S) as client:
             found = await dialog.settle(with_arguments(read_users, source, mapping), client)

@@ -33,6 +33,7 @@ from watchword.plurals import counted
 if TYPE_CHECKING:
     from collections.abc import Callable
 
+    from connectors.imports.plan import Outcome
     from connectors.imports.proposals import Answers
     from connectors.imports.tokens.assignments import Assignments
     from connectors.imports.tokens.model import TokenFile, TokenMapping
@@ -169,7 +170,8 @@ async def import_tokens(
 
     layout = Layout(separator, header_line, sheet)
     defaults = TokenDefaults(type_ or "", str(interval or ""), str(digits or ""), algorithm or "", secrets or "")
-    columns, unlock = named_columns(session, column, COLUMNS), key_in(key) if key else None
+    columns = named_columns(session, column, COLUMNS)
+    unlock = key_in(key) if key else None
     phrase = read_secret("password") if password else ""
     mapping = TokenMapping(columns, unlock, phrase, ignore_columns, layout, defaults, ignore_remarks=ignore_remarks)
     options = {**asdict(defaults), **asdict(layout), "users": users_file, "encoding": encoding, "key": key, "kek": kek}
@@ -189,13 +191,14 @@ async def import_tokens(
             else:
                 outcome = await work.run(client, partial=partial, confirm=dialog.confirm, show=preview.count)
         code = dialog.finish(outcome, work.plan, found.description, {"tokens": preview.documents})
-    if outcome.done or (dry_run and (partial or not outcome.wrong)):
-        _note_unassigned(session, preview.unassigned, dry_run=dry_run)
+    _note_unassigned(session, outcome, preview.unassigned, dry_run=dry_run, partial=partial)
     return code
 
 
-def _note_unassigned(session: Session, count: int, *, dry_run: bool) -> None:
-    if count:
+def _note_unassigned(session: Session, outcome: "Outcome", count: int, *, dry_run: bool, partial: bool) -> None:
+    """Say how many tokens have no user, if the import has added any or would add them."""
+    adds_tokens = outcome.done or (dry_run and (partial or not outcome.wrong))
+    if adds_tokens and count:
         listed = "" if dry_run else f": {session.command_line('token', 'list', '--unassigned')}"
         session.output.note(f"{counted(count, 'token has', 'tokens have')} no user yet{listed}")
 
