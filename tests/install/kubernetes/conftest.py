@@ -60,6 +60,9 @@ def kubernetes(tmp_path_factory):
 def admin(kubernetes, tmp_path_factory):
     """Each file begins with empty namespaces."""
     made = Workstation(kubernetes, tmp_path_factory.mktemp("workstation"))
+    # Without their controllers, the pods of the previous file can be killed, which saves a minute.
+    made.run("kubectl delete statefulset --all-namespaces --all --cascade=orphan")
+    made.run("kubectl delete pod --all-namespaces --all --now")
     made.run("kubectl delete namespace --ignore-not-found mfa other shop traefik && kubectl create namespace shop")
     made.enter("mfa")
     return made

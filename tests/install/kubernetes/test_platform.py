@@ -29,6 +29,7 @@ CONTROLLER = "198.51.100.1"
 SIGN_IN_SERVICE = "198.51.100.2"
 NODE = "172.16.0.1"
 STAFF = "10.20.0.9"
+API = "/api/v1/openapi.json"
 ANNAS_COUNTERS = count()
 
 
@@ -66,7 +67,7 @@ def status_for(admin, host, path, options=""):
 
 def assert_closed_to_strangers(admin):
     assert status_for(admin, "stranger", "/") == 200
-    for path in ("/console", "/api/v1/users"):
+    for path in ("/console", API):
         for options in ("", f"-H 'X-Forwarded-For: {STAFF}'"):
             assert status_for(admin, "stranger", path, options) == 403, (path, options)
 
@@ -153,7 +154,7 @@ def test_a_stranger_with_a_replaced_address_gets_no_console(admin):
 
     admin.run("""kubectl patch service traefik -n traefik --patch '{"spec": {"externalTrafficPolicy": "Local"}}'""")
     wait_for(lambda: status_for(admin, "staff", "/console") == 200, "the console for staff", 60, 1)
-    assert status_for(admin, "staff", "/api/v1/users") == 401
+    assert status_for(admin, "staff", API) == 200
     assert_closed_to_strangers(admin)
 
     with surroundings.firewall_rules(admin, "nat", "POSTROUTING", [f"-s 203.0.113.0/24 -j SNAT --to-source {NODE}"]):
