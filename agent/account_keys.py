@@ -10,7 +10,7 @@ from cryptography.hazmat.primitives.asymmetric import ec
 _CURVE: Final = ec.SECP256R1()
 
 
-def encoded(data: bytes) -> str:
+def encode_base64url(data: bytes) -> str:
     return urlsafe_b64encode(data).rstrip(b"=").decode()
 
 
@@ -22,8 +22,13 @@ def account_key(seed: bytes) -> ec.EllipticCurvePrivateKey:
 def jwk_of(key: ec.EllipticCurvePrivateKey) -> dict[str, str]:
     """The public key, with its members in the order that RFC 7638 requires."""
     point = key.public_key().public_numbers()
-    return {"crv": "P-256", "kty": "EC", "x": encoded(point.x.to_bytes(32)), "y": encoded(point.y.to_bytes(32))}
+    return {
+        "crv": "P-256",
+        "kty": "EC",
+        "x": encode_base64url(point.x.to_bytes(32)),
+        "y": encode_base64url(point.y.to_bytes(32)),
+    }
 
 
 def thumbprint_of(key: ec.EllipticCurvePrivateKey) -> str:
-    return encoded(sha256(json.dumps(jwk_of(key), separators=(",", ":")).encode()).digest())
+    return encode_base64url(sha256(json.dumps(jwk_of(key), separators=(",", ":")).encode()).digest())

@@ -22,7 +22,7 @@ from cryptography.hazmat.primitives import hashes, serialization
 from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.hazmat.primitives.asymmetric.utils import decode_dss_signature
 
-from agent.account_keys import account_key, encoded, jwk_of
+from agent.account_keys import account_key, encode_base64url, jwk_of
 from agent.browser_certificates import Issued, issued_pem
 from agent.machine.client_files import key_pem
 from agent.program_files import CAUSE, PAUSE
@@ -59,10 +59,10 @@ class Binding(NamedTuple):
     key_id: str
     key: bytes
 
-    def signed(self, url: str, jwk: dict[str, str]) -> dict[str, str]:
-        header = encoded(json.dumps({"alg": "HS256", "kid": self.key_id, "url": url}).encode())
-        body = encoded(json.dumps(jwk).encode())
-        signature = encoded(hmac.digest(self.key, f"{header}.{body}".encode(), "sha256"))
+    def sign_account_key(self, url: str, jwk: dict[str, str]) -> dict[str, str]:
+        header = encode_base64url(json.dumps({"alg": "HS256", "kid": self.key_id, "url": url}).encode())
+        body = encode_base64url(json.dumps(jwk).encode())
+        signature = encode_base64url(hmac.digest(self.key, f"{header}.{body}".encode(), "sha256"))
         return {"protected": header, "payload": body, "signature": signature}
 
 
@@ -79,17 +79,17 @@ class Account:
 
     async def open(self, directory: str, email: str) -> None:
         """Create the account, or find the one that has this key."""
-        self.urls = _accepted(await self._send("GET", directory)).json()
-        self._signer = {"kid": (await self._registered(self.urls["newAccount"], email)).headers["location"]}
+        self.urls = _check_response(await self._send("GET", directory)).json()
+        self._signer = {"kid": (await self._register(self.urls["newAccount"], email)).headers["location"]}
 
-    async def _registered(self, url: str, email: str) -> httpx.Response:
+    async def _register(self, url: str, email: str) -> httpx.Response:
         request: dict[str, Any] = {"contact": [f"mailto:{email}"]} if email else {}
         if self._binding or self.urls.get("meta", {}).get("externalAccountRequired"):
             with suppress(ServerFailed):  # some CAs accept a binding only once
                 return await self.post(url, {"onlyReturnExisting": True})
             if self._binding is None:
                 raise ServerFailed("it requires external account binding: set acme.eab_key_id and acme.eab_key")
-            request["externalAccountBinding"] = self._binding.signed(url, jwk_of(self._key))
+            request["externalAccountBinding"] = self._binding.sign_account_key(url, jwk_of(self._key))
         return await self.post(url, {"termsOfServiceAgreed": True, **request})
 
     async def post(self, url: str, payload: dict[str, Any] | None = None) -> httpx.Response:
@@ -97,12 +97,12 @@ class Account:
         for _ in range(NONCE_TRIES):
             if not self._nonce:
                 await self._send("HEAD", self.urls["newNonce"])
-            answer = await self._send("POST", url, self._signed(url, payload))
+            answer = await self._send("POST", url, self._sign_request(url, payload))
             if answer.status_code != 400 or b"urn:ietf:params:acme:error:badNonce" not in answer.content:
                 break
-        return _accepted(answer)
+        return _check_response(answer)
 
-    async def settled(self, url: str, *waiting: str) -> dict[str, Any]:
+    async def wait_until_settled(self, url: str, *waiting: str) -> dict[str, Any]:
         """Read an order or an authorization until its status is none of `waiting`."""
         while True:
             answer = await self.post(url)
@@ -114,11 +114,13 @@ class Account:
                 return found
             await asyncio.sleep(min(max(POLL_S, retry_after_s(answer.headers, time.time())), POLL_S_MAX))
 
-    def _signed(self, url: str, payload: dict[str, Any] | None) -> bytes:
-        header = encoded(json.dumps({"alg": "ES256", "nonce": self._nonce, "url": url, **self._signer}).encode())
-        body = "" if payload is None else encoded(json.dumps(payload).encode())
+    def _sign_request(self, url: str, payload: dict[str, Any] | None) -> bytes:
+        header = encode_base64url(
+            json.dumps({"alg": "ES256", "nonce": self._nonce, "url": url, **self._signer}).encode()
+        )
+        body = "" if payload is None else encode_base64url(json.dumps(payload).encode())
         numbers = decode_dss_signature(self._key.sign(f"{header}.{body}".encode(), ec.ECDSA(hashes.SHA256())))
-        signature = encoded(b"".join(each.to_bytes(32) for each in numbers))
+        signature = encode_base64url(b"".join(each.to_bytes(32) for each in numbers))
         return json.dumps({"protected": header, "payload": body, "signature": signature}).encode()
 
     async def _send(self, method: str, url: str, content: bytes | None = None) -> httpx.Response:
@@ -134,7 +136,7 @@ class Account:
         return httpx.Response(answer.status_code, headers=answer.headers, content=body)
 
 
-def _accepted(answer: httpx.Response) -> httpx.Response:
+def _check_response(answer: httpx.Response) -> httpx.Response:
     if answer.is_success:
         return answer
     is_problem = answer.headers.get("content-type", "").startswith("application/problem+json")
@@ -147,23 +149,23 @@ async def _order(account: Account, options: JobOptions) -> Issued:
     await account.open(options.directory, options.email)
     created = await account.post(account.urls["newOrder"], {"identifiers": [{"type": "dns", "value": options.host}]})
     for url in created.json()["authorizations"]:
-        authorization = await account.settled(url)
+        authorization = await account.wait_until_settled(url)
         if authorization["status"] == "pending":
             challenges = [each for each in authorization["challenges"] if each["type"] == "http-01"]
             if not challenges:
                 raise ServerFailed("it does not offer the challenge HTTP-01")
             if challenges[0]["status"] == "pending":
                 await account.post(challenges[0]["url"], {})
-            await account.settled(url, "pending")
-    order = await account.settled(created.headers["location"], "pending")
+            await account.wait_until_settled(url, "pending")
+    order = await account.wait_until_settled(created.headers["location"], "pending")
     key = ec.generate_private_key(ec.SECP256R1())
     # Some CAs require the common name, which has at most 64 characters.
     subject = [x509.NameAttribute(x509.NameOID.COMMON_NAME, options.host)] if len(options.host) <= 64 else []
     request = x509.CertificateSigningRequestBuilder(x509.Name(subject))
     request = request.add_extension(x509.SubjectAlternativeName([x509.DNSName(options.host)]), critical=False)
     csr = request.sign(key, hashes.SHA256()).public_bytes(serialization.Encoding.DER)
-    await account.post(order["finalize"], {"csr": encoded(csr)})
-    order = await account.settled(created.headers["location"], "ready", "processing")
+    await account.post(order["finalize"], {"csr": encode_base64url(csr)})
+    order = await account.wait_until_settled(created.headers["location"], "ready", "processing")
     return Issued(options.directory, key_pem(key).decode(), (await account.post(order["certificate"])).text)
 
 

@@ -26,7 +26,7 @@ from agent.backups import NodeBackups
 from agent.checks import Checks
 from agent.directory import Kept, load_kept, save_kept
 from agent.floating import Floating
-from agent.leases import holding
+from agent.leases import hold_lease
 from agent.machine.own_profiles import renew_if_expired
 from agent.maintenance import Maintenance, is_drained
 from agent.node_units import NodeUnits
@@ -161,7 +161,9 @@ class Agent:
                 self._dealt_with = None  # the programs' certificates are as old
 
     async def _ask_for_progress(self) -> SiteProgress:
-        return self._checks.noted(await self._client.follow_site(self._offsite.copy(), self._floating.held()))
+        return self._checks.extract_check_fields(
+            await self._client.follow_site(self._offsite.copy(), self._floating.list_held_addresses())
+        )
 
     async def _watch_node(self) -> None:
         if self._launcher.has_units and self._options.node:
@@ -237,7 +239,7 @@ class Agent:
         if not await self._disturbs(delivery):
             await self._run(delivery)
             return
-        async with holding(self._client, TURN, TURN_WAIT_S):
+        async with hold_lease(self._client, TURN, TURN_WAIT_S):
             # It may have failed elsewhere meanwhile.
             if await self._ask_for_progress() != delivery.progress:
                 delivery = await self._client.deliver_site()
@@ -250,7 +252,7 @@ class Agent:
     async def _disturbs(self, delivery: Delivery) -> bool:
         """Whether a program would start or restart on a machine that runs a revision already."""
         try:
-            return bool(self._good.revision and self._changed(await self._plans(delivery, self._client)))
+            return bool(self._good.revision and self._select_changed_plans(await self._plans(delivery, self._client)))
         except SiteError:
             return bool(delivery.services)
 
@@ -286,11 +288,11 @@ class Agent:
         """Raises SiteError, and with a client WatchwordError."""
         self._launcher.note(delivery)
         plans = await asyncio.to_thread(plans_of, delivery, self._options, self._launcher.state)
-        found = [await certificates.certified(each, self._kept, self._profile, client) for each in plans]
-        found = [await self._offsite.completed(each, delivery) for each in found if each is not None]
+        found = [await certificates.add_certificate(each, self._kept, self._profile, client) for each in plans]
+        found = [await self._offsite.complete_plan(each, delivery) for each in found if each is not None]
         return [each for each in found if each is not None]
 
-    def _changed(self, plans: Sequence[Plan]) -> list[Plan]:
+    def _select_changed_plans(self, plans: Sequence[Plan]) -> list[Plan]:
         """Those that don't run as planned."""
         return [
             each
@@ -304,7 +306,7 @@ class Agent:
             await self._running.pop(name).stop()
         new: list[Supervised] = []
         try:
-            for plan in self._changed(plans):
+            for plan in self._select_changed_plans(plans):
                 new.append(Supervised(plan, self._launcher, self._log))
             replacing = [each for each in new if (now := self._running.get(each.plan.name)) and not now.has_failed]
             checks = await asyncio.gather(*(each.check() for each in replacing))
@@ -312,7 +314,7 @@ class Agent:
             if not any(checks):
                 self._has_interrupted = self._has_interrupted or bool(replacing)
                 stops_pages = any(each.plan.command in {"web", HAPROXY} for each in replacing)
-                async with self._floating.handed_over() if stops_pages else nullcontext():
+                async with self._floating.hand_over_temporarily() if stops_pages else nullcontext():
                     causes = dict(zip(new, await start_all(new, self._replace), strict=True))
         except OSError as error:
             return short(f"the programs' files can't be written ({error.strerror})")
@@ -347,7 +349,7 @@ class Agent:
             problem=self._problem,
         )
         for name, program in sorted(self._running.items()):
-            addresses = list(dict.fromkeys(map(self._reached_at, program.plan.listen)))
+            addresses = list(dict.fromkeys(map(self._find_reachable_address, program.plan.listen)))
             report.programs.add(name=name, services=program.plan.services, addresses=addresses, problem=program.problem)
             if name == offsite.SERVICE:
                 self._offsite.add_to(report.programs[-1])
@@ -358,7 +360,7 @@ class Agent:
             await self._client.report_machine(report)
             self._reported = report, time.monotonic()
 
-    def _reached_at(self, listen: str) -> str:
+    def _find_reachable_address(self, listen: str) -> str:
         """HOST:PORT, as other machines reach a program that listens there."""
         host, _, port = listen.rpartition(":")
         with suppress(ValueError):

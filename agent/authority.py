@@ -8,9 +8,14 @@ from structlog.typing import FilteringBoundLogger
 
 from agent.directory import Kept
 from agent.machine.client_files import CA
-from agent.machine.profiles import held_by, write_held
+from agent.machine.profiles import read_held_certificates, write_held
 from agent.plans import Plan
-from cluster.node.certificates.replacement import Held, due, report, request_fingerprint
+from cluster.node.certificates.replacement import (
+    HeldCertificates,
+    make_holder_report,
+    plan_certificate_files,
+    request_fingerprint,
+)
 from watchword.client import Client
 from watchword.credentials import load_credentials
 from watchword.profile import Profile
@@ -25,18 +30,18 @@ class AuthorityFollower:
         self._log = log
         self._stamp = b""
         self._status = GetAuthorityResponse()
-        self._own = Held(b"", ())
-        self._reported: tuple[bytes, Held] | None = None
+        self._own = HeldCertificates(b"", ())
+        self._reported: tuple[bytes, HeldCertificates] | None = None
 
     async def install(self, client: Client, kept: Kept, stamp: bytes) -> bool:
         """Put the files that are due into the profile and into `kept`. Returns whether programs need new files."""
         if stamp == self._stamp:
             return False
         status = await client.get_authority()
-        own = held_by(self._profile)
+        own = read_held_certificates(self._profile)
         names = sorted(kept.certificates)
-        held = Held(own.roots, (*own.chains, *(kept.certificates[name][1] for name in names)))
-        wanted = due(status, held, _now_ms())
+        held = HeldCertificates(own.roots, (*own.chains, *(kept.certificates[name][1] for name in names)))
+        wanted = plan_certificate_files(status, held, _now_ms())
         if wanted != held:
             write_held(self._profile, wanted)
             for name, chain in zip(names, wanted.chains[1:], strict=True):
@@ -44,7 +49,7 @@ class AuthorityFollower:
             client.use_credentials(load_credentials(self._profile, datetime.now(UTC)))
         self._stamp = stamp
         self._status = status
-        self._own = Held(wanted.roots, wanted.chains[:1])
+        self._own = HeldCertificates(wanted.roots, wanted.chains[:1])
         return wanted != held
 
     async def report(self, client: Client, running: Iterable[Plan]) -> None:
@@ -53,8 +58,8 @@ class AuthorityFollower:
             return
         files = [each.files for each in running if CA in each.files and "client.pem" in each.files]
         roots = b"".join({self._own.roots, *(each[CA] for each in files)})
-        in_use = Held(roots, (*self._own.chains, *sorted({each["client.pem"] for each in files})))
-        if self._reported != (self._stamp, in_use) and (request := report(self._status, in_use, _now_ms())):
+        in_use = HeldCertificates(roots, (*self._own.chains, *sorted({each["client.pem"] for each in files})))
+        if self._reported != (self._stamp, in_use) and (request := make_holder_report(self._status, in_use, _now_ms())):
             if request.certificates:
                 self._log.warning("authority_request", fingerprint=request_fingerprint(request.certificates))
             await client.report_holder(request)

@@ -179,9 +179,9 @@ class NodeBackups:
         if (table := await asyncio.to_thread(table_for, delivery)) is None:
             self._look_up = None
             return None
-        return {**table, "directory": str(await self._resolved(table.get("directory", "")))}
+        return {**table, "directory": str(await self._resolve_folder(table.get("directory", "")))}
 
-    async def _resolved(self, given: str) -> Path:
+    async def _resolve_folder(self, given: str) -> Path:
         """Only a new folder is looked up, in a thread of its own, and only the first caller waits for it."""
         if self._look_up is not None and self._look_up[0] != given:
             self._look_up = None

@@ -64,7 +64,7 @@ async def renew_own(client: Client, profile: Profile) -> None:
         client.use_credentials(load_credentials(profile, datetime.now(UTC)))
 
 
-async def certified(plan: Plan, kept: Kept, profile: Profile, client: Client | None) -> Plan | None:
+async def add_certificate(plan: Plan, kept: Kept, profile: Profile, client: Client | None) -> Plan | None:
     """The plan with its profile; None if it has no certificate and there is no `client`. `kept` gains a new one."""
     if plan.command in NO_CLIENTS:
         return plan

@@ -24,7 +24,7 @@ class Checks:
         self._task: asyncio.Task[None] | None = None
         self._results = MachineReport()
 
-    def noted(self, progress: SiteProgress) -> SiteProgress:
+    def extract_check_fields(self, progress: SiteProgress) -> SiteProgress:
         """Take out of the progress what is no change of the site."""
         self._web_machines = max(self._web_machines, progress.web_machines)
         progress.web_machines = 0

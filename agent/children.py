@@ -16,7 +16,7 @@ from typing import Final
 from agent.plans import Plan
 from agent.processes import OUTPUT_BYTES_MAX, TOO_SLOW, cause_in
 from agent.program_files import CAUSE, OPTIONS_FILE, SOCKETS, write_files
-from cluster.node.logs import Lossy
+from cluster.node.logs import LossyStream
 from datastore.private_files import replace_file
 from frontends.site.services import PROFILE
 from watchword.lookups import ADDRESSES_FILE, lookups
@@ -136,7 +136,7 @@ class Child:
         """Copy the log until the process ends. Returns the cause."""
         cause = b""
         tag = f'{{"service":"{self._plan.name}",'
-        log = Lossy(sys.stderr)
+        log = LossyStream(sys.stderr)
         async for data in _lines_of(process):
             line = data.decode(errors="replace")
             if line.startswith(CAUSE):

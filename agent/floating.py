@@ -15,7 +15,7 @@ from typing import Final
 import msgspec
 from structlog.typing import FilteringBoundLogger
 
-from agent.hand_over import delaying
+from agent.hand_over import delay_connections
 from agent.machine import network
 from agent.plans import Plan
 from agent.processes import Launcher, Supervised
@@ -124,7 +124,7 @@ class Floating:
                 await asyncio.sleep(CHECK_S)
         finally:
             dismissing.cancel()
-            async with delaying(self.held(), HAND_OVER_S, self._log):
+            async with delay_connections(self.list_held_addresses(), HAND_OVER_S, self._log):
                 await self._stop()
             await self._dismiss_clients()
 
@@ -135,14 +135,14 @@ class Floating:
 
     async def _dismiss_clients(self) -> None:
         """End the connections to addresses that have moved. It is repeated, as the new holder may not be ready yet."""
-        held = {IPv4Address(each) for each in self.held()}
+        held = {IPv4Address(each) for each in self.list_held_addresses()}
         for address in self._dismissals.keys() - held:
             with suppress(OSError):  # the clients then notice it later
                 await asyncio.to_thread(network.dismiss_clients, address)
         left = {address: count - 1 for address, count in self._dismissals.items() if count > 1}
         self._dismissals = left | dict.fromkeys(held, DISMISSALS)
 
-    def held(self) -> list[str]:
+    def list_held_addresses(self) -> list[str]:
         """The floating addresses that this machine holds now."""
         is_running = self._program is not None and not self._program.problem
         return [str(each) for each in self._share.addresses if is_running and network.is_own(each)]
@@ -154,7 +154,7 @@ class Floating:
             yield warning("keepalived_failed", f"this machine can hold no floating address: {self._program.problem}")
 
     @asynccontextmanager
-    async def handed_over(self) -> AsyncIterator[None]:
+    async def hand_over_temporarily(self) -> AsyncIterator[None]:
         """Let a healthy machine take the addresses, while the block restarts this machine's pages."""
         self._is_restarting = True
         try:
@@ -201,11 +201,11 @@ class Floating:
         if time.monotonic() > self._healthy_until_s:
             handicap = Handicap.UNHEALTHY
         async with self._telling:
-            moving = self.held() if (self._told, handicap) == (Handicap.NONE, Handicap.LEAVING) else []
-            async with delaying(moving, HAND_OVER_S, self._log):
+            moving = self.list_held_addresses() if (self._told, handicap) == (Handicap.NONE, Handicap.LEAVING) else []
+            async with delay_connections(moving, HAND_OVER_S, self._log):
                 self._publish(handicap)
                 deadline = time.monotonic() + HAND_OVER_S
-                while moving and self.held() and time.monotonic() < deadline:  # noqa: ASYNC110 - there is no event
+                while moving and self.list_held_addresses() and time.monotonic() < deadline:  # noqa: ASYNC110 - there is no event
                     await asyncio.sleep(CHECK_S / 10)
 
     def _publish(self, handicap: Handicap) -> None:

@@ -32,7 +32,7 @@ table ip watchword {{
 
 
 @asynccontextmanager
-async def delaying(addresses: Sequence[str], move_s: float, log: FilteringBoundLogger) -> AsyncIterator[None]:
+async def delay_connections(addresses: Sequence[str], move_s: float, log: FilteringBoundLogger) -> AsyncIterator[None]:
     """The block moves the addresses, within `move_s`. It also runs if nftables fails."""
     if not addresses:
         yield

@@ -13,7 +13,7 @@ LEASE_S: Final = 15.0  # a machine that falls silent loses the lease after this 
 
 
 @asynccontextmanager
-async def holding(client: Client, name: str, wait_s: float) -> AsyncIterator[bool]:
+async def hold_lease(client: Client, name: str, wait_s: float) -> AsyncIterator[bool]:
     """Gives False if another machine has kept the lease for all of `wait_s`. Raises WatchwordError."""
     epoch = 0
     deadline = time.monotonic() + wait_s

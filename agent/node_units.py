@@ -63,7 +63,7 @@ async def refuse_copy() -> NoReturn:
                 " copy, or stop the other machine and run: systemctl start watchword watchword-agent"
             )
         if pid := int(unit.get("MainPID", 0)):
-            await systemd.ended(pid)
+            await systemd.wait_for_exit(pid)
         await asyncio.sleep(CHECK_S)
 
 
@@ -98,7 +98,7 @@ class NodeUnits:
     def tell_alerts(self, programs: Mapping[str, Supervised]) -> None:
         """Publish the problem, or its end, for this machine's alerts connector."""
         program = programs.get(own_node.FILE.parent.name)
-        contents = own_node.encoded(self.problems())
+        contents = own_node.encode_problems(self.problems())
         if program and self._told != (program, contents) and program.publish(own_node.FILE.name, contents):
             self._told = program, contents
 
@@ -114,7 +114,7 @@ class NodeUnits:
                 self._problem = why_stopped(unit, self._name, self._directory)
             is_full = self._problem is not None and self._problem.name == DISK_FULL
             if unit.get("ActiveState") == "active" and self._problem is None and (pid := int(unit.get("MainPID", 0))):
-                await systemd.ended(pid)
+                await systemd.wait_for_exit(pid)
             elif is_full and time.monotonic() > started_s + START_AGAIN_S and await self._start_if_room():
                 started_s = time.monotonic()
             await asyncio.sleep(CHECK_S)

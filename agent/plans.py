@@ -11,8 +11,8 @@ from agent.program_files import OPTIONS_FILE
 from frontends.site import folders, services
 from frontends.site.browsers import Derived
 from frontends.site.machine_options import MachineOptions
-from frontends.site.reading import PREFIX, SiteError, Tables, parsed, plain, references_in, tables_in, uses_in
-from frontends.site.texts import dumped
+from frontends.site.reading import PREFIX, SiteError, Tables, parse_site_file, plain, references_in, tables_in, uses_in
+from frontends.site.texts import dump_toml
 from frontends.web_server.options import UNIX
 from watchword.v1.site_pb2 import Delivery
 
@@ -32,7 +32,7 @@ class Plan:
 
 def plans_of(delivery: Delivery, machine: MachineOptions, kept: PurePath) -> list[Plan]:
     """The programs, without their certificates. `kept`: for files that outlast a restart. Raises SiteError."""
-    tables = services.validated(delivery.file)
+    tables = services.validate_site_file(delivery.file)
     return [plan_of(each, delivery) for each in services.programs_of(tables, delivery.services, machine, kept)]
 
 
@@ -49,7 +49,7 @@ def plan_of(program: services.Program, delivery: Delivery) -> Plan:
         if reference.kind == "folder":
             files |= {
                 f"{reference.path}/{path}": contents
-                for path, contents in folders.unpacked(reference.name, value).items()
+                for path, contents in folders.unpack_folder(reference.name, value).items()
             }
         else:
             files[reference.path] = derived_file(reference, value) if isinstance(reference, Derived) else value
@@ -64,9 +64,9 @@ def fallback(good: Delivery, failed: Delivery) -> Delivery:
 
     Otherwise a mistake elsewhere in the file would bring back a removed application or address, or a leaked secret.
     """
-    tables = parsed(good.file)
+    tables = parse_site_file(good.file)
     try:
-        wanted = parsed(failed.file)
+        wanted = parse_site_file(failed.file)
     except SiteError:
         wanted = tables
     names = wanted["applications"] if isinstance(wanted.get("applications"), dict) else {}
@@ -74,7 +74,7 @@ def fallback(good: Delivery, failed: Delivery) -> Delivery:
     kinds = {name: each.get("kind") for name, each in names.items() if isinstance(each, dict)}
     left = {name: each for name, each in applications.items() if kinds.get(name) == each["kind"]}
     left = _with_new_access(tables, left, failed)
-    file = good.file if left == applications else dumped(tables | {"applications": left}).encode()
+    file = good.file if left == applications else dump_toml(tables | {"applications": left}).encode()
     secrets = {each.name: each for each in (*good.secrets, *failed.secrets)}
     moved = _moved_passwords(good, failed)
     secrets |= {each.name: each for each in good.secrets if each.name in moved}
@@ -88,7 +88,7 @@ def _with_new_access(tables: Tables, applications: Tables, failed: Delivery) -> 
     delivered = {each.name for each in failed.secrets}
     changed = dict(applications)
     try:
-        for name, application in services.validated(failed.file)["applications"].items():
+        for name, application in services.validate_site_file(failed.file)["applications"].items():
             if name not in changed:
                 continue
             changed[name] = {option: value for option, value in changed[name].items() if option not in ACCESS}
@@ -96,7 +96,7 @@ def _with_new_access(tables: Tables, applications: Tables, failed: Delivery) -> 
             if (secret := application.get("secret")) and secret.name in delivered:
                 changed[name]["secret"] = PREFIX + secret.name
         if changed != applications:
-            services.validated(dumped(tables | {"applications": changed}).encode())
+            services.validate_site_file(dump_toml(tables | {"applications": changed}).encode())
     except SiteError:
         return applications
     return changed

@@ -25,13 +25,17 @@ class ProblemReports:
         self._of_node: list[SiteProblem] = []
 
     async def send(self, client: Client, of_agent: Iterable[SiteProblem] = ()) -> None:
-        found = [*self._of_node, *of_agent, *await asyncio.to_thread(lambda: list(of_machine(self._directory)))]
+        found = [
+            *self._of_node,
+            *of_agent,
+            *await asyncio.to_thread(lambda: list(list_machine_problems(self._directory))),
+        ]
         for problem in found:
             problem.text = one_line(problem.text).encode()[:PROBLEM_BYTES_MAX].decode(errors="ignore")
         self._of_node = await client.report_problems(found[:MACHINE_PROBLEMS_MAX])
 
 
-def of_machine(directory: Path) -> Iterator[SiteProblem]:
+def list_machine_problems(directory: Path) -> Iterator[SiteProblem]:
     """The problems of the installation or the container to which an agent's directory belongs. Blocks on the disk."""
     if (container := this_host().container) and container.agent == directory:
         with suppress(OSError):  # the file exists only while there is a problem

@@ -19,7 +19,7 @@ from structlog.typing import FilteringBoundLogger
 
 from agent.browser_certificates import issued_pem, report_of, served_chain
 from agent.certificates import is_due
-from agent.leases import holding
+from agent.leases import hold_lease
 from agent.plans import Plan, plan_of
 from agent.processes import Launcher, Supervised, short
 from agent.program_files import PAUSE
@@ -49,7 +49,7 @@ class Served:
     order: Plan | None
 
 
-def served_of(delivery: Delivery, machine: MachineOptions) -> list[Served]:
+def list_served_certificates(delivery: Delivery, machine: MachineOptions) -> list[Served]:
     """Raises SiteError."""
     secrets = {each.name: each.value for each in delivery.secrets}
     return [
@@ -99,7 +99,7 @@ class Renewal:
         """Note what the machine runs now, and the latest change that it has dealt with."""
         served = []
         with suppress(SiteError):
-            served = await asyncio.to_thread(served_of, delivery, self._machine)
+            served = await asyncio.to_thread(list_served_certificates, delivery, self._machine)
         if served != self._served:
             self._served = served
             self._due_since_s = None
@@ -118,24 +118,24 @@ class Renewal:
         """Run until cancelled."""
         while True:
             await asyncio.sleep(LOOK_S)
-            if self._due() and not self._is_trial:
+            if self._list_due_certificates() and not self._is_trial:
                 with suppress(WatchwordError):  # the agent logs that it can't follow the cluster
                     await self._take_turn()
-                if self._due():
+                if self._list_due_certificates():
                     await self._pause(OTHERS_S, self._served, self._occasion())
 
-    def _due(self) -> list[Served]:
+    def _list_due_certificates(self) -> list[Served]:
         now = datetime.now(UTC)
         return [each for each in self._served if each.order and (each.chain is None or is_due(each.chain, now))]
 
     async def _take_turn(self) -> None:
         since_s = self._due_since_s = self._due_since_s or time.monotonic()
         served = self._served
-        async with holding(self._client, RENEWAL, 0) as is_held:
+        async with hold_lease(self._client, RENEWAL, 0) as is_held:
             # Otherwise another machine may just have stored a certificate.
             while is_held and (await self._client.follow_site()).changed_ms == self._changed_ms:
                 occasion = self._occasion()
-                due = self._due()
+                due = self._list_due_certificates()
                 seconds = min((pause_s(time.monotonic() - since_s, each.chain) for each in due), default=0)
                 for certificate in due:
                     seconds = max(seconds, await self._order(certificate))

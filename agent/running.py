@@ -21,7 +21,7 @@ from agent.processes import Launcher
 from agent.program_files import HAPROXY_PATH
 from agent.units import Units
 from cluster.node.directory import DirectoryLock
-from cluster.node.logs import make_logger, take_standard_logs
+from cluster.node.logs import make_logger, redirect_standard_logs
 from cluster.node.service_manager import ServiceManager
 from cluster.node.signals import handling_signals
 from frontends.site.machine_options import MachineOptions
@@ -50,7 +50,7 @@ def serve(directory: Path, node: Path | None, child_module: str, *, systemd: boo
     if (container := this_host().container) and container.ipv6:
         options = msgspec.structs.replace(options, ipv6=True)
     log = make_logger(sys.stderr, options.log_level)
-    take_standard_logs(log)
+    redirect_standard_logs(log)
     lookups.load(directory)
     try:
         directory.mkdir(mode=0o700, parents=True, exist_ok=True)
@@ -58,7 +58,7 @@ def serve(directory: Path, node: Path | None, child_module: str, *, systemd: boo
         runtime = None if systemd else make_runtime(directory, options)
         try:
             launcher = Children(runtime, directory, child_module) if runtime else Units()
-            asyncio.run(_until_stopped(directory, launcher, options, log))
+            asyncio.run(_run_until_stopped(directory, launcher, options, log))
         finally:
             if runtime:
                 shutil.rmtree(runtime, ignore_errors=True)
@@ -67,10 +67,10 @@ def serve(directory: Path, node: Path | None, child_module: str, *, systemd: boo
         raise InvalidArgument(f"{directory} can't be used ({error.strerror})", advice="name another one") from error
 
 
-async def _until_stopped(
+async def _run_until_stopped(
     directory: Path, launcher: Launcher, options: MachineOptions, log: FilteringBoundLogger
 ) -> None:
-    manager = ServiceManager.of(os.environ, os.getpid())
+    manager = ServiceManager.from_environment(os.environ, os.getpid())
 
     async def work() -> None:
         await _get_certificate(directory, options.node, manager, log)
@@ -78,7 +78,7 @@ async def _until_stopped(
         await running.run(lambda: manager.tell("READY=1", f"STATUS=Release {__version__}"))  # for `watchword restart`
 
     working = asyncio.ensure_future(work())
-    feeding = asyncio.ensure_future(manager.feed())
+    feeding = asyncio.ensure_future(manager.feed_watchdog())
     guarding = asyncio.ensure_future(refuse_copy() if launcher.has_units and options.node else asyncio.Event().wait())
 
     def stop(*_: object) -> None:
@@ -112,7 +112,9 @@ async def _get_certificate(directory: Path, node: str, manager: ServiceManager, 
                 await enroll_by_node(Path(node), directory)
         except (Unavailable, FailedPrecondition) as error:
             if is_enrolled:
-                manager.wait("its certificate has expired, and is renewed as soon as this machine's node serves")
+                manager.report_waiting(
+                    "its certificate has expired, and is renewed as soon as this machine's node serves"
+                )
             if error.reason != logged:
                 log.warning("cluster_not_followed", why=str(error))
             logged = error.reason

@@ -11,7 +11,7 @@ from watchword.linux import pidfd_open
 _PROPERTIES: Final = "ActiveState,UnitFileState,MainPID,Result,ExecMainCode,ExecMainStatus,StatusText,StatusErrno"
 
 
-async def ended(pid: int) -> None:
+async def wait_for_exit(pid: int) -> None:
     """Returns when the process has ended."""
     loop = asyncio.get_running_loop()
     event = asyncio.Event()

@@ -96,7 +96,7 @@ class Unit:
         refusal = await systemd.systemctl("start", self._unit)
         if not refusal and (pid := int((await systemd.properties(self._unit)).get("MainPID", 0))):
             on_ready(pid)
-            await systemd.ended(pid)
+            await systemd.wait_for_exit(pid)
         return await _cause(self._unit, self._instance, refusal)
 
     async def run_job(self, mode: str, timeout_s: float) -> tuple[list[bytes], str]:

@@ -17,7 +17,7 @@ from bench.front_ends import program
 from bench.ports import LOOPBACK, free_ports
 from bench.stream import profile_of
 from cluster.node.bootstrap import CONFIGURATION_FILE
-from frontends.site.texts import dumped
+from frontends.site.texts import dump_toml
 from tools.cluster.services_view import is_pending
 from tools.site import changes
 from watchword.client import Client
@@ -49,13 +49,13 @@ async def running(
     """Apply a site file, and run the agent from the moment when all programs serve. `options` go into agent.toml."""
     own, (radius_port,) = cluster.directory / "agent", free_ports(1)
     own.mkdir(mode=0o700)
-    (own / OPTIONS_FILE).write_text(dumped({"radius_listen": [f"{LOOPBACK}:{radius_port}"], **options}))
+    (own / OPTIONS_FILE).write_text(dump_toml({"radius_listen": [f"{LOOPBACK}:{radius_port}"], **options}))
     words = ("agent", "--dir", str(own), "--node", str(cluster.directory / MACHINE / CONFIGURATION_FILE))
     async with Client(profile_of(cluster, MACHINE)) as operator:
         await until_upgraded(operator)
         for name, value in secrets.items():
             await changes.store_secret(operator, name, value)
-        await changes.activate(operator, dumped(dict(tables)), 0)
+        await changes.activate(operator, dump_toml(dict(tables)), 0)
         async with program(own / "log", *words, source=cluster.source) as process:
             await _until_taken(operator, process, own / "log")
             yield Agent(process.pid, radius_port)

@@ -15,7 +15,7 @@ from bench.cluster_under_test import CLIENT, ClusterUnderTest, running
 from bench.figures import CpuMeter
 from bench.rounds import Figure, Round, alternate
 from cluster.node.bootstrap import CA_FILE
-from frontends.site.texts import dumped
+from frontends.site.texts import dump_toml
 
 USERS = 20  # so that `user list` costs little more than its start
 
@@ -36,7 +36,7 @@ async def _command(cluster: ClusterUnderTest, *words: str) -> Round:
 async def status(directory: Path, rounds: int) -> AsyncIterator[list[Figure]]:
     cluster = await asyncio.to_thread(ClusterUnderTest.make, directory, USERS)
     files = {"ca_file": f"node-1/{CA_FILE}", "certificate_file": f"{CLIENT}.pem", "key_file": f"{CLIENT}.key"}
-    (directory / "client.toml").write_text(dumped({"endpoints": [*cluster.endpoints.values()], **files}))
+    (directory / "client.toml").write_text(dump_toml({"endpoints": [*cluster.endpoints.values()], **files}))
     async with running(cluster):
         users = partial(_command, cluster, "user", "list")
         yield await alternate(users, {"status/user-list": partial(_command, cluster, "status")}, rounds)

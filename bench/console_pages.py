@@ -99,7 +99,7 @@ def with_history(state: State, directory: Path) -> State:
     now_ms, key, random, counts = state.position.stamp_ms, key_of(state), Random(0), Counter[bytes]()
     owner = Owner(state.keys(MEMBERS)[0].decode(), state.identity.cluster_id, state.identity.incarnation_id)
     trail = Trail.open(RealFiles(), str(directory), owner, GENESIS_INDEX, lambda: now_ms, TrailLimits())
-    pseudonyms = [state.pseudonyms.of(user_id(number)) for number in range(USERS_COUNT)]
+    pseudonyms = [state.pseudonyms.pseudonym_of(user_id(number)) for number in range(USERS_COUNT)]
     for first in range(1, EVENTS, 100):
         at_ms = now_ms - HOURS * HOUR_MS * (EVENTS - first) // EVENTS
         at, whom = timestamp(at_ms), random.choice(pseudonyms)

@@ -18,7 +18,7 @@ from typing import Any, Final
 
 from bench.population import token_id, user_id
 from bench.real_users import with_real_users
-from cluster.node.events.lines import CHAIN_START, Line, Note, chained, timestamp
+from cluster.node.events.lines import CHAIN_START, Line, Note, chain_line, timestamp
 from cluster.node.events.reader import TrailReader
 from cluster.node.events.trail import file_name
 from cluster.node.interpreter import prepare
@@ -74,7 +74,7 @@ def first_state() -> State:
 def write_trail(directory: Path, state: State) -> None:
     """An audit trail of sign-ins, in one file."""
     begin = Line(index=1, time=timestamp(NOW_MS), kind=Note.BEGIN, file=1, oldest=1, previous=CHAIN_START.hex())
-    data, chain = chained(begin, CHAIN_START)
+    data, chain = chain_line(begin, CHAIN_START)
     with (directory / file_name(1)).open("wb") as file:
         file.write(data)
         for index in range(2, EVENTS):
@@ -85,7 +85,7 @@ def write_trail(directory: Path, state: State) -> None:
                 kind="verify",
                 decision="ACCEPT",
                 reason="ACCEPTED",
-                pseudonym=state.pseudonyms.of(user_id(number)),
+                pseudonym=state.pseudonyms.pseudonym_of(user_id(number)),
                 token_id=token_id(number),
                 client="client/vpn",
                 application="VPN",
@@ -93,7 +93,7 @@ def write_trail(directory: Path, state: State) -> None:
                 number=1,
                 of=1,
             )
-            data, chain = chained(line, chain)
+            data, chain = chain_line(line, chain)
             file.write(data)
 
 

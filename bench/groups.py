@@ -57,7 +57,9 @@ async def measure(folder: Path, slapd: OpenLdap) -> dict[str, Any]:
         await connector.report_groups(lease.name, lease.epoch, [])
 
         def parts() -> dict[bytes, bytes]:
-            return {key: org.node.state.packed(GROUP_NAMES, key) or b"" for key in org.node.state.keys(GROUP_NAMES)}
+            return {
+                key: org.node.state.read_packed(GROUP_NAMES, key) or b"" for key in org.node.state.keys(GROUP_NAMES)
+            }
 
         async def listing(since_ms: int = 0) -> dict[str, float]:
             before, figures = (

@@ -43,7 +43,7 @@ def _store_last_hour(directory: Path, store: object) -> None:
 
 def _older_names() -> Iterator[str]:
     for index in range(0, MONTH_S, INTERVAL_S):
-        backup = names.of_backup(folders.IDENTITY, index, folders.START_MS + 1000 * index)
+        backup = names.describe_backup(folders.IDENTITY, index, folders.START_MS + 1000 * index)
         bundle = replace(backup, first=index + 1, last=index + INTERVAL_S, is_backup=False)
         for each in ([bundle] if index % HOUR_S else [bundle, backup]) * MACHINES:
             yield each.name(os.urandom(8))

@@ -16,7 +16,7 @@ from bench.directory import Directory, SlowRelay
 from bench.population import LEASE, IdleUsers
 from bench.ports import LOOPBACK, free_ports
 from bench.stream import profile_of
-from connectors.directory.run_state import Memory, unpacked
+from connectors.directory.run_state import Memory, unpack_memory
 from frontends.web.signing import new_key_file
 from tests.support.debian_packages import program
 from watchword.client import Client
@@ -100,6 +100,6 @@ async def synchronized(operator: Client, after_ms: float) -> Memory:
     async with asyncio.timeout(SYNCHRONIZED_S):
         while True:
             connector = await operator.get_connector(LEASE)
-            if connector and (memory := unpacked(connector.memory)).full_ms > after_ms:
+            if connector and (memory := unpack_memory(connector.memory)).full_ms > after_ms:
                 return memory
             await asyncio.sleep(1.0)

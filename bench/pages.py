@@ -36,7 +36,7 @@ from bench.population import LoadUser, token_id, user_id
 from bench.ports import LOOPBACK, free_ports
 from bench.priority import FIRST, LAST, WEB, weigh, weighing
 from bench.stream import profile_of
-from frontends.site.texts import dumped
+from frontends.site.texts import dump_toml
 from frontends.web.signing import new_key_file
 from tests.support.web.browsers import AsyncBrowser
 from tests.support.web.entra import StandIn, form_in
@@ -127,9 +127,9 @@ async def add_applications(operator: Client) -> None:
     }
     for name in gateways:
         await changes.store_secret(operator, name, changes.new_value(name))
-    await changes.activate(operator, dumped({"applications": gateways}), 0)
+    await changes.activate(operator, dump_toml({"applications": gateways}), 0)
     rules = [{"name": name, "applications": [name], "groups": [name]} for name in gateways]
-    await operator.replace_rules(dumped({"rules": rules}).encode())
+    await operator.replace_rules(dump_toml({"rules": rules}).encode())
 
 
 @asynccontextmanager

@@ -21,9 +21,9 @@ import tomli_w
 from bench.console_reads import NOW_MS, USERS_COUNT, Held, cost, first_state
 from bench.population import user_id
 from cluster.node.interpreter import prepare
-from cluster.services.core.slices import in_slices
+from cluster.services.core.slices import run_in_slices
 from cluster.services.rules import dry_run, population, traits
-from cluster.services.rules.policies import Policy, in_effect
+from cluster.services.rules.policies import Policy, policy_in_effect
 from cluster.services.rules.rule_file import rules_in
 from cluster.services.staff.user_index import UserIndex
 from cluster.state.apply import Record, State
@@ -63,9 +63,9 @@ def index_of(rules: list[str]) -> RuleIndex:
 async def reviewed(state: State, users: UserIndex | None, before: Policy, after: Policy) -> AccessReview:
     """Do what `RulesService` does for a dry run. A site without a console has no index of `users`."""
     sides = await asyncio.to_thread(population.sides_of, before, after)
-    apart = await in_slices(traits.apart(state, state, after.index, NOW_MS))
+    apart = await run_in_slices(traits.find_special_users(state, state, after.index, NOW_MS))
     samples = users.samples(apart) if users else traits.everyone(state, apart)
-    found = await in_slices(dry_run.try_change(sides, samples, NOW_MS))
+    found = await run_in_slices(dry_run.try_change(sides, samples, NOW_MS))
     assert found.review.changes, "each of these changes affects some users"
     return found.review
 
@@ -74,13 +74,13 @@ async def measure() -> dict[str, dict[str, float]]:
     first, users, held = first_state(), UserIndex(), Held()
     state = State.load(first.position, sorted([*first.records(), *memberships()]))
     prepare()
-    await in_slices(users.refresh(state))
+    await run_in_slices(users.refresh(state))
     site = tomli_w.dumps({"applications": APPLICATIONS}).encode()
-    before = replace(in_effect(state, NOW_MS), site_file=site).proposing(index_of(RULES), PERMITTED)
-    stricter, other = before.proposing(index_of([STRICTER, *RULES]), {}), {"gateway-7": ("directory:group-8",)}
+    before = replace(policy_in_effect(state, NOW_MS), site_file=site).with_proposal(index_of(RULES), PERMITTED)
+    stricter, other = before.with_proposal(index_of([STRICTER, *RULES]), {}), {"gateway-7": ("directory:group-8",)}
     reviews = {
         "a rule for all 40 applications": partial(reviewed, state, users, before, stricter),
-        "permitted groups": partial(reviewed, state, users, before, before.proposing(None, other)),
+        "permitted groups": partial(reviewed, state, users, before, before.with_proposal(None, other)),
         WITHOUT_INDEX: partial(reviewed, state, None, before, stricter),
     }
     return {name: await cost(review, held, times=1) for name, review in reviews.items()}

@@ -40,7 +40,7 @@ from cluster.state.members.comparisons import REPEAT_MS
 from connectors.directory.configuration import load_configuration
 from connectors.directory.run import synchronise
 from datastore.archive import SUFFIX as ARCHIVE
-from frontends.site.texts import dumped
+from frontends.site.texts import dump_toml
 
 USERS: Final = 100_000
 PEAK_MIB_MAX: Final = 1_536
@@ -165,7 +165,7 @@ class Changes:
         (folder / "password").write_bytes(ldap.secrets["directory"])
         access = ldap.connection | {"kind": "ldap", "ca_file": str(ldap.ca_file), "password": "file:password"}
         options = {"profile": "connector/client.toml", "directory": access, "items": ldap.table["items"]}
-        (folder / "directory.toml").write_text(dumped(options))
+        (folder / "directory.toml").write_text(dump_toml(options))
         self._configuration = load_configuration(folder / "directory.toml")
         (pid,) = stores.cluster.pids()
         self._node_clock = (~pid << 3) | 2  # as clock_getcpuclockid(3) makes it; /proc counts only in ticks

@@ -102,7 +102,7 @@ def _sign_in(state: State, user: LoadUser) -> JournalEntry:
     index, term, at_ms = state.position.index + 1, state.position.term, state.position.stamp_ms + 1_000 // A_SECOND
     command = Verify(user.user_id, user.next_code(), application="VPN", address="198.18.100.100")
     client = f"{client_prefix(state.identity.cluster_id)}client/{CLIENT}"
-    payload = state.group([pack(command, request_id=f"{index:032}", client=client)])
+    payload = state.pack_group([pack(command, request_id=f"{index:032}", client=client)])
     state.apply(index, term, at_ms, [payload])
     *_, last = state.read(ATTEMPTS, user.user_id.encode()) or []
     assert (last.at_ms, last.reason) == (at_ms, Reason.ACCEPTED), f"an archived sign-in was not accepted: {last}"

@@ -25,7 +25,7 @@ from bench.stream import profile_of
 from connectors.directory.cluster import apply
 from connectors.directory.plan import Action, Change
 from connectors.directory.users import UserDetails
-from connectors.lease import under_lease
+from connectors.lease import run_under_lease
 from watchword.client import Client
 from watchword.profile import load_profile
 from watchword.v1.people_pb2 import METHOD_PHONE_CALL, HeldLease
@@ -67,7 +67,7 @@ async def add(profile: Path, first: int, count: int) -> None:
             problems = await apply(client, lease, changes, progress)
             assert not problems, "a person was refused"
 
-        await under_lease(client, "directory", work)
+        await run_under_lease(client, "directory", work)
 
 
 def sync_command(cluster: ClusterUnderTest, number: int) -> list[str]:

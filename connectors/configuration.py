@@ -128,19 +128,19 @@ def client_context(certificates: str | None = None) -> ssl.SSLContext:
     return context
 
 
-def trusting(ca_file: str, base: Path, option: str) -> ssl.SSLContext:
+def make_trust_context(ca_file: str, base: Path, option: str) -> ssl.SSLContext:
     """Create a TLS context that verifies servers against the file's CA certificates, or else the system's.
 
     SIGHUP adds the certificates that are new in the file. OpenSSL can't remove one from a context.
     """
-    context = _trusting(ca_file, base, option)
+    context = _load_trust_context(ca_file, base, option)
     if ca_file:
         on_reload(context, option, lambda: _checked_pem(ca_file, base, option), _trust)
     return context
 
 
 def _checked_pem(ca_file: str, base: Path, option: str) -> str:
-    _trusting(ca_file, base, option)
+    _load_trust_context(ca_file, base, option)
     return pem_of((base / ca_file).read_bytes()).decode()
 
 
@@ -148,7 +148,7 @@ def _trust(context: ssl.SSLContext, certificates: str) -> None:
     context.load_verify_locations(cadata=certificates)
 
 
-def _trusting(ca_file: str, base: Path, option: str) -> ssl.SSLContext:
+def _load_trust_context(ca_file: str, base: Path, option: str) -> ssl.SSLContext:
     try:
         # With the line break, an empty file is an error. Without it, the system's certificates would be trusted.
         certificates = f"{pem_of((base / ca_file).read_bytes()).decode()}\n" if ca_file else None

@@ -41,7 +41,7 @@ def country_code(text: str) -> str:
     """Return the two-letter code for a country's name or code, or "" if it is unknown or has no phone numbers."""
     code = text.strip().upper()
     if code and code not in SUPPORTED_REGIONS:
-        name = _folded(text)
+        name = _fold_name(text)
         code = _aliases().get(name) or next(filter(None, (_names_in(tag).get(name) for tag in COMMON_LANGUAGES)), "")
     return code if code in SUPPORTED_REGIONS else ""
 
@@ -54,13 +54,13 @@ def _aliases() -> dict[str, str]:
         for alias, codes in aliases
         if alias.isalpha() and len(alias) == len("DEU") and not codes[1:]
     }
-    return found | {_folded(name): code for code, names in _OTHER_NAMES.items() for name in names}
+    return found | {_fold_name(name): code for code, names in _OTHER_NAMES.items() for name in names}
 
 
 @cache
 def _names_in(language: str) -> dict[str, str]:
-    return {_folded(name): code for code, name in Locale(language).territories.items()}
+    return {_fold_name(name): code for code, name in Locale(language).territories.items()}
 
 
-def _folded(text: str) -> str:
+def _fold_name(text: str) -> str:
     return "".join(filter(str.isalnum, text.casefold().replace("&", "and")))

@@ -22,7 +22,7 @@ _SAME: Final = {
 }
 
 
-def built_in(name: str) -> dict[str, Path]:
+def list_built_in_files(name: str) -> dict[str, Path]:
     """Return the path of `languages/TAG/NAME` for each language that has it."""
     return {path.parent.name.lower(): path for path in sorted(LANGUAGES.glob(f"*/{name}"))}
 

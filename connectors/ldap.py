@@ -19,7 +19,7 @@ from urllib.parse import urlsplit
 import sansldap
 from sansldap import asn1
 
-from connectors.configuration import trusting
+from connectors.configuration import make_trust_context
 from connectors.errors import ConfigurationError
 from connectors.ldap_entries import LdapEntry, standard_filter
 from connectors.outgoing import ServerFailed, open_socket
@@ -175,7 +175,7 @@ class Session:
             while size <= RESPONSE_BYTES_MAX:
                 data = await self._reader.read(READ_BYTES)
                 size += len(data)
-                for message in _decoded(self._codec, data):
+                for message in _decode_messages(self._codec, data):
                     if isinstance(message, expected):
                         self._waited_s += 0 if message.result.result_code.value else monotonic() - began_s
                         return entries, message
@@ -209,7 +209,7 @@ def look_up_ahead(servers: Sequence[str]) -> None:
 
 
 @asynccontextmanager
-async def connected(
+async def open_session(
     server: str, *, ca_file: Path | None, allow_plain: bool, timeout_s: float
 ) -> AsyncIterator[Session]:
     """Connect to a server, as `open_connection` does, until the block ends."""
@@ -244,12 +244,12 @@ async def open_connection(
 
 def _tls(ca_file: Path | None) -> ssl.SSLContext:
     """The TLS settings for a CA file, which is read again when it has changed."""
-    return _loaded(ca_file, ca_file.stat().st_mtime_ns if ca_file else 0)
+    return _load_tls_context(ca_file, ca_file.stat().st_mtime_ns if ca_file else 0)
 
 
 @lru_cache(maxsize=32)
-def _loaded(ca_file: Path | None, _modified_ns: int) -> ssl.SSLContext:
-    return trusting(str(ca_file or ""), Path(), "ca_file")
+def _load_tls_context(ca_file: Path | None, _modified_ns: int) -> ssl.SSLContext:
+    return make_trust_context(str(ca_file or ""), Path(), "ca_file")
 
 
 async def _start_tls(plain: socket.socket) -> None:
@@ -259,14 +259,14 @@ async def _start_tls(plain: socket.socket) -> None:
     codec.extended_request(sansldap.ExtendedOperations.LDAP_START_TLS.value)
     await loop.sock_sendall(plain, codec.data_to_send())
     for _ in range(100):  # the response is tiny, however it is split
-        for message in _decoded(codec, await loop.sock_recv(plain, 4096)):
+        for message in _decode_messages(codec, await loop.sock_recv(plain, 4096)):
             if not isinstance(message, sansldap.ExtendedResponse) or message.result.result_code.value:
                 raise ServerFailed("it does not offer StartTLS")
             return
     raise ServerFailed("its response is not valid LDAP")
 
 
-def _decoded(codec: sansldap.LDAPClient, data: bytes) -> list[sansldap.LDAPMessage]:
+def _decode_messages(codec: sansldap.LDAPClient, data: bytes) -> list[sansldap.LDAPMessage]:
     if not data:
         raise ConnectionResetError
     try:

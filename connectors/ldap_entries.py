@@ -29,19 +29,19 @@ class LdapEntry:
         return next(iter(self.values.get(name.lower(), ())), b"")
 
 
-def escaped(value: str) -> str:
+def escape_for_filter(value: str) -> str:
     """Escape a value for a filter."""
-    return re.sub(r"[\\*()\0]", _in_hex, value)
+    return re.sub(r"[\\*()\0]", _escape_as_hex, value)
 
 
-def escaped_in_name(value: str) -> str:
+def escape_for_name(value: str) -> str:
     """Escape a value for a distinguished name, so that it stays one value."""
-    return re.sub(r'[\\"+,;<=>\0]|\A[ #]| \Z', _in_hex, value)
+    return re.sub(r'[\\"+,;<=>\0]|\A[ #]| \Z', _escape_as_hex, value)
 
 
 def standard_filter(text: str) -> str:
     r"""Rewrite what OpenLDAP and Windows accept beyond RFC 4515: line breaks, escapes like `\(`, and `(!cn=a)`."""
-    text = re.sub(r"\\([\\*()])", lambda found: escaped(found[1]), text)
+    text = re.sub(r"\\([\\*()])", lambda found: escape_for_filter(found[1]), text)
     text = re.sub(r"(?<=[()])\s+(?=[()&|!])|\s+(?=\()", "", text)
     return re.sub(r"\(!\s*+([^()]+)\)", r"(!(\1))", text)
 
@@ -50,7 +50,7 @@ def canonical_name(name: str) -> str:
     """A distinguished name in a form that can be compared: case, spaces and the style of escapes don't matter."""
     if _PLAIN.fullmatch(name):  # most are, and a synchronization needs this for every member of every group
         return name.lower()
-    return ",".join("+".join(sorted(f"{kind}={escaped_in_name(value)}" for kind, value in rdn)) for rdn in _rdns(name))
+    return ",".join("+".join(sorted(f"{kind}={escape_for_name(value)}" for kind, value in rdn)) for rdn in _rdns(name))
 
 
 def domain_of(name: str) -> str:
@@ -65,7 +65,7 @@ def _rdns(name: str) -> list[list[tuple[str, str]]]:
     for component, separator in _COMPONENT.findall(name):
         kind, _, value = component.partition("=")
         if "\\" in value:
-            value = _ESCAPE.sub(_unescaped, value.encode()).decode("utf-8", "backslashreplace")
+            value = _ESCAPE.sub(_unescape_match, value.encode()).decode("utf-8", "backslashreplace")
         rdns[-1].append((kind.strip().casefold(), " ".join(value.casefold().split())))
         if not separator:
             break
@@ -74,9 +74,9 @@ def _rdns(name: str) -> list[list[tuple[str, str]]]:
     return rdns
 
 
-def _in_hex(found: re.Match[str]) -> str:
+def _escape_as_hex(found: re.Match[str]) -> str:
     return f"\\{ord(found[0]):02x}"
 
 
-def _unescaped(found: re.Match[bytes]) -> bytes:
+def _unescape_match(found: re.Match[bytes]) -> bytes:
     return bytes.fromhex(found[1].decode()) if len(found[1]) == 2 else found[1]

@@ -39,7 +39,7 @@ class Leases(Protocol):
     async def release_lease(self, name: str, epoch: int) -> None: ...
 
 
-async def under_lease(
+async def run_under_lease(
     client: Leases,
     name: str,
     work: Work[Done],
@@ -111,7 +111,7 @@ async def always_under_lease(
     waiting = False
     while True:
         try:
-            await under_lease(client, name, work, ttl_s=ttl_s, monotonic=monotonic, sleep=sleep)
+            await run_under_lease(client, name, work, ttl_s=ttl_s, monotonic=monotonic, sleep=sleep)
         except (Unavailable, Unexpected) as error:
             # The cluster or a required server is unavailable. Unexpected comes from a node of another version, during
             # an upgrade.

@@ -21,7 +21,7 @@ from weakref import WeakSet
 import httpx
 from msgspec import Meta
 
-from connectors.configuration import client_context, trusting
+from connectors.configuration import client_context, make_trust_context
 from connectors.errors import ConfigurationError
 from watchword.lookups import lookups
 
@@ -66,7 +66,7 @@ def http_access(options: HttpOptions, base: Path, table: str = "") -> HttpAccess
     `table` precedes the options' names in errors, such as "server.oauth.".
     """
     _proxy_of(options.proxy, f"{table}proxy")
-    return HttpAccess(options.proxy, trusting(options.ca_file, base, f"{table}ca_file"), options.timeout_s)
+    return HttpAccess(options.proxy, make_trust_context(options.ca_file, base, f"{table}ca_file"), options.timeout_s)
 
 
 def http_client(
@@ -131,7 +131,7 @@ class _Transport(httpx.AsyncBaseTransport):
 
     async def handle_async_request(self, request: httpx.Request) -> httpx.Response:
         deadline = asyncio.get_running_loop().time() + 2 * self._access.timeout_s
-        async with _until(deadline):
+        async with _enforce_deadline(deadline):
             response = await self._route(request.url).handle_async_request(request)
         assert isinstance(response.stream, httpx.AsyncByteStream)
         response.stream = _Body(response.stream, deadline)
@@ -153,7 +153,7 @@ class _Body(httpx.AsyncByteStream):
     async def __aiter__(self) -> AsyncIterator[bytes]:
         parts = aiter(self._stream)
         while True:
-            async with _until(self._deadline):
+            async with _enforce_deadline(self._deadline):
                 part = await anext(parts, None)
             if part is None:
                 return
@@ -164,7 +164,7 @@ class _Body(httpx.AsyncByteStream):
 
 
 @asynccontextmanager
-async def _until(deadline: float) -> AsyncIterator[None]:
+async def _enforce_deadline(deadline: float) -> AsyncIterator[None]:
     try:
         async with asyncio.timeout_at(deadline):
             yield
@@ -215,7 +215,8 @@ class Failover(Generic[Server]):
     `problems` says what is wrong with each server whose last attempt failed. `str(server)` is shown to operators.
     With a `kind`, such as "ldap", these problems also appear in `watchword status`; see `reporting.py`.
 
-    A server whose answers take longer than `slow_s` goes behind those that are not known to be slower; see `timed`.
+    A server whose answers take longer than `slow_s` goes behind those that are not known to be slower; see
+    `record_duration`.
     """
 
     def __init__(
@@ -246,7 +247,7 @@ class Failover(Generic[Server]):
         self._took_s.clear()
         self._down_s = _NOT_DOWN
 
-    def in_order(self) -> list[Server]:
+    def list_servers(self) -> list[Server]:
         return [*self._order]
 
     def failed(self, server: Server, problem: str) -> None:
@@ -279,19 +280,23 @@ class Failover(Generic[Server]):
         """
         all_failed = self.have_all_failed()
         since_s = self._monotonic() - REPORTED_S
-        return {each: why for each, why in self.avoided().items() if all_failed or self._failed_s[each] > since_s}
+        return {
+            each: why
+            for each, why in self.list_avoided_servers().items()
+            if all_failed or self._failed_s[each] > since_s
+        }
 
-    def avoided(self) -> dict[Server, str]:
+    def list_avoided_servers(self) -> dict[Server, str]:
         """`problems`, and the slow servers if a faster one is in use. Otherwise this program may be the cause."""
         has_faster = any(each not in self.problems and each not in self._took_s for each in self._order)
         return dict.fromkeys(self._took_s if has_faster else (), SLOW) | self.problems
 
-    def answered(self, server: Server) -> None:
+    def record_answer(self, server: Server) -> None:
         self.problems.pop(server, None)
         self._down_s = _NOT_DOWN
         self._sort()
 
-    def timed(self, server: Server, began_s: float, waited_s: float) -> None:
+    def record_duration(self, server: Server, began_s: float, waited_s: float) -> None:
         """Note how long a question that began at `began_s` has waited for this server.
 
         A server is slow if it is slow again for a question that began after a slow answer. So one pause, its own or
@@ -337,7 +342,7 @@ class Failover(Generic[Server]):
                     self.failed(server, "no answer before the request's deadline")
                 raise
             else:
-                self.answered(server)
+                self.record_answer(server)
                 return answer
         raise NoServerAnswered("; ".join(problems) or "no such server is configured")
 

@@ -102,12 +102,12 @@ def phone_number(text: str, country: str) -> str:
 
     `country` (ISO 3166, such as "DE") applies to numbers without a country code. It may be empty.
     """
-    if _USUAL.fullmatch(text) and text[-2] != " " and not _misleading(text):  # for speed
+    if _USUAL.fullmatch(text) and text[-2] != " " and not _explain_ambiguity(text):  # for speed
         digits = text.replace(" ", "").replace("-", "")
         if len(digits) <= USUAL_CHARACTERS_MAX and _is_plainly_valid(digits):
             return digits
     if len(text) > CHARACTERS_MAX:
-        raise NoPhoneNumber(worded("this is not a phone number; %(how)s", how=_how(country)))
+        raise NoPhoneNumber(worded("this is not a phone number; %(how)s", how=_advise_on_format(country)))
     text = _INVISIBLE.sub("", text).translate(_WIDE).strip(" \t\n\r\"',;")
     if (linked := _LINKED.fullmatch(text)) and _digits(linked[1]) == _digits(linked[2].replace("%20", "")):
         text = linked[1]
@@ -122,7 +122,7 @@ def phone_number(text: str, country: str) -> str:
             )
         )
     text = _BESIDE.sub("", text[label.end() :] if (label := _LABEL.match(text)) else text)
-    if why := _misleading(text):
+    if why := _explain_ambiguity(text):
         raise NoPhoneNumber(why)
     extension = ""
     if found := _EXTENSION.fullmatch(text := _REPEATED.sub(r"\1", text)):
@@ -139,7 +139,7 @@ def phone_number(text: str, country: str) -> str:
             )
         )
     if not _PUNCTUATED.fullmatch(text) or len(_digits(text)) < len("110"):
-        raise NoPhoneNumber(worded("this is not a phone number; %(how)s", how=_how(country)))
+        raise NoPhoneNumber(worded("this is not a phone number; %(how)s", how=_advise_on_format(country)))
     if any(_is_number(text[: found.start()], country) for found in _BETWEEN.finditer(text, DIGITS_BEFORE_MIN)):
         raise NoPhoneNumber(
             worded("are these two numbers? Write one, without / , ; or + within it, and x before an extension")
@@ -150,7 +150,7 @@ def phone_number(text: str, country: str) -> str:
     return f"{written}x{extension}" if extension else written
 
 
-def _misleading(text: str) -> str:
+def _explain_ambiguity(text: str) -> str:
     """Explain why the digits of a text may not be the intended number. Returns "" if there is no such risk."""
     if _PLUS_FOR_ZERO.match(text):
         return worded("does the + stand for a 0? Then write the country's code after it, and otherwise +1 alone")
@@ -170,7 +170,7 @@ def _without_decimals(text: str, country: str) -> str:
     whole = decimal[1] or decimal[3]
     decimals = decimal[2] or decimal[4]
     if decimals.strip("0"):
-        raise NoPhoneNumber(worded("this is a number with a fraction; %(how)s", how=_how(country)))
+        raise NoPhoneNumber(worded("this is a number with a fraction; %(how)s", how=_advise_on_format(country)))
     is_of_program = whole.removeprefix("+").isdecimal() and decimal[2]
     if not is_of_program and _is_number(whole, country) and _is_number(whole + decimals, country):
         raise NoPhoneNumber(worded("do the zeros at its end belong to it? Write it without a point or comma"))
@@ -192,7 +192,7 @@ def _number(text: str, country: str) -> PhoneNumber:
         number = _valid(f"+{digits}", "")
         if "(0)" in text and (other := _valid(f"+{_digits(text.replace('(0)', ''))}", "")) != number and other:
             raise NoPhoneNumber(worded("does the (0) belong to the number? Write it without brackets, or leave it out"))
-        return _existing(number, "")
+        return _require_number(number, "")
     if digits.startswith("00") and (abroad := _valid(f"+{digits[2:]}", "")):
         return abroad
     if not country:
@@ -207,7 +207,7 @@ def _number(text: str, country: str) -> PhoneNumber:
     digits = _as_dialled(digits, country)
     if digits.startswith("0"):
         numbers = (_valid(digits, each) for each in (country, *_SAME_PLAN.get(country, ())))
-        return _existing(next(filter(None, numbers), None), country)
+        return _require_number(next(filter(None, numbers), None), country)
     # Spreadsheets remove a plus sign and leading zeros, so these digits may begin with a country code.
     home = _valid(f"+{code}{digits}", "")
     abroad = _valid(f"+{digits}", "")
@@ -234,7 +234,7 @@ def _number(text: str, country: str) -> PhoneNumber:
             raise NoPhoneNumber(worded("is this a mobile number? Write +54 9 before it, and otherwise its first 0"))
         raise NoPhoneNumber(worded("is this a number of another country? Write it with +, or with its first 0"))
     if abroad == home or (abroad is None and not is_doubtful):
-        return _existing(home, country)
+        return _require_number(home, country)
     if abroad is not None and abroad.country_code == code and (home is None or len(digits) > NATIONAL_DIGITS_MAX):
         return abroad
     if home is not None and (not has_zero or (not is_doubtful and _is_mobile_without_zero(home, digits))):
@@ -308,15 +308,17 @@ def _may_lack_digits(digits: str, code: int) -> bool:
     )
 
 
-def _existing(number: PhoneNumber | None, country: str) -> PhoneNumber:
+def _require_number(number: PhoneNumber | None, country: str) -> PhoneNumber:
     if number is None:
         where = worded(" in %(country)s", country=country) if country else ""
-        raise NoPhoneNumber(worded("there is no such phone number%(where)s; %(how)s", where=where, how=_how(country)))
+        raise NoPhoneNumber(
+            worded("there is no such phone number%(where)s; %(how)s", where=where, how=_advise_on_format(country))
+        )
     return number
 
 
 @cache
-def _how(country: str) -> str:
+def _advise_on_format(country: str) -> str:
     example = phonenumbers.example_number_for_type(country, phonenumbers.PhoneNumberType.MOBILE) if country else None
     return worded("write it like %(example)s", example=_e164(example)) if example else HOW
 

@@ -25,7 +25,7 @@ _USER_INFO: Final = re.compile(r"(?<=//).*@")  # a configured URL may contain a 
 
 
 @asynccontextmanager
-async def reporting(client: Client, load: Callable[[], FrontEndLoad] = FrontEndLoad) -> AsyncIterator[None]:
+async def report_in_background(client: Client, load: Callable[[], FrontEndLoad] = FrontEndLoad) -> AsyncIterator[None]:
     """Keep the nodes informed while the block runs."""
     reporter = secrets.token_hex(8)
     task = asyncio.create_task(_keep_reporting(client, reporter, load))

@@ -9,7 +9,7 @@ from contextlib import suppress
 from typing import Final, NamedTuple
 
 from connectors.display_names import display_name
-from connectors.imports.tables.cells import plain_name, plain_text, trimmed, user_name, without_label
+from connectors.imports.tables.cells import plain_name, plain_text, trim_cell, user_name, without_label
 from connectors.language_names import is_unknown, tag_of
 from connectors.mail_addresses import mail_address
 from connectors.phones import HOW, CountryUnknown, NoPhoneNumber, phone_number
@@ -34,7 +34,7 @@ class Typed(NamedTuple):
         return bool(self.note) and not self.is_tidied
 
 
-def _tidied(value: str, text: str) -> Typed:
+def _note_if_tidied(value: str, text: str) -> Typed:
     return Typed(value) if value == text else Typed(value, f"taken as {value}", is_tidied=True)
 
 
@@ -56,21 +56,21 @@ def typed_mail(text: str) -> Typed:
     """Normalize a typed email address. Raises ValueError if it is unusable."""
     if not text:
         return Typed("")
-    behind = _BEHIND_NAME.fullmatch(trimmed(text))
+    behind = _BEHIND_NAME.fullmatch(trim_cell(text))
     try:
-        address = mail_address(plain_name(behind[1] if behind else trimmed(text)))
+        address = mail_address(plain_name(behind[1] if behind else trim_cell(text)))
     except ValueError as error:
         if not _BARE_ADDRESS.fullmatch(text):
             raise
         return Typed(text, f"kept, but look at it: {error}")
     if "." not in address.partition("@")[2]:
         return Typed(address, "its domain has no dot; is it complete?")
-    return _tidied(address, text)
+    return _note_if_tidied(address, text)
 
 
 def typed_language(text: str) -> Typed:
     tag = tag_of(text).replace("_", "-")
-    return Typed(tag, "no language has this code") if is_unknown(tag) else _tidied(tag, text)
+    return Typed(tag, "no language has this code") if is_unknown(tag) else _note_if_tidied(tag, text)
 
 
 def typed_group(text: str) -> Typed:
@@ -86,7 +86,7 @@ def typed_group(text: str) -> Typed:
 
 def typed_serial(text: str) -> str:
     """Return a serial number without a label such as "S/N:", and without spaces."""
-    return "".join(without_label(plain_name(trimmed(text))).split())
+    return "".join(without_label(plain_name(trim_cell(text))).split())
 
 
 def typed_search(text: str) -> str:
@@ -105,14 +105,14 @@ READERS: Final[Mapping[str, Callable[[str], Typed]]] = {
     "mail": typed_mail,
     "language": typed_language,
     "group": typed_group,
-    "display_name": lambda text: _tidied(display_name(text), text),
+    "display_name": lambda text: _note_if_tidied(display_name(text), text),
 }
 
 
 def username_warning(name: str) -> str:
     """Return a warning if an import would not take this username as it is. Commands never change a name."""
     try:
-        plain = user_name(trimmed(name))
+        plain = user_name(trim_cell(name))
     except ValueError:
         return "this username contains unusual punctuation; check it"
     return "" if normalised_name(plain) == normalised_name(name) else f"this is a different user from {plain}"

@@ -20,7 +20,7 @@ from datastore.files import Files
 from datastore.generations import Generation, Generations
 from datastore.header import KIND_DATA
 from datastore.sealed import Identity, SealedReader, SealedWriter, check_read_back
-from datastore.wrapping import DataKey, KeyRing, Opens, Random
+from datastore.wrapping import DataKey, KeyRing, KeyUnwrapper, Random
 
 __all__ = [
     "DataFileReader",
@@ -30,7 +30,7 @@ __all__ = [
     "Identity",
     "Position",
     "Record",
-    "paced",
+    "iterate_with_pauses",
     "read_data_file",
     "state_digest",
     "verify_data_file",
@@ -52,7 +52,7 @@ def no_pause() -> None:
     """Do nothing. The `pause` for callers that do not need to yield to other threads."""
 
 
-def paced(items: Iterable[T], pause: Pause) -> Iterator[T]:
+def iterate_with_pauses(items: Iterable[T], pause: Pause) -> Iterator[T]:
     """Yield the items, calling `pause` before every 100th so that other threads can run."""
     return chain.from_iterable(_batches(items, pause, _ITEMS_PER_PAUSE))
 
@@ -112,14 +112,14 @@ def write_data_file(
         digest, counts = _write_records(writer, _batches(records, pause, RECORDS_PER_PAUSE))
         writer.write(pack({"digest": digest, "counts": counts}))
         writer.finish()
-        check_read_back(path, _contents(files, path, keys, identity, schema, pause), writer.contents.digest())
+        check_read_back(path, _hash_contents(files, path, keys, identity, schema, pause), writer.contents.digest())
     except BaseException:
         writer.abandon()
         raise
     return DataFileSummary(position, counts, digest, created_ms, schema, identity)
 
 
-def _contents(files: Files, path: str, keys: Opens, identity: Identity, schema: int, pause: Pause) -> bytes:
+def _hash_contents(files: Files, path: str, keys: KeyUnwrapper, identity: Identity, schema: int, pause: Pause) -> bytes:
     """Compute the SHA-256 of a file's contents. The records need no decoding if they equal what was written."""
     sha256 = hashlib.sha256()
     with SealedReader(files, path, keys, identity, KIND_DATA, schema) as reader:
@@ -164,7 +164,7 @@ class DataFileReader:
         self,
         files: Files,
         path: str,
-        keys: Opens,
+        keys: KeyUnwrapper,
         expected_identity: Identity | None,
         schema_max: int = SCHEMA_MAX,
     ) -> None:
@@ -221,16 +221,16 @@ class DataFileReader:
             counts.update(map(_table_of, records))
             yield records
             if closing is not None:
-                self._finish(closing, sha256.digest(), dict(counts))
+                self._check_closing_record(closing, sha256.digest(), dict(counts))
                 return
-        raise self._damaged("the closing record with digest and counts is missing")
+        raise self._make_damage_error("the closing record with digest and counts is missing")
 
     def _length_of(self, item: object) -> int:
         """The number of bytes that encode an object, since each object has one encoding in our files."""
         try:
             return len(msgpack.packb(item))
         except ValueError as error:
-            raise self._damaged("an object can't be encoded again") from error
+            raise self._make_damage_error("an object can't be encoded again") from error
 
     def _as_records(self, objects: list[object]) -> list[Record]:
         """Checks the shape of all objects at once, in C."""
@@ -240,7 +240,7 @@ class DataFileReader:
             tables, keys, values = zip(*cast("list[Record]", objects), strict=True)
             if {*map(type, tables)} == {str} and {*map(type, keys), *map(type, values)} == {bytes}:
                 return cast("list[Record]", objects)
-        raise self._damaged("a record does not consist of table, key and value")
+        raise self._make_damage_error("a record does not consist of table, key and value")
 
     def close(self) -> None:
         self._sealed.close()
@@ -260,24 +260,24 @@ class DataFileReader:
         match position:
             case (int(index), int(term), int(stamp_ms), bytes(digest), int(created_ms)) if len(digest) == 32:
                 if self._sealed.header.attributes != msgpack.packb((index, term)):
-                    raise self._damaged("header and contents name different positions")
+                    raise self._make_damage_error("header and contents name different positions")
                 return Position(index, term, stamp_ms, digest), created_ms
-        raise self._damaged("it does not begin with a position")
+        raise self._make_damage_error("it does not begin with a position")
 
-    def _finish(self, closing: dict[object, object], digest: bytes, counts: dict[str, int]) -> None:
+    def _check_closing_record(self, closing: dict[object, object], digest: bytes, counts: dict[str, int]) -> None:
         if next(self._batches, None) is not None:
-            raise self._damaged("unexpected data follows the closing record")
+            raise self._make_damage_error("unexpected data follows the closing record")
         if closing.get("digest") != digest or closing.get("counts") != counts:
-            raise self._damaged("the records do not match the recorded digest and counts")
+            raise self._make_damage_error("the records do not match the recorded digest and counts")
         self._summary = DataFileSummary(self.position, counts, digest, self.created_ms, self.schema, self.identity)
         self.close()
 
-    def _damaged(self, what: str) -> Damaged:
+    def _make_damage_error(self, what: str) -> Damaged:
         return Damaged(self._sealed.path, 0, what)
 
 
 def read_data_file(
-    files: Files, path: str, keys: Opens, expected_identity: Identity | None, schema_max: int = SCHEMA_MAX
+    files: Files, path: str, keys: KeyUnwrapper, expected_identity: Identity | None, schema_max: int = SCHEMA_MAX
 ) -> DataFileReader:
     """Opens a data file. See `DataFileReader`."""
     return DataFileReader(files, path, keys, expected_identity, schema_max)
@@ -286,7 +286,7 @@ def read_data_file(
 def verify_data_file(
     files: Files,
     path: str,
-    keys: Opens,
+    keys: KeyUnwrapper,
     expected_identity: Identity | None,
     schema_max: int = SCHEMA_MAX,
 ) -> DataFileSummary:

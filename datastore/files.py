@@ -24,7 +24,7 @@ _NO_LINKS = frozenset({errno.EPERM, errno.EOPNOTSUPP, errno.ENOSYS, errno.EMLINK
 MakeError: TypeAlias = Callable[[str, str, OSError], StorageFailed]
 
 
-class Stamp(NamedTuple):
+class FileVersion(NamedTuple):
     """Identifies a file and its version: while the stamp of a path stays equal, the file was not changed."""
 
     device: int
@@ -33,7 +33,7 @@ class Stamp(NamedTuple):
     size_bytes: int
     modified_ns: int
 
-    def is_same_file(self, other: "Stamp | None") -> bool:
+    def is_same_file(self, other: "FileVersion | None") -> bool:
         return other is not None and (self.device, self.inode) == (other.device, other.inode)
 
 
@@ -49,7 +49,7 @@ class File(Protocol):
     def size(self) -> int:
         """Return the file's size in bytes."""
 
-    def stamp(self) -> Stamp:
+    def read_version(self) -> FileVersion:
         """Return the stamp of the open file, even after it was renamed or deleted."""
 
     def truncate(self, size: int) -> None:
@@ -81,7 +81,7 @@ class Files(Protocol):
     def exists(self, path: str) -> bool:
         """Whether there is a file or directory at `path`."""
 
-    def stamp(self, path: str) -> Stamp | None:
+    def read_version(self, path: str) -> FileVersion | None:
         """Return the stamp of the file at `path`, or None if it does not exist."""
 
     def forget_cached(self, path: str) -> None:
@@ -125,8 +125,8 @@ def write_file(files: Files, path: Path, contents: bytes) -> None:
         file.sync()
 
 
-def stamp_of(status: os.stat_result) -> Stamp:
-    return Stamp(status.st_dev, status.st_ino, status.st_mode, status.st_size, status.st_mtime_ns)
+def file_version_of(status: os.stat_result) -> FileVersion:
+    return FileVersion(status.st_dev, status.st_ino, status.st_mode, status.st_size, status.st_mtime_ns)
 
 
 class RealFile:
@@ -162,8 +162,8 @@ class RealFile:
     def size(self) -> int:
         return self.read_status().st_size
 
-    def stamp(self) -> Stamp:
-        return stamp_of(self.read_status())
+    def read_version(self) -> FileVersion:
+        return file_version_of(self.read_status())
 
     def read_status(self) -> os.stat_result:
         try:
@@ -218,7 +218,7 @@ class RealFiles:
     def _make_error(self, path: str, action: str, error: OSError) -> StorageFailed:
         return StorageFailed(path, action, error)
 
-    def _failure(self, path: str, action: str, error: OSError) -> NotFound | AlreadyExists | StorageFailed:
+    def _translate_error(self, path: str, action: str, error: OSError) -> NotFound | AlreadyExists | StorageFailed:
         if isinstance(error, FileNotFoundError):
             return NotFound(path)
         if isinstance(error, FileExistsError):
@@ -230,7 +230,7 @@ class RealFiles:
         try:
             return RealFile(path, os.open(path, flags, FILE_MODE), self._make_error)
         except OSError as error:
-            raise self._failure(path, "create", error) from error
+            raise self._translate_error(path, "create", error) from error
 
     def open(self, path: str, *, writable: bool = True) -> RealFile:
         flags = (os.O_RDWR | os.O_APPEND) if writable else os.O_RDONLY
@@ -240,7 +240,7 @@ class RealFiles:
         except OSError as error:
             if error.errno in {errno.EISDIR, errno.ENXIO}:
                 raise NotAFile(path) from error
-            raise self._failure(path, "open", error) from error
+            raise self._translate_error(path, "open", error) from error
         status = os.fstat(descriptor).st_mode
         if not stat.S_ISREG(status):
             os.close(descriptor)
@@ -254,13 +254,13 @@ class RealFiles:
     def exists(self, path: str) -> bool:
         return os.path.lexists(path)
 
-    def stamp(self, path: str) -> Stamp | None:
+    def read_version(self, path: str) -> FileVersion | None:
         try:
-            return stamp_of(os.stat(path))
+            return file_version_of(os.stat(path))
         except (FileNotFoundError, NotADirectoryError):
             return None
         except OSError as error:
-            raise self._failure(path, "stat", error) from error
+            raise self._translate_error(path, "stat", error) from error
 
     def forget_cached(self, path: str) -> None:
         with contextlib.suppress(OSError):
@@ -274,7 +274,7 @@ class RealFiles:
         try:
             return sorted(os.listdir(directory))
         except OSError as error:
-            raise self._failure(directory, "list", error) from error
+            raise self._translate_error(directory, "list", error) from error
 
     def make_directory(self, path: str) -> None:
         if os.path.lexists(path):
@@ -286,14 +286,14 @@ class RealFiles:
         try:
             os.mkdir(path, DIRECTORY_MODE)
         except OSError as error:
-            raise self._failure(path, "create", error) from error
+            raise self._translate_error(path, "create", error) from error
         self.sync_directory(parent)
 
     def check_directory(self, path: str) -> None:
         try:
             status = os.stat(path)
         except OSError as error:
-            raise self._failure(path, "open", error) from error
+            raise self._translate_error(path, "open", error) from error
         if not stat.S_ISDIR(status.st_mode):
             raise NotFound(path, "move the file elsewhere", what="is a file and must be a directory")
         mode = stat.S_IMODE(status.st_mode)
@@ -304,7 +304,7 @@ class RealFiles:
         try:
             os.replace(source, target)
         except OSError as error:
-            raise self._failure(source, "rename", error) from error
+            raise self._translate_error(source, "rename", error) from error
 
     def link(self, source: str, target: str) -> bool:
         try:
@@ -312,20 +312,20 @@ class RealFiles:
         except OSError as error:
             if error.errno in _NO_LINKS:
                 return False
-            raise self._failure(target, "link", error) from error
+            raise self._translate_error(target, "link", error) from error
         return True
 
     def remove(self, path: str) -> None:
         try:
             os.remove(path)
         except OSError as error:
-            raise self._failure(path, "remove", error) from error
+            raise self._translate_error(path, "remove", error) from error
 
     def sync_directory(self, path: str) -> None:
         try:
             descriptor = os.open(path, os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC)
         except OSError as error:
-            raise self._failure(path, "open", error) from error
+            raise self._translate_error(path, "open", error) from error
         try:
             os.fsync(descriptor)
         except OSError as error:
@@ -337,7 +337,7 @@ class RealFiles:
         try:
             descriptor = os.open(directory, os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC)
         except OSError as error:
-            raise self._failure(directory, "open", error) from error
+            raise self._translate_error(directory, "open", error) from error
         try:
             fcntl.flock(descriptor, fcntl.LOCK_EX | fcntl.LOCK_NB)
         except OSError as error:

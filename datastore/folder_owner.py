@@ -18,7 +18,7 @@ from datastore.errors import StorageFailed
 T = TypeVar("T")
 
 
-def in_folder(folder: str | Path, action: Callable[[], T]) -> T:
+def call_in_folder(folder: str | Path, action: Callable[[], T]) -> T:
     """Call `action`. If root is refused, call it again as the owner of the folder."""
     try:
         return action()
@@ -26,13 +26,13 @@ def in_folder(folder: str | Path, action: Callable[[], T]) -> T:
         is_refused = error.errno in {errno.EACCES, errno.EPERM}
         if not is_refused or os.geteuid() != 0:
             raise
-        folder_status = _nearest(folder)
+        folder_status = _stat_nearest_visible(folder)
         if folder_status is None:
             raise
-    return as_owner(folder_status, action)
+    return call_as_owner(folder_status, action)
 
 
-def as_owner(status: os.stat_result, action: Callable[[], T]) -> T:
+def call_as_owner(status: os.stat_result, action: Callable[[], T]) -> T:
     """Call `action` with the rights of a file's owner, who also owns what it creates. Only root's rights change."""
     libc = ctypes.CDLL(None)
     previous_group = libc.setfsgid(status.st_gid)
@@ -44,15 +44,15 @@ def as_owner(status: os.stat_result, action: Callable[[], T]) -> T:
         libc.setfsgid(previous_group)
 
 
-def at(path: str | Path, action: Callable[[str], T]) -> T:
-    """Apply a function such as `os.stat` to a file, as `in_folder` does for the folder that holds it."""
-    return in_folder(os.path.dirname(os.path.abspath(path)), lambda: action(str(path)))
+def call_as_folder_owner(path: str | Path, action: Callable[[str], T]) -> T:
+    """Apply a function such as `os.stat` to a file, as `call_in_folder` does for the folder that holds it."""
+    return call_in_folder(os.path.dirname(os.path.abspath(path)), lambda: action(str(path)))
 
 
 def mode_of(path: str | Path, *, follow: bool = True) -> int:
     """The type and mode of a file; 0 if it is missing or out of reach, which the next use of it reports."""
     try:
-        return at(path, os.stat if follow else os.lstat).st_mode
+        return call_as_folder_owner(path, os.stat if follow else os.lstat).st_mode
     except OSError:
         return 0
 
@@ -61,7 +61,7 @@ def is_folder(path: str | Path) -> bool:
     return stat.S_ISDIR(mode_of(path))
 
 
-def _nearest(folder: str | Path) -> os.stat_result | None:
+def _stat_nearest_visible(folder: str | Path) -> os.stat_result | None:
     """Return the status of the folder, or of its nearest ancestor that is visible.
 
     Root can't even see the owner of a folder within a share, so that of the share stands for it.

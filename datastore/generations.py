@@ -58,12 +58,12 @@ class Generations:
             self._files.replace(previous[0].path, self.path)
         self._files.sync_directory(self._directory)
 
-    def kept(self) -> list[Generation]:
+    def list_all(self) -> list[Generation]:
         """All data files, newest first. The first one is the current data file."""
         current = [Generation(self.path, self._index_of(self.path))] if self._files.exists(self.path) else []
         return current + self._list_previous()
 
-    def older(self) -> list[Generation]:
+    def list_older(self) -> list[Generation]:
         """The data files before the current one, newest first. Reads names only, so the current one may be damaged."""
         return self._list_previous()
 
@@ -79,7 +79,7 @@ class Generations:
             if index < current_index:
                 raise OlderThanCurrent(temporary_path, index, current_index)
             if index > current_index:
-                self._keep(f"{self.path}.{current_index}")
+                self._keep_as_generation(f"{self.path}.{current_index}")
         self._files.replace(temporary_path, self.path)
         self._files.sync_directory(self._directory)
         for surplus in self._list_previous()[self.keep - 1 :]:
@@ -87,7 +87,7 @@ class Generations:
                 self._files.remove(surplus.path)
         self._files.sync_directory(self._directory)
 
-    def _keep(self, generation: str) -> None:
+    def _keep_as_generation(self, generation: str) -> None:
         """Gives the current file the name of a generation as well, durably, before a new file takes `mfa.data`.
 
         The file has both names until then. So there is a complete `mfa.data` at every moment, also for backup programs.
@@ -119,7 +119,7 @@ class Generations:
 
     def oldest_index(self) -> int:
         """Return the lowest log index of all data files. The journal must hold the entries after it."""
-        generations = self.kept()
+        generations = self.list_all()
         if not generations:
             raise NotFound(self.path, "this node has no data file: restore it, or let the node join as a new member")
         return min(generation.index for generation in generations)
@@ -137,10 +137,10 @@ class Generations:
 
 def data_file_place(files: Files, path: str) -> tuple[Identity, int]:
     """The cluster and the log index in the header of a data file. Needs no key, and authenticates nothing."""
-    return place_in(header_of(files, path), path)
+    return parse_data_file_place(header_of(files, path), path)
 
 
-def place_in(header: Header, path: str) -> tuple[Identity, int]:
+def parse_data_file_place(header: Header, path: str) -> tuple[Identity, int]:
     """Like `data_file_place`, for a header that was read already."""
     try:
         index, _term = msgpack.unpackb(header.attributes, **UNPACK_LIMITS)

@@ -19,7 +19,7 @@ import msgpack
 from datastore.errors import NO_FILE_OF_OURS, Damaged, ForeignFile, NewerFormat, WrongKey
 from datastore.files import File, Files
 from datastore.recipients import PREFIX, OpeningKeys
-from datastore.wrapping import DataKey, Opens, Random, Seals, WrappedKey
+from datastore.wrapping import DataKey, KeyUnwrapper, Random, SealingKeySource, WrappedKey
 
 KIND_DATA = "data"
 KIND_JOURNAL = "journal"
@@ -86,12 +86,19 @@ class StoredHeader:
 
 
 def new_header(
-    identity: Identity, kind: str, schema: int, keys: Seals, random: Random, attributes: bytes = b""
+    identity: Identity, kind: str, schema: int, keys: SealingKeySource, random: Random, attributes: bytes = b""
 ) -> StoredHeader:
     """A header with a new salt, for contents sealed under the active key."""
     key = keys.active
     header = Header(
-        identity, kind, schema, key.id, keys.wrapped(random), random(SALT_BYTES), attributes, key_number=key.number
+        identity,
+        kind,
+        schema,
+        key.id,
+        keys.wrap_active_key(random),
+        random(SALT_BYTES),
+        attributes,
+        key_number=key.number,
     )
     return StoredHeader(header, encode_header(header))
 
@@ -150,33 +157,36 @@ def _decode_body(path: str, raw: bytes) -> Header:
     try:
         body = msgpack.unpackb(raw[_PREFIX.size : -CHECKSUM_BYTES], **UNPACK_LIMITS)
         identity = Identity(
-            _is(bytes, body["cluster"]).hex(),
-            _is(int, body["incarnation"]),
-            _is(bytes, body["incarnation_id"]).hex(),
+            _require_type(bytes, body["cluster"]).hex(),
+            _require_type(int, body["incarnation"]),
+            _require_type(bytes, body["incarnation_id"]).hex(),
         )
         return Header(
             identity,
-            _is(str, body["kind"]),
-            _is(int, body["schema"]),
-            _word(body["key"]),
-            tuple(WrappedKey(_word(kek), _word(key), _is(bytes, sealed)) for kek, key, sealed in body["wrapped"]),
-            _is(bytes, body["salt"]),
-            _is(bytes, body["attributes"]),
-            _is(int, body["number"]),
+            _require_type(str, body["kind"]),
+            _require_type(int, body["schema"]),
+            _require_key_id(body["key"]),
+            tuple(
+                WrappedKey(_require_key_id(kek), _require_key_id(key), _require_type(bytes, sealed))
+                for kek, key, sealed in body["wrapped"]
+            ),
+            _require_type(bytes, body["salt"]),
+            _require_type(bytes, body["attributes"]),
+            _require_type(int, body["number"]),
         )
     except (ValueError, TypeError, KeyError, AttributeError, msgpack.UnpackException) as error:
         raise Damaged(path, _PREFIX.size, "the header's fields cannot be read") from error
 
 
-def _is(kind: type[T], value: object) -> T:
+def _require_type(kind: type[T], value: object) -> T:
     if not isinstance(value, kind):
         raise TypeError(kind.__name__)
     return value
 
 
-def _word(value: object) -> str:
+def _require_key_id(value: object) -> str:
     """A key's id. It must be short and printable, since error messages quote it before it is authenticated."""
-    key_id = _is(str, value)
+    key_id = _require_type(str, value)
     if not (len(key_id) <= KEY_ID_CHARACTERS_MAX and key_id.isascii() and key_id.isprintable()):
         raise ValueError("not a key's id")
     return key_id
@@ -189,16 +199,16 @@ def check_header(path: str, header: Header, kind: str, schema_max: int, expected
     if expected is not None and header.identity.cluster_id != expected.cluster_id:
         raise ForeignFile(path, "cluster", header.identity.cluster_id, expected.cluster_id)
     if expected is not None and header.identity != expected:
-        raise ForeignFile(path, "incarnation", _incarnation(header.identity), _incarnation(expected))
+        raise ForeignFile(path, "incarnation", _describe_incarnation(header.identity), _describe_incarnation(expected))
     if header.schema > schema_max:
         raise NewerFormat(path, header.schema, schema_max, "schema")
 
 
-def _incarnation(identity: Identity) -> str:
+def _describe_incarnation(identity: Identity) -> str:
     return f"{identity.incarnation_counter} ({identity.incarnation_id})"
 
 
-def open_data_key(path: str, header: Header, keys: Opens) -> DataKey:
+def open_data_key(path: str, header: Header, keys: KeyUnwrapper) -> DataKey:
     """The key that the contents are sealed under. Raises WrongKey if none of `keys` can open it."""
     wrappings = [wrapped for wrapped in header.wrapped if wrapped.key_id == header.key_id]
     if not wrappings:

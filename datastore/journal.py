@@ -11,7 +11,7 @@ from functools import partial
 from typing import NamedTuple
 
 from datastore.errors import AlreadyExists, DatastoreError, JournalLost, NotFound
-from datastore.files import Files, Lock, Stamp
+from datastore.files import Files, FileVersion, Lock
 from datastore.header import Identity
 from datastore.journal_output import (
     NOTHING_SUPERSEDED,
@@ -22,7 +22,7 @@ from datastore.journal_output import (
     Rebuild,
     Segment,
     SegmentOutput,
-    Superseded,
+    SupersededSegments,
     is_reset,
 )
 from datastore.journal_recovery import RecoveredLog, recover, remove_unfinished, segment_sequences
@@ -32,14 +32,14 @@ from datastore.wrapping import KeyRing, Random
 __all__ = ["Journal", "JournalEntry", "JournalLimits", "PendingSync"]
 
 
-class OnDisk(NamedTuple):
+class ExpectedSegments(NamedTuple):
     """The segments that must be on disk. `known` also has the numbers of those being written or removed now."""
 
     directory: str
     member_id: str
     segments: tuple[Segment, ...]
     known: frozenset[int]
-    writing: tuple[str, Stamp] | None  # the name and stamp of the open segment
+    writing: tuple[str, FileVersion] | None  # the name and stamp of the open segment
 
 
 class Journal:
@@ -110,7 +110,7 @@ class Journal:
             remove_unfinished(files, directory)
             log = RecoveredLog(member_id=member_id, base_index=base_index, base_term=base_term)
             journal = cls(files, directory, identity, keys, random, limits, lock, log)
-            journal._change(Base(base_index, base_term, reset=True))
+            journal._queue_change(Base(base_index, base_term, reset=True))
             journal.sync()
         except DatastoreError:
             lock.release()
@@ -184,7 +184,7 @@ class Journal:
             entries.append(entry)
         return entries
 
-    def between(self, after: int, to: int) -> list[JournalEntry]:
+    def entries_between(self, after: int, to: int) -> list[JournalEntry]:
         """A copy of the entries after `after` up to `to`. Memory must hold all of them."""
         assert after >= self.base_index, f"entry {after + 1} is compacted, the log begins after {self.base_index}"
         assert to <= self.last_index, f"entry {to} was requested from a log that ends at {self.last_index}"
@@ -199,7 +199,7 @@ class Journal:
         assert len(entry.data) <= self._limits.record_bytes_max, f"an entry of {len(entry.data)} bytes"
         self._entries.append(entry)
         self.tail_bytes += len(entry.data)
-        self._change(entry)
+        self._queue_change(entry)
 
     def truncate(self, from_index: int) -> None:
         """Removes the entries from `from_index` on."""
@@ -209,15 +209,15 @@ class Journal:
         position = from_index - self.base_index - 1
         self.tail_bytes -= sum(len(entry.data) for entry in self._entries[position:])
         del self._entries[position:]
-        self._cut(from_index - 1)
-        self._change(Base(self.last_index, self.last_term, reset=False))
+        self._record_truncation(from_index - 1)
+        self._queue_change(Base(self.last_index, self.last_term, reset=False))
 
     def set_term(self, term: int, voted_for: str | None) -> None:
         """Moves to a new term, or records the vote in the current one."""
         assert term >= self.current_term, f"term {term} after term {self.current_term}"
         self.current_term = term
         self.voted_for = voted_for
-        self._change(HardState(term, voted_for))
+        self._queue_change(HardState(term, voted_for))
 
     def install(self, index: int, term: int) -> None:
         """Replaces the whole log by a snapshot that ends with the entry (index, term). Current term and vote stay."""
@@ -225,13 +225,13 @@ class Journal:
         self.base_term = term
         self._entries = []
         self.tail_bytes = 0
-        self._cut(index)
-        self._change(Base(index, term, reset=True))
+        self._record_truncation(index)
+        self._queue_change(Base(index, term, reset=True))
 
     def use_keys(self, keys: KeyRing) -> None:
         """Begins a new segment under other keys. The log stays the same."""
         self._sealer.keys = keys
-        self._change(Base(self.last_index, self.last_term, reset=False))
+        self._queue_change(Base(self.last_index, self.last_term, reset=False))
 
     def rebuild(self, after_index: int, aside: str) -> None:
         """Writes the entries after `after_index` from memory to one new segment, since older segments are damaged.
@@ -241,7 +241,7 @@ class Journal:
         """
         term = self.term_at(after_index)
         assert term is not None, f"a log from {self.first_index} to {self.last_index} rebuilt after {after_index}"
-        self._change(Rebuild(after_index, term, tuple(self._entries[after_index - self.base_index :]), aside))
+        self._queue_change(Rebuild(after_index, term, tuple(self._entries[after_index - self.base_index :]), aside))
 
     def compact(self, to_index: int) -> None:
         """Removes the entries up to `to_index` from memory. They stay on disk until `remove_segments`."""
@@ -268,9 +268,9 @@ class Journal:
             count += 1
         self._being_removed = tuple(segment.sequence for segment in self._segments[:count])
         del self._segments[:count]
-        return partial(self._remove, self._being_removed) if count else None
+        return partial(self._delete_segments, self._being_removed) if count else None
 
-    def _remove(self, sequences: tuple[int, ...]) -> None:
+    def _delete_segments(self, sequences: tuple[int, ...]) -> None:
         """Delete segments, oldest first, with a sync after each so that a crash leaves no gap. Performs only I/O."""
         for sequence in sequences:
             with contextlib.suppress(NotFound):  # another program has removed it
@@ -296,11 +296,11 @@ class Journal:
     def release_segments(self) -> None:
         self._held_segments = False
 
-    def on_disk(self) -> OnDisk:
+    def expected_segments(self) -> ExpectedSegments:
         """The segments that must be on disk now, for the scrub."""
         being_written = () if self._pending is None else self._pending.touched
         sequences = [segment.sequence for segment in (*self._segments, *being_written)]
-        return OnDisk(
+        return ExpectedSegments(
             self._directory,
             self.member_id,
             tuple(self._segments),
@@ -339,7 +339,7 @@ class Journal:
         self._waiting = []
         resets = [change for change in changes if is_reset(change)]
         steps, touched = self._sealer.seal(changes)
-        superseded = self._superseded_by(resets[-1]) if resets else NOTHING_SUPERSEDED
+        superseded = self._list_superseded(resets[-1]) if resets else NOTHING_SUPERSEDED
         self._cut_index = None
         self._pending = PendingSync(
             self._output, steps, superseded, touched, bool(resets), self.written, self.last_index
@@ -370,15 +370,15 @@ class Journal:
         self._output.close()
         self._lock.release()
 
-    def _change(self, change: Change) -> None:
+    def _queue_change(self, change: Change) -> None:
         self._waiting.append(change)
         self.written += 1
 
-    def _superseded_by(self, reset: Change) -> Superseded:
+    def _list_superseded(self, reset: Change) -> SupersededSegments:
         names = tuple(segment_name(segment.sequence) for segment in self._segments)
-        return Superseded(names, reset.aside if isinstance(reset, Rebuild) else None)
+        return SupersededSegments(names, reset.aside if isinstance(reset, Rebuild) else None)
 
-    def _cut(self, index: int) -> None:
+    def _record_truncation(self, index: int) -> None:
         """Record that the entries after `index` were removed from the log, even if they are on disk or being synced."""
         self.synced_index = min(self.synced_index, index)
         self._cut_index = index if self._cut_index is None else min(self._cut_index, index)

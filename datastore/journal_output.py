@@ -7,14 +7,14 @@ from dataclasses import dataclass, field
 from typing import NamedTuple
 
 from datastore.errors import AlreadyExists, NotFound, StorageFailed
-from datastore.files import File, Files, Stamp
+from datastore.files import File, Files, FileVersion
 from datastore.header import Identity
 from datastore.segment import (
     FRAME,
     HardState,
     JournalEntry,
     JournalLimits,
-    Place,
+    SegmentPlace,
     SegmentSealer,
     pack_entry,
     pack_hard_state,
@@ -59,14 +59,14 @@ class Segment(NamedTuple):
     records: int  # on disk; the current sync may add more
 
 
-class Superseded(NamedTuple):
+class SupersededSegments(NamedTuple):
     """The segments that a reset replaces. They are removed, or renamed with the suffix `aside`."""
 
     names: tuple[str, ...] = ()
     aside: str | None = None
 
 
-NOTHING_SUPERSEDED = Superseded()
+NOTHING_SUPERSEDED = SupersededSegments()
 
 
 def is_reset(change: Change) -> bool:
@@ -114,19 +114,19 @@ class ChangeSealer:
         """The steps that make `changes` durable, and the segments that they write to, as they are afterwards."""
         steps: list[_Step] = []
         written_segments = [] if self._sealer is None or self._segment is None else [(self._segment, self._sealer)]
-        for change in self._after_last_reset(changes):
+        for change in self._skip_to_last_reset(changes):
             if isinstance(change, Rebuild | Base):
                 if is_reset(change):
                     written_segments.clear()
                 self._index = change.index
                 self._term = change.term
-                written_segments.append(self._begin(steps, is_reset(change)))
+                written_segments.append(self._begin_segment(steps, is_reset(change)))
                 if isinstance(change, Rebuild):
-                    self._seal_whole(steps, change.entries)
+                    self._seal_into_one_segment(steps, change.entries)
                 continue
             plain = pack_entry(change) if isinstance(change, JournalEntry) else pack_hard_state(change)
-            if self._sealer is None or self._full(len(plain)):
-                written_segments.append(self._begin(steps, reset=False))
+            if self._sealer is None or self._would_overflow(len(plain)):
+                written_segments.append(self._begin_segment(steps, reset=False))
             assert self._sealer is not None, "a record is sealed in a segment"
             if not steps:
                 steps.append(_Step(None))
@@ -138,7 +138,7 @@ class ChangeSealer:
                 self._hard_state = change
         return steps, [segment._replace(records=sealer.records) for segment, sealer in written_segments]
 
-    def _seal_whole(self, steps: list[_Step], entries: Sequence[JournalEntry]) -> None:
+    def _seal_into_one_segment(self, steps: list[_Step], entries: Sequence[JournalEntry]) -> None:
         """Adds all entries to the segment just begun, whatever its size: it must be complete when it gets its name."""
         assert self._sealer is not None, "a rebuilt log begins with a segment"
         for entry in entries:
@@ -146,7 +146,7 @@ class ChangeSealer:
             self._index = entry.index
             self._term = entry.term
 
-    def _after_last_reset(self, changes: Sequence[Change]) -> Sequence[Change]:
+    def _skip_to_last_reset(self, changes: Sequence[Change]) -> Sequence[Change]:
         """Skips the changes before the last reset. The new segment begins with the latest term and vote of them."""
         for position in range(len(changes) - 1, 0, -1):
             if is_reset(changes[position]):
@@ -156,14 +156,14 @@ class ChangeSealer:
                 return changes[position:]
         return changes
 
-    def _full(self, plain_bytes: int) -> bool:
+    def _would_overflow(self, plain_bytes: int) -> bool:
         assert self._sealer is not None, "no segment is open"
         return self._sealer.size_bytes + plain_bytes + _OVERHEAD_BYTES > self._limits.segment_bytes_max
 
-    def _begin(self, steps: list[_Step], reset: bool) -> tuple[Segment, SegmentSealer]:
+    def _begin_segment(self, steps: list[_Step], reset: bool) -> tuple[Segment, SegmentSealer]:
         """Begin a new segment with its header and the current term and vote, and add that step to `steps`."""
         self._sequence += 1
-        place = Place(self._member_id, self._sequence, reset, self._index, self._term)
+        place = SegmentPlace(self._member_id, self._sequence, reset, self._index, self._term)
         header = segment_header(self._identity, place, self.keys, self._random)
         self._sealer = SegmentSealer(header, self.keys.active)
         hard_state_record = self._sealer.seal(pack_hard_state(self._hard_state))
@@ -180,9 +180,9 @@ class SegmentOutput:
         self._directory = directory
         self._file: File | None = None
         self._failed = False
-        self.writing: tuple[str, Stamp] | None = None  # the name and stamp of the open segment
+        self.writing: tuple[str, FileVersion] | None = None  # the name and stamp of the open segment
 
-    def write(self, steps: Sequence[_Step], superseded: Superseded) -> None:
+    def write(self, steps: Sequence[_Step], superseded: SupersededSegments) -> None:
         """Writes and syncs the steps, and then removes the superseded segments. Raises StorageFailed."""
         if self._failed:
             raise StorageFailed(self._directory, "write")
@@ -196,23 +196,23 @@ class SegmentOutput:
                     self._file.append(b"".join(step.parts))
                     self._file.sync()
                 else:
-                    self._begin(step.new_segment, b"".join(step.parts))
+                    self._create_segment(step.new_segment, b"".join(step.parts))
             for name in superseded.names:
-                self._take_away(os.path.join(self._directory, name), superseded.aside)
+                self._remove_or_set_aside(os.path.join(self._directory, name), superseded.aside)
             if superseded.names:
                 self._files.sync_directory(self._directory)
         except (OSError, NotFound, AlreadyExists) as error:
             raise StorageFailed(self._directory, "write", error) from error
         self._failed = False
 
-    def _take_away(self, path: str, aside: str | None) -> None:
+    def _remove_or_set_aside(self, path: str, aside: str | None) -> None:
         with contextlib.suppress(NotFound):  # another program has removed it
             if aside is None:
                 self._files.remove(path)
             else:
                 self._files.replace(path, path + aside)
 
-    def _begin(self, name: str, data: bytes) -> None:
+    def _create_segment(self, name: str, data: bytes) -> None:
         """Creates a segment under a temporary name and renames it once synced. The previous one is already synced."""
         self.close()
         path = os.path.join(self._directory, name)
@@ -221,7 +221,7 @@ class SegmentOutput:
         self._file.sync()
         self._files.replace(path + TEMPORARY_SUFFIX, path)
         self._files.sync_directory(self._directory)
-        self.writing = name, self._file.stamp()
+        self.writing = name, self._file.read_version()
 
     def close(self) -> None:
         self.writing = None
@@ -239,7 +239,7 @@ class PendingSync:
         self,
         output: SegmentOutput,
         steps: Sequence[_Step],
-        superseded: Superseded,
+        superseded: SupersededSegments,
         touched: Sequence[Segment],
         reset: bool,
         upto: int,

@@ -15,8 +15,8 @@ from datastore.errors import Damaged, DatastoreError, ForeignFile, JournalLost
 from datastore.files import File, Files
 from datastore.header import KIND_JOURNAL, Identity, StoredHeader, check_header, open_data_key, read_header
 from datastore.journal_output import TEMPORARY_SUFFIX, Segment
-from datastore.segment import SCHEMA, HardState, JournalEntry, Place, place_of, read_records, segment_name
-from datastore.wrapping import Opens
+from datastore.segment import SCHEMA, HardState, JournalEntry, SegmentPlace, place_of, read_records, segment_name
+from datastore.wrapping import KeyUnwrapper
 
 # A segment is read into memory as a whole. This limit is far above the size of written segments, so that a later
 # release can write larger ones.
@@ -43,11 +43,11 @@ class RecoveredLog:
 
 
 @dataclass(slots=True)
-class _Opened:
+class _OpenSegment:
     path: str
     file: File
     stored: StoredHeader
-    place: Place
+    place: SegmentPlace
 
 
 def segment_sequences(files: Files, directory: str) -> list[int]:
@@ -56,29 +56,31 @@ def segment_sequences(files: Files, directory: str) -> list[int]:
     return sorted(int(match[1]) for match in matches if match)
 
 
-def recover(files: Files, directory: str, identity: Identity, keys: Opens) -> RecoveredLog:
+def recover(files: Files, directory: str, identity: Identity, keys: KeyUnwrapper) -> RecoveredLog:
     """Reads and verifies the log. Then cuts a torn tail, and removes unfinished and superseded segments."""
-    with _segments(files, directory, identity, writable=True) as segments:
-        log, torn_at = _read(directory, segments, keys)
-        _settle(files, directory, segments[-1].file, torn_at)
+    with _open_current_segments(files, directory, identity, writable=True) as segments:
+        log, torn_at = _replay_segments(directory, segments, keys)
+        _truncate_and_sync(files, directory, segments[-1].file, torn_at)
         first = segments[0].place.sequence
-    _clear(files, directory, first)
+    _remove_obsolete_segments(files, directory, first)
     return log
 
 
-def read_log(files: Files, directory: str, identity: Identity, keys: Opens) -> RecoveredLog:
+def read_log(files: Files, directory: str, identity: Identity, keys: KeyUnwrapper) -> RecoveredLog:
     """Reads and verifies the log without changing anything. A torn tail is ignored."""
-    with _segments(files, directory, identity, writable=False) as segments:
-        return _read(directory, segments, keys)[0]
+    with _open_current_segments(files, directory, identity, writable=False) as segments:
+        return _replay_segments(directory, segments, keys)[0]
 
 
 @contextmanager
-def _segments(files: Files, directory: str, identity: Identity, *, writable: bool) -> Iterator[list[_Opened]]:
+def _open_current_segments(
+    files: Files, directory: str, identity: Identity, *, writable: bool
+) -> Iterator[list[_OpenSegment]]:
     """Open the segments in effect, oldest first: the last one that resets the log, and those after it."""
     sequences = segment_sequences(files, directory)
     if not sequences:
         raise JournalLost(directory)
-    segments: list[_Opened] = []
+    segments: list[_OpenSegment] = []
     try:
         for sequence in reversed(sequences):
             segments.append(_open_segment(files, directory, sequence, identity, writable=writable))
@@ -91,17 +93,19 @@ def _segments(files: Files, directory: str, identity: Identity, *, writable: boo
             opened.file.close()
 
 
-def _read(directory: str, segments: list[_Opened], keys: Opens) -> tuple[RecoveredLog, int | None]:
+def _replay_segments(
+    directory: str, segments: list[_OpenSegment], keys: KeyUnwrapper
+) -> tuple[RecoveredLog, int | None]:
     """The log, and the offset of a torn tail in the last segment."""
     _check_sequence(directory, segments)
     log = RecoveredLog(member_id=segments[0].place.member_id)
     torn_at = None
     for opened in segments:
-        torn_at = _replay(log, opened, keys, last=opened is segments[-1])
+        torn_at = _replay_segment(log, opened, keys, last=opened is segments[-1])
     return log, torn_at
 
 
-def _open_segment(files: Files, directory: str, sequence: int, identity: Identity, *, writable: bool) -> _Opened:
+def _open_segment(files: Files, directory: str, sequence: int, identity: Identity, *, writable: bool) -> _OpenSegment:
     path = os.path.join(directory, segment_name(sequence))
     file = files.open(path, writable=writable)
     try:
@@ -114,10 +118,10 @@ def _open_segment(files: Files, directory: str, sequence: int, identity: Identit
     if place.sequence != sequence:
         file.close()
         raise Damaged(path, 0, f"its header states segment {place.sequence}")
-    return _Opened(path, file, stored, place)
+    return _OpenSegment(path, file, stored, place)
 
 
-def _check_sequence(directory: str, segments: list[_Opened]) -> None:
+def _check_sequence(directory: str, segments: list[_OpenSegment]) -> None:
     for before, after in pairwise(segments):
         missing = before.place.sequence + 1
         if after.place.sequence != missing:
@@ -126,7 +130,7 @@ def _check_sequence(directory: str, segments: list[_Opened]) -> None:
             raise ForeignFile(after.path, "member", after.place.member_id, before.place.member_id)
 
 
-def _replay(log: RecoveredLog, opened: _Opened, keys: Opens, last: bool) -> int | None:
+def _replay_segment(log: RecoveredLog, opened: _OpenSegment, keys: KeyUnwrapper, last: bool) -> int | None:
     """Adds a segment's records to the log. Returns the offset of a torn tail, if there is one."""
     _rebase(log, opened.path, opened.place)
     key = open_data_key(opened.path, opened.stored.header, keys)
@@ -151,7 +155,7 @@ def _replay(log: RecoveredLog, opened: _Opened, keys: Opens, last: bool) -> int 
         elif record is None and not is_first_record:
             torn_at = offset
         else:
-            _take_hard_state(log, opened.path, offset, record, is_first_record)
+            _apply_hard_state(log, opened.path, offset, record, is_first_record)
         is_first_record = False
         if record is not None:
             record_count += 1
@@ -161,7 +165,7 @@ def _replay(log: RecoveredLog, opened: _Opened, keys: Opens, last: bool) -> int 
     return torn_at
 
 
-def _take_hard_state(log: RecoveredLog, path: str, offset: int, record: HardState | None, first: bool) -> None:
+def _apply_hard_state(log: RecoveredLog, path: str, offset: int, record: HardState | None, first: bool) -> None:
     """Set the log's term and vote. The term never falls, and a segment's first record repeats the previous state."""
     if record is None:
         raise Damaged(path, offset, "the segment does not begin with term and vote")
@@ -171,7 +175,7 @@ def _take_hard_state(log: RecoveredLog, path: str, offset: int, record: HardStat
     log.hard_state = record
 
 
-def _rebase(log: RecoveredLog, path: str, place: Place) -> None:
+def _rebase(log: RecoveredLog, path: str, place: SegmentPlace) -> None:
     """Sets the log to the position at which a segment begins. Entries that the segment supersedes are dropped."""
     if not log.segments or place.reset or place.index < log.base_index:
         log.base_index = place.index
@@ -187,7 +191,7 @@ def _rebase(log: RecoveredLog, path: str, place: Place) -> None:
     del log.entries[kept_count:]
 
 
-def _settle(files: Files, directory: str, file: File, torn_at: int | None) -> None:
+def _truncate_and_sync(files: Files, directory: str, file: File, torn_at: int | None) -> None:
     """Truncates the torn tail and syncs the rest, which may have been read from the page cache and not be on disk."""
     if torn_at is not None:
         file.truncate(torn_at)
@@ -195,7 +199,7 @@ def _settle(files: Files, directory: str, file: File, torn_at: int | None) -> No
     files.sync_directory(directory)
 
 
-def _clear(files: Files, directory: str, first_sequence: int) -> None:
+def _remove_obsolete_segments(files: Files, directory: str, first_sequence: int) -> None:
     """Removes unfinished segments, and those before the last reset."""
     remove_unfinished(files, directory)
     for sequence in segment_sequences(files, directory):

@@ -16,7 +16,7 @@ from argon2.low_level import Type, hash_secret_raw
 
 from datastore.errors import DatastoreError, NotFound, UnusableKey
 from datastore.files import Files, RealFiles, read_file, write_file
-from datastore.key_text import decoded, encoding_of, is_other_text, words_of
+from datastore.key_text import decode_key_text, encoding_of, is_other_text, words_of
 from datastore.wrapping import KEY_BYTES, DataKey, KeyEncryptionKey, KeyRing, Random, new_data_key, new_kek
 
 __all__ = [
@@ -65,7 +65,7 @@ def passphrase_text(
 ) -> tuple[str, KeyEncryptionKey]:
     """The text for a key that is derived from a passphrase, and the key. The text is not secret."""
     salt = random(16)
-    kek = _from_passphrase(passphrase, salt, memory_kib, passes, lanes)
+    kek = _derive_from_passphrase(passphrase, salt, memory_kib, passes, lanes)
     text = f"{_HEADING}\nid {kek.id}\nargon2id {salt.hex()} {memory_kib} {passes} {lanes}\n"
     return "# Derives the key-encryption key of a Watchword cluster from a passphrase.\n" + text, kek
 
@@ -106,29 +106,29 @@ def load_kek(
             raise UnusableKey(spec, "the variable is not set; export it before starting")
         return parse_kek(spec, environment[name].encode(), passphrase)
     if kind == "credential" and name:
-        return parse_kek(spec, _credential(environment, name), passphrase)
+        return parse_kek(spec, _read_credential(environment, name), passphrase)
     raise UnusableKey(repr(spec), "write file:PATH, environment:NAME or credential:NAME")
 
 
 def parse_kek(source: str, data: bytes, passphrase: Passphrase | None = None) -> KeyEncryptionKey:
     """The key that the text holds or describes. UnusableKey names the source, and never the text."""
     fits = len(data) <= TEXT_BYTES_MAX
-    match words_of(decoded(data)):
+    match words_of(decode_key_text(data)):
         case ["watchword-kek", "1", "id", kek_id, "key", key, *more] if fits and is_other_text(more):
-            kek = KeyEncryptionKey.of(_hex(source, key, KEY_BYTES))
+            kek = KeyEncryptionKey.from_key(_parse_hex(source, key, KEY_BYTES))
             problem = "the key does not match its id: the text is damaged"
         case ["watchword-kek", "1", "id", kek_id, "argon2id", salt, *costs] if len(costs) == len(_ARGON2_BOUNDS):
             if passphrase is None:
                 raise UnusableKey(source, "the key is derived from a passphrase; give the passphrase")
             phrase = passphrase()
-            salt_bytes = _hex(source, salt, 16)
-            cost_numbers = _costs(source, costs)
-            kek = _from_passphrase(phrase, salt_bytes, *cost_numbers)
+            salt_bytes = _parse_hex(source, salt, 16)
+            cost_numbers = _parse_costs(source, costs)
+            kek = _derive_from_passphrase(phrase, salt_bytes, *cost_numbers)
             # A file saved on Windows may have a byte-order mark and a carriage return that are not part of the
             # passphrase.
             stripped = phrase.strip("\ufeff\r\n")
             if kek.id != kek_id and stripped != phrase:
-                kek = _from_passphrase(stripped, salt_bytes, *cost_numbers)
+                kek = _derive_from_passphrase(stripped, salt_bytes, *cost_numbers)
             problem = "the passphrase is wrong"
         case ["watchword-kek", version, *_] if version != "1":
             raise UnusableKey(source, "it has a newer format; install a newer release")
@@ -139,13 +139,13 @@ def parse_kek(source: str, data: bytes, passphrase: Passphrase | None = None) ->
     return kek
 
 
-def _from_passphrase(passphrase: str, salt: bytes, memory_kib: int, passes: int, lanes: int) -> KeyEncryptionKey:
+def _derive_from_passphrase(passphrase: str, salt: bytes, memory_kib: int, passes: int, lanes: int) -> KeyEncryptionKey:
     # Not OpenSSL's Argon2id: that deadlocks or fails if two threads compute hashes with several lanes at once.
     key = hash_secret_raw(passphrase.encode(), salt, passes, memory_kib, lanes, KEY_BYTES, Type.ID)
-    return KeyEncryptionKey.of(key)
+    return KeyEncryptionKey.from_key(key)
 
 
-def _hex(source: str, text: str, length: int) -> bytes:
+def _parse_hex(source: str, text: str, length: int) -> bytes:
     try:
         value = bytes.fromhex(text)
     except ValueError:
@@ -158,7 +158,7 @@ def _hex(source: str, text: str, length: int) -> bytes:
     return value
 
 
-def _costs(source: str, words: list[str]) -> list[int]:
+def _parse_costs(source: str, words: list[str]) -> list[int]:
     costs = [int(word) if word.isdecimal() and len(word) < 10 else -1 for word in words]
     if any(not low <= cost <= high for cost, (low, high) in zip(costs, _ARGON2_BOUNDS, strict=True)):
         raise UnusableKey(source, "its Argon2id costs are out of bounds; the text is damaged")
@@ -170,7 +170,7 @@ def find_passphrase(environment: Mapping[str, str]) -> str:
     if PASSPHRASE_VARIABLE in environment:
         return environment[PASSPHRASE_VARIABLE]
     try:
-        data = _credential(environment, PASSPHRASE_CREDENTIAL)
+        data = _read_credential(environment, PASSPHRASE_CREDENTIAL)
         return data.decode(encoding_of(data)).rstrip("\n")
     except (DatastoreError, UnicodeDecodeError) as error:
         raise UnusableKey(
@@ -179,7 +179,7 @@ def find_passphrase(environment: Mapping[str, str]) -> str:
         ) from error
 
 
-def _credential(environment: Mapping[str, str], name: str) -> bytes:
+def _read_credential(environment: Mapping[str, str], name: str) -> bytes:
     """Reads a systemd credential. systemd sets the modes of these files, so they are not checked."""
     directory = environment.get(CREDENTIALS_DIRECTORY)
     if directory is None:

@@ -14,7 +14,7 @@ from cryptography.hazmat.primitives.ciphers.aead import AESGCM
 
 from datastore.errors import UnusableKey
 from datastore.files import Files, read_file
-from datastore.key_text import decoded, is_other_text, words_of
+from datastore.key_text import decode_key_text, is_other_text, words_of
 from datastore.wrapping import (
     KEY_BYTES,
     KEY_ID_BYTES,
@@ -57,7 +57,7 @@ class Recipient:
     key: bytes
 
     @classmethod
-    def of(cls, key: bytes) -> "Recipient":
+    def from_key(cls, key: bytes) -> "Recipient":
         assert len(key) == KEY_BYTES, "an X25519 public key has 32 bytes"
         return cls(f"{PREFIX}:{derive(key, b'', _ID_LABEL, KEY_ID_BYTES).hex()}", key)
 
@@ -68,7 +68,7 @@ class Recipient:
         nonce = random(NONCE_BYTES)
         shared = ephemeral_private.exchange(X25519PublicKey.from_public_bytes(self.key))
         cipher = AESGCM(derive(shared, ephemeral + self.key, _LABEL))
-        sealed = cipher.encrypt(nonce, key.key, _context(self.id, key.id))
+        sealed = cipher.encrypt(nonce, key.key, _wrap_context(self.id, key.id))
         return WrappedKey(self.id, key.id, ephemeral + nonce + sealed)
 
 
@@ -80,9 +80,9 @@ class RecoveryKey:
     key: bytes = field(repr=False)
 
     @classmethod
-    def of(cls, key: bytes) -> "RecoveryKey":
+    def from_key(cls, key: bytes) -> "RecoveryKey":
         assert len(key) == KEY_BYTES, "an X25519 private key has 32 bytes"
-        return cls(Recipient.of(X25519PrivateKey.from_private_bytes(key).public_key().public_bytes_raw()), key)
+        return cls(Recipient.from_key(X25519PrivateKey.from_private_bytes(key).public_key().public_bytes_raw()), key)
 
     @property
     def id(self) -> str:
@@ -101,12 +101,12 @@ class RecoveryKey:
                 X25519PublicKey.from_public_bytes(ephemeral)
             )
             cipher = AESGCM(derive(shared, ephemeral + self.recipient.key, _LABEL))
-            return DataKey(wrapped.key_id, cipher.decrypt(nonce, ciphertext, _context(self.id, wrapped.key_id)))
+            return DataKey(wrapped.key_id, cipher.decrypt(nonce, ciphertext, _wrap_context(self.id, wrapped.key_id)))
         except (ValueError, InvalidTag):  # ValueError: the ephemeral key is a point of low order
             return None
 
 
-def _context(recipient_id: str, key_id: str) -> bytes:
+def _wrap_context(recipient_id: str, key_id: str) -> bytes:
     return b"\0".join((_LABEL, recipient_id.encode(), key_id.encode()))
 
 
@@ -117,10 +117,10 @@ class SealingKeys:
     active: DataKey
     recipients: tuple[Recipient, ...]
 
-    def wrapped(self, random: Random) -> tuple[WrappedKey, ...]:
+    def wrap_active_key(self, random: Random) -> tuple[WrappedKey, ...]:
         return tuple(recipient.wrap(self.active, random) for recipient in self.recipients)
 
-    def for_new_file(self, random: Random) -> "SealingKeys":
+    def keys_for_new_file(self, random: Random) -> "SealingKeys":
         return SealingKeys(new_data_key(random), self.recipients)
 
 
@@ -145,7 +145,7 @@ class OpeningKeys:
 
 def new_recovery_key(random: Random) -> RecoveryKey:
     """A random key pair."""
-    return RecoveryKey.of(random(KEY_BYTES))
+    return RecoveryKey.from_key(random(KEY_BYTES))
 
 
 def recipient_text(recipient: Recipient) -> str:
@@ -174,7 +174,7 @@ def parse_recipient(source: str, text: str) -> Recipient:
         raise UnusableKey(source, what)
     if parts[1] != "1":
         raise UnusableKey(source, "it has a newer format; install a newer release")
-    recipient = Recipient.of(_hex(source, parts[3]))
+    recipient = Recipient.from_key(_parse_hex(source, parts[3]))
     if recipient.id != f"{PREFIX}:{parts[2]}":
         raise UnusableKey(source, "the key does not match its id: the value is damaged")
     try:
@@ -188,20 +188,20 @@ def load_recipient(files: Files, given: str) -> Recipient:
     """Load a recipient. `given` is the recipient string itself or the path of a file that contains it."""
     if given.startswith(f"{PREFIX}:"):
         return parse_recipient("the recipient", given)
-    return parse_recipient(given, decoded(read_file(files, given, TEXT_BYTES_MAX + 1)))
+    return parse_recipient(given, decode_key_text(read_file(files, given, TEXT_BYTES_MAX + 1)))
 
 
 def is_recovery_text(data: bytes) -> bool:
     """Whether a key file's text is that of a recovery key. If not, it may be a KEK's."""
-    return words_of(decoded(data))[:1] == _HEADING.split()[:1]
+    return words_of(decode_key_text(data))[:1] == _HEADING.split()[:1]
 
 
 def parse_recovery_key(source: str, data: bytes) -> RecoveryKey:
     """The private key in a text. UnusableKey names the source, and never the text."""
     fits = len(data) <= TEXT_BYTES_MAX
-    match words_of(decoded(data)):
+    match words_of(decode_key_text(data)):
         case ["watchword-recovery", "1", "id", key_id, "key", key, *more] if fits and is_other_text(more):
-            recovery = RecoveryKey.of(_hex(source, key))
+            recovery = RecoveryKey.from_key(_parse_hex(source, key))
         case ["watchword-recovery", version, *_] if version != "1":
             raise UnusableKey(source, "it has a newer format; install a newer release")
         case _:
@@ -213,7 +213,7 @@ def parse_recovery_key(source: str, data: bytes) -> RecoveryKey:
     return recovery
 
 
-def _hex(source: str, text: str) -> bytes:
+def _parse_hex(source: str, text: str) -> bytes:
     try:
         value = bytes.fromhex(text)
     except ValueError:

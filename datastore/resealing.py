@@ -10,7 +10,7 @@ from collections.abc import Iterator
 from contextlib import closing
 from pathlib import Path
 
-from datastore.datafile import Pause, paced, read_data_file, write_data_file
+from datastore.datafile import Pause, iterate_with_pauses, read_data_file, write_data_file
 from datastore.errors import NotFound
 from datastore.files import Files, write_file
 from datastore.header import KIND_JOURNAL, Identity, StoredHeader, check_header, header_of, open_data_key, read_header
@@ -54,7 +54,7 @@ def reseal_data_file(
             pause,
         )
         assert reader.summary == written, "the new file has the same contents"
-    _take_name(files, temporary_path, path)
+    _replace_durably(files, temporary_path, path)
 
 
 def reseal_segment(files: Files, path: str, identity: Identity, keys: KeyRing, random: Random, pause: Pause) -> None:
@@ -63,24 +63,27 @@ def reseal_segment(files: Files, path: str, identity: Identity, keys: KeyRing, r
     Does nothing if the segment is gone, since a snapshot may have replaced the log.
     """
     try:
-        stored, data = _read(files, path)
+        stored, data = _read_segment(files, path)
     except NotFound:
         return
     check_header(path, stored.header, KIND_JOURNAL, SCHEMA, identity)
     key = open_data_key(path, stored.header, keys)
     new_header = segment_header(identity, place_of(path, stored.header), keys, random)
     sealer = SegmentSealer(new_header, keys.active)
-    parts = [new_header.raw, *(sealer.seal(plain) for plain in paced(_plain_records(path, stored, key, data), pause))]
+    parts = [
+        new_header.raw,
+        *(sealer.seal(plain) for plain in iterate_with_pauses(_plain_records(path, stored, key, data), pause)),
+    ]
     temporary_path = path + TEMPORARY_SUFFIX
     write_file(files, Path(temporary_path), b"".join(parts))
-    copy_header, copy_data = _read(files, temporary_path)
+    copy_header, copy_data = _read_segment(files, temporary_path)
     copy_key = open_data_key(temporary_path, copy_header.header, keys)
-    count = sum(1 for _ in paced(_plain_records(temporary_path, copy_header, copy_key, copy_data), pause))
+    count = sum(1 for _ in iterate_with_pauses(_plain_records(temporary_path, copy_header, copy_key, copy_data), pause))
     assert count == len(parts) - 1, "all records were read back"
-    _take_name(files, temporary_path, path)
+    _replace_durably(files, temporary_path, path)
 
 
-def _read(files: Files, path: str) -> tuple[StoredHeader, bytes]:
+def _read_segment(files: Files, path: str) -> tuple[StoredHeader, bytes]:
     with closing(files.open(path, writable=False)) as file:
         return read_header(path, file), file.read_at(0, file.size())
 
@@ -91,6 +94,6 @@ def _plain_records(path: str, stored: StoredHeader, key: DataKey, data: bytes) -
         yield pack_entry(record) if isinstance(record, JournalEntry) else pack_hard_state(record)
 
 
-def _take_name(files: Files, temporary_path: str, path: str) -> None:
+def _replace_durably(files: Files, temporary_path: str, path: str) -> None:
     files.replace(temporary_path, path)
     files.sync_directory(os.path.dirname(path))

@@ -29,14 +29,14 @@ from datastore.header import (
     open_data_key,
     read_header,
 )
-from datastore.wrapping import TAG_BYTES, DataKey, Opens, Random, Seals, derive
+from datastore.wrapping import TAG_BYTES, DataKey, KeyUnwrapper, Random, SealingKeySource, derive
 
 __all__ = [
     "CHUNK_BYTES",
     "Identity",
     "SealedReader",
     "SealedWriter",
-    "Sealing",
+    "StreamSealer",
     "append_to_large_file",
     "check_read_back",
 ]
@@ -61,13 +61,19 @@ def _nonce(number: int, last: bool) -> bytes:
     return number.to_bytes(11, "big") + (b"\1" if last else b"\0")
 
 
-class Sealing:
+class StreamSealer:
     """Makes the bytes of a sealed file: first `header`, then the results of `add`, and last that of `end`."""
 
     def __init__(
-        self, identity: Identity, kind: str, schema: int, keys: Seals, random: Random, attributes: bytes = b""
+        self,
+        identity: Identity,
+        kind: str,
+        schema: int,
+        keys: SealingKeySource,
+        random: Random,
+        attributes: bytes = b"",
     ) -> None:
-        keys = keys.for_new_file(random)
+        keys = keys.keys_for_new_file(random)
         stored = new_header(identity, kind, schema, keys, random, attributes)
         self.header = stored.raw
         self._encrypt = _cipher(stored, keys.active).encrypt
@@ -114,11 +120,11 @@ class SealedWriter:
         identity: Identity,
         kind: str,
         schema: int,
-        keys: Seals,
+        keys: SealingKeySource,
         random: Random,
         attributes: bytes = b"",
     ) -> None:
-        self._sealing = Sealing(identity, kind, schema, keys, random, attributes)
+        self._sealing = StreamSealer(identity, kind, schema, keys, random, attributes)
         self._files = files
         self._path = path
         self._file = files.create(path)
@@ -161,7 +167,7 @@ class SealedReader:
         self,
         files: Files,
         path: str,
-        keys: Opens,
+        keys: KeyUnwrapper,
         expected_identity: Identity | None,
         kind: str,
         schema_max: int = 1,
@@ -199,7 +205,7 @@ class SealedReader:
             try:
                 yield decrypt(_nonce(number, last), sealed, raw_header)
             except InvalidTag as error:
-                raise Damaged(self.path, offset, self._why(number, sealed, is_last=last)) from error
+                raise Damaged(self.path, offset, self._explain_bad_chunk(number, sealed, is_last=last)) from error
             offset += len(sealed)
             number += 1
             self.offset = offset
@@ -230,7 +236,7 @@ class SealedReader:
         if encoded:
             raise Damaged(self.path, 0, "it ends within a record")
 
-    def _why(self, number: int, sealed: bytes, *, is_last: bool) -> str:
+    def _explain_bad_chunk(self, number: int, sealed: bytes, *, is_last: bool) -> str:
         """Explain why a chunk fails verification.
 
         If it verifies with the opposite last-chunk flag, the file was truncated or extended at that point.

@@ -44,7 +44,7 @@ class HardState(NamedTuple):
     voted_for: str | None
 
 
-class Place(NamedTuple):
+class SegmentPlace(NamedTuple):
     """The position of a segment: its first entry follows the entry at `index`, which has the term `term`.
 
     The segment supersedes all later entries of earlier segments; with `reset`, all their entries.
@@ -94,17 +94,17 @@ def unpack_record(plain: bytes) -> JournalEntry | HardState | None:
     return None
 
 
-def segment_header(identity: Identity, place: Place, keys: KeyRing, random: Random) -> StoredHeader:
+def segment_header(identity: Identity, place: SegmentPlace, keys: KeyRing, random: Random) -> StoredHeader:
     """The header of a new segment. Its salt gives the segment a key of its own."""
     attributes = msgpack.packb([bytes.fromhex(place.member_id), place.sequence, place.reset, place.index, place.term])
     return new_header(identity, KIND_JOURNAL, SCHEMA, keys, random, attributes)
 
 
-def place_of(path: str, header: Header) -> Place:
+def place_of(path: str, header: Header) -> SegmentPlace:
     """The segment's position, from its header."""
     try:
         member, sequence, reset, index, term = msgpack.unpackb(header.attributes, **UNPACK_LIMITS)
-        return Place(member.hex(), int(sequence), bool(reset), int(index), int(term))
+        return SegmentPlace(member.hex(), int(sequence), bool(reset), int(index), int(term))
     except (ValueError, TypeError, AttributeError, msgpack.UnpackException) as error:
         raise Damaged(path, 0, "the header does not state the segment's position") from error
 
@@ -161,24 +161,24 @@ def read_records(path: str, stored: StoredHeader, key: DataKey, data: bytes, las
     view = memoryview(data)
     while offset < size:
         if size - offset < FRAME.size:
-            yield _torn(path, offset, last, "the file ends within a record's length")
+            yield _mark_torn_tail(path, offset, last, "the file ends within a record's length")
             return
         length, check = FRAME.unpack_from(data, offset)
         start = offset + FRAME.size
         end = offset + FRAME.size + length
         if zlib.crc32(view[offset : offset + 4]) != check or length < TAG_BYTES:
-            is_zeroed = zeroed(offset, start, zeros_from)
-            yield _torn(path, offset, last and is_zeroed, f"the length of record {number} does not verify")
+            is_zeroed = is_zero_filled(offset, start, zeros_from)
+            yield _mark_torn_tail(path, offset, last and is_zeroed, f"the length of record {number} does not verify")
             return
         if end > size:
-            yield _torn(path, offset, last, f"the file ends within record {number}")
+            yield _mark_torn_tail(path, offset, last, f"the file ends within record {number}")
             return
         counter = number.to_bytes(12, "big")
         try:
             plain = decrypt(counter, view[start:end], checksum + counter)
         except InvalidTag:
-            is_zeroed = zeroed(offset, end, zeros_from)
-            yield _torn(path, offset, last and is_zeroed, f"record {number} does not verify")
+            is_zeroed = is_zero_filled(offset, end, zeros_from)
+            yield _mark_torn_tail(path, offset, last and is_zeroed, f"record {number} does not verify")
             return
         record = unpack_record(plain)
         if record is None:
@@ -188,13 +188,13 @@ def read_records(path: str, stored: StoredHeader, key: DataKey, data: bytes, las
         number += 1
 
 
-def zeroed(offset: int, end: int, zeros_from: int) -> bool:
+def is_zero_filled(offset: int, end: int, zeros_from: int) -> bool:
     """Whether only zeros follow from the start of the record in [offset, end), or from a sector boundary within it."""
     boundary = -(-max(offset, zeros_from) // SECTOR_BYTES) * SECTOR_BYTES  # rounded up to a whole sector
     return zeros_from <= offset or boundary < end
 
 
-def _torn(path: str, offset: int, tolerated: bool, what: str) -> OpenedRecord:
+def _mark_torn_tail(path: str, offset: int, tolerated: bool, what: str) -> OpenedRecord:
     """Return the marker of a torn tail. Raises Damaged if none is `tolerated` here."""
     if not tolerated:
         raise Damaged(path, offset, what)

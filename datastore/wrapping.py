@@ -36,7 +36,7 @@ class KeyEncryptionKey:
     key: bytes = field(repr=False)
 
     @classmethod
-    def of(cls, key: bytes) -> "KeyEncryptionKey":
+    def from_key(cls, key: bytes) -> "KeyEncryptionKey":
         assert len(key) == KEY_BYTES, "a key-encryption key has 32 bytes"
         return cls(derive(key, b"", b"watchword/kek-id/1", KEY_ID_BYTES).hex(), key)
 
@@ -47,7 +47,7 @@ class KeyEncryptionKey:
 
 def new_kek(random: Random) -> KeyEncryptionKey:
     """A random key-encryption key."""
-    return KeyEncryptionKey.of(random(KEY_BYTES))
+    return KeyEncryptionKey.from_key(random(KEY_BYTES))
 
 
 @dataclass(frozen=True, slots=True)
@@ -101,7 +101,7 @@ def unwrap(kek: KeyEncryptionKey, wrapped: WrappedKey) -> DataKey | None:
         return None
 
 
-class Wraps(Protocol):
+class KeyWrapper(Protocol):
     """A further key that can open a file: `datastore.recipients.Recipient`."""
 
     @property
@@ -110,7 +110,7 @@ class Wraps(Protocol):
     def wrap(self, key: DataKey, random: Random) -> WrappedKey: ...
 
 
-class Opens(Protocol):
+class KeyUnwrapper(Protocol):
     """The keys that open files: a node's `KeyRing`, or `datastore.recipients.OpeningKeys`."""
 
     @property
@@ -121,17 +121,17 @@ class Opens(Protocol):
         """Unwraps with the key that `wrapped` names. None if that key is missing, or if it has not wrapped this."""
 
 
-class Seals(Protocol):
+class SealingKeySource(Protocol):
     """The keys that seal files: a node's `KeyRing`, or `datastore.recipients.SealingKeys`."""
 
     @property
     def active(self) -> DataKey:
         """The data key that seals the contents."""
 
-    def wrapped(self, random: Random) -> tuple[WrappedKey, ...]:
+    def wrap_active_key(self, random: Random) -> tuple[WrappedKey, ...]:
         """The active data key, wrapped for every key that may open the file."""
 
-    def for_new_file(self, random: Random) -> "Seals":
+    def keys_for_new_file(self, random: Random) -> "SealingKeySource":
         """The keys for one file. A recipient learns its data key, so no other file may have that key."""
 
 
@@ -148,7 +148,7 @@ class KeyRing:
     active: DataKey
     other_keks: tuple[KeyEncryptionKey, ...] = ()
     held: tuple[KeyEncryptionKey, ...] = ()
-    recipients: tuple[Wraps, ...] = ()
+    recipients: tuple[KeyWrapper, ...] = ()
 
     @classmethod
     def generate(cls, kek: KeyEncryptionKey, random: Random) -> "KeyRing":
@@ -172,10 +172,10 @@ class KeyRing:
     def unwrap(self, wrapped: WrappedKey) -> DataKey | None:
         return next((unwrap(kek, wrapped) for kek in self.keks if kek.id == wrapped.kek_id), None)
 
-    def wrapped(self, random: Random) -> tuple[WrappedKey, ...]:
+    def wrap_active_key(self, random: Random) -> tuple[WrappedKey, ...]:
         """The active data key, wrapped under every KEK in `wrapping` and for every recipient."""
         for_keks = tuple(wrap(kek, self.active, random) for kek in self.wrapping)
         return for_keks + tuple(recipient.wrap(self.active, random) for recipient in self.recipients)
 
-    def for_new_file(self, random: Random) -> "KeyRing":
+    def keys_for_new_file(self, random: Random) -> "KeyRing":
         return replace(self, active=new_data_key(random, self.active.number)) if self.recipients else self

@@ -21,7 +21,7 @@ from cluster.node.certificates.listening import listen
 from cluster.node.errors import AddressError
 from cluster.state.core.names import Address
 from demo.files import DevelopmentDirectory
-from demo.program import DevelopmentProgram, until_serving
+from demo.program import DevelopmentProgram, wait_until_serving
 from tools.agent import run_agent
 from tools.cluster.services_view import is_pending, problems_of
 from tools.nodes.development_layout import LOOPBACK
@@ -80,7 +80,7 @@ class DevelopmentAgent(DevelopmentProgram):
         operator = load_profile(self.place.profile)
         options: dict[str, Any] = {}
         async with Client(operator, timeout_s=TIMEOUT_S_MAX) as client:  # all programs start at once
-            await until_serving(client)
+            await wait_until_serving(client)
             deadline = time.monotonic() + UPGRADE_S
             while not await self._is_enrolled():
                 shutil.rmtree(profile_path(self.directory).parent, ignore_errors=True)
@@ -114,8 +114,8 @@ class DevelopmentAgent(DevelopmentProgram):
         options = {
             "radius_listen": [f"{LOOPBACK}:{port}" for port in layout.radius_ports],
             "ldap_listen": [str(layout.ldap_proxy)],
-            "web_listen": _listened(layout.web_port),
-            "app_listen": _listened(layout.app_port),
+            "web_listen": _list_loopback_addresses(layout.web_port),
+            "app_listen": _list_loopback_addresses(layout.app_port),
             "calls_address": LOOPBACK,
         }
         text = f"# Written at each start of `watchword up`.\n{tomli_w.dumps(options | further)}"
@@ -143,7 +143,7 @@ class DevelopmentAgent(DevelopmentProgram):
         return [f"agent    runs the services of the site file; log: {shown_path(self.directory / 'log')}"]
 
 
-def _listened(port: int) -> list[str]:
+def _list_loopback_addresses(port: int) -> list[str]:
     """The port on loopback, and also on IPv6 if this machine has that."""
     addresses = [Address(LOOPBACK, port)]
     with suppress(AddressError):

@@ -17,7 +17,7 @@ from typing import Any, Final
 
 import structlog
 
-from cluster.node.backup.sharing import Folder
+from cluster.node.backup.sharing import FolderKind
 from cluster.node.bootstrap import CA_FILE
 from cluster.node.clock import system_wall_ms
 from cluster.node.configuration.options import SITE_BACKUPS
@@ -79,7 +79,9 @@ class DevelopmentCompany(DevelopmentProgram):
         """Complete the site. Returns further options for the agent."""
         present = await client.get_site()
         oldest, _ = await unfinished_upgrade(client)
-        tables = self.completed(reading.parsed(present.file), takes_alerts=oldest != FIRST_WITH_AGENTS)
+        tables = self.add_missing_tables(
+            reading.parse_site_file(present.file), takes_alerts=oldest != FIRST_WITH_AGENTS
+        )
         for sample in SAMPLES if self.is_demo and oldest not in BEFORE_0_6 else ():
             logout = f"http://{self.place.layout.demo}{sample.logout}"
             own = tables["applications"][sample.key]
@@ -97,7 +99,7 @@ class DevelopmentCompany(DevelopmentProgram):
         node = next(iter(self.place.configurations().values()))
         return {"node": str(node), "backup_folders": [str(self.directory), *MachineOptions().backup_folders]}
 
-    def completed(self, present: reading.Tables, *, takes_alerts: bool = True) -> reading.Tables:
+    def add_missing_tables(self, present: reading.Tables, *, takes_alerts: bool = True) -> reading.Tables:
         """The site's tables, with those of the demo that are missing."""
         tables = dict(present)
         backups = {"directory": str(self.directory / BACKUPS)}
@@ -168,7 +170,7 @@ class DevelopmentCompany(DevelopmentProgram):
                 answers = (await client.get_statuses()).values()
             folders = [each.node.archive.folder for each in answers if not isinstance(each, WatchwordError)]
             self.settle_by_s = self.settle_by_s or time.monotonic() + SETTLE_S
-            return len(folders) < 2 or set(folders) == {Folder.SHARED} or time.monotonic() > self.settle_by_s
+            return len(folders) < 2 or set(folders) == {FolderKind.SHARED} or time.monotonic() > self.settle_by_s
         return False
 
     def lines(self) -> list[str]:

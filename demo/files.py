@@ -86,7 +86,7 @@ def open_or_make(
         _adopt(files, path)
     if (path / LAYOUT_FILE).exists():
         files.check_directory(str(path))
-        return DevelopmentDirectory(path, _agreed(read_layout(path / LAYOUT_FILE), nodes, port, path))
+        return DevelopmentDirectory(path, _check_layout(read_layout(path / LAYOUT_FILE), nodes, port, path))
     if path.is_symlink() or (path.exists() and not path.is_dir()):
         raise DirectoryError(f"{path} is not a directory; name another one with --dir DIR")
     if path.exists() and any(path.iterdir()):
@@ -130,7 +130,7 @@ def _adopt(files: Files, path: Path) -> None:
     write_file(files, path / LAYOUT_FILE, f"nodes = 1\nport = {layout.port}\n".encode())
 
 
-def _agreed(layout: Layout, nodes: int | None, port: int | None, path: Path) -> Layout:
+def _check_layout(layout: Layout, nodes: int | None, port: int | None, path: Path) -> Layout:
     for option, wanted, there in (("--nodes", nodes, layout.nodes), ("--port", port, layout.port)):
         if wanted is not None and wanted != there:
             raise ConfigurationError(

@@ -26,7 +26,7 @@ from datastore.files import RealFiles
 from datastore.recipients import OpeningKeys
 from demo.calls import has_calls
 from demo.files import DevelopmentDirectory
-from demo.program import is_listening, until_serving
+from demo.program import is_listening, wait_until_serving
 from demo.telephones.app import run_users
 from demo.telephones.behavior import Behavior, behavior_of
 from demo.telephones.handset import Handset
@@ -66,7 +66,7 @@ async def run(
         Telephones.open(trunk.host, trunk.port, on_call=on_call) as telephones,
         MessageCenter.open(center.host, on_text, center.port),
     ):
-        await until_serving(client)
+        await wait_until_serving(client)
         apps = asyncio.Event()
         app = demo.web.app if demo else ""
         working = asyncio.gather(

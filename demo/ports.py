@@ -8,7 +8,7 @@ from functools import partial
 from itertools import count
 from pathlib import Path
 
-from cluster.node.certificates.listening import cannot_listen, listen
+from cluster.node.certificates.listening import listen, make_listen_error
 from cluster.node.errors import AddressError
 from cluster.state.core.names import Address
 from demo.files import COMPANY
@@ -51,7 +51,7 @@ class Ports:
                 try:
                     udp.bind(address)
                 except OSError as error:
-                    raise cannot_listen(
+                    raise make_listen_error(
                         address, f"the UDP port of {name}", str(error.strerror).lower(), advice
                     ) from error
 

@@ -24,7 +24,7 @@ WATCHWORD = (sys.executable, "-P", "-c", "from tools.main import main; main()")
 _PR_SET_PDEATHSIG = 1
 
 
-async def until_serving(client: Client) -> None:
+async def wait_until_serving(client: Client) -> None:
     while True:
         answers = (await client.get_statuses()).values()
         if any(not isinstance(answer, WatchwordError) and answer.node.serving for answer in answers):

@@ -15,7 +15,7 @@ async def add_missing(client: Client, wanted: reading.Tables, secrets: Mapping[s
     """
     site = await client.get_site()
     text = site.file.decode(errors="replace")
-    tables = reading.parsed(site.file)
+    tables = reading.parse_site_file(site.file)
     for name, table in wanted.items():
         if name != "applications" and name not in tables:
             text = texts.with_table(text, name, table)
@@ -31,7 +31,7 @@ async def store(client: Client, site: GetSiteResponse, text: str, secrets: Mappi
     """Store the text as the next revision, if it differs. `secrets` is as for `add_missing`. Raises WatchwordError."""
     if text == site.file.decode(errors="replace"):
         return
-    needed = services.needs_of(services.validated(text.encode()))["uses"].keys()
+    needed = services.needs_of(services.validate_site_file(text.encode()))["uses"].keys()
     stored = {each.name for each in await client.list_secrets()}
     for name in sorted((needed & secrets.keys()) - stored):
         await client.set_secret(name, secrets[name](), 0)

@@ -195,7 +195,7 @@ def checked_configurations(place: DevelopmentDirectory, ports: Ports) -> dict[st
     return loaded
 
 
-def _how_it_ended(code: int) -> str:
+def _describe_exit(code: int) -> str:
     return f"was ended by signal {-code}" if code < 0 else f"ended with exit code {code}"
 
 
@@ -425,7 +425,7 @@ class DevelopmentCluster:
         for ended in [each for each in self._programs if each.has_ended()]:
             if self._demo and ended.process:
                 self._report_crash(
-                    f"{ended.title} {_how_it_ended(ended.process.exitcode or 0)}", ended.directory / "log"
+                    f"{ended.title} {_describe_exit(ended.process.exitcode or 0)}", ended.directory / "log"
                 )
             else:
                 self._output.note(f"{ended.title} has ended; see its log, {ended.directory / 'log'}")
@@ -436,7 +436,7 @@ class DevelopmentCluster:
                 continue
             del self._running[name]
             self.exit_code = code if code > 0 else 1
-            how = _how_it_ended(code)
+            how = _describe_exit(code)
             configuration = self._configurations[name]
             if self._demo and code not in ASKED_TO_END:
                 self._report_crash(f"{name} {how}", configuration.directory / "log")

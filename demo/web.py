@@ -144,7 +144,7 @@ class DevelopmentWeb:
             for name in (CERTIFICATE, KEY):
                 secrets[name] = first_values[name]()
                 await changes.store_secret(client, name, secrets[name])
-        tables = reading.parsed(delivery.file)
+        tables = reading.parse_site_file(delivery.file)
         self._write_files(tables, secrets)
         await self._complete_settings(client)
         if not (self.directory / APPS_FILE).exists():

@@ -63,7 +63,7 @@ class Step(NamedTuple):
     effect: Effect = Effect.NONE
 
 
-def _calling(state: State) -> dict[tuple[State, Event], Step]:
+def _call_transitions(state: State) -> dict[tuple[State, Event], Step]:
     """Return the transitions that the calls to the first phone and to the backup phone have in common."""
     return {
         (state, Event.CONFIRMED): Step(State.ACCEPTED, Effect.CLEAR),
@@ -79,9 +79,9 @@ def _calling(state: State) -> dict[tuple[State, Event], Step]:
 
 # A pair that is not listed is an invalid transition: see `step`.
 STEPS: Final[Mapping[tuple[State, Event], Step]] = {
-    **_calling(State.CALLING),
+    **_call_transitions(State.CALLING),
     (State.CALLING, Event.MISSED): Step(State.CALLING_BACKUP, Effect.JOB),
-    **_calling(State.CALLING_BACKUP),
+    **_call_transitions(State.CALLING_BACKUP),
     (State.TEXTED, Event.CONFIRMED): Step(State.ACCEPTED, Effect.CLEAR),
     (State.TEXTED, Event.MISTYPED): Step(State.TEXTED, Effect.FAILURE),
     (State.TEXTED, Event.MISTYPED_LAST): Step(State.REFUSED, Effect.FAILURE | Effect.PAUSE),
@@ -137,7 +137,7 @@ _CALLS: Final = frozenset({State.CALLING, State.CALLING_BACKUP})
 _TEXTS: Final = frozenset({State.TEXTED})
 _APPS: Final = frozenset({State.NOTIFIED})
 # In which states each outcome can be reported.
-_POSSIBLE: Final[Mapping[Outcome, frozenset[State]]] = {
+_STATES_BY_OUTCOME: Final[Mapping[Outcome, frozenset[State]]] = {
     Outcome.PRESSED: _CALLS,
     Outcome.NO_ACTION: _CALLS,
     Outcome.VOICEMAIL: _CALLS,
@@ -163,7 +163,7 @@ def event_of(state: State, outcome: Outcome, *, right: bool, tries: int, phones_
     `right`: all requested input was correct. `tries`: the number of earlier attempts. `phones_left`: a phone remains
     that has not been called yet.
     """
-    if state not in _POSSIBLE[outcome]:
+    if state not in _STATES_BY_OUTCOME[outcome]:
         raise Impossible(f"{outcome.name} is impossible in the state {state.name}")
     if outcome in TYPED:
         if right:

@@ -60,7 +60,7 @@ def is_locked(lockout: Lockout, now_ms: int) -> bool:
     return now_ms < lockout.locked_until_ms
 
 
-def decayed(lockout: Lockout, now_ms: int, policy: LockoutPolicy) -> Lockout:
+def drop_expired(lockout: Lockout, now_ms: int, policy: LockoutPolicy) -> Lockout:
     """Return the lockout without expired failures and without an expired lock."""
     failures = tuple(failure for failure in lockout.failures_ms if now_ms - failure < policy.window_ms)
     return Lockout(
@@ -72,12 +72,12 @@ def decayed(lockout: Lockout, now_ms: int, policy: LockoutPolicy) -> Lockout:
 
 def is_repeated(lockout: Lockout, now_ms: int, policy: LockoutPolicy, passcode: bytes) -> bool:
     """Whether a failure with this passcode counts already. An empty fingerprint is never a repetition."""
-    return bool(passcode) and passcode in decayed(lockout, now_ms, policy).passcodes
+    return bool(passcode) and passcode in drop_expired(lockout, now_ms, policy).passcodes
 
 
 def record_failure(lockout: Lockout, now_ms: int, policy: LockoutPolicy, passcode: bytes = b"") -> Lockout:
     """The lockout after one more failure. If it locks the user, the count starts again at 0."""
-    before = decayed(lockout, now_ms, policy)
+    before = drop_expired(lockout, now_ms, policy)
     failures = (*before.failures_ms, now_ms)
     if len(failures) < policy.failures_max:
         passcodes = (*before.passcodes, passcode) if passcode or before.passcodes else ()
@@ -85,7 +85,9 @@ def record_failure(lockout: Lockout, now_ms: int, policy: LockoutPolicy, passcod
     return Lockout((), now_ms + policy.duration_ms)
 
 
-def with_cause(before: Lockout, after: Lockout, policy: LockoutPolicy, *, after_password: bool) -> Lockout:
+def record_password_exemption(
+    before: Lockout, after: Lockout, policy: LockoutPolicy, *, after_password: bool
+) -> Lockout:
     """Record in the result of `record_failure` whether its lock spares sign-ins that follow the password.
 
     A lock stops sign-ins after a password only if all of its failures have followed the password.
@@ -114,14 +116,16 @@ class Streak(NamedTuple):
     locked_until_ms: int = 0
     spares_passwords: bool = False
 
-    def has(self, passcode: bytes) -> bool:
+    def has_passcode(self, passcode: bytes) -> bool:
         return bool(passcode) and any(guess.passcode == passcode for guess in self.guesses)
 
     def is_locked(self, now_ms: int, *, after_password: bool = False) -> bool:
         """Whether a long lock applies. A stranger's failures alone don't lock out a user who has given the password."""
-        return now_ms < self.locked_until_ms and (not after_password or not self.with_cause().spares_passwords)
+        return now_ms < self.locked_until_ms and (
+            not after_password or not self.record_password_exemption().spares_passwords
+        )
 
-    def with_cause(self) -> "Streak":
+    def record_password_exemption(self) -> "Streak":
         """Record whether the lock spares sign-ins that follow the password. That holds until the next failure."""
         return self._replace(spares_passwords=self.spares_passwords or not self._suggests_stolen_password)
 
@@ -142,7 +146,7 @@ class Streak(NamedTuple):
 
 def extend_streak(streak: Streak, guess: Guess, now_ms: int, policy: LockoutPolicy) -> Streak:
     """The streak after one more failure. The first long lock lasts twice as long as an ordinary one."""
-    if streak.has(guess.passcode) or streak.is_locked(now_ms, after_password=guess.after_password):
+    if streak.has_passcode(guess.passcode) or streak.is_locked(now_ms, after_password=guess.after_password):
         return streak
     guesses = (*streak.guesses, guess)
     earlier_locks, rest = divmod(len(guesses) - LONG_LOCK_FROM, LONG_LOCK_EVERY)

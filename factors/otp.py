@@ -120,7 +120,7 @@ def code_at(otp: Otp, position: int) -> str:
 
 def is_one_of(otp: Otp, code: str, positions: Iterable[int]) -> bool:
     """Whether it is the code of one of these positions. All of them are computed and compared."""
-    return sum(len(_matches(otp, code, position, position)) for position in positions) > 0
+    return sum(len(_find_matching_positions(otp, code, position, position)) for position in positions) > 0
 
 
 def step_at(now_ms: int, period_s: int) -> int:
@@ -135,10 +135,10 @@ def search_hotp(otp: Otp, code: str, counter: int, window: HotpWindow) -> Outcom
     accepted as a new code.
     """
     first = max(0, counter - 1)
-    matches = _matches(otp, code, first, min(counter + window.ahead, POSITION_MAX))
+    matches = _find_matching_positions(otp, code, first, min(counter + window.ahead, POSITION_MAX))
     if not matches:
         earliest = max(0, counter - window.behind)
-        behind = _matches(otp, code, earliest, counter - 2)
+        behind = _find_matching_positions(otp, code, earliest, counter - 2)
         return Outcome(Verdict.REPLAYED, -1) if behind else Outcome(Verdict.WRONG, -1)
     if matches[0] < counter:
         return Outcome(Verdict.REPLAYED, -1)
@@ -152,11 +152,11 @@ def search_totp(otp: Otp, code: str, expected: int, last_used: int, window: Totp
     for a token that was never used. The code of `last_used` is a replay at any later time.
     """
     first = expected - window.around
-    matches = _matches(otp, code, first, expected + window.around)
+    matches = _find_matching_positions(otp, code, first, expected + window.around)
     if matches:
         return Outcome(Verdict.REPLAYED, -1) if matches[0] <= last_used else Outcome(Verdict.ACCEPTED, matches[0])
-    behind = _matches(otp, code, first - window.behind, first - 1)
-    last = _matches(otp, code, last_used, last_used)
+    behind = _find_matching_positions(otp, code, first - window.behind, first - 1)
+    last = _find_matching_positions(otp, code, last_used, last_used)
     if last or (behind and behind[0] <= last_used):
         return Outcome(Verdict.REPLAYED, -1)
     return Outcome(Verdict.TOO_OLD if behind else Verdict.WRONG, -1)
@@ -173,7 +173,7 @@ def resynchronise(otp: Otp, pair: tuple[str, str], first: int, count: int) -> in
     if position_count <= 0:
         return None
     candidates = codes(otp, start, position_count + 1)
-    wanted = _number(otp, pair[0]), _number(otp, pair[1])
+    wanted = _code_to_int(otp, pair[0]), _code_to_int(otp, pair[1])
     hits = [
         index
         for index in range(position_count)
@@ -182,10 +182,10 @@ def resynchronise(otp: Otp, pair: tuple[str, str], first: int, count: int) -> in
     return start + hits[0] if hits else None
 
 
-def _matches(otp: Otp, code: str, first: int, last: int) -> list[int]:
+def _find_matching_positions(otp: Otp, code: str, first: int, last: int) -> list[int]:
     """The positions from `first` to `last`, both included, with this code. All of them are computed and compared."""
     first = max(0, first)
-    wanted = _number(otp, code)
+    wanted = _code_to_int(otp, code)
     return [
         position
         for position, candidate in enumerate(codes(otp, first, last - first + 1), first)
@@ -198,6 +198,6 @@ def is_short_code(passcode: str) -> bool:
     return len(passcode) in DIGITS and is_code(passcode, len(passcode))
 
 
-def _number(otp: Otp, code: str) -> int:
+def _code_to_int(otp: Otp, code: str) -> int:
     """Convert a code to an integer. Malformed input gives -1, which matches nothing but takes the same time."""
     return int(code) if is_code(code, otp.digits) else -1

@@ -34,7 +34,7 @@ def has_letter(text: str) -> bool:
 def draw(seed: bytes, count: int) -> tuple[str, ...]:
     """Generate `count` distinct codes. The same seed gives the same codes."""
     codes: dict[str, None] = {}
-    for code in _stream(seed, 4 * count + 16):
+    for code in _generate_candidates(seed, 4 * count + 16):
         if len(codes) == count:
             break
         if has_letter(code):
@@ -43,7 +43,7 @@ def draw(seed: bytes, count: int) -> tuple[str, ...]:
     return tuple(codes)
 
 
-def _stream(seed: bytes, number: int) -> list[str]:
+def _generate_candidates(seed: bytes, number: int) -> list[str]:
     """Generate `number` strings of eight characters. Each character uses five bits, so all are equally likely."""
     drawn = shake_256(seed).digest(CHARACTERS * number)
     characters = [ALPHABET[byte & 31] for byte in drawn]

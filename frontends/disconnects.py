@@ -77,10 +77,10 @@ async def _send_all(send: Sender, batch: Sequence[Disconnect], log: FilteringBou
     outcomes = await asyncio.gather(*map(send_one, batch))
     for problem in sorted({problem for _, problem in outcomes if problem}):
         log.warning("disconnect_failed", application=batch[0].application, problem=problem)
-    return [_finished(each, result) for each, (result, _) in zip(batch, outcomes, strict=True)]
+    return [_make_finished_disconnect(each, result) for each, (result, _) in zip(batch, outcomes, strict=True)]
 
 
-def _finished(disconnect: Disconnect, result: DisconnectResult.ValueType) -> FinishedDisconnect:
+def _make_finished_disconnect(disconnect: Disconnect, result: DisconnectResult.ValueType) -> FinishedDisconnect:
     """A node of release 0.6.0 would refuse the result PARTLY_ENDED."""
     is_partial = result == PARTLY_ENDED
     return FinishedDisconnect(
@@ -89,7 +89,7 @@ def _finished(disconnect: Disconnect, result: DisconnectResult.ValueType) -> Fin
 
 
 @asynccontextmanager
-async def delivering(
+async def deliver_in_background(
     cluster: DisconnectQueue, senders: Mapping[str, Sender], log: FilteringBoundLogger
 ) -> AsyncIterator[None]:
     task = asyncio.create_task(deliver(cluster, senders, log)) if senders else None

@@ -75,12 +75,12 @@ def full_name(typed: str, domains: Mapping[str, str]) -> str:
         before, found, name = typed.rpartition(separator)
         if found:
             known = domains.get(before.strip(f" {separator}").casefold()) if before and name else None
-            return typed if known is None else _joined(name.strip(), known, domains)
+            return typed if known is None else _join_with_domain(name.strip(), known, domains)
     name, found, before = typed.rpartition("@")
     if not found:
-        return _joined(typed, domains.get("", ""), {})
+        return _join_with_domain(typed, domains.get("", ""), {})
     known = domains.get(before.strip().casefold()) if before and name else None
-    return typed if known is None else _joined(name.strip(), known, {})
+    return typed if known is None else _join_with_domain(name.strip(), known, {})
 
 
 def spellings(name: str, domains: Mapping[str, str]) -> set[str]:
@@ -90,7 +90,7 @@ def spellings(name: str, domains: Mapping[str, str]) -> set[str]:
     return {full, short} if short and domain.casefold() in map(str.casefold, domains.values()) else {full}
 
 
-def _joined(name: str, domain: str, domains: Mapping[str, str]) -> str:
+def _join_with_domain(name: str, domain: str, domains: Mapping[str, str]) -> str:
     if "@" in name:  # such as CORP\alice@corp.example
         return full_name(name, domains)
     return f"{name}@{domain}" if domain else name

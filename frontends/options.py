@@ -56,7 +56,7 @@ class PinPrompts(Struct, frozen=True, forbid_unknown_fields=True):
         """Map the words that users type to their methods."""
         return {self.phone.casefold(): CALL, self.text.casefold(): TEXT, self.app.casefold(): APP}
 
-    def for_code(self, methods: Collection[str]) -> str:
+    def prompt_for_code(self, methods: Collection[str]) -> str:
         """The prompt for a code, which also offers these methods."""
         return {
             (True, False, False): self.code_or_phone,
@@ -68,21 +68,21 @@ class PinPrompts(Struct, frozen=True, forbid_unknown_fields=True):
             (True, True, True): self.code_or_any,
         }.get((CALL in methods, TEXT in methods, APP in methods), self.code)
 
-    def for_choice(self, methods: Collection[str]) -> str:
+    def prompt_for_choice(self, methods: Collection[str]) -> str:
         """The prompt that offers only these methods."""
         return self.choose.replace("{methods}", self.words_for(methods))
 
     def words_for(self, methods: Collection[str]) -> str:
         return " / ".join(word for word, each in self.words.items() if each in methods)
 
-    def for_obstacle(self, step: Tell) -> str:
+    def message_for_obstacle(self, step: Tell) -> str:
         """Why the user can't sign in. It is only for a user whose password was correct."""
         if step.obstacle is Obstacle.LOCKED:
             until = datetime.fromtimestamp(-(-step.locked_until_ms // 60_000) * 60, UTC)
             return self.locked.replace("{time}", f"{until:%Y-%m-%d %H:%M} UTC")
         return self.denied if step.obstacle is Obstacle.DENY else self.no_factor
 
-    def for_pin_change(self, step: Ask) -> str:
+    def prompt_for_pin_change(self, step: Ask) -> str:
         if step.problem is not None:
             return self.pins_differ if step.problem is RepeatReason.PINS_DIFFER else self.pin_refused
         return {Stage.NEW_PIN: self.new_pin, Stage.NEW_PIN_AGAIN: self.new_pin_again}.get(step.stage, self.next_code)

@@ -6,7 +6,9 @@ from typing import Final
 _SUPERSEDED: Final = {"devices": "methods", "state": "status"}
 
 
-def for_reading(columns: Sequence[str], rows: Iterable[Sequence[str]]) -> tuple[tuple[str, ...], list[tuple[str, ...]]]:
+def arrange_for_reading(
+    columns: Sequence[str], rows: Iterable[Sequence[str]]
+) -> tuple[tuple[str, ...], list[tuple[str, ...]]]:
     """Return the report with the display name after the user, and with superseded columns replaced."""
     order: list[str] = []
     for name in columns:

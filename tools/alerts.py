@@ -2,7 +2,7 @@
 
 import typer
 
-from tools.connectors import ConfigOption, InsteadOfSiteOption, connectors, missing_library, until_stopped
+from tools.connectors import ConfigOption, InsteadOfSiteOption, connectors, missing_library, run_until_stopped
 from tools.output import ExitCode
 from tools.session import Session, command, group
 from tools.site.local import options_file
@@ -27,7 +27,7 @@ async def connector(session: Session, config: ConfigOption) -> ExitCode:
     except ModuleNotFoundError as error:
         return missing_library(session, error)
     configuration = load_configuration(config)
-    return await until_stopped(configuration.options.log_level, lambda log: run(configuration, log))
+    return await run_until_stopped(configuration.options.log_level, lambda log: run(configuration, log))
 
 
 @command(alerts, "test")

@@ -60,7 +60,7 @@ async def directory(_session: Session, config: ConfigOption) -> ExitCode:
     from connectors.directory.daemon import serve
 
     configuration = load_configuration(config)
-    return await until_stopped(configuration.options.log_level, lambda log: serve(configuration, log))
+    return await run_until_stopped(configuration.options.log_level, lambda log: serve(configuration, log))
 
 
 @command(connectors, "voice")
@@ -81,7 +81,7 @@ async def voice(session: Session, config: ConfigOption) -> ExitCode:
     if importlib.util.find_spec("baresip") is None:
         return session.output.not_installed("baresip-python")
     configuration = load_configuration(config)
-    return await until_stopped(configuration.options.log_level, lambda log: run(configuration, log))
+    return await run_until_stopped(configuration.options.log_level, lambda log: run(configuration, log))
 
 
 @command(connectors, "syslog")
@@ -100,27 +100,27 @@ async def syslog(_session: Session, config: ConfigOption) -> ExitCode:
     from connectors.syslog.running import run
 
     configuration = load_configuration(config)
-    return await until_stopped(configuration.options.log_level, lambda log: run(configuration, log))
+    return await run_until_stopped(configuration.options.log_level, lambda log: run(configuration, log))
 
 
-async def until_stopped(log_level: str, work: Callable[["FilteringBoundLogger"], Awaitable[object]]) -> ExitCode:
+async def run_until_stopped(log_level: str, work: Callable[["FilteringBoundLogger"], Awaitable[object]]) -> ExitCode:
     """Run `work`, which does not end by itself, and cancel it on SIGTERM or SIGINT."""
     import asyncio
     import os
     import sys
 
-    from cluster.node.logs import make_logger, take_standard_logs
+    from cluster.node.logs import make_logger, redirect_standard_logs
     from cluster.node.service_manager import ServiceManager
     from cluster.node.signals import handling_signals
 
     log = make_logger(sys.stderr, log_level)
-    take_standard_logs(log)
+    redirect_standard_logs(log)
     working = asyncio.ensure_future(work(log))
     with handling_signals(working.cancel, log):
         log.info("started")
-        manager = ServiceManager.of(os.environ, os.getpid())
+        manager = ServiceManager.from_environment(os.environ, os.getpid())
         manager.tell("READY=1")
-        feeding = asyncio.ensure_future(manager.feed())
+        feeding = asyncio.ensure_future(manager.feed_watchdog())
         await asyncio.wait({working})
     feeding.cancel()
     if not working.cancelled():

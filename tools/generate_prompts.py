@@ -11,7 +11,7 @@ import tomllib
 from pathlib import Path
 from typing import Final
 
-from connectors.languages import built_in
+from connectors.languages import list_built_in_files
 from connectors.voice.prompts import FOLDER, RATE_HZ
 
 VOICES: Final = {"en": "en-US", "de": "de-DE", "fr": "fr-FR", "es": "es-ES", "it": "it-IT"}
@@ -29,7 +29,7 @@ def record(words: str, voice: str, file: Path) -> None:
 
 
 def main(tags: list[str]) -> None:
-    folders = built_in(FOLDER)
+    folders = list_built_in_files(FOLDER)
     for tag in tags or folders:
         if tag not in VOICES or tag not in folders:
             sys.exit(f"{tag}: needs languages/{tag}/calls/words.toml, and one of Pico's languages: {', '.join(VOICES)}")

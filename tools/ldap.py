@@ -32,19 +32,19 @@ def ldap(
     import sys
     from functools import partial
 
-    from cluster.node.logs import Threshold, make_logger, take_standard_logs
+    from cluster.node.logs import Threshold, make_logger, redirect_standard_logs
     from frontends.errors import ConfigurationError
     from frontends.ldap_proxy.configuration import load_configuration
     from frontends.ldap_proxy.running import run
-    from tools.radius import until_stopped
+    from tools.radius import run_until_stopped
 
     threshold = Threshold("info")
     log = make_logger(sys.stderr, threshold)
-    take_standard_logs(log)
+    redirect_standard_logs(log)
     try:
         configuration = load_configuration(config)
         threshold.level = configuration.options.log_level
-        asyncio.run(until_stopped(partial(run, configuration, log), log))
+        asyncio.run(run_until_stopped(partial(run, configuration, log), log))
     except ConfigurationError as error:
         return session.output.wrong_use(error.problem, error.advice)
     return ExitCode.OK

@@ -29,14 +29,14 @@ def showing_node_progress(directory: Path) -> Iterator[None]:
                 progress.clear()
 
         if progress.is_shown:
-            with _repeating(show):
+            with _repeat_in_background(show):
                 yield
         else:
             yield
 
 
 @contextmanager
-def exiting_if_stalled(output: Output, exit_code: int = 1) -> Iterator[None]:
+def exit_if_stalled(output: Output, exit_code: int = 1) -> Iterator[None]:
     """End the process if this thread makes no progress for STALLED_S. It must not wait for a person meanwhile.
 
     Progress is any byte that it reads from or writes to a file, a second or so of computing, or `note_progress`.
@@ -66,12 +66,12 @@ def exiting_if_stalled(output: Output, exit_code: int = 1) -> Iterator[None]:
             output.write_error(document, f"{message}: {advice}")
             os._exit(exit_code)
 
-    with _repeating(check):
+    with _repeat_in_background(check):
         yield
 
 
 def note_progress() -> None:
-    """Tell `exiting_if_stalled` that a wait for something other than a file is going as expected. Any thread may."""
+    """Tell `exit_if_stalled` that a wait for something other than a file is going as expected. Any thread may."""
     _progressed.set()
 
 
@@ -85,7 +85,7 @@ def _transferred_bytes(thread_id: int) -> int | None:
 
 
 @contextmanager
-def _repeating(action: Callable[[], None]) -> Iterator[None]:
+def _repeat_in_background(action: Callable[[], None]) -> Iterator[None]:
     ended = threading.Event()
 
     def repeat() -> None:

@@ -20,7 +20,7 @@ from enum import IntEnum
 from pathlib import Path
 from typing import Any, TextIO
 
-from tools.words import in_words
+from tools.words import use_command_line_name
 from watchword import errors
 
 SERVICE_PREFIX = "/opt/watchword/.venv"  # where the Debian package and packaging/install.sh install
@@ -77,12 +77,12 @@ class Output:
             print(json_text(document, sys.stdout))
         else:
             for line in lines:
-                print(wrapped(_harmless(line), sys.stdout))
+                print(wrap_line(_harmless(line), sys.stdout))
 
     def note(self, line: str, *, indent: str = "") -> None:
         """Print a hint or warning to standard error, unless --json was given. `indent` begins each continuation."""
         if not self.as_json:
-            _to_standard_error(wrapped(_harmless(line), sys.stderr, indent))
+            _to_standard_error(wrap_line(_harmless(line), sys.stderr, indent))
 
     def table(
         self,
@@ -151,7 +151,7 @@ class Output:
         if self.as_json:
             _to_standard_error(json_text(document, sys.stderr))
         else:
-            _to_standard_error(wrapped(f"watchword: {errors.one_line(line)}", sys.stderr))
+            _to_standard_error(wrap_line(f"watchword: {errors.one_line(line)}", sys.stderr))
 
 
 def error_document(error: BaseException) -> tuple[dict[str, Any], str]:
@@ -162,13 +162,13 @@ def error_document(error: BaseException) -> tuple[dict[str, Any], str]:
         return {"error": "UNEXPECTED", "message": line, "advice": ""}, line
     field = error.field if isinstance(error, errors.InvalidArgument) else ""
     if field:
-        error.message = in_words(field, error.message)
-        error.advice = in_words(field, error.advice)
+        error.message = use_command_line_name(field, error.message)
+        error.advice = use_command_line_name(field, error.advice)
     document = {"error": error.reason, "message": error.message, "advice": error.advice}
     return {**document, **({"field": field} if field else {})}, str(error)
 
 
-def wrapped(line: str, stream: TextIO | None, indent: str = "") -> str:
+def wrap_line(line: str, stream: TextIO | None, indent: str = "") -> str:
     """Word-wrap a line if `stream` is a terminal that is too narrow for it.
 
     Commands are never wrapped, so that they can be copied. A command is either an indented line, or follows `, run: `
@@ -193,8 +193,8 @@ def wrapped(line: str, stream: TextIO | None, indent: str = "") -> str:
     return "\n".join([*lines, f"  {command}"] if command else lines).replace("\0", " ")
 
 
-def indented(text: str) -> list[str]:
-    """Indent a sentence, and word-wrap it on a terminal. `wrapped` would take it for a command."""
+def indent_sentence(text: str) -> list[str]:
+    """Indent a sentence, and word-wrap it on a terminal. `wrap_line` would take it for a command."""
     if not is_terminal():
         return [f"  {text}"]
     width = terminal_width(sys.stdout)
@@ -264,7 +264,7 @@ def command_line(*words: str, profile: Path | None = None) -> str:
     return " ".join([program(), *named, *map(shlex.quote, words)])
 
 
-def continued(command: str) -> list[str]:
+def format_command(command: str) -> list[str]:
     """An indented command. If the terminal would break it, its last word moves to a continuation line."""
     if not is_terminal() or len(command) + 2 <= terminal_width(sys.stdout):
         return [f"  {command}"]

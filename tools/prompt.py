@@ -67,7 +67,7 @@ def read_lines(what: str) -> list[str]:
 
 
 @interruptible()
-def confirmed(question: str, yes: bool) -> bool:
+def ask_to_confirm(question: str, yes: bool) -> bool:
     """Return True if `yes` is set, or if the user confirms on the terminal.
 
     Raises:

@@ -59,7 +59,7 @@ def serve(config: Path, output: Output, *, check: bool) -> int:
     from datetime import UTC, datetime
     from functools import partial
 
-    from cluster.node.logs import Threshold, make_logger, take_standard_logs
+    from cluster.node.logs import Threshold, make_logger, redirect_standard_logs
     from frontends.errors import ConfigurationError
     from frontends.radius.configuration import load_configuration
     from frontends.radius.configuration_warnings import warnings_about
@@ -69,7 +69,7 @@ def serve(config: Path, output: Output, *, check: bool) -> int:
 
     threshold = Threshold("info")
     log = make_logger(sys.stderr, threshold)
-    take_standard_logs(log)
+    redirect_standard_logs(log)
     try:
         configuration = load_configuration(config)
         threshold.level = configuration.options.log_level
@@ -90,7 +90,7 @@ def serve(config: Path, output: Output, *, check: bool) -> int:
             verdict = "can be used" if warnings else "is correct"
             output.answer({"clients": clients}, f"{config} {verdict}: {clients} client{'s' * (clients > 1)}")
         else:
-            asyncio.run(until_stopped(partial(run, configuration, log), log))
+            asyncio.run(run_until_stopped(partial(run, configuration, log), log))
     except ConfigurationError as error:
         return output.wrong_use(error.problem, error.advice)
     return ExitCode.OK
@@ -111,7 +111,7 @@ async def check_role(profile: "Profile", *, looks_up: bool, exempts: bool) -> No
         try:
             with suppress(Unavailable):
                 if looks_up:
-                    await WatchwordCluster(client, verifier).standing(nobody)
+                    await WatchwordCluster(client, verifier).get_enrollment_status(nobody)
                 if exempts:
                     await client.exempt(nobody, network=True)
         except NotAllowed as error:
@@ -122,7 +122,7 @@ async def check_role(profile: "Profile", *, looks_up: bool, exempts: bool) -> No
             ) from error
 
 
-async def until_stopped(
+async def run_until_stopped(
     run: "Callable[[asyncio.Event, Callable[[], object]], Awaitable[None]]", log: "FilteringBoundLogger"
 ) -> None:
     """Run a server and report its state to systemd.
@@ -136,8 +136,8 @@ async def until_stopped(
 
     loop = asyncio.get_running_loop()
     stop = asyncio.Event()
-    manager = ServiceManager.of(os.environ, os.getpid())
-    feeding = loop.create_task(manager.feed())
+    manager = ServiceManager.from_environment(os.environ, os.getpid())
+    feeding = loop.create_task(manager.feed_watchdog())
     with handling_signals(stop.set, log):
         await run(stop, lambda: manager.tell("READY=1"))
     feeding.cancel()

@@ -14,7 +14,7 @@ import typer
 from typer.core import TyperCommand, TyperGroup, TyperOption
 
 from tools.output import ExitCode, Output, command_line
-from tools.short_names import NOT_LOOKED_UP, ShortNames, completed
+from tools.short_names import NOT_LOOKED_UP, ShortNames, complete_names
 from tools.words import name_user
 from watchword.errors import AlreadyExists, CredentialsError, NotFound, ProfileError
 from watchword.profile import Profile, load_profile, profile_file
@@ -302,7 +302,7 @@ def command(
             session = Session(common, wide=given.pop("wide", False))
             names: list[str] | None = []
             if (user := given.get("user")) and not is_decision:
-                names = completed(
+                names = complete_names(
                     [user] if isinstance(user, str) else user, short_names, session.client, session.output
                 )
                 if names is not None:

@@ -8,7 +8,7 @@ from collections.abc import Callable, Sequence
 from typing import TYPE_CHECKING, Final, Literal
 
 from tools.output import Output
-from tools.prompt import STANDARD_INPUT, confirmed, is_interactive
+from tools.prompt import STANDARD_INPUT, ask_to_confirm, is_interactive
 from tools.words import bare_name
 from watchword.errors import NotFound, WatchwordError
 
@@ -20,7 +20,7 @@ LOOKUP_S: Final = 3.0  # some commands work without a quorum, and should not wai
 NOT_LOOKED_UP: Final = "warning: short names could not be looked up, so this answer is only for the exact name"
 
 
-def completed(
+def complete_names(
     names: Sequence[str], use: ShortNames, connect: Callable[..., "Client"], output: Output
 ) -> list[str] | None:
     """Replace each short name with its user's full name. None if the cluster can't tell. Raises NotFound."""
@@ -37,11 +37,11 @@ def completed(
         found = asyncio.run(look_up())
     except WatchwordError:
         return None
-    full = {name: _chosen(name, users, use, output) for name, users in zip(short, found, strict=True) if users}
+    full = {name: _choose_user(name, users, use, output) for name, users in zip(short, found, strict=True) if users}
     return [full.get(each, each) for each in names]
 
 
-def _chosen(name: str, users: Sequence[str], use: ShortNames, output: Output) -> str:
+def _choose_user(name: str, users: Sequence[str], use: ShortNames, output: Output) -> str:
     if len(users) > 1:
         raise NotFound(
             f"several users have the short name {name}",
@@ -50,7 +50,7 @@ def _chosen(name: str, users: Sequence[str], use: ShortNames, output: Output) ->
         )
     if use == "accept":
         output.note(f"{name} is short for {users[0]}")
-    elif not confirmed(f"Do you mean {users[0]}?", False):
+    elif not ask_to_confirm(f"Do you mean {users[0]}?", False):
         raise NotFound(
             f"there is no user {name}, and nothing was changed", advice="enter the full name", reason="NO_SUCH_USER"
         )

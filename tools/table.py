@@ -32,7 +32,7 @@ def table_lines(
         excess = 0 if width_max is None else max(0, _total(widths) - width_max)
         widths[place] = max(widths[place] - excess, min(widths[place], floors[place]))
     for row in (columns, *rows):
-        parts = (_broken(cell, width) for cell, width in zip(row, widths, strict=True))
+        parts = (_wrap_cell(cell, width) for cell, width in zip(row, widths, strict=True))
         for line in zip_longest(*parts, fillvalue=""):
             cells = (cell + " " * (width - cell_len(cell)) for cell, width in zip(line, widths, strict=True))
             yield BETWEEN.join(cells).rstrip()
@@ -51,7 +51,7 @@ def _word_widths(columns: Sequence[str], rows: Sequence[Sequence[str]]) -> list[
     ]
 
 
-def _broken(cell: str, width: int) -> list[str]:
+def _wrap_cell(cell: str, width: int) -> list[str]:
     """Wrap a cell at spaces. A word is split only if it is wider than the column."""
     lines: list[str] = []
     for word in cell.split(" ") if cell_len(cell) > width else [cell]:

@@ -65,7 +65,7 @@ def name_user(error: WatchwordError, user: str) -> None:
             error.message = f"{user}: {error.message}"
 
 
-def in_words(field: str, text: str) -> str:
+def use_command_line_name(field: str, text: str) -> str:
     """Replace the field's name at the beginning of a message, or after "correct", with the command line's name."""
     word = WORDS.get(field)
     if word is None:

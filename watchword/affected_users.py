@@ -15,13 +15,13 @@ COLUMNS: Final = ("application", "user", "change", "kind", "detail", "partial", 
 
 async def csv_of(pages: AsyncIterator[AccessReview]) -> AsyncIterator[bytes]:
     """Convert the pages of `Client.list_affected`. A byte-order mark lets Excel detect UTF-8."""
-    head = "\ufeff".encode() + _written([COLUMNS])
+    head = "\ufeff".encode() + _encode_csv([COLUMNS])
     async for page in pages:
         if head:  # only now, so that a refusal comes before the first byte
-            yield head + _written(_row(each) for each in page.changes if each.option)
+            yield head + _encode_csv(_cells_of(each) for each in page.changes if each.option)
             head = b""
         for change in page.changes:
-            yield await asyncio.to_thread(_rows, change, page.user_ids)
+            yield await asyncio.to_thread(_format_user_rows, change, page.user_ids)
 
 
 def members_of(change: AccessChange, user_ids: Sequence[str]) -> list[str]:
@@ -30,12 +30,12 @@ def members_of(change: AccessChange, user_ids: Sequence[str]) -> list[str]:
     return [user_ids[position] for position, bit in enumerate(bits) if bit == "1"]
 
 
-def _rows(change: AccessChange, user_ids: Sequence[str]) -> bytes:
-    application, _, *rest = _row(change)
-    return _written((application, escaped(user_id), *rest) for user_id in members_of(change, user_ids))
+def _format_user_rows(change: AccessChange, user_ids: Sequence[str]) -> bytes:
+    application, _, *rest = _cells_of(change)
+    return _encode_csv((application, escaped(user_id), *rest) for user_id in members_of(change, user_ids))
 
 
-def _row(change: AccessChange) -> tuple[str, ...]:
+def _cells_of(change: AccessChange) -> tuple[str, ...]:
     """Return the cells of a change, in the order of COLUMNS. That of the user is empty."""
     flags = ["yes" if flag else "no" for flag in (change.partial, change.unconfirmed, change.while_waiting)]
     last_day = f"{datetime.fromtimestamp(change.from_ms // 1000 - 1, UTC):%Y-%m-%d}" if change.from_ms else ""
@@ -44,7 +44,7 @@ def _row(change: AccessChange) -> tuple[str, ...]:
     return escaped(change.application or "*"), "", direction, change.kind, detail, *flags, last_day
 
 
-def _written(rows: Iterable[Sequence[str]]) -> bytes:
+def _encode_csv(rows: Iterable[Sequence[str]]) -> bytes:
     text = io.StringIO(newline="")
     csv.writer(text).writerows(rows)
     return text.getvalue().encode()

@@ -35,7 +35,7 @@ class ApiKeyCalls(ScopeCalls):
             name=text("name", name),
             digest=api_keys.digest_of(key),
             roles=roles,
-            scope=await self._scope(scope),
+            scope=await self._check_scope(scope),
             application=text("application", application),
             networks=[text("networks", each) for each in networks],
             lifetime_ms=lifetime_ms,

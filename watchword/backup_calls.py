@@ -31,7 +31,7 @@ class BackupCalls(Calls):
         request = backup.CreateBackupRequest(
             request_id=self._request_id(request_id), recipients=recipients, needs_confirmation=needs_confirmation
         )
-        async with self._streamed(lambda stubs: stubs.backup.Create, request) as responses:
+        async with self._open_stream(lambda stubs: stubs.backup.Create, request) as responses:
             async for response in responses:
                 yield response
 
@@ -46,11 +46,11 @@ class BackupCalls(Calls):
     ) -> AsyncGenerator[backup.ExportTokensResponse, None]:
         """Export all active tokens. Yields a file that only the recipients can decrypt, then an end message."""
         request = backup.ExportTokensRequest(request_id=self._request_id(request_id), recipients=recipients)
-        async with self._streamed(lambda stubs: stubs.backup.ExportTokens, request) as responses:
+        async with self._open_stream(lambda stubs: stubs.backup.ExportTokens, request) as responses:
             async for response in responses:
                 yield response
 
-    def _streamed(
+    def _open_stream(
         self, method: "Callable[[Stubs], grpc.aio.UnaryStreamMultiCallable[Request, Response]]", request: Request
     ) -> aclosing[AsyncGenerator[Response, None]]:
         return aclosing(

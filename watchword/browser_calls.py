@@ -32,7 +32,7 @@ class Remembered:
     signed_in_ms: int
 
 
-def _proof(method: str) -> authentication.Proof.ValueType:
+def _proof_of(method: str) -> authentication.Proof.ValueType:
     return authentication.Proof.Value(f"PROOF_{method}")
 
 
@@ -41,8 +41,8 @@ class BrowserCalls(Calls):
 
     async def remember_browser(self, sign_in: SignInDescription, secret: bytes, method: str, name: str = "") -> int:
         """Remember the browser in which the user has just given a second factor. Returns its expiry, or else 0."""
-        request = browsers.RememberBrowserRequest(secret=secret, method=_proof(method), name=text("name", name))
-        self._describe(request, sign_in)
+        request = browsers.RememberBrowserRequest(secret=secret, method=_proof_of(method), name=text("name", name))
+        self._fill_sign_in_fields(request, sign_in)
         with newer_call():
             return (await self._call(lambda stubs: stubs.challenges.RememberBrowser, request)).until_ms
 
@@ -50,9 +50,9 @@ class BrowserCalls(Calls):
         self, sign_in: SignInDescription, secret: bytes, methods: Iterable[str], max_age_s: int | None = None
     ) -> Remembered | None:
         """Sign the user in by a remembered browser. If this returns None, ask for the second factor."""
-        proofs = map(_proof, methods)
+        proofs = map(_proof_of, methods)
         request = browsers.UseBrowserRequest(secret=secret, methods=proofs, max_age_seconds=max_age_s)
-        self._describe(request, sign_in)
+        self._fill_sign_in_fields(request, sign_in)
         with newer_call():
             used = await self._call(lambda stubs: stubs.challenges.UseBrowser, request)
         if used.decision != authentication.DECISION_ACCEPT:
@@ -61,8 +61,8 @@ class BrowserCalls(Calls):
 
     async def recheck_sign_in(self, sign_in: SignInDescription, method: str, proved_ms: int = 0) -> int | None:
         """Return the cluster's time if an accepted second factor still stands, or None if the user must start over."""
-        request = browsers.RecheckSignInRequest(method=_proof(method), proved_ms=proved_ms)
-        self._describe(request, sign_in)
+        request = browsers.RecheckSignInRequest(method=_proof_of(method), proved_ms=proved_ms)
+        self._fill_sign_in_fields(request, sign_in)
         with newer_call():
             return (await self._call(lambda stubs: stubs.challenges.RecheckSignIn, request)).checked_ms or None
 
@@ -72,7 +72,7 @@ class BrowserCalls(Calls):
         """End a sign-in on a page. `proved` has the fields that `sign_in` lacks. Needs release 0.5.0."""
         request = browsers.FinishSignInRequest()
         request.CopyFrom(proved)
-        self._describe(request, sign_in)
+        self._fill_sign_in_fields(request, sign_in)
         with newer_call():
             return await self._call(lambda stubs: stubs.challenges.FinishSignIn, request)
 
@@ -106,7 +106,7 @@ class BrowserCalls(Calls):
     ) -> browsers.RequestSetupLinkResponse:
         """Get a user who has never had a factor a link to the portal, as `Client.assess` has offered."""
         request = browsers.RequestSetupLinkRequest(by_email=by_email)
-        self._describe(request, sign_in, request_id)
+        self._fill_sign_in_fields(request, sign_in, request_id)
         with newer_call():
             return await self._call(lambda stubs: stubs.challenges.RequestSetupLink, request)
 
@@ -127,7 +127,7 @@ class BrowserCalls(Calls):
         with newer_call():
             await self._call(lambda stubs: stubs.administration.ForgetBrowser, request)
 
-    def _describe(
+    def _fill_sign_in_fields(
         self,
         request: browsers.RememberBrowserRequest
         | browsers.UseBrowserRequest

@@ -59,12 +59,12 @@ class SharingChannel:
         self._other_streams: WeakSet[grpc.aio.Call] = WeakSet()
 
     def unary_stream(self, path: str, **options: Any) -> object:
-        return self._tracked(self._channel.unary_stream(path, **options))
+        return self._track_calls(self._channel.unary_stream(path, **options))
 
     def stream_stream(self, path: str, **options: Any) -> object:
-        return self._tracked(self._channel.stream_stream(path, **options))
+        return self._track_calls(self._channel.stream_stream(path, **options))
 
-    def _tracked(self, method: Callable[..., grpc.aio.Call]) -> object:
+    def _track_calls(self, method: Callable[..., grpc.aio.Call]) -> object:
         """Wrap a streaming method, so that `has_streams` knows of its calls."""
 
         def begin(*arguments: Any, **options: Any) -> grpc.aio.Call:
@@ -104,7 +104,7 @@ class SharingChannel:
             call = StreamedCall(method=path, request=request.SerializeToString())
             for key, value in metadata:
                 call.metadata[key] = value.encode() if isinstance(value, str) else value
-            if call.ByteSize() <= BATCH_BYTES_MAX and (stream := self._stream(loop.time())):
+            if call.ByteSize() <= BATCH_BYTES_MAX and (stream := self._get_stream(loop.time())):
                 outcome = await stream.ask(call, deadline)
                 if isinstance(outcome, CallResult):
                     if outcome.HasField("response"):
@@ -124,7 +124,7 @@ class SharingChannel:
                 await asyncio.wait(readers)
             await self._channel.close()
 
-    def _stream(self, now: float) -> "_Stream | None":
+    def _get_stream(self, now: float) -> "_Stream | None":
         """Return the stream for a new call, which this opens if necessary. None if the node has lately refused one."""
         if self._streams and now < self._streams[-1].refused_until:
             return None
@@ -137,7 +137,7 @@ class SharingChannel:
 
 
 @dataclass(slots=True)
-class _Pending:
+class _PendingCall:
     call: StreamedCall
     deadline: float
     outcome: asyncio.Future[Outcome]
@@ -153,8 +153,8 @@ class _Stream:
         self._call = call
         self._loop = asyncio.get_running_loop()
         self._numbers = count(1)
-        self._waiting: dict[int, _Pending] = {}
-        self._unsent: dict[int, _Pending] = {}
+        self._waiting: dict[int, _PendingCall] = {}
+        self._unsent: dict[int, _PendingCall] = {}
         self._canceled: list[int] = []
         self._busy = 0  # calls in progress, except for long polls
         self._messages = 0  # received so far
@@ -169,7 +169,7 @@ class _Stream:
         """Send a call with the next batch, and wait for its outcome. If the caller gives up, the node is told."""
         number = next(self._numbers)
         call.number = number
-        pending = _Pending(call, deadline, self._loop.create_future())
+        pending = _PendingCall(call, deadline, self._loop.create_future())
         self._waiting[number] = pending
         self._unsent[number] = pending
         timer = self._loop.call_at(deadline, self._expire, pending, self._messages)
@@ -197,7 +197,7 @@ class _Stream:
             self.retire()
             await asyncio.wait({self.reader}, timeout=END_S_MAX)
 
-    def _expire(self, pending: _Pending, messages_before: int) -> None:
+    def _expire(self, pending: _PendingCall, messages_before: int) -> None:
         _settle(pending, local_error(grpc.StatusCode.DEADLINE_EXCEEDED, "Deadline Exceeded"))
         if self._messages == messages_before:
             # Otherwise calls would pile up for a frozen node, which would carry them out when it wakes up.
@@ -251,15 +251,15 @@ class _Stream:
                     if pending := self._waiting.pop(result.number, None):
                         _settle(pending, result)
         except grpc.aio.AioRpcError as error:
-            self._ended(error)
+            self._on_end(error)
         else:
-            self._ended(local_error(grpc.StatusCode.UNAVAILABLE, "the node ended the stream"))
+            self._on_end(local_error(grpc.StatusCode.UNAVAILABLE, "the node ended the stream"))
         if self._writer is not None:
             # gRPC may confirm the last write after the stream's end, and needs a running event loop for that.
             self._changed.set()
             await asyncio.wait({self._writer})
 
-    def _ended(self, error: grpc.aio.AioRpcError) -> None:
+    def _on_end(self, error: grpc.aio.AioRpcError) -> None:
         """End the waiting calls. If the stream never opened, their outcome is None, so that they go out singly."""
         self.is_retired = True
         if self._writer is None and error.code() not in {grpc.StatusCode.UNAVAILABLE, grpc.StatusCode.CANCELLED}:
@@ -279,6 +279,6 @@ class _Stream:
             pending.outcome.cancel()
 
 
-def _settle(pending: _Pending, outcome: Outcome) -> None:
+def _settle(pending: _PendingCall, outcome: Outcome) -> None:
     if not pending.outcome.done():
         pending.outcome.set_result(outcome)

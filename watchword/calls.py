@@ -103,11 +103,11 @@ class Calls:
     ) -> AsyncGenerator[Response, None]:
         raise NotImplementedError
 
-    def _in_turn(self) -> Iterator[tuple[str, Stubs]]:
+    def _endpoints_in_order(self) -> Iterator[tuple[str, Stubs]]:
         """All endpoints with their stubs, in the order in which the next call tries them."""
         raise NotImplementedError
 
-    def _failed(self, stubs: Stubs, error: errors.WatchwordError) -> None:
+    def _report_failure(self, stubs: Stubs, error: errors.WatchwordError) -> None:
         """Report a call without a decision, so that the next one may get a new connection."""
         raise NotImplementedError
 

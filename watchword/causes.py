@@ -6,35 +6,39 @@ from typing import Final
 from watchword.v1.problems_pb2 import SEVERITY_NOTICE, SiteProblem
 
 
-def _here(*names: str) -> tuple[str, ...]:
+def _on_same_machine(*names: str) -> tuple[str, ...]:
     """Return the patterns for the IDs of these problems on the same machine as their cause."""
     return tuple(f"{name}@{{machine}}" for name in names)
 
 
-_SERVICE: Final = _here("service_failed:backups")  # the agent repeats there what its node has reported
-_LATE: Final = (*_SERVICE, *_here("archive_behind", "archive_lags", "backup_overdue"))
-_FOLDER: Final = (*_LATE, *_here("backup_failing", "pruning_failing", "service_failed:offsite"), "backups_not_shared")
-_UNUSABLE: Final = (*_FOLDER, *_here("share_unwritable", "backup_hanging"))
+_SERVICE: Final = _on_same_machine("service_failed:backups")  # the agent repeats there what its node has reported
+_LATE: Final = (*_SERVICE, *_on_same_machine("archive_behind", "archive_lags", "backup_overdue"))
+_FOLDER: Final = (
+    *_LATE,
+    *_on_same_machine("backup_failing", "pruning_failing", "service_failed:offsite"),
+    "backups_not_shared",
+)
+_UNUSABLE: Final = (*_FOLDER, *_on_same_machine("share_unwritable", "backup_hanging"))
 # The consequences of each cause: their IDs, or a name for all problems that have it. A cause stands before its
 # consequences, so no problems can hide each other.
 CONSEQUENCES: Final[Mapping[str, tuple[str, ...]]] = {
     "no_quorum": ("problems_unknown", "connector_away", "mail_waits"),
     "no_node_serves": ("connector_away", "mail_waits"),
     "front_end_down": ("service_unassigned:{subject}",),
-    "disk_full": _here("node_away", "change_failed"),
-    "node_fenced": (*_SERVICE, *_here("service_failed:offsite")),
-    "node_stopped": _here("node_away", "older_copy"),
-    "node_waiting": _here("node_away"),
-    **dict.fromkeys(("older_copy", "address_unreachable"), _here("node_away")),
-    "node_away": (*_SERVICE, *_here("machine_silent", "service_failed:offsite", "records_not_compared")),
-    "disk_nearly_full": _here("events_failing", "disk_filling"),
-    "share_unmounted": (*_UNUSABLE, *_here("archive_failing", "archive_hanging")),
-    "archive_hanging": (*_UNUSABLE, *_here("archive_failing")),
+    "disk_full": _on_same_machine("node_away", "change_failed"),
+    "node_fenced": (*_SERVICE, *_on_same_machine("service_failed:offsite")),
+    "node_stopped": _on_same_machine("node_away", "older_copy"),
+    "node_waiting": _on_same_machine("node_away"),
+    **dict.fromkeys(("older_copy", "address_unreachable"), _on_same_machine("node_away")),
+    "node_away": (*_SERVICE, *_on_same_machine("machine_silent", "service_failed:offsite", "records_not_compared")),
+    "disk_nearly_full": _on_same_machine("events_failing", "disk_filling"),
+    "share_unmounted": (*_UNUSABLE, *_on_same_machine("archive_failing", "archive_hanging")),
+    "archive_hanging": (*_UNUSABLE, *_on_same_machine("archive_failing")),
     "archive_failing": _UNUSABLE,
-    "share_unwritable": (*_FOLDER, *_here("backup_hanging")),
+    "share_unwritable": (*_FOLDER, *_on_same_machine("backup_hanging")),
     "archive_ahead": (*_LATE, "backup_overdue", "no_backup", "offsite_overdue", "drill_failed"),
-    **dict.fromkeys(("backup_hanging", "backup_failing"), (*_SERVICE, *_here("backup_overdue"))),
-    "archive_behind": (*_SERVICE, *_here("archive_lags")),
+    **dict.fromkeys(("backup_hanging", "backup_failing"), (*_SERVICE, *_on_same_machine("backup_overdue"))),
+    "archive_behind": (*_SERVICE, *_on_same_machine("archive_lags")),
     **dict.fromkeys(
         ("archive_damaged", "archive_doubted", "backup_overdue", "pruning_failing", "configuration_refused"), _SERVICE
     ),

@@ -58,7 +58,7 @@ def challenge_of(message: challenges.Challenge) -> Challenge:
         accepted=message.decision == authentication.DECISION_ACCEPT,
         decision=name_of(authentication.Decision, message.decision, "DECISION_") or "REJECT",
         challenge_id=message.challenge_id,
-        method=_method(message.method),
+        method=_method_name(message.method),
         where=message.where,
         number=message.number,
         until_ms=message.until_ms,
@@ -76,8 +76,8 @@ def challenge_of(message: challenges.Challenge) -> Challenge:
 
 def method_names(values: Iterable[int]) -> tuple[str, ...]:
     """The names of those methods that this client knows."""
-    return tuple(filter(None, map(_method, values)))
+    return tuple(filter(None, map(_method_name, values)))
 
 
-def _method(value: Any) -> str:
+def _method_name(value: Any) -> str:
     return name_of(people.Method, value, "METHOD_")

@@ -101,7 +101,7 @@ Request = TypeVar("Request", bound=Message)
 Response = TypeVar("Response", bound=Message)
 
 
-class _Undecided(NamedTuple):
+class _UndecidedAttempt(NamedTuple):
     """How an attempt ended without a decision. It has no error if it was skipped."""
 
     error: errors.Unavailable | None
@@ -189,7 +189,7 @@ class Client(
                 field="timeout",
             )
         self._endpoints = profile.endpoints
-        self._shared_name = SharedName(profile.endpoints, self._use)
+        self._shared_name = SharedName(profile.endpoints, self._switch_endpoints)
         files = None if credentials else CredentialFiles(profile)
         credentials = credentials or load_credentials(profile, datetime.now(UTC))
         self._connections = Connections(credentials, files, self._shared_name.look_up)
@@ -237,9 +237,9 @@ class Client(
             raise errors.InvalidArgument(f"there must be 1 to {ENDPOINTS_MAX} endpoints", field="endpoints")
         if tuple(endpoints) != self._shared_name.listed:
             self._shared_name.listed = tuple(endpoints)
-            self._use(tuple(endpoints))
+            self._switch_endpoints(tuple(endpoints))
 
-    def _use(self, endpoints: tuple[str, ...]) -> None:
+    def _switch_endpoints(self, endpoints: tuple[str, ...]) -> None:
         if endpoints != self._endpoints:
             usual = self._endpoints[self._first % len(self._endpoints)]
             self._endpoints = endpoints
@@ -433,7 +433,7 @@ class Client(
             with suppress(grpc.aio.AioRpcError):
                 await stubs.cluster.ReportFailedServers(request, timeout=self._policy.attempt_s_max)
 
-        await asyncio.gather(*(send_report(stubs) for _, stubs in self._in_turn()))
+        await asyncio.gather(*(send_report(stubs) for _, stubs in self._endpoints_in_order()))
 
     async def _status_at(self, index: int) -> cluster.GetStatusResponse | None:
         """The status from one endpoint; None if it gives none, or is a node from before a restore."""
@@ -446,9 +446,9 @@ class Client(
             status: cluster.GetStatusResponse = await call
             self._incarnations.check(await call.trailing_metadata(), endpoint)
         except grpc.aio.AioRpcError as error:
-            self._failed(stubs, checked_error(error, endpoint, self._incarnations))
+            self._report_failure(stubs, checked_error(error, endpoint, self._incarnations))
         except errors.OlderIncarnation as older:
-            self._failed(stubs, older)
+            self._report_failure(stubs, older)
         else:
             if not status.quorum:
                 self._connections.leave(stubs, is_silent=False)
@@ -491,7 +491,7 @@ class Client(
             self._incarnations.check(metadata, stubs.endpoint)
             return response
 
-        return await self._retry(
+        return await self._ask_until_decided(
             ask,
             self._policy.allowing(attempt_s_max) if attempt_s_max else self._policy,
             min(self._timeout_s, timeout_s or self._timeout_s),
@@ -534,7 +534,9 @@ class Client(
             return stubs.endpoint, messages, await anext(messages, None)
 
         attempts_min = max(2, len(self._endpoints))
-        endpoint, rest, message = await self._retry(ask, self._policy, self._timeout_s, attempts_min=attempts_min)
+        endpoint, rest, message = await self._ask_until_decided(
+            ask, self._policy, self._timeout_s, attempts_min=attempts_min
+        )
         try:
             while message is not None:
                 yield message
@@ -544,7 +546,7 @@ class Client(
         finally:
             await rest.aclose()
 
-    async def _retry(
+    async def _ask_until_decided(
         self,
         ask: Callable[[Stubs, float], Awaitable[Answer]],
         policy: FailoverPolicy,
@@ -567,7 +569,7 @@ class Client(
         first = (usual if leader is None else leader) % len(endpoints)  # a copy of a client keeps its earlier endpoints
         failover = Failover(policy, len(endpoints), first, deadline, self._random, attempts_min)
         failures: list[errors.Unavailable] = []
-        running: dict[asyncio.Task[Answer | _Undecided], int] = {}  # with the index of the endpoint
+        running: dict[asyncio.Task[Answer | _UndecidedAttempt], int] = {}  # with the index of the endpoint
         in_use: set[Stubs] = set()
         is_due = True
         newest = None
@@ -575,7 +577,7 @@ class Client(
         try:
             while True:
                 if is_due and (attempt := failover.next(self._monotonic())) is not None:
-                    newest = asyncio.create_task(self._try(ask, endpoints, attempt, in_use))
+                    newest = asyncio.create_task(self._make_attempt(ask, endpoints, attempt, in_use))
                     running[newest] = attempt.endpoint
                     hedge_at = self._monotonic() + attempt.delay_s + policy.hedge_s if is_hedged else None
                 if not running:
@@ -589,7 +591,7 @@ class Client(
                 task = done.pop()
                 index = running.pop(task)
                 outcome = task.result()
-                if not isinstance(outcome, _Undecided):
+                if not isinstance(outcome, _UndecidedAttempt):
                     self._record_answer(index, first, leader)
                     return outcome
                 if outcome.error is not None:
@@ -614,13 +616,13 @@ class Client(
             self._nearness.failed(first)
         self._budget.answered()
 
-    async def _try(
+    async def _make_attempt(
         self,
         ask: Callable[[Stubs, float], Awaitable[Answer]],
         endpoints: Sequence[str],
         attempt: Attempt,
         in_use: set[Stubs],
-    ) -> Answer | _Undecided:
+    ) -> Answer | _UndecidedAttempt:
         """Make one attempt. `in_use` has the connections on which other attempts of the call still wait."""
         if attempt.delay_s > 0:
             await self._sleep(attempt.delay_s)
@@ -631,24 +633,24 @@ class Client(
             self._connections.leave(stubs, is_silent=True)
             stubs = self._stubs_of(endpoint)
             if stubs in in_use:
-                return _Undecided(None)
+                return _UndecidedAttempt(None)
         in_use.add(stubs)
         try:
             return await ask(stubs, attempt.timeout_s)
         except (errors.OlderIncarnation, errors.NoAnswerInTime) as unusable:
-            self._failed(stubs, unusable)
-            return _Undecided(unusable)
+            self._report_failure(stubs, unusable)
+            return _UndecidedAttempt(unusable)
         except grpc.aio.AioRpcError as rpc_error:
             error = checked_error(rpc_error, endpoint, self._incarnations)
             is_older = isinstance(error, errors.OlderIncarnation)
             if not (is_older or rpc_error.code() in RETRIED) or not isinstance(error, errors.Unavailable):
                 raise error from rpc_error
-            self._failed(stubs, error)
-            return _Undecided(error, 0.0 if is_older else details_of(rpc_error).retry_after_s)
+            self._report_failure(stubs, error)
+            return _UndecidedAttempt(error, 0.0 if is_older else details_of(rpc_error).retry_after_s)
         finally:
             in_use.remove(stubs)
 
-    def _in_turn(self) -> Iterator[tuple[str, Stubs]]:
+    def _endpoints_in_order(self) -> Iterator[tuple[str, Stubs]]:
         self._connections.check()
         first = self._nearness.choose(self._first % len(self._endpoints))
         endpoints = self._endpoints[first:] + self._endpoints[:first]
@@ -657,7 +659,7 @@ class Client(
     def _stubs_of(self, endpoint: str) -> Stubs:
         return self._connections.to(endpoint)
 
-    def _failed(self, stubs: Stubs, error: errors.WatchwordError) -> None:
+    def _report_failure(self, stubs: Stubs, error: errors.WatchwordError) -> None:
         self._connections.failed(stubs, error)
 
     def _request_id(self, given: str | None) -> str:

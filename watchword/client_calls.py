@@ -25,7 +25,7 @@ class ClientCalls(ScopeCalls):
             request_id=self._request_id(request_id),
             name=text("name", name),
             roles=roles,
-            scope=await self._scope(scope),
+            scope=await self._check_scope(scope),
             application=text("application", application),
             csr=csr,
         )

@@ -140,11 +140,11 @@ class CoalescingVerifier:
         deadline = loop.time() + self._timeout_s
         if self._connections is not None:
             await self._connections.prepare()
-        await self._enter(deadline)
+        await self._acquire_slot(deadline)
         try:
             pending = Pending(request, size, deadline, loop.create_future())
             self._check_unused(pending)
-            return await self._answer(pending)
+            return await self._send_and_wait(pending)
         finally:
             self._slots.release()
 
@@ -158,7 +158,7 @@ class CoalescingVerifier:
         """Accept no further requests, and end the streams at once. Requests in progress fail with `Unavailable`."""
         self._closed = True
         for pending in self._pending.values():
-            self._fail(pending, _closed())
+            self._fail(pending, _make_closed_error())
         for stream in self._streams:
             stream.abandon()
 
@@ -170,7 +170,7 @@ class CoalescingVerifier:
 
     # One request
 
-    async def _enter(self, deadline: float) -> None:
+    async def _acquire_slot(self, deadline: float) -> None:
         """Wait until fewer than `in_flight_max` requests are in progress, and take a slot."""
         if self._slots.locked():
             try:
@@ -185,7 +185,7 @@ class CoalescingVerifier:
             await self._slots.acquire()
         if self._closed:
             self._slots.release()
-            raise _closed()
+            raise _make_closed_error()
 
     def _check_unused(self, pending: Pending) -> None:
         """Refuse a request id that is in use: an answer is matched to its request by this id alone.
@@ -202,7 +202,7 @@ class CoalescingVerifier:
                 advice="use a new request_id for each sign-in",
             )
 
-    async def _answer(self, pending: Pending) -> Verification:
+    async def _send_and_wait(self, pending: Pending) -> Verification:
         self._pending[pending.request_id] = pending
         self._idle.clear()
         timer = asyncio.get_running_loop().call_at(pending.deadline, self._expire, pending)
@@ -233,7 +233,7 @@ class CoalescingVerifier:
         if pending.answer.done():
             return
         loop = asyncio.get_running_loop()
-        endpoint = self._choose(loop.time())
+        endpoint = self._choose_endpoint(loop.time())
         if endpoint.retry_at > loop.time():
             loop.call_at(endpoint.retry_at, self._dispatch, pending)
             return
@@ -249,11 +249,11 @@ class CoalescingVerifier:
         """Ask the next node as well, if this one is silent."""
         if stream in self._streams and stream.is_silent_since(pending) and self._budget.hedge():
             if pending.attempts >= len(self._endpoints):
-                self._report(stream, errors.NoAnswerInTime(f"{endpoint.name} is silent"))
+                self._report_failure(stream, errors.NoAnswerInTime(f"{endpoint.name} is silent"))
             self._avoid(endpoint, stream)
             self._dispatch(pending)
 
-    def _choose(self, now: float) -> _Endpoint:
+    def _choose_endpoint(self, now: float) -> _Endpoint:
         """Choose the preferred or last used node, else the next one not in backoff, else the one to retry soonest."""
         count = len(self._endpoints)
         self._first = self._nearness.choose(self._first)
@@ -291,21 +291,21 @@ class CoalescingVerifier:
             attempt_s=self._policy.attempt_s_max,
             silence_s=self._policy.attempt_s_max + SILENCE_S_MORE,
             check=lambda metadata: self._incarnations.check(metadata, endpoint.name),
-            on_result=partial(self._result, endpoint),
-            on_end=partial(self._ended, endpoint),
+            on_result=partial(self._on_result, endpoint),
+            on_end=partial(self._on_stream_end, endpoint),
         )
         endpoint.stream = stream
         self._streams[stream] = stubs
         return stream
 
-    def _report(self, stream: VerifyStream, error: errors.WatchwordError) -> None:
+    def _report_failure(self, stream: VerifyStream, error: errors.WatchwordError) -> None:
         """Have the stream's connection replaced, if that may help."""
         if self._connections is not None and (stubs := self._streams[stream]) is not None:
             self._connections.failed(stubs, error)
 
-    def _result(self, endpoint: _Endpoint, stream: VerifyStream, pending: Pending, result: VerifyResult) -> None:
+    def _on_result(self, endpoint: _Endpoint, stream: VerifyStream, pending: Pending, result: VerifyResult) -> None:
         if result.WhichOneof("outcome") == "error":
-            self._result_failed(endpoint, stream, pending, result)
+            self._on_error_result(endpoint, stream, pending, result)
             return
         endpoint.failures = 0
         endpoint.retry_at = 0.0
@@ -314,9 +314,11 @@ class CoalescingVerifier:
             # A missing or unknown decision counts as a rejection.
             pending.answer.set_result(verification_of(result.response))
 
-    def _result_failed(self, endpoint: _Endpoint, stream: VerifyStream, pending: Pending, result: VerifyResult) -> None:
+    def _on_error_result(
+        self, endpoint: _Endpoint, stream: VerifyStream, pending: Pending, result: VerifyResult
+    ) -> None:
         failed = failed_of(result.error, endpoint.name)
-        self._report(stream, failed.error)
+        self._report_failure(stream, failed.error)
         if failed.code not in RETRIED or not isinstance(failed.error, errors.Unavailable):
             self._fail(pending, failed.error)
         elif isinstance(failed.error, errors.Overloaded):
@@ -343,12 +345,12 @@ class CoalescingVerifier:
         if self._endpoints[self._first] is endpoint:
             self._first = (self._first + 1) % len(self._endpoints)
 
-    def _ended(self, endpoint: _Endpoint, stream: VerifyStream, ended: Exception | None) -> None:
+    def _on_stream_end(self, endpoint: _Endpoint, stream: VerifyStream, ended: Exception | None) -> None:
         if endpoint.stream is stream:
             endpoint.stream = None
         unanswered = [pending for pending in stream.unanswered.values() if not pending.answer.done()]
         error = _end_error(ended, endpoint.name, self._incarnations)
-        self._report(stream, error)
+        self._report_failure(stream, error)
         del self._streams[stream]
         if not isinstance(error, errors.Unavailable):
             for pending in unanswered:
@@ -380,5 +382,5 @@ def _end_error(ended: Exception | None, endpoint: str, incarnations: Incarnation
     return errors.Unavailable(error.message, advice=error.advice)
 
 
-def _closed() -> errors.Unavailable:
+def _make_closed_error() -> errors.Unavailable:
     return errors.Unavailable("the client is closed", reason="CLOSED")

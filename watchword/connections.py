@@ -85,10 +85,10 @@ class Connections:
             self._read_at = math.inf  # until this reading has ended
             with suppress(RuntimeError):  # Python starts no thread once the main one has ended
                 reading = asyncio.get_running_loop().run_in_executor(None, self.files.changed)
-                reading.add_done_callback(self._files_read)
+                reading.add_done_callback(self._on_files_read)
                 await asyncio.wait({reading}, timeout=FILES_WAIT_S)
 
-    def _files_read(self, reading: asyncio.Future[Credentials | None]) -> None:
+    def _on_files_read(self, reading: asyncio.Future[Credentials | None]) -> None:
         self._read_at = time.monotonic()
         if self.files is not None and not reading.cancelled() and (credentials := reading.result()) is not None:
             self.use(credentials)

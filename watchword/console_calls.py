@@ -79,7 +79,7 @@ class ConsoleCalls(ScopeCalls):
             request_id=self._request_id(request_id),
             user_id=text("user_id", user_id),
             role=role,
-            scope=await self._scope(scope),
+            scope=await self._check_scope(scope),
         )
         await self._call(lambda stubs: stubs.console.SetUserRole, request)
 
@@ -127,15 +127,15 @@ class ConsoleCalls(ScopeCalls):
     async def list_sign_ins(self, request: console.ListSignInsRequest) -> console.ListSignInsResponse:
         """Return a page of sign-ins. If the node's trail has a gap there, a more complete node's page is returned."""
         page = await self._call(lambda stubs: stubs.console.ListSignIns, request)
-        return await self._most_complete(page, lambda stubs: stubs.console.ListSignIns, request)
+        return await self._choose_most_complete(page, lambda stubs: stubs.console.ListSignIns, request)
 
     async def list_changes(self, request: console.ListChangesRequest) -> console.ListChangesResponse:
         """Return a page of changes, from the same node as `list_sign_ins` would."""
         with newer_call():
             page = await self._call(lambda stubs: stubs.console.ListChanges, request)
-        return await self._most_complete(page, lambda stubs: stubs.console.ListChanges, request)
+        return await self._choose_most_complete(page, lambda stubs: stubs.console.ListChanges, request)
 
-    async def _most_complete(self, page: _Page, method: Callable[[Stubs], Any], request: _Search) -> _Page:
+    async def _choose_most_complete(self, page: _Page, method: Callable[[Stubs], Any], request: _Search) -> _Page:
         """If a page has gaps, ask all nodes once, and return the page that lacks the least time.
 
         If that has gaps too, and the whole result fits on one page, it also gets the rows that only other nodes have.
@@ -153,11 +153,13 @@ class ConsoleCalls(ScopeCalls):
                     return other
             return page
 
-        others: list[Any] = await asyncio.gather(*(ask(endpoint, stubs) for endpoint, stubs in self._in_turn()))
+        others: list[Any] = await asyncio.gather(
+            *(ask(endpoint, stubs) for endpoint, stubs in self._endpoints_in_order())
+        )
         pages: list[_Page] = [page, *others]
         best = min(pages, key=_lacking_ms)
         if best.coverage.gaps and not request.page_token and not best.next_page_token:
-            _fill(best, pages, request.page_size or PAGE_ROWS)
+            _add_missing_rows(best, pages, request.page_size or PAGE_ROWS)
         return best
 
     async def get_report(self, request: console.GetReportRequest) -> console.GetReportResponse:
@@ -165,7 +167,7 @@ class ConsoleCalls(ScopeCalls):
         if request.kind == console.REPORT_KIND_EXEMPTIONS:  # its rows are sums, to which no other node can add
             return await self._call(lambda stubs: stubs.console.GetReport, request, attempt_s_max=EXEMPTIONS_S)
         page = await self._call(lambda stubs: stubs.console.GetReport, request)
-        return await self._most_complete(page, lambda stubs: stubs.console.GetReport, request)
+        return await self._choose_most_complete(page, lambda stubs: stubs.console.GetReport, request)
 
 
 def _lacking_ms(page: _AnyPage) -> list[int]:
@@ -176,27 +178,27 @@ def _lacking_ms(page: _AnyPage) -> list[int]:
     ]
 
 
-def _rows(page: _AnyPage) -> Any:
+def _rows_of(page: _AnyPage) -> Any:
     if isinstance(page, console.GetReportResponse):
         return page.rows
     return page.changes if isinstance(page, console.ListChangesResponse) else page.sign_ins
 
 
-def _fill(best: _AnyPage, pages: Sequence[_AnyPage], rows_max: int) -> None:
+def _add_missing_rows(best: _AnyPage, pages: Sequence[_AnyPage], rows_max: int) -> None:
     """Add the rows of the other pages to `best`, newest first, unless that would make more than `most`."""
     rows_by_key: dict[tuple[Any, ...], Any] = {}
     columns = getattr(best, "columns", ())  # only reports have any
     comparable_pages = [page for page in pages if getattr(page, "columns", ()) == columns]
     for page in (best, *comparable_pages):
         seen = Counter[tuple[Any, ...]]()  # a report may have equal rows
-        for row in _rows(page):
+        for row in _rows_of(page):
             is_report = isinstance(row, console.ReportRow)
             key = (int(row.cells[0]), *row.cells) if is_report else (row.at_ms, row.index, row.number)
             seen[key] += 1
             rows_by_key.setdefault((*key, seen[key]), row)
-    if len(_rows(best)) < len(rows_by_key) <= rows_max:
+    if len(_rows_of(best)) < len(rows_by_key) <= rows_max:
         rows = [copy.copy(rows_by_key[key]) for key in sorted(rows_by_key, reverse=True)]
-        del _rows(best)[:]
-        _rows(best).extend(rows)
+        del _rows_of(best)[:]
+        _rows_of(best).extend(rows)
         if isinstance(best, console.ListSignInsResponse):  # a caller that follows the trail gets no row twice
             best.newest_index = max(best.newest_index, *(each.coverage.newest_index for each in pages))

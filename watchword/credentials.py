@@ -32,12 +32,14 @@ def load_credentials(profile: Profile, now: datetime) -> Credentials:
         CredentialsError: names the file that can't be used, and the reason.
     """
     credentials = Credentials(
-        ca=_read(profile.ca_file, "CA's certificate"),
-        certificate=_read(profile.certificate_file, "certificate"),
-        key=_read(profile.key_file, "key"),
+        ca=_read_pem(profile.ca_file, "CA's certificate"),
+        certificate=_read_pem(profile.certificate_file, "certificate"),
+        key=_read_pem(profile.key_file, "key"),
     )
-    _check(_certificates(credentials.ca, profile.ca_file), profile.ca_file, now)
-    _check(_certificates(credentials.certificate, profile.certificate_file)[:1], profile.certificate_file, now)
+    _check_validity(_parse_certificates(credentials.ca, profile.ca_file), profile.ca_file, now)
+    _check_validity(
+        _parse_certificates(credentials.certificate, profile.certificate_file)[:1], profile.certificate_file, now
+    )
     _check_key(credentials, profile)
     return credentials
 
@@ -75,7 +77,7 @@ class CredentialFiles:
 _CORRECT_THE_PROFILE = "correct the profile, or ask an operator for a new certificate"
 
 
-def _read(path: Path, what: str) -> bytes:
+def _read_pem(path: Path, what: str) -> bytes:
     try:
         with path.open("rb") as file:
             data = file.read(PEM_BYTES_MAX + 1)
@@ -95,21 +97,21 @@ def _read(path: Path, what: str) -> bytes:
         raise CredentialsError(f"the {what} {path} can't be used: {error}", advice=error.advice) from error
 
 
-def _certificates(data: bytes, path: Path) -> list[x509.Certificate]:
+def _parse_certificates(data: bytes, path: Path) -> list[x509.Certificate]:
     try:
         return x509.load_pem_x509_certificates(data)
     except ValueError as error:
         raise CredentialsError(f"{path} holds no certificate in PEM", advice=_CORRECT_THE_PROFILE) from error
 
 
-def _check(certificates: list[x509.Certificate], path: Path, now: datetime) -> None:
+def _check_validity(certificates: list[x509.Certificate], path: Path, now: datetime) -> None:
     """Raise CredentialsError unless at least one of the certificates is currently valid."""
     assert now.tzinfo is not None, "the validity of certificates has a time zone"
     assert certificates, "reading an empty file fails"
     last = max(certificates, key=lambda certificate: certificate.not_valid_after_utc)
     if last.not_valid_after_utc < now:
         error = CredentialsError(
-            f"the certificate {path} expired on {_day(last.not_valid_after_utc)}",
+            f"the certificate {path} expired on {_format_time(last.not_valid_after_utc)}",
             advice="ask an operator for a new one, and check this machine's clock",
         )
         error.expired = True
@@ -117,8 +119,8 @@ def _check(certificates: list[x509.Certificate], path: Path, now: datetime) -> N
     if all(certificate.not_valid_before_utc > now for certificate in certificates):
         first = min(certificate.not_valid_before_utc for certificate in certificates)
         raise CredentialsError(
-            f"the certificate {path} is valid from {_day(first)} on",
-            advice=f"check this machine's clock, which says {_day(now)}",
+            f"the certificate {path} is valid from {_format_time(first)} on",
+            advice=f"check this machine's clock, which says {_format_time(now)}",
         )
 
 
@@ -130,7 +132,7 @@ def _check_key(credentials: Credentials, profile: Profile) -> None:
         raise CredentialsError(
             f"{profile.key_file} holds no unencrypted private key in PEM", advice=_CORRECT_THE_PROFILE
         ) from error
-    certificate, *others = _certificates(credentials.certificate, profile.certificate_file)
+    certificate, *others = _parse_certificates(credentials.certificate, profile.certificate_file)
     if key.public_key() != certificate.public_key() and any(key.public_key() == each.public_key() for each in others):
         raise CredentialsError(
             f"{profile.certificate_file} does not begin with the client's certificate",
@@ -143,5 +145,5 @@ def _check_key(credentials: Credentials, profile: Profile) -> None:
         )
 
 
-def _day(moment: datetime) -> str:
+def _format_time(moment: datetime) -> str:
     return moment.astimezone(UTC).strftime("%Y-%m-%d %H:%M UTC")

@@ -29,7 +29,7 @@ class ErrandCalls(Calls):
             Unavailable: no node responds, or the one that did has stopped or is silent.
         """
         failures: list[errors.Unavailable] = []
-        for endpoint, stubs in self._in_turn():
+        for endpoint, stubs in self._endpoints_in_order():
             call = stubs.errands.Attend(errands.AttendRequest(lease=lease), metadata=self._incarnations.report)
             began = False
             try:
@@ -57,7 +57,7 @@ class ErrandCalls(Calls):
                 return
             finally:
                 call.cancel()
-            self._failed(stubs, failures[-1])
+            self._report_failure(stubs, failures[-1])
             if began:
                 break
         raise preferred(failures)

@@ -75,18 +75,18 @@ def details_of(error: grpc.aio.AioRpcError) -> Details:
             status = status_pb2.Status.FromString(value)
         except DecodeError:
             continue
-        _take_all(details, status)
+        _add_all_details(details, status)
     return details
 
 
-def _take_all(details: Details, status: status_pb2.Status) -> None:
+def _add_all_details(details: Details, status: status_pb2.Status) -> None:
     for detail in status.details:
-        _take(details, detail)
+        _add_detail(details, detail)
     # A node's message ends with the advice, for clients that show only the message.
     details.message = details.message.removesuffix(f"; {details.next}")
 
 
-def _take(details: Details, detail: Any) -> None:
+def _add_detail(details: Details, detail: Any) -> None:
     info = error_details_pb2.ErrorInfo()
     request = error_details_pb2.BadRequest()
     retry = error_details_pb2.RetryInfo()
@@ -109,7 +109,7 @@ def is_nodes_own(error: grpc.aio.AioRpcError) -> bool:
 
 def error_of(error: grpc.aio.AioRpcError, endpoint: str) -> errors.WatchwordError:
     """The exception for an error that a call to `endpoint` ended with."""
-    return _error(error.code(), details_of(error), endpoint)
+    return _build_error(error.code(), details_of(error), endpoint)
 
 
 @dataclass(frozen=True, slots=True)
@@ -124,9 +124,9 @@ class Failed:
 def failed_of(status: status_pb2.Status, endpoint: str) -> Failed:
     """The error in a result of a stream."""
     details = Details(message=status.message)
-    _take_all(details, status)
+    _add_all_details(details, status)
     code = _CODES.get(status.code, grpc.StatusCode.UNKNOWN)
-    return Failed(code, _error(code, details, endpoint), details.retry_after_s)
+    return Failed(code, _build_error(code, details, endpoint), details.retry_after_s)
 
 
 def rpc_error_of(status: status_pb2.Status, metadata: tuple[tuple[str, str | bytes], ...]) -> grpc.aio.AioRpcError:
@@ -144,7 +144,7 @@ def local_error(code: grpc.StatusCode, message: str) -> grpc.aio.AioRpcError:
 _CODES = {code.value[0]: code for code in grpc.StatusCode}
 
 
-def _error(code: grpc.StatusCode, details: Details, endpoint: str) -> errors.WatchwordError:
+def _build_error(code: grpc.StatusCode, details: Details, endpoint: str) -> errors.WatchwordError:
     message = details.message or f"{endpoint} answered {code.name}"
     if code in RETRIED:
         return _build_unavailable_error(code, details, endpoint)
@@ -220,18 +220,18 @@ def _explain_cause(details: Details, endpoint: str, no_address: str) -> tuple[st
             )
         case Cause.CONNECTION_REFUSED | Cause.OTHER:
             return (
-                f"no connection to {endpoint} ({_short(details.message)})",
+                f"no connection to {endpoint} ({_shorten_message(details.message)})",
                 "check that the node is running, and the endpoints in the profile",
             )
 
 
-_SHORT = 160
+_CAUSE_CHARACTERS_MAX = 160
 
 
-def _short(message: str) -> str:
+def _shorten_message(message: str) -> str:
     """The last part of gRPC's message, which names the cause."""
     cause = message.rsplit("last error: ", 1)[-1].rsplit("remote host: ", 1)[-1].removeprefix("UNKNOWN: ")
-    return cause if len(cause) <= _SHORT else f"{cause[:_SHORT]}…"
+    return cause if len(cause) <= _CAUSE_CHARACTERS_MAX else f"{cause[:_CAUSE_CHARACTERS_MAX]}…"
 
 
 def preferred(found: list[errors.Unavailable]) -> errors.Unavailable:

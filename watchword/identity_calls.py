@@ -140,18 +140,20 @@ class IdentityCalls(Calls):
 
     async def select_users(self, selection: identities.UserSelection.ValueType) -> list[str]:
         """The names of all users in a selection, in order. Needs release 0.5.0."""
-        return [name for page in await self._selected(selection) for name in page.user_ids]
+        return [name for page in await self._read_selection_pages(selection) for name in page.user_ids]
 
     async def list_unmatched_leavers(self) -> dict[str, set[str]]:
         """Internal: By name, the IDs of the accounts that have disabled each unmatched leaver. Needs release 0.7.0."""
-        pages = await self._selected(identities.USER_SELECTION_UNMATCHED_LEAVER)
+        pages = await self._read_selection_pages(identities.USER_SELECTION_UNMATCHED_LEAVER)
         account_ids = {name: set[str]() for page in pages for name in page.user_ids}
         for page in pages:
             for account in page.accounts:
                 account_ids[account.user_id].add(account.id)
         return account_ids
 
-    async def _selected(self, selection: identities.UserSelection.ValueType) -> list[identities.SelectUsersResponse]:
+    async def _read_selection_pages(
+        self, selection: identities.UserSelection.ValueType
+    ) -> list[identities.SelectUsersResponse]:
         request = identities.SelectUsersRequest(selection=selection)
         pages = list[identities.SelectUsersResponse]()
         with newer_call():

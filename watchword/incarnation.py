@@ -77,15 +77,15 @@ class IncarnationMemory:
 
     def observe(self, metadata: Metadata) -> None:
         """Remember the incarnation that an answer names, if it is newer."""
-        self._note(_named(metadata))
+        self._remember_if_newer(_incarnation_text_in(metadata))
 
     def check(self, metadata: Metadata, endpoint: str) -> None:
         """Remember a newer incarnation; raise OlderIncarnation if the answer belongs to an older one."""
-        text = _named(metadata)
+        text = _incarnation_text_in(metadata)
         if text and text == self._accepted:
             return
         incarnation = parse(text) or UNNAMED
-        self._note(text)
+        self._remember_if_newer(text)
         newest = self._newest
         if newest.refuses(incarnation):
             self._has_refused = True
@@ -96,7 +96,7 @@ class IncarnationMemory:
             raise error
         self._accepted = text
 
-    def _note(self, text: str) -> None:
+    def _remember_if_newer(self, text: str) -> None:
         incarnation = parse(text)
         if incarnation is None or incarnation.counter < self._newest.counter or incarnation == self._newest:
             return
@@ -126,7 +126,7 @@ def checked_error(error: grpc.aio.AioRpcError, endpoint: str, memory: Incarnatio
     return error_of(error, endpoint)
 
 
-def _named(metadata: Metadata) -> str:
+def _incarnation_text_in(metadata: Metadata) -> str:
     for key, value in metadata or ():
         if key == KEY:
             return value if isinstance(value, str) else value.decode("ascii", "replace")

@@ -56,7 +56,7 @@ def encode(token: JoinToken) -> str:
         "expires": token.expires_ms,
     }
     packed = zlib.compress(json.dumps(document, separators=(",", ":")).encode(), 9)
-    return PREFIX + _text(_checksum(packed) + packed)
+    return PREFIX + _encode_base64(_checksum(packed) + packed)
 
 
 def decode(text: str) -> JoinToken:
@@ -67,31 +67,31 @@ def decode(text: str) -> JoinToken:
     """
     text = "".join(text.split())
     if not text.startswith(PREFIX) or len(text) > TOKEN_CHARACTERS_MAX:
-        raise _wrong(f"is not a join token, which begins with {PREFIX}")
+        raise _make_token_error(f"is not a join token, which begins with {PREFIX}")
     body = text[len(PREFIX) :]
     try:
         data = base64.b64decode(body + "=" * (-len(body) % 4), altchars=b"-_", validate=True)
     except ValueError:  # not base64, or not ASCII
-        raise _wrong("is damaged") from None
+        raise _make_token_error("is damaged") from None
     # The last character has unused bits, so several texts decode to the same bytes. Only one of them is valid.
-    if _text(data) != body:
-        raise _wrong("is damaged")
+    if _encode_base64(data) != body:
+        raise _make_token_error("is damaged")
     packed = data[_CHECKSUM_BYTES:]
     if _checksum(packed) != data[:_CHECKSUM_BYTES]:
-        raise _wrong("is damaged or incomplete")
-    return _token(_unpacked(packed))
+        raise _make_token_error("is damaged or incomplete")
+    return _parse_document(_unpack_document(packed))
 
 
-def _unpacked(packed: bytes) -> Mapping[str, Any]:
+def _unpack_document(packed: bytes) -> Mapping[str, Any]:
     try:
         inflater = zlib.decompressobj()
         document = json.loads(inflater.decompress(packed, _JSON_BYTES_MAX))
     except (zlib.error, ValueError, RecursionError):
-        raise _wrong("is damaged") from None
+        raise _make_token_error("is damaged") from None
     return document if isinstance(document, dict) else {}
 
 
-def _token(document: Mapping[str, Any]) -> JoinToken:
+def _parse_document(document: Mapping[str, Any]) -> JoinToken:
     match document:
         case {
             "cluster": str(cluster_id),
@@ -115,12 +115,12 @@ def _token(document: Mapping[str, Any]) -> JoinToken:
                     expires_ms,
                 )
             except ValueError:
-                raise _wrong("is damaged") from None
+                raise _make_token_error("is damaged") from None
         case _:
-            raise _wrong("is from an incompatible version")
+            raise _make_token_error("is from an incompatible version")
 
 
-def _text(data: bytes) -> str:
+def _encode_base64(data: bytes) -> str:
     return base64.urlsafe_b64encode(data).decode().rstrip("=")
 
 
@@ -128,7 +128,7 @@ def _checksum(packed: bytes) -> bytes:
     return sha256(packed).digest()[:_CHECKSUM_BYTES]
 
 
-def _wrong(what: str) -> InvalidArgument:
+def _make_token_error(what: str) -> InvalidArgument:
     return InvalidArgument(
         f"the token {what}", field="token", advice="copy the whole line that `watchword node invite` printed"
     )

@@ -72,16 +72,16 @@ class Lookups:
             with suppress(TimeoutError):
                 async with asyncio.timeout(self._wait_s(host) if self.recall(host, has_tls=has_tls) else timeout_s):
                     await asyncio.wrap_future(lookup)
-        return self._result(host, has_tls=has_tls)
+        return self._recall_or_raise(host, has_tls=has_tls)
 
     def resolve_blocking(self, host: str) -> tuple[str, ...]:
         """Like `resolve`, outside of an event loop."""
         wait([self.begin(host)], self._wait_s(host) if self.recall(host) else None)
-        return self._result(host, has_tls=True)
+        return self._recall_or_raise(host, has_tls=True)
 
     def begin(self, host: str, again_s: float = 0.0) -> Future[None]:
         """Start a lookup, unless one is running or has begun within `again_s`. Returns the latest one."""
-        entry = self._host(host)
+        entry = self._entry_for(host)
         if entry.lookup is not None and not (entry.lookup.done() and self._monotonic() - entry.began >= again_s):
             return entry.lookup
         lookup = Future[None]()
@@ -95,24 +95,26 @@ class Lookups:
             lookup.set_result(None)
             return lookup
         try:
-            threading.Thread(target=self._ask, args=(host, entry, lookup), name="lookup", daemon=True).start()
+            threading.Thread(
+                target=self._query_resolver, args=(host, entry, lookup), name="lookup", daemon=True
+            ).start()
         except RuntimeError:  # Python starts no thread once the main one has ended
             lookup.set_result(None)
         return lookup
 
     def recall(self, host: str, *, has_tls: bool = True) -> tuple[str, ...]:
         """The last good addresses, if they may still be used."""
-        entry = self._host(host)
+        entry = self._entry_for(host)
         return entry.addresses if has_tls or self._monotonic() < entry.without_tls_until else ()
 
     def fallback(self, host: str) -> tuple[str, ...]:
         """The last good addresses while DNS fails or is slow, for gRPC, which otherwise resolves the name itself."""
-        entry = self._host(host)
+        entry = self._entry_for(host)
         return entry.addresses if entry.failure or entry.was_slow or self._is_overdue(host) else ()
 
     def failure(self, host: str) -> str:
         """Why the latest lookup has failed, or why there is no address yet. Empty if DNS has answered."""
-        entry = self._host(host)
+        entry = self._entry_for(host)
         failure = entry.failure
         if not failure and not entry.addresses and self._is_overdue(host):
             failure = NO_ANSWER
@@ -134,29 +136,29 @@ class Lookups:
                 stored = json.loads(file.read(FILE_BYTES_MAX))
             for host, addresses in stored.items():
                 if not self.recall(host):
-                    self._host(host).addresses = tuple(str(ip_address(str(address))) for address in addresses)
+                    self._entry_for(host).addresses = tuple(str(ip_address(str(address))) for address in addresses)
 
     def forget_threads(self) -> None:
         """Forget the running lookups after a fork, because the child has none of its parent's threads."""
         for entry in self._hosts.values():
             entry.lookup = None
 
-    def _host(self, host: str) -> _Host:
+    def _entry_for(self, host: str) -> _Host:
         return self._hosts.get(host) or self._hosts.setdefault(host, _Host())
 
     def _wait_s(self, host: str) -> float:
-        return max(0.0, self._host(host).began + WAIT_S - self._monotonic())
+        return max(0.0, self._entry_for(host).began + WAIT_S - self._monotonic())
 
     def _is_overdue(self, host: str) -> bool:
-        lookup = self._host(host).lookup
+        lookup = self._entry_for(host).lookup
         return lookup is not None and not lookup.done() and self._wait_s(host) < _TIMER_S
 
-    def _result(self, host: str, *, has_tls: bool) -> tuple[str, ...]:
+    def _recall_or_raise(self, host: str, *, has_tls: bool) -> tuple[str, ...]:
         if addresses := self.recall(host, has_tls=has_tls):
             return addresses
         raise socket.gaierror(socket.EAI_FAIL, self.failure(host) or f"{NO_ANSWER} {host}")
 
-    def _ask(self, host: str, entry: _Host, lookup: Future[None]) -> None:
+    def _query_resolver(self, host: str, entry: _Host, lookup: Future[None]) -> None:
         try:
             address_infos = socket.getaddrinfo(host, None, socket.AF_UNSPEC, socket.SOCK_STREAM)
         except (OSError, ValueError) as error:

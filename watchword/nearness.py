@@ -35,7 +35,7 @@ def _leads(status: GetStatusResponse) -> bool:
     return status.node.serving and status.node.role == NODE_ROLE_LEADER
 
 
-async def _silent(_endpoint: int) -> None:
+async def _answer_nothing(_endpoint: int) -> None:
     return None
 
 
@@ -48,7 +48,7 @@ class Nearness:
     def __init__(
         self,
         endpoints: int = 0,
-        ask: Callable[[int], Awaitable[GetStatusResponse | None]] = _silent,
+        ask: Callable[[int], Awaitable[GetStatusResponse | None]] = _answer_nothing,
         first: int = 0,
         *,
         prefer_leader: bool = False,
@@ -117,7 +117,7 @@ class Nearness:
 
     async def _measure(self, *, had_locations: bool) -> bool:
         """Ask all nodes, and return whether the cluster has locations."""
-        answers = await asyncio.gather(*map(self._timed, range(len(self._round_trips))))
+        answers = await asyncio.gather(*map(self._ask_and_time, range(len(self._round_trips))))
         statuses = {endpoint: status for endpoint, status in enumerate(answers) if status is not None}
         has_locations = any(status.locations for status in statuses.values()) if statuses else had_locations
         serving = {
@@ -130,7 +130,7 @@ class Nearness:
         self.leader = next((endpoint for endpoint in leaders if endpoint in self._near or not has_locations), None)
         return has_locations
 
-    async def _timed(self, endpoint: int) -> GetStatusResponse | None:
+    async def _ask_and_time(self, endpoint: int) -> GetStatusResponse | None:
         """Ask an endpoint for its status, and record the round trip."""
         if not self._round_trips[endpoint] and await self._ask(endpoint) is None:  # this one includes the handshake
             return None

@@ -58,7 +58,7 @@ class PeopleCalls(Calls):
         request = people.PutPeopleRequest(request_id=self._request_id(request_id), changes=changes, lease=lease)
         request.approves_disconnects = approves_disconnects
         request.is_import = is_import
-        return _refusals(await self._call(lambda stubs: stubs.people.PutPeople, request))
+        return _refusals_in(await self._call(lambda stubs: stubs.people.PutPeople, request))
 
     async def check_people(
         self, changes: Sequence[people.PersonChange], *, lease: people.HeldLease | None = None
@@ -81,13 +81,13 @@ class PeopleCalls(Calls):
         return [
             PlannedChange(
                 error,
-                _effect(result),
+                _effect_of(result),
                 tuple(result.changed_fields),
                 result.disconnects,
                 _old_values(result),
                 result.phone_stays_delayed,
             )
-            for error, result in zip(_refusals(response), response.results, strict=True)
+            for error, result in zip(_refusals_in(response), response.results, strict=True)
         ]
 
     async def take_mail(
@@ -180,7 +180,7 @@ class PeopleCalls(Calls):
             await self._call(lambda stubs: stubs.people.RequestSync, request)
 
 
-def _refusals(response: people.PutPeopleResponse) -> Sequence[WatchwordError | None]:
+def _refusals_in(response: people.PutPeopleResponse) -> Sequence[WatchwordError | None]:
     return [
         failed_of(result.error, "the cluster").error if result.HasField("error") else None
         for result in response.results
@@ -191,7 +191,7 @@ def _old_values(result: people.PersonResult) -> people.Person | None:
     return result.old_values if result.HasField("old_values") else None
 
 
-def _effect(result: people.PersonResult) -> Effect:
+def _effect_of(result: people.PersonResult) -> Effect:
     if not result.HasField("exists"):
         return "accepted"
     if result.unchanged:

@@ -68,5 +68,5 @@ class ProblemCalls(Calls):
                 return (await stubs.site.ReportProblems(request, timeout=self._policy.attempt_s_max)).problems
             return ()
 
-        answers = await asyncio.gather(*(send_report(stubs) for _, stubs in self._in_turn()))
+        answers = await asyncio.gather(*(send_report(stubs) for _, stubs in self._endpoints_in_order()))
         return [problem for answer in answers for problem in answer]

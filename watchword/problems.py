@@ -157,7 +157,7 @@ def of_cluster(answers: Answers) -> Iterator[SiteProblem]:
         is_cut_off = best.quorum and isinstance(answer, GetStatusResponse) and not answer.quorum
         if peer.role == NODE_ROLE_UNREACHABLE or isinstance(answer, WatchwordError) or is_cut_off:
             is_explained = any(each.machine == peer.id and each.name != "node_copied" for each in node_problems)
-            text = _why_away(peer, answer, is_explained=is_explained)
+            text = _explain_offline_node(peer, answer, is_explained=is_explained)
             level = warning if best.failure_tolerance else critical
             yield level(NODE_AWAY, text, machine=peer.id)
     for endpoint, answer in answers.items():
@@ -169,9 +169,9 @@ def of_cluster(answers: Answers) -> Iterator[SiteProblem]:
         elif all(peer.address != endpoint for peer in best.peers):
             text = f"{endpoint} {_MAY_BE_FULL}" if _closes_at_once(answer) else str(answer)
             yield warning("endpoint_failed", text, subject=endpoint)
-    yield from _of_servers(statuses.values())
-    yield from _of_loads(statuses.values())
-    yield from _of_refusals(statuses.values())
+    yield from _find_server_problems(statuses.values())
+    yield from _find_overload_problems(statuses.values())
+    yield from _find_refusing_clients(statuses.values())
     outdated = [certificate for status in statuses.values() for certificate in status.outdated_certificates]
     for old in sorted(outdated, key=lambda certificate: certificate.valid_until_ms):
         advice = "it was renewed, but the old one is still in use; deploy the new one to every copy of the profile"
@@ -189,7 +189,9 @@ def _closes_at_once(answer: GetStatusResponse | WatchwordError | None) -> bool:
     return isinstance(answer, NoConnection) and answer.closed_at_once
 
 
-def _why_away(peer: NodeStatus, answer: GetStatusResponse | WatchwordError | None, *, is_explained: bool) -> str:
+def _explain_offline_node(
+    peer: NodeStatus, answer: GetStatusResponse | WatchwordError | None, *, is_explained: bool
+) -> str:
     if is_explained:
         return f"{peer.id} ({peer.address}) is out of service: see its other problem"
     if isinstance(answer, NoConnection) and answer.refused:
@@ -201,7 +203,7 @@ def _why_away(peer: NodeStatus, answer: GetStatusResponse | WatchwordError | Non
     return f"{peer.id} is unreachable: start its machine, or repair the network to it"
 
 
-def _of_servers(statuses: Iterable[GetStatusResponse]) -> Iterator[SiteProblem]:
+def _find_server_problems(statuses: Iterable[GetStatusResponse]) -> Iterator[SiteProblem]:
     """Yield one problem for each client that has reported failed outside servers."""
     reports = [report for status in statuses for report in status.failed_servers]
     reports.sort(key=lambda report: report.since_ms)
@@ -223,7 +225,7 @@ def _of_servers(statuses: Iterable[GetStatusResponse]) -> Iterator[SiteProblem]:
         yield level("server_failed", text, subject=client, since_ms=since_ms, cause=cause)
 
 
-def _of_loads(statuses: Iterable[GetStatusResponse]) -> Iterator[SiteProblem]:
+def _find_overload_problems(statuses: Iterable[GetStatusResponse]) -> Iterator[SiteProblem]:
     loads = [load for status in statuses for load in status.loads]
     for load in sorted(loads, key=lambda load: load.since_ms):
         if cause := ", ".join(load.overloaded):
@@ -234,7 +236,7 @@ def _of_loads(statuses: Iterable[GetStatusResponse]) -> Iterator[SiteProblem]:
             yield warning("overloaded", text, subject=load.client, since_ms=load.since_ms, cause=cause)
 
 
-def _of_refusals(statuses: Iterable[GetStatusResponse]) -> Iterator[SiteProblem]:
+def _find_refusing_clients(statuses: Iterable[GetStatusResponse]) -> Iterator[SiteProblem]:
     for status in statuses:
         for refusal in status.refusing_clients:
             text = (

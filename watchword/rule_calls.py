@@ -133,7 +133,10 @@ class RuleCalls(Calls):
             FailedPrecondition: with reason RULES_CHANGED, RULES_SHUT_OUT or PASSKEY_NEEDED.
         """
         request = rules.ReplaceRulesRequest(
-            replaces=replaces, dry_run=dry_run, at_once=at_once, permitted_groups=_permitted(permitted_groups or {})
+            replaces=replaces,
+            dry_run=dry_run,
+            at_once=at_once,
+            permitted_groups=_to_permitted_groups(permitted_groups or {}),
         )
         await self._attach_rules(request, file)
         return await self._replace_rules(request)
@@ -179,7 +182,7 @@ class RuleCalls(Calls):
             at_once=change.at_once,
             keeps_rules=change.rules is None,
             application_tables=change.application_tables,
-            permitted_groups=_permitted(change.permitted_groups),
+            permitted_groups=_to_permitted_groups(change.permitted_groups),
         )
         await self._attach_rules(request, change.rules or b"")
         if (site := change.site) is not None:
@@ -301,7 +304,7 @@ def has_gains(checked: rules.ReplaceRulesResponse) -> bool:
     )
 
 
-def _permitted(groups: Mapping[str, Iterable[str]]) -> dict[str, PermittedGroups]:
+def _to_permitted_groups(groups: Mapping[str, Iterable[str]]) -> dict[str, PermittedGroups]:
     return {
         name: PermittedGroups(names=[text("groups", group) for group in group_names])
         for name, group_names in groups.items()

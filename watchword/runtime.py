@@ -23,7 +23,7 @@ ENDING_S: Final = 5.0  # if they run longer, the program has channels of its own
 FORK_SUPPORT: Final = "GRPC_ENABLE_FORK_SUPPORT"
 
 
-class _Use:
+class _CoreUsage:
     """What this process has started of the C core, and whether it was forked from one in which that was running."""
 
     def __init__(self) -> None:
@@ -77,7 +77,7 @@ def _has_threads() -> bool:
     return False
 
 
-use: Final = _Use()
+use: Final = _CoreUsage()
 if hasattr(os, "register_at_fork"):
     os.register_at_fork(before=use.before_fork, after_in_child=use.in_child)
 

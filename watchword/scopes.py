@@ -14,7 +14,7 @@ SINCE: Final = 8  # the server's feature HELPDESK_SCOPES, which this library can
 class ScopeCalls(Calls):
     """A part of `watchword.client.Client`."""
 
-    async def _scope(self, groups: Sequence[str]) -> list[str]:
+    async def _check_scope(self, groups: Sequence[str]) -> list[str]:
         """Return the scope for a request, after checking that the cluster supports scopes.
 
         An older node would ignore the scope, and grant the role without a limit.

@@ -63,14 +63,16 @@ class SharedName:
             return
         self._next_s = time.monotonic() + AGAIN_S
         if name := name_in(self.listed[0]):
-            self._lookup_task = asyncio.get_running_loop().create_task(self._find(self.listed[0], lookups.begin(name)))
+            self._lookup_task = asyncio.get_running_loop().create_task(
+                self._use_addresses(self.listed[0], lookups.begin(name))
+            )
 
     async def close(self) -> None:
         self._next_s = float("inf")
         if self._lookup_task is not None and self._lookup_task.cancel():
             await asyncio.wait({self._lookup_task})
 
-    async def _find(self, endpoint: str, lookup: Future[None]) -> None:
+    async def _use_addresses(self, endpoint: str, lookup: Future[None]) -> None:
         await asyncio.wrap_future(lookup)
         resolved = lookups.recall(host_of(endpoint))
         # An IPv4 and an IPv6 address are usually one machine, so only the preferred kind counts.

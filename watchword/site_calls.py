@@ -213,7 +213,7 @@ class SiteCalls(Calls):
                 return older
             return answer
 
-        answers = await asyncio.gather(*(ask(endpoint, stubs) for endpoint, stubs in self._in_turn()))
+        answers = await asyncio.gather(*(ask(endpoint, stubs) for endpoint, stubs in self._endpoints_in_order()))
         failures = [answer for answer in answers if isinstance(answer, errors.WatchwordError)]
         if len(failures) == len(answers):
             raise min(failures, key=lambda failure: isinstance(failure, errors.Unavailable))

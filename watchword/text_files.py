@@ -192,12 +192,12 @@ def ungarbled(text: str) -> str:
             meant = b"".join(part.encode("latin-1" if position % 2 else page) for position, part in parts).decode(
                 "utf-8-sig"
             )
-            if _is_no_chance(meant, page):
+            if _is_really_garbled(meant, page):
                 return meant
     return text
 
 
-def _is_no_chance(meant: str, page: str) -> bool:
+def _is_really_garbled(meant: str, page: str) -> bool:
     """Whether the text was really garbled.
 
     Correct texts can look garbled, too, mostly in capitals: PÅ… would be PŅ, and SPÓŁKA would be SPӣKA.
@@ -205,12 +205,14 @@ def _is_no_chance(meant: str, page: str) -> bool:
     signs = "".join({character for character in meant if not character.isascii()})
     if len(signs) <= _CHANCE_MAX and any(map(str.islower, _BEHIND_CAPITALS.findall(meant))):
         return False
-    if _is_in(signs, page):
+    if _fits_code_page(signs, page):
         return True
     # Windows in Western Europe, or a console, has garbled the letters of another country.
-    is_foreign = page in (_WINDOWS_PAGES[0], *_CONSOLE_PAGES) and any(_is_in(signs, other) for other in _WINDOWS_PAGES)
+    is_foreign = page in (_WINDOWS_PAGES[0], *_CONSOLE_PAGES) and any(
+        _fits_code_page(signs, other) for other in _WINDOWS_PAGES
+    )
     return is_foreign and (len(signs) > _CHANCE_MAX or bool(_BESIDE_SMALL_LETTER.search(meant)))
 
 
-def _is_in(signs: str, page: str) -> bool:
+def _fits_code_page(signs: str, page: str) -> bool:
     return len(signs.encode(page, "ignore")) == len(signs)

@@ -94,14 +94,14 @@ class TokenCalls(Calls):
         Returns one element for each token, in the same order.
         """
         request = administration.PutTokensRequest(request_id=self._request_id(request_id), tokens=tokens)
-        return _stored(await self._call(lambda stubs: stubs.administration.PutTokens, request))
+        return _parse_token_results(await self._call(lambda stubs: stubs.administration.PutTokens, request))
 
     async def check_tokens(
         self, tokens: Sequence[administration.AddTokenRequest]
     ) -> Sequence[StoredToken | WatchwordError]:
         """The results that `put_tokens` would have now. Changes nothing. New tokens have no id yet."""
         request = administration.PutTokensRequest(tokens=tokens)
-        return _stored(await self._call(lambda stubs: stubs.administration.CheckTokens, request))
+        return _parse_token_results(await self._call(lambda stubs: stubs.administration.CheckTokens, request))
 
     async def assign_token(self, serial: str, user_id: str, *, request_id: str | None = None) -> administration.Token:
         """Assign the token with this serial number. Raises FailedPrecondition if another user has it."""
@@ -211,7 +211,7 @@ class TokenCalls(Calls):
             await self._call(lambda stubs: stubs.administration.RestoreToken, request)
 
 
-def _stored(response: administration.PutTokensResponse) -> Sequence[StoredToken | WatchwordError]:
+def _parse_token_results(response: administration.PutTokensResponse) -> Sequence[StoredToken | WatchwordError]:
     outcomes: list[StoredToken | WatchwordError] = []
     for result in response.results:
         if result.HasField("error"):

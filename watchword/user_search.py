@@ -22,13 +22,13 @@ class Meant(NamedTuple):
     is_ambiguous: bool = False
 
 
-def _plain(text: str) -> str:
+def _fold_text(text: str) -> str:
     return " ".join(normalize("NFC", text).casefold().split())
 
 
 def is_called(text: str, user_id: str, display_name: str, mail: str) -> bool:
     """Whether the text is a user's whole display name or email address, or the user name without its domain."""
-    return _plain(text) in map(_plain, (display_name, mail, user_id.partition("@")[0]))
+    return _fold_text(text) in map(_fold_text, (display_name, mail, user_id.partition("@")[0]))
 
 
 async def user_meant(client: ConsoleCalls, text: str) -> Meant:

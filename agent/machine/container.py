@@ -135,10 +135,10 @@ class Layout:
         """While the node runs, it says why the mounted secret would not start the next container."""
         return self.control / "secret-problem"
 
-    def stopped(self, unit: str) -> Path:
+    def stopped_mark(self, unit: str) -> Path:
         return self.control / f"{unit}.stopped"
 
-    def running(self, unit: str) -> Path:
+    def running_mark(self, unit: str) -> Path:
         return self.control / f"{unit}.running"
 
 

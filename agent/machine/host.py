@@ -276,8 +276,8 @@ def _systemctl(*words: str) -> "subprocess.CompletedProcess[bytes]":
 class ContainerHost(Host):
     """A container in the place of an installed machine. `watchword container` takes the place of systemd.
 
-    A command marks a unit as `stopped`, and waits until it is no longer marked as `running`. The first mark ends with
-    the command, so a dropped `kubectl exec` leaves no node stopped.
+    A command marks a unit as `stopped_mark`, and waits until it is no longer marked as `running_mark`. The first mark
+    ends with the command, so a dropped `kubectl exec` leaves no node stopped.
     """
 
     layout: Layout = field(kw_only=True)
@@ -351,13 +351,17 @@ class ContainerHost(Host):
         if verb == "disable":
             self.layout.left.touch()
         if verb in {"stop", "disable"}:
-            self.layout.stopped(unit).touch()
-            _wait(lambda: not self.layout.running(unit).exists(), SYSTEMCTL_S, "the container has not stopped its node")
+            self.layout.stopped_mark(unit).touch()
+            _wait(
+                lambda: not self.layout.running_mark(unit).exists(),
+                SYSTEMCTL_S,
+                "the container has not stopped its node",
+            )
 
     def start(self, unit: str) -> None:
-        for mark in (self.layout.removed, self.layout.refused, self.layout.stopped(unit)):
+        for mark in (self.layout.removed, self.layout.refused, self.layout.stopped_mark(unit)):
             mark.unlink(missing_ok=True)
-        _wait(self.layout.running(unit).exists, START_S, "the container has not started its node and services")
+        _wait(self.layout.running_mark(unit).exists, START_S, "the container has not started its node and services")
 
 
 @interruptible()

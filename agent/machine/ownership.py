@@ -40,7 +40,7 @@ def foreign_files(directory: Path) -> list[Path]:
 
 
 @contextlib.contextmanager
-def handing_over(directory: Path) -> Iterator[None]:
+def hand_over_on_exit(directory: Path) -> Iterator[None]:
     """On exit, give the files that root has created in the directory to the directory's owner."""
     try:
         yield

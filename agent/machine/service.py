@@ -54,13 +54,13 @@ def credentials() -> Iterator[None]:
         yield
         return
     with contextlib.ExitStack() as stack:
-        opened = {name: stack.enter_context(_opened(name, file)) for name, file in files.items()}
+        opened = {name: stack.enter_context(_open_credential(name, file)) for name, file in files.items()}
         with as_credentials(opened):
             yield
 
 
 @contextlib.contextmanager
-def _opened(name: str, file: Path) -> Iterator[Path]:
+def _open_credential(name: str, file: Path) -> Iterator[Path]:
     """The file of a credential. If the TPM has sealed it, this is a copy in memory."""
     from agent.machine import host, sealing
 

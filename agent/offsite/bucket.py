@@ -75,14 +75,14 @@ class Bucket:
             has_ids = all(each.get("IsLatest", True) or "VersionId" in each for each in files)
             if not has_ids or (page["IsTruncated"] and not page.get("NextKeyMarker")):  # as at Google Cloud Storage
                 raise _NotOffered("its versions have no IDs or markers")
-            yield from map(self._stored, files)
+            yield from map(self._parse_listed_object, files)
             place |= {each: page.get(f"Next{each}", "") for each in ("KeyMarker", "VersionIdMarker")}
 
     def _current(self) -> Iterator[Stored]:
         place: dict[str, str] = {}
         for page in self._pages(self._client.list_objects, place):
             files = page.get("Contents", ())
-            yield from map(self._stored, files)
+            yield from map(self._parse_listed_object, files)
             place["Marker"] = page.get("NextMarker") or (files[-1]["Key"] if files else "")
 
     def _pages(self, call: Any, place: dict[str, str]) -> Iterator[dict[str, Any]]:
@@ -100,7 +100,7 @@ class Bucket:
                 return
         raise StoreFailed(f"the listing has more than {PAGES_MAX:,} pages; let old files expire")
 
-    def _stored(self, listed: dict[str, Any]) -> Stored:
+    def _parse_listed_object(self, listed: dict[str, Any]) -> Stored:
         version = "" if listed.get("IsLatest", True) else listed["VersionId"]
         name = listed["Key"].removeprefix(self._folder)
         return Stored(name, listed["Size"], int(listed["LastModified"].timestamp()), version)

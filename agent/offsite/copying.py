@@ -32,7 +32,7 @@ from cluster.node.logs import make_logger
 from cluster.node.service_manager import ServiceManager
 from connectors.configuration import load_options, read_private
 from datastore.backups.files import BackupFiles, make_folder_error, retry_if_removed
-from datastore.backups.listing import ArchiveFile, list_archives, reach
+from datastore.backups.listing import ArchiveFile, last_reachable_index, list_archives
 from datastore.backups.names import parse_backup_name
 from datastore.backups.reading_again import reads_again_if_stale
 from datastore.errors import DatastoreError, NotFound, StorageFailed
@@ -71,7 +71,7 @@ def incarnation_of(identity: Identity) -> str:
     return f"{identity.cluster_id[:8]}-{identity.name}"
 
 
-def following(archives: Sequence[ArchiveFile], after: int) -> list[ArchiveFile]:
+def select_continuing_archives(archives: Sequence[ArchiveFile], after: int) -> list[ArchiveFile]:
     """The sorted files that continue after this entry, up to the first gap."""
     found = []
     for archive in archives:
@@ -98,7 +98,7 @@ class Copier:
     def progress(self) -> Progress:
         if (sent := self._sent) is None or (backup := sent.backup) is None:
             return Progress()
-        return Progress(backup.incarnation, reach(sent.archives, backup.last))
+        return Progress(backup.incarnation, last_reachable_index(sent.archives, backup.last))
 
     def copy_backup(self) -> None:
         if (newest := self._newest()) is not None and newest[2].backup != newest[1]:
@@ -146,7 +146,9 @@ class Copier:
                 readable.append(archive)
             except UNREADABLE as error:
                 refusal = error if archive.last_index > backup_index else refusal
-        waiting = following(readable, after) or following(readable, max(after, backup_index))
+        waiting = select_continuing_archives(readable, after) or select_continuing_archives(
+            readable, max(after, backup_index)
+        )
         if refusal is not None and not waiting:
             raise refusal
         return waiting
@@ -177,7 +179,7 @@ class Copier:
                     refusal = refusal or error
                     continue
                 if incarnation_of(identity) == self._incarnation:
-                    return self._folder / file, identity, names.of_backup(identity, index, name.created_ms)
+                    return self._folder / file, identity, names.describe_backup(identity, index, name.created_ms)
         if refusal is not None:
             raise refusal
         return None
@@ -277,4 +279,4 @@ def serve(access: Access, directory: Path) -> int:
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(0))
     with Store(access, directory) as store:
         service = Service(store, folder, incarnation, access.options.interval_s, make_logger(sys.stderr, "info"))
-        return service.run(ServiceManager.of(os.environ, os.getpid()))
+        return service.run(ServiceManager.from_environment(os.environ, os.getpid()))

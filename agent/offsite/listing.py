@@ -50,11 +50,11 @@ class Copies:
         )
 
 
-def by_incarnation(files: Iterable[Stored], cluster_id: str, spool: IO[bytes]) -> dict[str, Copies]:
+def group_by_incarnation(files: Iterable[Stored], cluster_id: str, spool: IO[bytes]) -> dict[str, Copies]:
     """Sort a listing. `spool` is an empty temporary file, which must stay open while the result is used."""
     found: dict[str, Copies] = {}
     for stored in files:
-        if (said := names.described_by(stored.name)) is None or not cluster_id.startswith(said.cluster):
+        if (said := names.parse_stored_name(stored.name)) is None or not cluster_id.startswith(said.cluster):
             continue
         at_ms = said.created_s * 1000
         if (own := found.get(said.incarnation)) is None:

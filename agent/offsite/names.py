@@ -45,13 +45,13 @@ class Described:
         return f"watchword-{place}-{time:{_TIME}}-{unique.hex()}.{suffix}"
 
 
-def of_backup(identity: Identity, index: int, created_ms: int) -> Described:
+def describe_backup(identity: Identity, index: int, created_ms: int) -> Described:
     cluster = identity.cluster_id[:8]
     prefix = identity.incarnation_id[:8]
     return Described(cluster, identity.incarnation_counter, prefix, index, index, created_ms // 1000, is_backup=True)
 
 
-def described_by(name: str) -> Described | None:
+def parse_stored_name(name: str) -> Described | None:
     """Returns None for any other name."""
     if (found := _NAME.fullmatch(name)) is None:
         return None

@@ -20,7 +20,7 @@ from urllib.parse import urlsplit
 
 from agent.machine.accounts import as_account
 from agent.offsite.access import REFUSED, TRANSFERS, Access, Stored, StoreFailed
-from agent.offsite.names import described_by
+from agent.offsite.names import parse_stored_name
 from agent.offsite.patience import Patience
 from connectors.outgoing import NO_PROXY
 from frontends.site.offsite import OffsiteOptions
@@ -161,7 +161,7 @@ class Store:
     def try_reading(self, cluster_id: str) -> bool:
         """Find and download one of the cluster's backups, as a restore would. Returns False if there is none."""
         for version in self.versions():
-            if (said := described_by(version.name)) and said.is_backup and cluster_id.startswith(said.cluster):
+            if (said := parse_stored_name(version.name)) and said.is_backup and cluster_id.startswith(said.cluster):
                 folder = self.new_folder()
                 self._closing.callback(shutil.rmtree, folder, ignore_errors=True)
                 self.get([version], folder)
@@ -177,11 +177,11 @@ class Store:
     def weakness(self) -> str:
         """Store a small file, and try to destroy it. Returns how this account could destroy the copies, or ""."""
         name = self.try_writing()
-        with _unless_refused():
+        with _suppress_refusal():
             if self._options.is_sftp:
                 self._put_note(name)
                 return "the account can overwrite files"
-        with _unless_refused():
+        with _suppress_refusal():
             only = ("--files-from-raw=-", "--no-traverse", "--s3-no-head-object")
             self._run("delete", *only, self._remote, given=name, timeout_s=SHORT_S)
             return "the account can delete files"
@@ -266,7 +266,7 @@ class Store:
 
 
 @contextmanager
-def _unless_refused() -> Iterator[None]:
+def _suppress_refusal() -> Iterator[None]:
     """Leave the block if the server refuses. Any other failure says nothing about permissions, and is passed on."""
     try:
         yield

@@ -42,7 +42,7 @@ class OffsiteWatch:
         self._incarnation = ""
         self._is_outdated = False
 
-    async def completed(self, plan: Plan, delivery: Delivery) -> Plan | None:
+    async def complete_plan(self, plan: Plan, delivery: Delivery) -> Plan | None:
         """The service's plan gets the folder that the node will use, or is dropped without one. Raises SiteError."""
         if plan.command != SERVICE:
             return plan

@@ -59,7 +59,7 @@ def confine(limits: Limits) -> None:
     sys.modules["uvloop"] = asyncio  # it has `run` and `new_event_loop` too
     socket.getaddrinfo = guard.look_up
     for name in _RECEIVING:
-        setattr(socket.socket, name, guard.filtering(getattr(socket.socket, name)))
+        setattr(socket.socket, name, guard.filter_senders(getattr(socket.socket, name)))
     sys.addaudithook(guard.audit)
 
 
@@ -79,7 +79,7 @@ class _Guard:
         self._servers[socket.SOCK_STREAM].update((str(address[0]), each) for *_, address in found for each in ports)
         return found
 
-    def filtering(self, receive: Callable[..., Any]) -> Callable[..., Any]:
+    def filter_senders(self, receive: Callable[..., Any]) -> Callable[..., Any]:
         """Make a socket's method skip what others have sent. Only privileged programs can let the kernel do that."""
 
         def from_permitted(via: socket.socket, *arguments: Any) -> Any:

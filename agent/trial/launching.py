@@ -50,10 +50,10 @@ class Guarded:
         return self._launcher.has_units
 
     def launch_of(self, plan: Plan) -> Launch:
-        return self._launcher.launch_of(plan if self._networks is None else confined(plan, self._networks))
+        return self._launcher.launch_of(plan if self._networks is None else confine_plan(plan, self._networks))
 
 
-def confined(plan: Plan, networks: Sequence[str]) -> Plan:
+def confine_plan(plan: Plan, networks: Sequence[str]) -> Plan:
     """The plan as a rehearsal runs it. Raises PermissionError."""
     if plan.command not in COMMANDS or not IN_TRIAL.issuperset(plan.services):
         raise PermissionError(errno.EACCES, f"a rehearsal does not run {plan.name}")

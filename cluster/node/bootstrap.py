@@ -144,24 +144,26 @@ def configuration_text(node: NewNode, kek: str, **tables: dict[str, str | int]) 
     """The text of a node's `watchword.toml`. `tables`: further options by table."""
     lines = [
         "# All options: docs/configuration.md",
-        f"name = {_quoted(node.name)}",
-        f"client_address = {_quoted(str(node.client))}",
-        f"peer_address = {_quoted(str(node.peer))}",
-        f"kek = {_quoted(kek)}",
+        f"name = {_quote_toml(node.name)}",
+        f"client_address = {_quote_toml(str(node.client))}",
+        f"peer_address = {_quote_toml(str(node.peer))}",
+        f"kek = {_quote_toml(kek)}",
     ]
     if node.metrics is not None:
-        lines.append(f"metrics_address = {_quoted(str(node.metrics))}")
+        lines.append(f"metrics_address = {_quote_toml(str(node.metrics))}")
     if node.listen:
-        lines.append(f"listen = {_quoted(node.listen)}")
+        lines.append(f"listen = {_quote_toml(node.listen)}")
     if node.location:
-        lines.append(f"location = {_quoted(node.location)}")
+        lines.append(f"location = {_quote_toml(node.location)}")
     for table, options in tables.items():
         lines += ["", f"[{table}]"]
-        lines += [f"{key} = {value if isinstance(value, int) else _quoted(value)}" for key, value in options.items()]
+        lines += [
+            f"{key} = {value if isinstance(value, int) else _quote_toml(value)}" for key, value in options.items()
+        ]
     return "\n".join(lines) + "\n"
 
 
-def _quoted(text: str) -> str:
+def _quote_toml(text: str) -> str:
     assert not set(text) & {'"', "\\", "\n"}, "the options written here need no escapes"
     return f'"{text}"'
 

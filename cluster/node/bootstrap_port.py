@@ -65,8 +65,10 @@ class BootstrapPort:
     async def _serve(self) -> None:
         """Serve until the last code is gone, or the node has a new certificate."""
         tls = self._tls()
-        server = LineServer(await asyncio.to_thread(_context, tls), self._answer)
-        async with server.serving(await asyncio.to_thread(listen, self._address, "the bootstrap port", ADVICE)):
+        server = LineServer(await asyncio.to_thread(_make_tls_context, tls), self._answer)
+        async with server.accept_connections(
+            await asyncio.to_thread(listen, self._address, "the bootstrap port", ADVICE)
+        ):
             self._problems.clear(PROBLEM)
             while self._redemption.has_codes() and self._tls() == tls:  # noqa: ASYNC110 - the state has no events
                 await asyncio.sleep(CHECK_S)
@@ -75,7 +77,7 @@ class BootstrapPort:
         now = time.monotonic()
         self._failures = [(failed_at, other) for failed_at, other in self._failures if now < failed_at + FAILURES_S]
         if sum(other == host for _, other in self._failures) >= FAILURES_MAX:
-            return _refused(CallError(ErrorKind.TOO_MANY_JOIN_ATTEMPTS))
+            return _encode_refusal(CallError(ErrorKind.TOO_MANY_JOIN_ATTEMPTS))
         try:
             request = msgspec.json.decode(line, type=Request)
             return msgspec.json.encode(await self._redemption.answer(request))
@@ -85,12 +87,12 @@ class BootstrapPort:
             error = refusal
         self._failures.append((now, host))
         self._log.info("join_refused", host=host, reason=error.reason)
-        return _refused(error)
+        return _encode_refusal(error)
 
 
-def _context(tls: TlsFiles) -> ssl.SSLContext:
+def _make_tls_context(tls: TlsFiles) -> ssl.SSLContext:
     return tls_context(is_server=True, identity_pem=tls.key_pem + tls.chain_pem)
 
 
-def _refused(error: CallError) -> bytes:
-    return msgspec.json.encode(Reply(refusal=Refusal.of(error)))
+def _encode_refusal(error: CallError) -> bytes:
+    return msgspec.json.encode(Reply(refusal=Refusal.from_error(error)))

@@ -50,10 +50,10 @@ class NodeClock:
     def wall_ms(self) -> int:
         return self._wall_ms()
 
-    def trusted(self) -> bool:
+    def is_trusted(self) -> bool:
         """Whether the wall clock has not jumped by more than 5 s.
 
-        After a jump it stays untrusted, even if it jumps back, until `agree` or `accept`.
+        After a jump it stays untrusted, even if it jumps back, until `compare_with_voters` or `accept`.
         """
         deviation_ms = self._difference_ms() - self._baseline_ms
         if abs(deviation_ms) > JUMP_MS_MIN:
@@ -63,13 +63,13 @@ class NodeClock:
             self._adjusted_at = self._monotonic()
         return self._trusted
 
-    def agree(self, offsets_ms: Sequence[int | None], voters: int) -> bool:
+    def compare_with_voters(self, offsets_ms: Sequence[int | None], voters: int) -> bool:
         """Compare with the other voters' clocks. Returns True if that restored the trust in this one.
 
         `offsets_ms`: each voter's wall clock minus this one; None if it is not known now. A single node has no others
         to agree with: it needs `accept`.
         """
-        if self.trusted() or voters < 2:
+        if self.is_trusted() or voters < 2:
             return False
         agreeing = 1 + sum(1 for offset in offsets_ms if offset is not None and abs(offset) <= AGREEMENT_MAX_MS)
         if agreeing * 2 <= voters:
@@ -83,7 +83,7 @@ class NodeClock:
         A follower hears only the leader's clock, so among five nodes it always relies on the log.
         """
         offset_ms = status.clock_offset_ms if status.quorum and status.role != "non-voter" else None
-        is_agreed = self.trusted() and offset_ms is not None and abs(offset_ms) <= AGREEMENT_MAX_MS
+        is_agreed = self.is_trusted() and offset_ms is not None and abs(offset_ms) <= AGREEMENT_MAX_MS
         return self._wall_ms() if is_agreed else min(stamp_ms, self._wall_ms())
 
     def accept(self) -> None:

@@ -18,7 +18,7 @@ from structlog.typing import FilteringBoundLogger
 from cluster.node import time_service
 from cluster.node.certificates.checks import RENEW_IF_RIGHT, UNREADABLE
 from cluster.node.certificates.tls_files import TlsFiles
-from cluster.node.certificates.x509 import at, validity
+from cluster.node.certificates.x509 import to_datetime, validity
 from cluster.node.clock import BEHIND_MANUAL, BEHIND_MAX_MS, system_wall_ms
 from cluster.node.errors import EXIT_STOPPED
 from cluster.node.service_manager import ServiceManager
@@ -34,39 +34,41 @@ FOR_TIME_SERVICE: Final = (
 )
 
 
-class Wait(NamedTuple):
+class ClockWait(NamedTuple):
     """Why a node waits. Unlike `text`, `cause` stays the same while the time passes."""
 
     cause: str
     text: str
 
 
-def for_time_service(
+def plan_wait_for_time_service(
     uptime_s: float | None, service: Callable[[], TimeService], is_confirmed: Callable[[], bool]
-) -> Wait | None:
+) -> ClockWait | None:
     """Return the wait for a time service that has yet to set the clock after a boot, or None.
 
     `uptime_s` is None where a node never waits for a time service. The functions are called only if needed.
     """
     if uptime_s is None or uptime_s >= BOOT_S or service() in {TimeService.NONE, TimeService.SYNCHRONIZED}:
         return None
-    return None if is_confirmed() else Wait("time_service", FOR_TIME_SERVICE)
+    return None if is_confirmed() else ClockWait("time_service", FOR_TIME_SERVICE)
 
 
-def plan_wait_for_slow_clock(wall_ms: int, valid_from_ms: int, stamp_ms: int) -> Wait | None:
+def plan_wait_for_slow_clock(wall_ms: int, valid_from_ms: int, stamp_ms: int) -> ClockWait | None:
     """Return the wait for a clock that is behind the node's certificate or its data, or None.
 
     `valid_from_ms` is the beginning of the certificate, and `stamp_ms` the last time in the data.
     """
-    says = f"this machine's clock says {at(wall_ms):%Y-%m-%d %H:%M} UTC"
+    says = f"this machine's clock says {to_datetime(wall_ms):%Y-%m-%d %H:%M} UTC"
     then = "correct the clock, and the node starts by itself"
     if wall_ms < valid_from_ms:
-        begins = f"{at(valid_from_ms):%Y-%m-%d %H:%M} UTC"
+        begins = f"{to_datetime(valid_from_ms):%Y-%m-%d %H:%M} UTC"
         early = f"{says}, but the node's certificate is not valid before {begins}"
-        return Wait("certificate", f"{early}; {then}; {RENEW_IF_RIGHT}")
+        return ClockWait("certificate", f"{early}; {then}; {RENEW_IF_RIGHT}")
     if wall_ms < stamp_ms - BEHIND_MAX_MS:
         behind = f"which is {(stamp_ms - wall_ms) // 1000} s behind the last entry in the data"
-        return Wait("data", f"{says}, {behind}; {then}; if the clock is right, wait that long, or see {BEHIND_MANUAL}")
+        return ClockWait(
+            "data", f"{says}, {behind}; {then}; if the clock is right, wait that long, or see {BEHIND_MANUAL}"
+        )
     return None
 
 
@@ -88,10 +90,10 @@ def wait_for_clock(
     except UNREADABLE:
         return  # the next check says what is wrong with the certificate
 
-    def find_reason_to_wait() -> Wait | None:
+    def find_reason_to_wait() -> ClockWait | None:
         # Only a service starts with the boot: a demo or a drill doesn't wait.
         uptime_s = time_service.uptime_s() if manager.is_present else None
-        waiting = for_time_service(uptime_s, time_service.time_service, is_confirmed)
+        waiting = plan_wait_for_time_service(uptime_s, time_service.time_service, is_confirmed)
         # The clock is read last, since asking the other nodes takes time.
         slow = plan_wait_for_slow_clock(system_wall_ms(), valid_from_ms, stamp_ms)
         return slow or waiting
@@ -105,7 +107,7 @@ def wait_for_clock(
             log.warning("waiting_for_clock", reason=wait.text)
             say(wait.text)
         logged = wait.cause
-        manager.wait(wait.text)
+        manager.report_waiting(wait.text)
         on_wait()
         time.sleep(CHECK_S)
     for number, handler in handlers.items():

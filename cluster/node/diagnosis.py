@@ -31,8 +31,8 @@ from cluster.node.directory import DATA_FILE, check_writable, holder_of, journal
 from cluster.node.errors import AddressError, CertificateError, NodeError
 from cluster.node.fence_files import fence_advice
 from cluster.node.key_ring import load_keks
-from cluster.node.recovery_advice import changed_address, expired_certificate, older_copy
-from cluster.node.storage.last_known_good import examine, interrupted, recovery_options
+from cluster.node.recovery_advice import advise_on_changed_address, advise_on_expired_certificate, advise_on_older_copy
+from cluster.node.storage.last_known_good import advise_on_interrupted_recovery, examine, recovery_options
 from cluster.state.core.names import Address
 from cluster.state.members.records import MEMBERS, Member
 from datastore.datafile import DataFileReader, read_data_file
@@ -94,8 +94,10 @@ def check_files(
         Check("configuration", Verdict.OK, f"{configuration.options.name}, {configuration.directory}"),
         _check_permissions(configuration, files),
         *key_checks,
-        *_check_certificates(configuration, cluster_id, now_ms, _keks(configuration, files, environment)),
-        *_check_addresses(configuration, files, _keks(configuration, files, environment)),
+        *_check_certificates(
+            configuration, cluster_id, now_ms, _load_keks_if_readable(configuration, files, environment)
+        ),
+        *_check_addresses(configuration, files, _load_keks_if_readable(configuration, files, environment)),
     ]
     return configuration, checks
 
@@ -178,8 +180,8 @@ def _check_copies(
     configuration: LoadedConfiguration, files: Files, environment: Mapping[str, str], now_ms: int
 ) -> list[Check]:
     """Read all data of a stopped node. If it is damaged, list the good copies and the recovery options."""
-    unfinished_recovery = interrupted(configuration.directory, configuration.path)
-    if not unfinished_recovery and (advice := older_copy(configuration)) is not None:
+    unfinished_recovery = advise_on_interrupted_recovery(configuration.directory, configuration.path)
+    if not unfinished_recovery and (advice := advise_on_older_copy(configuration)) is not None:
         return [Check("older copy", Verdict.FAIL, advice)]
     try:
         if not unfinished_recovery and (advice := fence_advice(configuration.directory)) is not None:
@@ -222,7 +224,7 @@ def _check_journal(configuration: LoadedConfiguration, files: Files) -> Iterator
         yield Check(name, Verdict.FAIL, str(error))
 
 
-def _keks(
+def _load_keks_if_readable(
     configuration: LoadedConfiguration, files: Files, environment: Mapping[str, str] | None
 ) -> tuple[KeyEncryptionKey, ...]:
     try:
@@ -238,7 +240,7 @@ def _check_certificates(
         return  # the node's private key is encrypted with them
     name = "certificate"
     path = configuration.certificate_file
-    if (advice := expired_certificate(configuration, now_ms)) is not None:
+    if (advice := advise_on_expired_certificate(configuration, now_ms)) is not None:
         yield Check(name, Verdict.FAIL, advice)
         return
     try:
@@ -292,14 +294,14 @@ def _check_addresses(
         identity = identity_of(configuration.certificate_file.read_bytes())
         if identity is not None and keks:
             keys = KeyRing(keks[0], new_data_key(os.urandom), held=keks[1:])
-            member = _members(files, configuration.directory, keys).get(identity.name)
-            if changed_address(configuration, member) and not holder_of(configuration.directory):
+            member = _read_members(files, configuration.directory, keys).get(identity.name)
+            if advise_on_changed_address(configuration, member) and not holder_of(configuration.directory):
                 is_alone = examine(files, configuration.directory, keys).is_alone
-    if (advice := changed_address(configuration, member, is_alone=is_alone)) is not None:
+    if (advice := advise_on_changed_address(configuration, member, is_alone=is_alone)) is not None:
         yield Check("address", Verdict.WARN, advice)
 
 
-def _members(files: Files, directory: Path, keys: KeyRing) -> dict[str, Member]:
+def _read_members(files: Files, directory: Path, keys: KeyRing) -> dict[str, Member]:
     """The members in the data file, by id. Records are sorted by table, so users and tokens are not read."""
     with read_data_file(files, str(directory / DATA_FILE), keys, None) as reader:
         records = takewhile(lambda record: record[0] <= MEMBERS.name, reader.records())
@@ -310,7 +312,7 @@ def check_disk(directory: Path, clock: Callable[[], float]) -> Iterator[Check]:
     """Check the free space, and measure how long a small write takes to reach the disk."""
     try:
         free = shutil.disk_usage(directory).free
-        times_ms = sorted(1000 * seconds for seconds in sync_times(directory, clock))
+        times_ms = sorted(1000 * seconds for seconds in measure_syncs(directory, clock))
     except OSError as error:
         yield Check(
             "disk", Verdict.FAIL, f"{directory}: can't be written ({error.strerror}); repair the disk or free up space"
@@ -331,7 +333,7 @@ def check_disk(directory: Path, clock: Callable[[], float]) -> Iterator[Check]:
         yield Check("sync", Verdict.OK, measured)
 
 
-def sync_times(directory: Path, clock: Callable[[], float]) -> list[float]:
+def measure_syncs(directory: Path, clock: Callable[[], float]) -> list[float]:
     """The seconds that each of SYNCS small writes takes; fewer writes if they take longer than SYNCS_S_MAX in all."""
     path = directory / f"{SCRATCH}-{os.getpid()}"
     descriptor = os.open(path, os.O_WRONLY | os.O_CREAT | os.O_EXCL | os.O_CLOEXEC, 0o600)

@@ -72,7 +72,7 @@ class DirectoryLock:
         try:
             fcntl.flock(descriptor, fcntl.LOCK_EX | fcntl.LOCK_NB)
         except OSError as error:
-            holder = _written_in(descriptor)
+            holder = _read_process_id(descriptor)
             os.close(descriptor)
             if error.errno not in {errno.EAGAIN, errno.EACCES}:
                 raise DirectoryError(f"{path}: can't be locked ({error.strerror}); use a local file system") from error
@@ -116,7 +116,7 @@ def holder_of(directory: Path) -> str | None:
     try:
         fcntl.flock(descriptor, fcntl.LOCK_SH | fcntl.LOCK_NB)
     except BlockingIOError:
-        return _written_in(descriptor)
+        return _read_process_id(descriptor)
     except OSError:
         return None  # the start reports what is wrong with it
     finally:
@@ -124,5 +124,5 @@ def holder_of(directory: Path) -> str | None:
     return None
 
 
-def _written_in(descriptor: int) -> str:
+def _read_process_id(descriptor: int) -> str:
     return os.pread(descriptor, 20, 0).decode("ascii", "replace").strip() or "(unknown)"

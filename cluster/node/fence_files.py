@@ -35,7 +35,7 @@ def write_fence(directory: Path, fence: Fence) -> None:
     replace_file(directory / FENCED, msgspec.json.encode(fence))
 
 
-def lifted(directory: Path) -> dict[str, int]:
+def read_lifted_fences(directory: Path) -> dict[str, int]:
     """The incarnations whose notices this node ignores: their numbers by their ids."""
     try:
         return msgspec.json.decode((directory / LIFTED).read_bytes(), type=dict[str, int])
@@ -43,14 +43,14 @@ def lifted(directory: Path) -> dict[str, int]:
         return {}
 
 
-def lift(directory: Path, fence: Fence) -> None:
-    ignored = lifted(directory) | {fence.notice.incarnation_id: fence.notice.counter}
+def lift_fence(directory: Path, fence: Fence) -> None:
+    ignored = read_lifted_fences(directory) | {fence.notice.incarnation_id: fence.notice.counter}
     replace_file(directory / LIFTED, msgspec.json.encode(ignored))
     (directory / FENCED).unlink()
     RealFiles().sync_directory(str(directory))
 
 
-def why(notice: Notice) -> str:
+def describe_fence(notice: Notice) -> str:
     at = time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime(notice.at_ms / 1000))
     return f"fenced: a failover on {notice.name} began incarnation {notice.counter} at {at}, which replaces this node"
 
@@ -58,4 +58,4 @@ def why(notice: Notice) -> str:
 def fence_advice(directory: Path) -> str | None:
     """What to do if the node is fenced; otherwise None."""
     fence = read_fence(directory)
-    return f"{why(fence.notice)}; let it join the new cluster with `watchword rejoin`" if fence else None
+    return f"{describe_fence(fence.notice)}; let it join the new cluster with `watchword rejoin`" if fence else None

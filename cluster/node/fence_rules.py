@@ -7,7 +7,7 @@ from typing import Final, NamedTuple
 
 import msgspec
 
-from cluster.raft.fence_notice import Notice, Standing, fences
+from cluster.raft.fence_notice import IncarnationRank, Notice, fences
 from cluster.state.apply import State
 from cluster.state.core.store import SINGLE
 from cluster.state.members import failovers
@@ -40,7 +40,7 @@ def notice_of(state: State, now_ms: int, rivals: Iterable[Notice] = ()) -> tuple
     `rivals`: the latest notices that have not fenced the node. They are answered, because the other side may have
     failed over, too, on a machine that this side has never known.
     """
-    if (failover := failovers.announced(state, now_ms)) is None:
+    if (failover := failovers.announced_failover(state, now_ms)) is None:
         return None
     identity = state.identity
     first = failover.first
@@ -53,20 +53,20 @@ def notice_of(state: State, now_ms: int, rivals: Iterable[Notice] = ()) -> tuple
         first.peer_address,
     )
     answered = (each.peer_address for each in rivals if each.incarnation_id != identity.incarnation_id)
-    return notice, list(dict.fromkeys((*failovers.replaced(state, failover), *answered)))
+    return notice, list(dict.fromkeys((*failovers.list_replaced_peers(state, failover), *answered)))
 
 
 def fence_for(notice: Notice, state: State, member_id: str, lifted: Collection[str]) -> Fence | None:
     """The fence that an authenticated notice puts on the member with this state; None if it goes on serving."""
     failover = state.read(FAILOVER, SINGLE)
     identity = state.identity
-    standing = Standing(identity.incarnation_counter, failover.at_ms if failover else 0, identity.incarnation_id)
+    standing = IncarnationRank(identity.incarnation_counter, failover.at_ms if failover else 0, identity.incarnation_id)
     if not fences(notice, standing, lifted):
         return None
     return Fence(notice, tuple(each.peer_address for key, each in members_of(state).items() if key != member_id))
 
 
-def takeover(
+def plan_takeover(
     fence: Fence | None, lifted: Mapping[str, int], counters: Iterable[int] = (), peers: Iterable[str] = ()
 ) -> Takeover:
     """Plan a failover, which outranks every incarnation that its node has heard of.

@@ -18,12 +18,12 @@ from structlog.typing import FilteringBoundLogger
 
 from cluster.node.certificates.listening import listen
 from cluster.node.certificates.tls_files import peer_contexts
-from cluster.node.fence_files import why
+from cluster.node.fence_files import describe_fence
 from cluster.node.fence_rules import Fence
 from cluster.node.metrics.exposition import CONTENT_TYPE
 from cluster.node.metrics.port import JSON
 from cluster.node.metrics.responder import HttpResponder, Page
-from cluster.node.startup import Prepared
+from cluster.node.startup import PreparedNode
 from cluster.raft.fence_notice import Notice, encode_notice
 from cluster.raft.framing import encode_frame
 from cluster.state.core.names import parse_address
@@ -69,10 +69,12 @@ async def _send_to(frame: bytes, host: str, ip_address: str, port: int, tls: ssl
                 writer.transport.abort()
 
 
-async def stand_by(prepared: Prepared, fence: Fence, log: FilteringBoundLogger, until: asyncio.Future[None]) -> None:
+async def stand_by(
+    prepared: PreparedNode, fence: Fence, log: FilteringBoundLogger, until: asyncio.Future[None]
+) -> None:
     """Run as a fenced node until `until` is done."""
     configuration = prepared.configuration
-    reason = why(fence.notice)
+    reason = describe_fence(fence.notice)
     log.error("fenced", reason=reason, way_out="let it join the new cluster with `watchword rejoin`")
 
     def page(code: HTTPStatus, **document: str) -> Callable[[], Page]:

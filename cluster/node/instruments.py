@@ -62,7 +62,7 @@ class Measures:
         self.set_aside_files = 0
         self.read_back_ms: int | None = None  # time of the last complete read of all files
 
-    def called(self, method: str, status: str, seconds: float | None) -> None:
+    def record_call(self, method: str, status: str, seconds: float | None) -> None:
         """Count an answered call. `method` ("/package.Service/Method") exists, which bounds the number of counters."""
         self.calls[method, status] += 1
         if seconds is None:

@@ -50,6 +50,6 @@ def ring_of(wanted: KeyRotation, active: DataKey, held: Sequence[KeyEncryptionKe
     return KeyRing(kek, active, others, rest)
 
 
-def is_missing(wanted: KeyRotation, held: Sequence[KeyEncryptionKey]) -> bool:
+def lacks_current_kek(wanted: KeyRotation, held: Sequence[KeyEncryptionKey]) -> bool:
     """Whether the node lacks the cluster's current key-encryption key."""
     return bool(wanted.kek_id) and wanted.kek_id not in {kek.id for kek in held}

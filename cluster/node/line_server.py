@@ -58,7 +58,7 @@ class LineServer:
         self._connections: set[asyncio.Task[None]] = set()
 
     @contextlib.asynccontextmanager
-    async def serving(self, listening: socket.socket) -> AsyncIterator[None]:
+    async def accept_connections(self, listening: socket.socket) -> AsyncIterator[None]:
         """Accept connections within the `async with` block, and close the socket afterward."""
         loop = asyncio.get_running_loop()
         loop.add_reader(listening.fileno(), self._accept, listening)

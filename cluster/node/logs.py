@@ -66,7 +66,7 @@ def open_log(path: str) -> TextIO:
     return os.fdopen(descriptor, "w", buffering=1, encoding="utf-8")
 
 
-class Lossy:
+class LossyStream:
     """A stream that loses lines while its disk is full or its reader hangs, which must not stop the program."""
 
     def __init__(self, stream: TextIO) -> None:
@@ -118,7 +118,7 @@ class Threshold:
 def make_logger(stream: TextIO, threshold: Threshold | str, **bound: str) -> FilteringBoundLogger:
     """A logger that writes to `stream`. Every line includes `bound`, such as the node's name."""
     logger: FilteringBoundLogger = structlog.wrap_logger(
-        structlog.WriteLogger(cast("TextIO", Lossy(stream))),
+        structlog.WriteLogger(cast("TextIO", LossyStream(stream))),
         processors=[
             Threshold(threshold) if isinstance(threshold, str) else threshold,
             structlog.processors.add_log_level,
@@ -155,11 +155,11 @@ def describe_exception(_logger: object, _method: str, event: EventDict) -> Event
         raised = raised[1]
     if isinstance(raised, BaseException):
         event["error"] = type(raised).__qualname__
-        event["where"] = where_raised(raised.__traceback__)
+        event["where"] = list_frames(raised.__traceback__)
     return event
 
 
-def where_raised(trace: TracebackType | None) -> list[str]:
+def list_frames(trace: TracebackType | None) -> list[str]:
     """The frames of a traceback as `module.py:line function`, outermost first."""
     frames = traceback.extract_tb(trace)[-FRAMES_MAX:]
     return [f"{'/'.join(frame.filename.split('/')[-2:])}:{frame.lineno} {frame.name}" for frame in frames]
@@ -180,7 +180,7 @@ class StandardLogs(logging.Handler):
         write("library", source=record.name, message=str(record.msg)[:TEMPLATE_MAX], exc_info=record.exc_info)
 
 
-def take_standard_logs(logger: FilteringBoundLogger) -> None:
+def redirect_standard_logs(logger: FilteringBoundLogger) -> None:
     """Send all messages of this process's `logging` to `logger` from now on."""
     root = logging.getLogger()
     root.handlers[:] = [StandardLogs(logger)]

@@ -9,14 +9,19 @@ from typing import Final, NoReturn
 from structlog.typing import FilteringBoundLogger
 
 from cluster.node.certificates.renewal import NodeCertificate
-from cluster.node.certificates.replacement import Held, due, report, request_fingerprint
+from cluster.node.certificates.replacement import (
+    HeldCertificates,
+    make_holder_report,
+    plan_certificate_files,
+    request_fingerprint,
+)
 from cluster.node.consensus.consensus import Consensus
 from cluster.services.clients.replacement import authority_message, report_command
 from cluster.state.break_in import new_keys
 from cluster.state.break_in.commands import ReportNoRecipients
 from cluster.state.clients import authority
 
-LOOK_S: Final = 0.5
+CHECK_S: Final = 0.5
 
 
 async def follow_authority(
@@ -33,16 +38,16 @@ async def follow_authority(
     """
     logged = ""
     while True:
-        await asyncio.sleep(LOOK_S)
+        await asyncio.sleep(CHECK_S)
         if not authority.replacement(consensus.state).is_under_way or not is_settled():
             continue
         status = authority_message(consensus.state, authority.NODE + consensus.opened.member_id)
-        held = Held(certificate.tls.root_pem, (certificate.tls.chain_pem,))
+        held = HeldCertificates(certificate.tls.root_pem, (certificate.tls.chain_pem,))
         now_ms = consensus.clock.wall_ms()
-        wanted = due(status, held, now_ms)
+        wanted = plan_certificate_files(status, held, now_ms)
         if wanted != held:
             await certificate.install(wanted.roots, wanted.chains[0])
-        elif request := report(status, held, now_ms):
+        elif request := make_holder_report(status, held, now_ms):
             if request.certificates:
                 fingerprint = request_fingerprint(request.certificates)
                 if fingerprint != logged:

@@ -20,7 +20,7 @@ from structlog.typing import FilteringBoundLogger
 
 from cluster.node import fencing, interpreter
 from cluster.node.backup.automatic_backups import AutomaticBackups
-from cluster.node.backup.on_demand_backups import backups_of, free_bytes
+from cluster.node.backup.on_demand_backups import free_bytes, make_on_demand_backups
 from cluster.node.backup.recipients import permitted_recipients, recipients_in
 from cluster.node.bootstrap_port import BootstrapPort
 from cluster.node.certificates.authority import IssuingAuthority
@@ -34,13 +34,13 @@ from cluster.node.clock import log_ahead_ms, log_ahead_text
 from cluster.node.configuration.options import BackupOptions
 from cluster.node.consensus.consensus import Consensus
 from cluster.node.consensus.local_state import LocalReplicatedState
-from cluster.node.consensus.observation import Observation, event_writer, trail_limits
-from cluster.node.consensus.refused_frames import look_for_refusals
+from cluster.node.consensus.observation import Observation, open_event_writer, trail_limits
+from cluster.node.consensus.refused_frames import report_refusals
 from cluster.node.container import SERVICES_STARTING, control_file
 from cluster.node.errors import EXIT_STOPPED, AddressError, errno_of, exit_code_of_failure
 from cluster.node.events.reader import TrailReader
 from cluster.node.events.trail import DIRECTORY, TrailLimits
-from cluster.node.fence_files import lifted, read_fence, write_fence
+from cluster.node.fence_files import read_fence, read_lifted_fences, write_fence
 from cluster.node.fence_rules import RIVALS_KEPT, Fence, fence_for, notice_of
 from cluster.node.instruments import Measures
 from cluster.node.known_addresses import DnsWatch, keep_addresses
@@ -50,14 +50,14 @@ from cluster.node.metrics.port import metrics_responder
 from cluster.node.next_authority import follow_authority
 from cluster.node.open_files import connections_max, raise_limit
 from cluster.node.problems import Problems
-from cluster.node.recovery_advice import changed_address
+from cluster.node.recovery_advice import advise_on_changed_address
 from cluster.node.reload import FileReloader
 from cluster.node.scrub.scrub import Scrub
 from cluster.node.service_manager import ServiceManager
 from cluster.node.services_wait import ServicesWait
 from cluster.node.signals import handling_signals
 from cluster.node.site_names import follow_site_names
-from cluster.node.startup import Prepared
+from cluster.node.startup import PreparedNode
 from cluster.node.storage.disk_forecast import DiskForecast
 from cluster.node.storage.snapshot_policy import SnapshotPolicy, disk_space_problem
 from cluster.node.view import ClusterViews, Leadership
@@ -76,7 +76,7 @@ from cluster.services.clients.failed_servers import StatusWithReports
 from cluster.services.core import intake
 from cluster.services.core.gate import Gate
 from cluster.services.core.health import Health
-from cluster.services.core.slices import at_once
+from cluster.services.core.slices import run_at_once
 from cluster.services.core.state_gateway import StateGateway
 from cluster.services.core.streams import Streams
 from cluster.services.members.cluster import ClusterService
@@ -112,7 +112,7 @@ LAST_EVENTS_S = 1.0
 LAST_ARCHIVE_S = 2.0
 
 
-class Ended(NamedTuple):
+class NodeExit(NamedTuple):
     """How a node ended. `reason` says why in one line, after a failure."""
 
     code: int
@@ -120,13 +120,15 @@ class Ended(NamedTuple):
     errno: int = 0
 
 
-def run(prepared: Prepared, manager: ServiceManager, log: FilteringBoundLogger, threshold: Threshold) -> Ended:
+def run(prepared: PreparedNode, manager: ServiceManager, log: FilteringBoundLogger, threshold: Threshold) -> NodeExit:
     """Serve until SIGTERM, SIGINT or a failure. `threshold` is the log's level, which the configuration can change.
 
     Raises:
         NodeError: an address can't be listened on.
     """
-    if advice := changed_address(prepared.configuration, prepared.opened.members.get(prepared.opened.member_id)):
+    if advice := advise_on_changed_address(
+        prepared.configuration, prepared.opened.members.get(prepared.opened.member_id)
+    ):
         log.warning("address_changed", way_out=advice)
     if prepared.repaired_from:
         log.warning("last_known_good_used", file=str(prepared.repaired_from))
@@ -135,14 +137,16 @@ def run(prepared: Prepared, manager: ServiceManager, log: FilteringBoundLogger, 
         return runner.run(_run(prepared, manager, log, threshold))
 
 
-async def _run(prepared: Prepared, manager: ServiceManager, log: FilteringBoundLogger, threshold: Threshold) -> Ended:
+async def _run(
+    prepared: PreparedNode, manager: ServiceManager, log: FilteringBoundLogger, threshold: Threshold
+) -> NodeExit:
     loop = asyncio.get_running_loop()
-    loop.set_exception_handler(lambda _, context: _unhandled(log, context))
+    loop.set_exception_handler(lambda _, context: _log_unhandled_error(log, context))
     # One handler serves all steps. With one for each, a signal that arrives between two steps would be lost.
     terminated: asyncio.Future[None] = loop.create_future()
     with handling_signals(lambda: None if terminated.done() else terminated.set_result(None), log):
         await _wait_for_names(prepared, manager, log, terminated)
-        ended = Ended(EXIT_STOPPED)
+        ended = NodeExit(EXIT_STOPPED)
         fence = read_fence(prepared.configuration.directory)
         if fence is None and not terminated.done():
             node = Node(prepared, log, threshold)
@@ -150,8 +154,8 @@ async def _run(prepared: Prepared, manager: ServiceManager, log: FilteringBoundL
             ended = await _serve(node, manager)
             fence = node.fence
         if fence is not None and ended.code == EXIT_STOPPED and not terminated.done():
-            manager.ready()
-            feeding = asyncio.create_task(manager.feed())
+            manager.report_ready()
+            feeding = asyncio.create_task(manager.feed_watchdog())
             await fencing.stand_by(prepared, fence, log, terminated)
             feeding.cancel()
     if ended.code == EXIT_STOPPED:
@@ -160,7 +164,7 @@ async def _run(prepared: Prepared, manager: ServiceManager, log: FilteringBoundL
 
 
 async def _wait_for_names(
-    prepared: Prepared, manager: ServiceManager, log: FilteringBoundLogger, terminated: asyncio.Future[None]
+    prepared: PreparedNode, manager: ServiceManager, log: FilteringBoundLogger, terminated: asyncio.Future[None]
 ) -> None:
     """Wait until the host names that the node listens on resolve, or until it is told to stop."""
     hosts = [address.host for address in prepared.configuration.ports.values()]
@@ -178,14 +182,14 @@ async def _wait_for_names(
         if finished:
             return
         if why:
-            manager.wait(why)
+            manager.report_waiting(why)
 
 
-async def _serve(node: Node, manager: ServiceManager) -> Ended:
+async def _serve(node: Node, manager: ServiceManager) -> NodeExit:
     await node.start()
-    manager.ready()
-    feeding = asyncio.create_task(manager.feed())
-    code = await node.until_stopped()
+    manager.report_ready()
+    feeding = asyncio.create_task(manager.feed_watchdog())
+    code = await node.wait_until_stopped()
     if node.fence is None:
         manager.tell("STOPPING=1")
     if code == EXIT_STOPPED:
@@ -193,10 +197,10 @@ async def _serve(node: Node, manager: ServiceManager) -> Ended:
     else:
         await node.abandon()
     feeding.cancel()
-    return Ended(code, node.reason, node.errno)
+    return NodeExit(code, node.reason, node.errno)
 
 
-def _unhandled(log: FilteringBoundLogger, context: dict[str, Any]) -> None:
+def _log_unhandled_error(log: FilteringBoundLogger, context: dict[str, Any]) -> None:
     """Log an error that no task handles. Its message is left out, since it may quote a request."""
     error = context.get("exception")
     if isinstance(error, BaseException):
@@ -215,10 +219,10 @@ class Node:
     Beside the calls, tasks report the node's health, write data files and backups, check the stored files, and follow
     changes of the configuration and the certificates. If one of them fails, the node stops.
 
-    Call `start`, wait for `until_stopped`, and then call `end`, or `abandon` after a failure.
+    Call `start`, wait for `wait_until_stopped`, and then call `end`, or `abandon` after a failure.
     """
 
-    def __init__(self, prepared: Prepared, log: FilteringBoundLogger, threshold: Threshold) -> None:
+    def __init__(self, prepared: PreparedNode, log: FilteringBoundLogger, threshold: Threshold) -> None:
         self._configuration = prepared.configuration
         self._options = prepared.configuration.options
         self._opened = prepared.opened
@@ -247,13 +251,13 @@ class Node:
 
     def _create_consensus(self, limits: TrailLimits) -> None:
         """Create the consensus, the audit trail that it writes to, and the two views of it that the services use."""
-        self._events = event_writer(
+        self._events = open_event_writer(
             RealFiles(),
             self._opened,
             limits,
             wall_ms=self._clock.wall_ms,
             log=self._log,
-            on_defect=self._events_failed,
+            on_defect=self._on_trail_defect,
         )
         self._consensus = Consensus(
             files=RealFiles(),
@@ -263,7 +267,7 @@ class Node:
             clock=self._clock,
             random=SystemRandom(),
             observation=Observation(self._events, Measures(), Problems(self._clock.wall_ms)),
-            on_failure=self._failed,
+            on_failure=self._on_failure,
             log=self._log,
         )
         self._gateway = StateGateway(LocalReplicatedState(self._consensus))
@@ -273,13 +277,13 @@ class Node:
         """Create the services that outlast a gRPC server, which is replaced with each new certificate."""
         self._hashes = HashPool()
         self._sign_ins = SignIns(self._gateway, self._hashes, os.urandom)
-        self._authentication, self._phones, self._self_service = self._user_servicers()
+        self._authentication, self._phones, self._self_service = self._make_user_servicers()
         self._status = StatusWithReports(self._views, self._clock.wall_ms)
-        self._backups = backups_of(self._consensus, self._log, self._backup_recipients)
-        self._trail = self._trail_reader()
+        self._backups = make_on_demand_backups(self._consensus, self._log, self._backup_recipients)
+        self._trail = self._make_trail_reader()
         self._site = SiteWithProblems(self._gateway, IssuingAuthority(), self._status, self._clock.wall_ms)
         self._views.offsite = self._site.offsite_copy
-        self._console = self._console_service()
+        self._console = self._make_console_service()
         self._call_streams = Streams()
 
     def _create_client_port(self) -> None:
@@ -291,7 +295,7 @@ class Node:
             self._configuration.ports["client_address"], self._build_server, drain_s=float(self._options.limits.drain_s)
         )
 
-    def _create_maintenance(self, prepared: Prepared, threshold: Threshold, limits: TrailLimits) -> None:
+    def _create_maintenance(self, prepared: PreparedNode, threshold: Threshold, limits: TrailLimits) -> None:
         """Create the parts that look after the node's files: new data files, reloading, and the scrub."""
         self._policy = SnapshotPolicy(
             self._consensus.journal, self._options.snapshots, self._opened.data_file.position.index
@@ -308,14 +312,14 @@ class Node:
         )
         self._scrub = Scrub(self._consensus, RealFiles(), self._log)
 
-    def _trail_reader(self) -> TrailReader:
+    def _make_trail_reader(self) -> TrailReader:
         return TrailReader(
             self._opened.directory / DIRECTORY,
             lambda: self._consensus.state,
             is_current=lambda: self._views.is_ready() and not self._events.trouble,
         )
 
-    def _console_service(self) -> ConsoleService:
+    def _make_console_service(self) -> ConsoleService:
         passkeys = Passkeys(self._gateway, self._hashes, os.urandom, self._clock.wall_ms)
         return ConsoleService(
             self._gateway, self._sign_ins, passkeys, self._status, self._site.problems, self._trail, self._clock.wall_ms
@@ -331,12 +335,12 @@ class Node:
             is_current=self._views.is_ready,
             incarnation=f"{self._opened.identity.incarnation_counter}-{self._opened.identity.incarnation_id}",
             log=self._log,
-            on_call=measures.called,
+            on_call=measures.record_call,
             on_certificate=self._views.presented.note,
             on_incarnation=self._views.refusing.note,
         )
 
-    def _user_servicers(self) -> tuple[AuthenticationService, PhoneServicers, SelfService]:
+    def _make_user_servicers(self) -> tuple[AuthenticationService, PhoneServicers, SelfService]:
         passkeys = Passkeys(self._gateway, self._hashes, os.urandom, self._clock.wall_ms)
         room = self._consensus.observation.waiting_room
         own_proposals = self._consensus.own_proposals
@@ -378,7 +382,7 @@ class Node:
             path = str(self._configuration.path.parent / options.directory)
             backups = AutomaticBackups(self._consensus, options, path, self._log)
             self._backups_task = self._loop.create_task(backups.watch())
-            self._backups_task.add_done_callback(self._task_ended)
+            self._backups_task.add_done_callback(self._on_task_ended)
             self._tasks.append(self._backups_task)
         self._automatic_backups = backups
         self._consensus.archiving = backups
@@ -392,7 +396,7 @@ class Node:
         Raises:
             AddressError: one of the addresses can't be listened on.
         """
-        if reason := await intake.failure():
+        if reason := await intake.find_failure():
             self._log.warning("wide_intake_off", reason=reason)
         self._wide_intake = not reason
         ports = self._configuration.ports
@@ -405,8 +409,8 @@ class Node:
             peers.close()
             raise
         self._events.start()
-        self._lifted = lifted(self._configuration.directory)
-        self._consensus.links.told_of_failover = self._told_of_failover
+        self._lifted = read_lifted_fences(self._configuration.directory)
+        self._consensus.links.told_of_failover = self._on_failover_notice
         self._consensus.start(peers)
         self._start_tasks()
         self._follow_backups(self._options.backups)
@@ -437,7 +441,7 @@ class Node:
             DiskForecast(self._opened.directory, self._clock.monotonic).run(self._consensus.observation.problems),
             follow_authority(self._consensus, certificate, self._is_settled, self._backup_recipients, self._log),
             follow_site_names(self._consensus, certificate, self._views.is_ready),
-            self._bootstrap_port().run(),
+            self._make_bootstrap_port().run(),
             fencing.announce(
                 lambda: notice_of(self._consensus.state, self._clock.wall_ms(), self._rivals),
                 lambda: self._consensus.links.client_tls,
@@ -445,7 +449,7 @@ class Node:
         )
         self._tasks = [self._loop.create_task(coroutine) for coroutine in coroutines]
         for task in self._tasks:
-            task.add_done_callback(self._task_ended)
+            task.add_done_callback(self._on_task_ended)
 
     def _needed_hosts(self) -> set[str]:
         """The hosts that this node listens on, or connects to."""
@@ -466,13 +470,13 @@ class Node:
             self._gate,
             chain_pem=lambda: self._files.certificate.tls.chain_pem,
             offsite=self._site.offsite_copy,
-            problems=lambda: at_once(self._site.problems()).problems,
+            problems=lambda: run_at_once(self._site.problems()).problems,
             machines=self._site.machine_list,
             loads=self._status.loads,
             connections=self._connections,
         )
 
-    def _hosting(self) -> Hosting:
+    def _make_hosting(self) -> Hosting:
         return Hosting(Leadership(self._consensus), IssuingAuthority(), os.urandom, self._trusted_roots)
 
     def _trusted_roots(self) -> bytes:
@@ -481,10 +485,10 @@ class Node:
     def _is_settled(self) -> bool:
         return self._views.is_ready() and not self._client_port.is_distrusting
 
-    def _bootstrap_port(self) -> BootstrapPort:
+    def _make_bootstrap_port(self) -> BootstrapPort:
         return BootstrapPort(
             self._configuration,
-            Redemption(self._gateway, self._hosting(), self._clock.wall_ms),
+            Redemption(self._gateway, self._make_hosting(), self._clock.wall_ms),
             lambda: self._files.certificate.tls,
             self._consensus.observation.problems,
             self._log,
@@ -504,7 +508,7 @@ class Node:
             cluster=ClusterService(
                 self._status,
                 self._gateway,
-                self._hosting(),
+                self._make_hosting(),
                 self._clock.wall_ms,
             ),
             health_servicer=self._health,
@@ -543,7 +547,7 @@ class Node:
                 self._health.set_serving(serving=takes_calls)
             await asyncio.sleep(HEALTH_INTERVAL_S)
 
-    def _task_ended(self, task: asyncio.Task[None]) -> None:
+    def _on_task_ended(self, task: asyncio.Task[None]) -> None:
         """Stop the node if a background task has failed."""
         if task.cancelled():
             return
@@ -565,23 +569,23 @@ class Node:
                 return
             self._policy.count(self._consensus.data_files.current.position.index)
             age_ms = self._clock.wall_ms() - self._consensus.data_files.current.created_ms
-            if self._policy.is_due(age_ms) and self._consensus.data_files.settled:
+            if self._policy.is_due(age_ms) and self._consensus.data_files.is_settled:
                 await self._write_data_file()
             else:
                 with suppress(OSError):  # the scrub reports a missing directory
-                    await self._has_room()
+                    await self._check_disk_space()
             self._check_clock()
             self._consensus.observation.problems.set("dns_failing", dns.problem(self._needed_hosts()))
             self._consensus.observation.problems.set("disk_slow", self._consensus.syncing.problem())
-            look_for_refusals(self._consensus)
+            report_refusals(self._consensus)
             self._views.peer_problems.update()
 
     async def _write_data_file(self) -> None:
         """Write a data file, unless that would leave the journal without disk space."""
-        if await self._has_room():
+        if await self._check_disk_space():
             self._consensus.write_data_file()
 
-    async def _has_room(self) -> bool:
+    async def _check_disk_space(self) -> bool:
         """Whether the disk has room for a data file. If not, that is a problem."""
         free = await asyncio.to_thread(free_bytes, str(self._consensus.opened.directory))
         lack = disk_space_problem(free, self._consensus.data_files.current.size_bytes)
@@ -591,7 +595,7 @@ class Node:
     def _check_clock(self) -> None:
         """Report a clock that jumped, and trust it again as soon as a majority of the clocks agrees with it."""
         status = self._consensus.engine.status()
-        trusted = self._clock.trusted()
+        trusted = self._clock.is_trusted()
         if self._clock_trusted and not trusted:
             confirm = "confirm it with `watchword node accept-clock`"
             way_out = f"correct the clock, then {confirm}"
@@ -602,17 +606,17 @@ class Node:
             self._consensus.observation.problems.set("clock_jumped", text)
         voters = self._consensus.engine.configuration.voters
         offsets_ms = [peer.clock_offset_ms for peer in status.peers if peer.member_id in voters]
-        if self._clock.agree(offsets_ms, len(offsets_ms) + 1):
+        if self._clock.compare_with_voters(offsets_ms, len(offsets_ms) + 1):
             self._log.warning("clock_agrees_again")
         elif trusted and not self._clock_trusted:
             self._log.warning("clock_accepted")
-        self._clock_trusted = self._clock.trusted()
+        self._clock_trusted = self._clock.is_trusted()
         if self._clock_trusted:
             self._consensus.observation.problems.clear("clock_jumped")
         ahead_ms = log_ahead_ms(self._consensus.state.position.stamp_ms, self._clock.wall_ms())
         self._consensus.observation.problems.set("log_ahead_of_clock", log_ahead_text(ahead_ms))
 
-    def _told_of_failover(self, notice: Notice) -> None:
+    def _on_failover_notice(self, notice: Notice) -> None:
         """Stop serving if the failover replaces this node's incarnation."""
         fence = fence_for(notice, self._consensus.state, self._opened.member_id, self._lifted)
         if fence is None:
@@ -621,7 +625,7 @@ class Node:
             self.fence = fence
             self._stopped.set_result(EXIT_STOPPED)
 
-    def _failed(self, error: Exception) -> None:
+    def _on_failure(self, error: Exception) -> None:
         """Stop the node after an error in storage or consensus."""
         reason = str(error) if isinstance(error, DatastoreError | RaftError) else type(error).__name__
         self._log.error("stopped_on_failure", reason=reason, exc_info=error)
@@ -630,7 +634,7 @@ class Node:
             self.errno = errno_of(error)
             self._stopped.set_result(exit_code_of_failure(error))
 
-    def _events_failed(self, error: Exception) -> None:
+    def _on_trail_defect(self, error: Exception) -> None:
         """Stop the node. Called in the thread that writes the audit trail."""
         self._loop.call_soon_threadsafe(self._consensus.fail, error)
 
@@ -641,7 +645,7 @@ class Node:
         if not self._stopped.done():
             self._stopped.set_result(EXIT_STOPPED)
 
-    async def until_stopped(self) -> int:
+    async def wait_until_stopped(self) -> int:
         return await self._stopped
 
     def _stop_serving(self) -> None:
@@ -668,7 +672,7 @@ class Node:
         else:
             await asyncio.to_thread(write_fence, self._configuration.directory, self.fence)
         if self._automatic_backups is not None:
-            await self._automatic_backups.last_turn(LAST_ARCHIVE_S)
+            await self._automatic_backups.archive_before_stop(LAST_ARCHIVE_S)
             self._automatic_backups.close()
         if not self._is_temporary:
             await self._write_last_data_file()
@@ -682,9 +686,9 @@ class Node:
         """Write a final data file to speed up the next start. Nothing is lost without it, so a slow one is dropped."""
         try:
             async with asyncio.timeout(LAST_DATA_FILE_S):
-                await self._consensus.written_out()
+                await self._consensus.finish_data_file()
                 await self._write_data_file()
-                await self._consensus.written_out()
+                await self._consensus.finish_data_file()
         except TimeoutError:
             self._log.warning("last_data_file_skipped")
 

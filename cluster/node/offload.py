@@ -50,9 +50,9 @@ class WorkerThread:
             try:
                 result = work()
             except Exception as error:  # noqa: BLE001 - the owner decides what any error means
-                self._back(failed, error)
+                self._call_in_loop(failed, error)
             else:
-                self._back(then, result)
+                self._call_in_loop(then, result)
 
         self._work.put(run)
 
@@ -61,7 +61,7 @@ class WorkerThread:
             run()
             del run  # it may hold a copy of the state
 
-    def _back(self, callback: Callable[[T], None], outcome: T) -> None:
+    def _call_in_loop(self, callback: Callable[[T], None], outcome: T) -> None:
         if not self._closed:
             with contextlib.suppress(RuntimeError):  # the loop has ended
                 self._loop.call_soon_threadsafe(callback, outcome)
@@ -109,7 +109,7 @@ class SingleTaskWorker:
     def hangs(self) -> bool:
         return self._since is not None and self._monotonic() - self._since >= HANGING_S
 
-    def progressed(self) -> None:
+    def note_progress(self) -> None:
         """Record that the task is still making progress. May be called from any thread."""
         if self._since is not None:
             self._since = self._monotonic()

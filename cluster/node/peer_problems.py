@@ -36,7 +36,7 @@ class PeerProblems:
                     "its data is an older copy, as after reverting to a VM snapshot, so it is refused; on its machine,"
                     f" run: watchword node recover --dir NODE_DIR ({SNAPSHOT_CASE})"
                 )
-            elif (host := consensus.links.only_incoming(member_id)) is not None:
+            elif (host := consensus.links.find_incoming_only_host(member_id)) is not None:
                 unreachable = (
                     f"it is running and connects from {host}, "
                     f"but can't be reached at {members[member_id].peer_address}; if"
@@ -44,7 +44,7 @@ class PeerProblems:
                     f" --although-good --dir NODE_DIR ({ADDRESS_CASE}); otherwise check DNS and the firewall"
                 )
             copied = None
-            if (host := consensus.links.copy_of(member_id, COPY_REPORTED_S)) is not None:
+            if (host := consensus.links.find_host_of_copy(member_id, COPY_REPORTED_S)) is not None:
                 copied = (
                     f"a copy of this node, such as a cloned VM, has started at {host} and was refused; delete that"
                     " copy, and don't run `watchword leave` on it, which would remove the original from the cluster"
@@ -53,8 +53,8 @@ class PeerProblems:
             problems.set(OLDER_COPY, older)
             problems.set(ADDRESS_UNREACHABLE, unreachable)
 
-    def of(self, member_id: str) -> list[Problem]:
+    def list_for_member(self, member_id: str) -> list[Problem]:
         """The problems of one peer. A connection in only one direction counts after ONE_WAY_MS."""
-        problems = self._found[member_id].all() if member_id in self._found else ()
+        problems = self._found[member_id].list_all() if member_id in self._found else ()
         settled_ms = self._consensus.clock.wall_ms() - ONE_WAY_MS
         return [each for each in problems if each.name != ADDRESS_UNREACHABLE or each.since_ms <= settled_ms]

@@ -33,6 +33,6 @@ class Problems:
     def clear(self, name: str) -> None:
         self._found.pop(name, None)
 
-    def all(self) -> tuple[Problem, ...]:
+    def list_all(self) -> tuple[Problem, ...]:
         """All problems, sorted by name."""
         return tuple(self._found[name] for name in sorted(self._found))

@@ -58,7 +58,7 @@ def read_progress(directory: Path) -> tuple[str, int] | None:
     return None
 
 
-class Patience:
+class ProgressDeadline:
     """A deadline that begins anew whenever the node in `directory` gets further than it has been.
 
     So a transfer that keeps failing and starting again runs out of time, like one that stands still.

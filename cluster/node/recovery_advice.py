@@ -14,7 +14,7 @@ from pathlib import Path
 from typing import Final
 
 from cluster.node.certificates.checks import UNREADABLE
-from cluster.node.certificates.x509 import at, hosts_of, validity
+from cluster.node.certificates.x509 import hosts_of, to_datetime, validity
 from cluster.node.configuration.options import LoadedConfiguration
 from cluster.node.directory import OLDER_COPY
 from cluster.node.errors import DataRefusedError
@@ -50,13 +50,13 @@ def mark_older_copy(files: Files, directory: Path) -> None:
         files.sync_directory(str(directory))
 
 
-def older_copy(configuration: LoadedConfiguration) -> str | None:
+def advise_on_older_copy(configuration: LoadedConfiguration) -> str | None:
     """What to do if the node's directory is marked as an older copy; otherwise None."""
     is_marked = (configuration.directory / OLDER_COPY).exists()
     return str(older_copy_error(configuration.path.absolute().parent)) if is_marked else None
 
 
-def expired_certificate(configuration: LoadedConfiguration, now_ms: int) -> str | None:
+def advise_on_expired_certificate(configuration: LoadedConfiguration, now_ms: int) -> str | None:
     """What to do if the node's certificate has expired; None if it has not, or can't be read."""
     try:
         until_ms = validity(configuration.certificate_file.read_bytes()).until_ms
@@ -65,13 +65,14 @@ def expired_certificate(configuration: LoadedConfiguration, now_ms: int) -> str 
     if now_ms <= until_ms:
         return None
     return (
-        f"{configuration.certificate_file}: expired {at(until_ms):%Y-%m-%d %H:%M} UTC, and a node renews it only while"
-        f" it runs; if today is {at(now_ms):%Y-%m-%d}, run: watchword node renew --dir"
+        f"{configuration.certificate_file}: expired {to_datetime(until_ms):%Y-%m-%d %H:%M} UTC, and a"
+        " node renews it only while"
+        f" it runs; if today is {to_datetime(now_ms):%Y-%m-%d}, run: watchword node renew --dir"
         f" {configuration.path.absolute().parent} ({EXPIRY_CASE})"
     )
 
 
-def changed_address(
+def advise_on_changed_address(
     configuration: LoadedConfiguration, member: Member | None = None, *, is_alone: bool = False
 ) -> str | None:
     """Compare the configured addresses with the machine's, the cluster's record `member`, and the certificate.

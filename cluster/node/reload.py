@@ -18,7 +18,7 @@ from cluster.node.consensus.observation import follow_trail_limits
 from cluster.node.events.trail import TrailLimits
 from cluster.node.logs import Threshold
 from cluster.node.offload import WorkerThread
-from cluster.node.startup import Prepared
+from cluster.node.startup import PreparedNode
 from cluster.node.storage.snapshot_policy import SnapshotPolicy
 from cluster.state.clients import reads as client_reads
 from watchword.reloading import on_reload
@@ -32,7 +32,7 @@ class FileReloader:
 
     def __init__(
         self,
-        prepared: Prepared,
+        prepared: PreparedNode,
         consensus: Consensus,
         client_port: ClientPort,
         *,
@@ -72,7 +72,7 @@ class FileReloader:
         self.configuration = ConfigurationWatch(
             prepared.configuration,
             kek_id=lambda: consensus.keys.kek.id,
-            hold=consensus.file_keys.hold,
+            hold=consensus.file_keys.hold_keks,
             apply=self._apply,
             worker=worker,
             problems=problems,
@@ -110,6 +110,6 @@ class FileReloader:
         self._threshold.level = options.log.level
         self._policy.options = options.snapshots
         self._client_port.drain_s = float(options.limits.drain_s)
-        self._consensus.follow(options)
+        self._consensus.apply_options(options)
         follow_trail_limits(self._trail_limits, options.events)
         self._follow_backups(options.backups)

@@ -15,17 +15,17 @@ from cluster.node.directory import DATA_FILE, EVENTS, RECOVERING, aside_suffix
 from cluster.node.errors import DataRefusedError
 from cluster.node.events.scan import scan
 from cluster.node.events.trail import file_name, number_of
-from cluster.node.storage.last_known_good import Copy, examine
+from cluster.node.storage.last_known_good import GoodCopy, examine
 from cluster.node.storage.opened_node import OpenedNode
 from datastore.errors import Damaged, DatastoreError
 from datastore.files import Files
 from datastore.generations import Generations, data_file_place
 from datastore.header import Identity
-from datastore.wrapping import Opens
+from datastore.wrapping import KeyUnwrapper
 
 
-def open_repairing(
-    open_files: Callable[[], OpenedNode], files: Files, directory: Path, keys: Opens, now_ms: int
+def open_with_repair(
+    open_files: Callable[[], OpenedNode], files: Files, directory: Path, keys: KeyUnwrapper, now_ms: int
 ) -> tuple[OpenedNode, Path | None]:
     """Open the node, and return it with the copy that has replaced a damaged data file, if any.
 
@@ -39,7 +39,7 @@ def open_repairing(
     return open_files(), copy
 
 
-def use_last_known_good(files: Files, directory: Path, keys: Opens, now_ms: int) -> Path | None:
+def use_last_known_good(files: Files, directory: Path, keys: KeyUnwrapper, now_ms: int) -> Path | None:
     """Set the damaged files aside, so that the copy is opened next. Returns its path; None if nothing was changed.
 
     The current file goes last. After a crash, a start therefore finds either the damage again, or the copy as the
@@ -47,18 +47,18 @@ def use_last_known_good(files: Files, directory: Path, keys: Opens, now_ms: int)
     """
     generations = Generations(files, str(directory))
     try:
-        copy = _lossless_copy(files, directory, keys, generations)
+        copy = _find_lossless_copy(files, directory, keys, generations)
     except DatastoreError:  # such as a wrong key or a missing audit trail; the caller reports the damage
         return None
     if copy is None:
         return None
-    newer_paths = [generation.path for generation in generations.older() if generation.index > copy.index]
+    newer_paths = [generation.path for generation in generations.list_older() if generation.index > copy.index]
     for path in (*newer_paths, generations.path):
         generations.set_aside(path, aside_suffix(now_ms))
     return copy.path
 
 
-def _lossless_copy(files: Files, directory: Path, keys: Opens, generations: Generations) -> Copy | None:
+def _find_lossless_copy(files: Files, directory: Path, keys: KeyUnwrapper, generations: Generations) -> GoodCopy | None:
     """Return the copy for which the module's proof holds, or None."""
     examined = examine(files, directory, keys)
     paths = [str(each.path) for each in examined.copies]
@@ -67,11 +67,11 @@ def _lossless_copy(files: Files, directory: Path, keys: Opens, generations: Gene
     newest = examined.copies[0]
     if not newest.goes_on or paths[0] != f"{generations.path}.{newest.index}":
         return None
-    reached = _reached(files, directory, newest.identity)
+    reached = _find_reached_index(files, directory, newest.identity)
     return newest if reached is not None and newest.index <= reached <= examined.last_index else None
 
 
-def _reached(files: Files, directory: Path, identity: Identity) -> int | None:
+def _find_reached_index(files: Files, directory: Path, identity: Identity) -> int | None:
     """An index that the damaged file did not go beyond; None if nothing tells, or if it is another cluster's.
 
     If its header is damaged too, the audit trail tells, since no data file is published before that has reached it.

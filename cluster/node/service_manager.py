@@ -24,7 +24,7 @@ class ServiceManager:
         self._is_waiting = False
 
     @classmethod
-    def of(cls, environment: Mapping[str, str], pid: int) -> ServiceManager:
+    def from_environment(cls, environment: Mapping[str, str], pid: int) -> ServiceManager:
         """Create an instance from systemd's environment variables."""
         usec = environment.get("WATCHDOG_USEC", "")
         is_meant = environment.get("WATCHDOG_PID", str(pid)) == str(pid)
@@ -42,7 +42,7 @@ class ServiceManager:
                 return False
         return True
 
-    def wait(self, reason: str) -> None:
+    def report_waiting(self, reason: str) -> None:
         """Say why the node can't start yet, and repeat this every few seconds.
 
         The service counts as started, since the boot and `systemctl start` would otherwise wait just as long.
@@ -50,7 +50,7 @@ class ServiceManager:
         self._is_waiting = True
         self.tell("READY=1", f"STATUS={WAITING}{reason}", "WATCHDOG=1")
 
-    def ready(self) -> None:
+    def report_ready(self) -> None:
         """Say that the node has started."""
         if self._is_waiting:
             self.tell("READY=1", "STATUS=")
@@ -58,7 +58,7 @@ class ServiceManager:
             self.tell("READY=1")
         self._is_waiting = False
 
-    async def feed(self) -> None:
+    async def feed_watchdog(self) -> None:
         """Keep the watchdog satisfied until cancelled; returns at once if there is none."""
         while self._path and self.watchdog_s:
             self.tell("WATCHDOG=1")

@@ -21,7 +21,7 @@ _LISTENING: Final = frozenset(
 def has_listening_services(reads: Reads, machine: str) -> bool:
     """Whether the machine runs RADIUS, the LDAP proxy or web pages. Before its agent has enrolled, the site decides."""
     if reads.read(MACHINES, machine.encode()) is None:
-        return any(reads.packed(NEEDS, service.encode()) for service in _LISTENING)
+        return any(reads.read_packed(NEEDS, service.encode()) for service in _LISTENING)
     return not _LISTENING.isdisjoint(services_of(reads, machine))
 
 

@@ -12,7 +12,7 @@ from cluster.services.site.node_names import file_with_names, site_names_in
 from cluster.state.clients import authority
 from cluster.state.site import revisions
 
-LOOK_S: Final = 0.5
+CHECK_S: Final = 0.5
 
 
 async def follow_site_names(
@@ -25,7 +25,7 @@ async def follow_site_names(
     revision = 0
     names: tuple[str, ...] = ()
     while True:
-        await asyncio.sleep(LOOK_S)
+        await asyncio.sleep(CHECK_S)
         if not is_current():
             continue
         if (latest := revisions.head_of(consensus.state).revision) != revision:

@@ -19,11 +19,11 @@ from cluster.node.errors import CertificateError, ConfigurationError, DataRefuse
 from cluster.node.events.trail import remove_beyond_limit
 from cluster.node.key_ring import load_keks
 from cluster.node.progress import ProgressFile
-from cluster.node.recovery_advice import expired_certificate, older_copy
-from cluster.node.repair_at_start import open_repairing
-from cluster.node.storage.last_known_good import explained
+from cluster.node.recovery_advice import advise_on_expired_certificate, advise_on_older_copy
+from cluster.node.repair_at_start import open_with_repair
+from cluster.node.storage.last_known_good import explain_damage
 from cluster.node.storage.opened_node import OpenedNode, last_stamp_ms, open_node
-from cluster.raft.log import membership_in
+from cluster.raft.log import read_membership
 from cluster.raft.membership import Configuration
 from cluster.state.apply import State
 from cluster.state.core.names import is_loopback
@@ -35,7 +35,7 @@ from watchword.lookups import lookups
 
 
 @dataclass(frozen=True, slots=True)
-class Prepared:
+class PreparedNode:
     """The opened and checked files of a node that does not run yet."""
 
     configuration: LoadedConfiguration
@@ -53,7 +53,7 @@ def prepare(
     accept_clock: bool,
     repair: bool = False,
     wait: Callable[[OpenedNode, TlsFiles], None] = lambda _opened, _tls: None,
-) -> Prepared:
+) -> PreparedNode:
     """Open and verify a node's files. With `repair`, a damaged data file is replaced if nothing is lost by that.
 
     `wait` is called before the checks that depend on the clock.
@@ -67,7 +67,7 @@ def prepare(
     lock = DirectoryLock.take(configuration.directory, partial(_limit_trail, files, configuration))
     check_writable(configuration.directory)
     lookups.load(configuration.directory)
-    if (advice := older_copy(configuration)) is not None:
+    if (advice := advise_on_older_copy(configuration)) is not None:
         raise DataRefusedError(advice)
     kek, *others = load_keks(configuration, files)
     keep = configuration.options.snapshots.generations
@@ -80,13 +80,13 @@ def prepare(
     )
     try:
         if repair:
-            opened, repaired_from = open_repairing(open_files, files, configuration.directory, keys, clock.wall_ms())
+            opened, repaired_from = open_with_repair(open_files, files, configuration.directory, keys, clock.wall_ms())
         else:
             opened = open_files()
     except NewerDataError:
         raise
     except (Damaged, NotFound, ForeignFile, DataRefusedError) as error:
-        error.args = (explained(error, files, configuration.directory, keys, configuration.path),)
+        error.args = (explain_damage(error, files, configuration.directory, keys, configuration.path),)
         raise
     finally:
         progress.end()
@@ -94,14 +94,14 @@ def prepare(
     tls = load_tls_files(*configuration.tls_files, (kek, *others))
     wait(opened, tls)
     clock.accept()  # a correction before the start is no jump
-    if (advice := expired_certificate(configuration, clock.wall_ms())) is not None:
+    if (advice := advise_on_expired_certificate(configuration, clock.wall_ms())) is not None:
         raise CertificateError(advice)
     check_tls_files(tls, opened.identity.cluster_id, opened.member_id, clock.wall_ms(), configuration.certificate_file)
     if _is_alone(opened):
         # With `watchword node renew`, an operator has confirmed the date on which the certificate begins.
         is_confirmed = clock.wall_ms() - validity(tls.chain_pem).from_ms <= AHEAD_MAX_MS
         check_lone_start(last_stamp_ms(opened), clock.wall_ms(), accepted=accept_clock or is_confirmed)
-    return Prepared(configuration, lock, opened, tls, clock, repaired_from)
+    return PreparedNode(configuration, lock, opened, tls, clock, repaired_from)
 
 
 def _limit_trail(files: RealFiles, configuration: LoadedConfiguration) -> None:
@@ -115,7 +115,7 @@ def _is_alone(opened: OpenedNode) -> bool:
     if len(opened.members) != 1:
         return False
     first = Configuration(tuple(opened.members), ())
-    return not membership_in(opened.journal, opened.member_id, opened.state.position.index, first).others
+    return not read_membership(opened.journal, opened.member_id, opened.state.position.index, first).others
 
 
 def check_trial(state: State, configuration: LoadedConfiguration) -> None:

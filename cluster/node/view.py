@@ -6,8 +6,8 @@ from collections.abc import Callable, Sequence
 from typing import Final
 
 from cluster.node.backup.automatic_backups import AutomaticBackups
-from cluster.node.backup.period_watch import Restorable
-from cluster.node.backup.sharing import Folder
+from cluster.node.backup.period_watch import RestorableTimes
+from cluster.node.backup.sharing import FolderKind
 from cluster.node.certificates.presented import PresentedCertificates
 from cluster.node.clock import log_ahead_ms
 from cluster.node.consensus.consensus import Consensus
@@ -95,14 +95,16 @@ class ClusterViews:
         reports = member_reads.member_reports(consensus.state)
         leader = members.get(status.leader) if status.leader else None
         peers = [
-            _peer(status, peer, member, peer.member_id in voters, reports.get(peer.member_id))
+            _make_peer_status(status, peer, member, peer.member_id in voters, reports.get(peer.member_id))
             for peer in status.peers
             if (member := members.get(peer.member_id)) is not None
         ]
         for peer_status in peers:
-            peer_status.problems.extend(map(_problem, self.peer_problems.of(peer_status.member_id)))
+            peer_status.problems.extend(
+                map(_make_problem_message, self.peer_problems.list_for_member(peer_status.member_id))
+            )
         own_status = self._build_own_status(
-            status, members.get(status.member_id, self._unlisted), status.member_id in voters
+            status, members.get(status.member_id, self._member_from_configuration), status.member_id in voters
         )
         for node_status in (own_status, *peers):
             node_status.location = locations.record_of(consensus.state, node_status.id).name
@@ -115,8 +117,8 @@ class ClusterViews:
             leader_member_id=(leader and status.leader) or "",
             node=own_status,
             peers=sorted(peers, key=lambda peer: peer.id),
-            locations=_locations(consensus.state, status),
-            preferred_location=locations.preferred(consensus.state),
+            locations=_list_location_statuses(consensus.state, status),
+            preferred_location=locations.preferred_location(consensus.state),
             leases=map(lease_message, list_leases(consensus.state, consensus.clock.wall_ms())),
             wall_ms=consensus.clock.wall_ms(),
             command_version=consensus.state.identity.command_version,
@@ -124,7 +126,7 @@ class ClusterViews:
             last_backup=last_backup(consensus.state),
             has_sign_ins=consensus.pace.has_sign_ins,
             waiting_changes=consensus.state.count(WAITING_CHANGES),
-            outdated_certificates=self.presented.outdated(consensus.state),
+            outdated_certificates=self.presented.list_outdated(consensus.state),
             refusing_clients=self.refusing.current(),
             unsafe_settings=[
                 cluster_pb2.UnsafeSetting(name=name, text=warning)
@@ -133,7 +135,7 @@ class ClusterViews:
         )
 
     @property
-    def _unlisted(self) -> Member:
+    def _member_from_configuration(self) -> Member:
         """This node as its configuration describes it, while the state does not list it."""
         options = self._consensus.options
         return Member(options.name, options.peer_address, options.client_address, voter=False)
@@ -172,12 +174,14 @@ class ClusterViews:
             heard_ms_ago=0,
             in_container=is_in_container(),
             command_version=consensus.state.vocabulary.version,
-            archive=_archive(self.archiving, self.offsite(), state, consensus.clock.monotonic() - self._started_s),
-            problems=map(_problem, consensus.observation.problems.all()),
+            archive=_make_archive_status(
+                self.archiving, self.offsite(), state, consensus.clock.monotonic() - self._started_s
+            ),
+            problems=map(_make_problem_message, consensus.observation.problems.list_all()),
         )
 
 
-def _problem(problem: Problem) -> cluster_pb2.Problem:
+def _make_problem_message(problem: Problem) -> cluster_pb2.Problem:
     return cluster_pb2.Problem(name=problem.name, since=problem.since_ms, text=problem.text)
 
 
@@ -190,7 +194,7 @@ def last_backup(state: State) -> cluster_pb2.LastBackup | None:
     return cluster_pb2.LastBackup(made_ms=record.made_ms, made_by=made_by, index=record.index)
 
 
-def _archive(
+def _make_archive_status(
     archiving: AutomaticBackups | None, offsite: OffsiteCopy | None, state: State, running_s: float | None = None
 ) -> cluster_pb2.ArchiveStatus | None:
     if archiving is None:
@@ -200,7 +204,7 @@ def _archive(
     # A share that is full still has its files.
     kept_in = status.folder
     if status.was_shared and status.restorable and status.restorable.periods:
-        kept_in = Folder.SHARED
+        kept_in = FolderKind.SHARED
     request = state.read(BACKUP_REQUEST, SINGLE) or BackupRequest(0, 0)
     return cluster_pb2.ArchiveStatus(
         archived_index=status.archived_index,
@@ -215,11 +219,11 @@ def _archive(
         running_ms=_milliseconds(running_s),
         requested_ms=request.at_ms,
         requested_index=request.index,
-        restorable=None if status.restorable is None else _restorable(status.restorable),
+        restorable=None if status.restorable is None else _make_period_message(status.restorable),
     )
 
 
-def _restorable(restorable: Restorable) -> cluster_pb2.RestorablePeriod:
+def _make_period_message(restorable: RestorableTimes) -> cluster_pb2.RestorablePeriod:
     return cluster_pb2.RestorablePeriod(
         directory=restorable.directory,
         parts=(cluster_pb2.RestorablePeriod.Part(from_ms=first, until_ms=last) for first, last in restorable.periods),
@@ -228,9 +232,9 @@ def _restorable(restorable: Restorable) -> cluster_pb2.RestorablePeriod:
     )
 
 
-def surviving_point_ms(folder: Folder, point_ms: int | None, offsite: OffsiteCopy | None) -> int | None:
+def surviving_point_ms(folder: FolderKind, point_ms: int | None, offsite: OffsiteCopy | None) -> int | None:
     """The recovery point of a shared folder or a current off-site copy, whichever is better; None without either."""
-    points = [point_ms] if folder is Folder.SHARED and point_ms is not None else []
+    points = [point_ms] if folder is FolderKind.SHARED and point_ms is not None else []
     if offsite is not None and offsite.confirmed and not offsite.overdue:
         points.append(offsite.age_ms)
     return min(points, default=None)
@@ -253,7 +257,7 @@ def failure_tolerance(status: EngineStatus, voters: Sequence[str]) -> int | None
     return max(0, len(up.intersection(voters)) - (len(voters) // 2 + 1))
 
 
-def _locations(state: State, status: EngineStatus) -> list[cluster_pb2.LocationStatus]:
+def _list_location_statuses(state: State, status: EngineStatus) -> list[cluster_pb2.LocationStatus]:
     online = {status.member_id, *(peer.member_id for peer in status.peers if peer.connected is not False)}
     return [
         cluster_pb2.LocationStatus(
@@ -263,7 +267,7 @@ def _locations(state: State, status: EngineStatus) -> list[cluster_pb2.LocationS
     ]
 
 
-def _peer(
+def _make_peer_status(
     status: EngineStatus, peer: PeerStatus, member: Member, votes: bool, report: MemberReport | None
 ) -> cluster_pb2.NodeStatus:
     if peer.connected is False:
@@ -304,7 +308,7 @@ class Leadership:
 
     def accept_clock(self) -> bool:
         clock = self._consensus.clock
-        was_untrusted = not clock.trusted()
+        was_untrusted = not clock.is_trusted()
         clock.accept()
         return was_untrusted
 

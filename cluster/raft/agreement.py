@@ -16,7 +16,7 @@ CHECKPOINT: Final = 16
 CHECKPOINTS_KEPT: Final = 512
 
 
-class Verdict(enum.Enum):
+class DigestVerdict(enum.Enum):
     UNDECIDED = "undecided"
     EQUAL = "equal"
     DIFFERENT = "different"
@@ -33,30 +33,30 @@ class Agreement:
         self._announcements = 0
         self.disputed_index: int | None = None
 
-    def applied(self, index: int, digest: bytes) -> Verdict:
+    def record_own_digest(self, index: int, digest: bytes) -> DigestVerdict:
         """Record this member's digest after `index`, and compare it with those of peers."""
         if index % CHECKPOINT:
-            return Verdict.UNDECIDED
+            return DigestVerdict.UNDECIDED
         self._own[index] = digest
         while len(self._own) > CHECKPOINTS_KEPT:
             oldest, _ = self._own.popitem(last=False)
             self._theirs.pop(oldest, None)
             if oldest == self.disputed_index:
                 self.disputed_index = None
-        return self._judge(index)
+        return self._compare_digests(index)
 
-    def heard(self, member: str, index: int, digest: bytes) -> Verdict:
+    def record_peer_digest(self, member: str, index: int, digest: bytes) -> DigestVerdict:
         """Record a peer's digest after `index`, and compare it with this member's."""
         if index % CHECKPOINT:
-            return Verdict.UNDECIDED
+            return DigestVerdict.UNDECIDED
         if index not in self._own and self._own and index < next(iter(self._own)):
-            return Verdict.UNDECIDED
+            return DigestVerdict.UNDECIDED
         self._theirs.setdefault(index, {})[member] = digest
         while len(self._theirs) > CHECKPOINTS_KEPT:
             self._theirs.popitem(last=False)
-        return self._judge(index)
+        return self._compare_digests(index)
 
-    def announcement(self) -> tuple[int, bytes] | None:
+    def next_announcement(self) -> tuple[int, bytes] | None:
         """The index and digest to send next: the disputed checkpoint, or the newest one if none is disputed.
 
         Every third call returns the newest checkpoint in any case: a dispute whose minority has left would otherwise
@@ -75,18 +75,18 @@ class Agreement:
         self._own.clear()
         self.disputed_index = None
 
-    def _judge(self, index: int) -> Verdict:
+    def _compare_digests(self, index: int) -> DigestVerdict:
         own = self._own.get(index)
         theirs = self._theirs.get(index)
         if own is None or not theirs:
-            return Verdict.UNDECIDED
+            return DigestVerdict.UNDECIDED
         if all(digest == own for digest in theirs.values()):
-            return Verdict.EQUAL
+            return DigestVerdict.EQUAL
         self.disputed_index = index
         votes_by_digest: dict[bytes, int] = {}
         for digest in theirs.values():
             votes_by_digest[digest] = votes_by_digest.get(digest, 0) + 1
         votes_by_digest.pop(own, None)
         if max(votes_by_digest.values()) >= majority(self.members):
-            return Verdict.MINORITY
-        return Verdict.DIFFERENT
+            return DigestVerdict.MINORITY
+        return DigestVerdict.DIFFERENT

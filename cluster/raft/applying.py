@@ -17,7 +17,7 @@ from datastore.journal import Journal
 
 
 @dataclass(frozen=True, slots=True)
-class Applied:
+class AppliedPosition:
     """The position of the state machine when the engine is made: the last entry in the data file."""
 
     index: int
@@ -45,7 +45,7 @@ class Applier:
         state_machine: StateMachine,
         digests: Digests,
         membership: Membership,
-        applied: Applied,
+        applied: AppliedPosition,
         settings: RaftSettings,
         monotonic: Callable[[], float],
     ) -> None:
@@ -72,12 +72,12 @@ class Applier:
             if self._monotonic() - started > self._settings.apply_slice:
                 self.busy = True
                 break
-            self._apply(self.core.entry_applied())
+            self._apply(self.core.advance_applied_index())
         moved = committed > self._announced_index
         self._announced_index = committed
         return moved
 
-    def snapshot_installed(self, stamp_ms: int, running_digest: bytes, configuration: Configuration) -> None:
+    def on_snapshot_installed(self, stamp_ms: int, running_digest: bytes, configuration: Configuration) -> None:
         self.stamp_ms = stamp_ms
         self._is_listed = self._membership.member_id in configuration.members
         self.running_digest = running_digest
@@ -93,7 +93,7 @@ class Applier:
             digest = self._state_machine.apply(index, entry.term, self.stamp_ms, envelope.groups)
         else:
             digest = self._state_machine.configure(index, entry.term, self.stamp_ms, configuration)
-            self._membership.applied(index)
+            self._membership.on_applied(index)
             was_listed = self._is_listed
             self._is_listed = self._membership.member_id in configuration.members
             # While catching up, a member also applies changes from before it joined, which don't list it either.
@@ -101,4 +101,4 @@ class Applier:
                 raise RemovedFromCluster
         if digest is not None:
             self.running_digest = digest
-            self._digests.applied(index, digest)
+            self._digests.record_own_digest(index, digest)

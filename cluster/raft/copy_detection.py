@@ -20,7 +20,7 @@ class CopyDetection:
         self._last = -math.inf
         self.leader: str | None = None  # the member that this process follows, or its own id
 
-    def told(self, by: str, now: float) -> bool:
+    def record_refusal(self, by: str, now: float) -> bool:
         """Count a refusal by a peer, and return whether this process is the copy."""
         if self.leader not in (None, self._member_id, by):
             return False

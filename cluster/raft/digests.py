@@ -9,7 +9,7 @@ from __future__ import annotations
 import math
 from collections.abc import Callable
 
-from cluster.raft.agreement import Agreement, Verdict
+from cluster.raft.agreement import Agreement, DigestVerdict
 from cluster.raft.errors import Diverged
 from cluster.raft.membership import Membership
 
@@ -35,28 +35,28 @@ class Digests:
     def disputed_index(self) -> int | None:
         return self._agreement.disputed_index
 
-    def applied(self, index: int, digest: bytes) -> None:
+    def record_own_digest(self, index: int, digest: bytes) -> None:
         """Record this member's digest after `index`. Raises Diverged if a majority has another one."""
-        self._judge(self._agreement.applied(index, digest), index, "")
+        self._act_on_verdict(self._agreement.record_own_digest(index, digest), index, "")
 
-    def heard(self, peer: str, index: int, digest: bytes) -> None:
+    def record_peer_digest(self, peer: str, index: int, digest: bytes) -> None:
         """Record a peer's digest after `index`. Raises Diverged if a majority differs from this member."""
-        self._judge(self._agreement.heard(peer, index, digest), index, peer)
+        self._act_on_verdict(self._agreement.record_peer_digest(peer, index, digest), index, peer)
 
-    def for_frame(self, peer: str) -> tuple[int, bytes] | None:
+    def take_digest_for(self, peer: str) -> tuple[int, bytes] | None:
         """The digest for the next frame to `peer`, or None if it is not due yet."""
         if not self._is_due(peer):
             return None
         self._announced_at[peer] = self._monotonic()
-        return self._agreement.announcement()
+        return self._agreement.next_announcement()
 
-    def owed(self) -> list[str]:
+    def list_peers_awaiting_digest(self) -> list[str]:
         """The peers that must get a digest during a dispute, even if no other frame is due."""
         if self._agreement.disputed_index is None:
             return []
         return [peer for peer in self._membership.others if self._is_due(peer)]
 
-    def configuration_changed(self) -> None:
+    def on_configuration_changed(self) -> None:
         self._agreement.members = len(self._membership.configuration.members)
 
     def forget(self) -> None:
@@ -66,9 +66,9 @@ class Digests:
     def _is_due(self, peer: str) -> bool:
         return self._monotonic() - self._announced_at.get(peer, -math.inf) >= self._interval
 
-    def _judge(self, verdict: Verdict, index: int, peer: str) -> None:
-        if verdict is Verdict.MINORITY:
+    def _act_on_verdict(self, verdict: DigestVerdict, index: int, peer: str) -> None:
+        if verdict is DigestVerdict.MINORITY:
             self._log_event("state_diverged", index=index, peer=peer)
             raise Diverged(index)
-        if verdict is Verdict.DIFFERENT:
+        if verdict is DigestVerdict.DIFFERENT:
             self._log_event("digests_differ", index=index, peer=peer)

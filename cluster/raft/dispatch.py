@@ -37,7 +37,7 @@ from cluster.raft.messages import (
 from cluster.raft.replication import Replication
 from cluster.raft.rollback_detection import PeerHistory
 from cluster.raft.snapshot_transfer import SnapshotReceiver
-from cluster.raft.timestamps import Reading
+from cluster.raft.timestamps import ClockReading
 from cluster.raft.wire import Clock, Sender, Wire
 
 
@@ -48,7 +48,7 @@ class Dispatcher:
     sender: Sender
     membership: Membership
     histories: dict[str, PeerHistory]
-    readings: dict[str, Reading]
+    readings: dict[str, ClockReading]
     digests: Digests
     wire: Wire
     clock: Clock
@@ -76,16 +76,16 @@ class Dispatcher:
         if frame.incarnation != self.sender.incarnation:
             raise FrameRefused("another incarnation")
         if not history.admit(frame.session, frame.start_term, frame.start_index, frame.term):
-            self._refuse(member_id, frame.session)
+            self._refuse_older_copy(member_id, frame.session)
             return False
         self.older_copies.discard(member_id)
         if isinstance(frame.body, Append):
             # Like a follower's acknowledgement: a leader removes nothing from its log during its own term.
-            history.acknowledged(frame.term, frame.body.synced_index)
+            history.record_acknowledgment(frame.term, frame.body.synced_index)
         if frame.body != CLOCK_WANTED:  # its sender does not trust its own clock
-            self.readings[member_id] = Reading(frame.wall_ms, self.clock.monotonic())
+            self.readings[member_id] = ClockReading(frame.wall_ms, self.clock.monotonic())
         if frame.digest is not None and is_listed:
-            self.digests.heard(member_id, *frame.digest)
+            self.digests.record_peer_digest(member_id, *frame.digest)
         return True
 
     def _may_have_joined(self, body: Body) -> bool:
@@ -98,7 +98,7 @@ class Dispatcher:
             return body == CLOCK_WANTED or self.elections.is_up_to_date(body)
         return isinstance(body, Append | Heartbeat | SnapshotChunk | HandOverRefused | Refused)
 
-    def _refuse(self, member_id: str, session: bytes) -> None:
+    def _refuse_older_copy(self, member_id: str, session: bytes) -> None:
         """Tell a peer that its files are an older copy, at most once a second."""
         self.older_copies.add(member_id)
         now = self.clock.monotonic()

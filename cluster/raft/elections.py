@@ -14,7 +14,7 @@ from cluster.raft.membership import Membership
 from cluster.raft.messages import CLOCK_WANTED, Outdated, PreVote, PreVoteRequest, TimeoutNow, Vote, VoteRequest
 from cluster.raft.pysyncobj_patches import Core
 from cluster.raft.settings import RaftSettings
-from cluster.raft.votes import Ballot, up_to_date
+from cluster.raft.votes import Ballot, is_log_up_to_date
 from cluster.raft.wire import Clock, Wire
 from datastore.journal import Journal
 
@@ -49,12 +49,12 @@ class Elections:
         self._transfer_term: int | None = None
 
     # -- the leader --------------------------------------------------------------------------------------------------
-    def heard_leader(self) -> None:
+    def on_leader_heard(self) -> None:
         self.leader_heard = self._monotonic()
         self._pre_ballot = None
         self._gone_leader_id = None
 
-    def leader_is_gone(self, leader: str) -> None:
+    def on_leader_gone(self, leader: str) -> None:
         """Ask for pre-votes without waiting for the timeout. Peers that still have the leader refuse them.
 
         The voters take turns, so that they don't split the vote. A frame from the leader undoes all this.
@@ -109,7 +109,7 @@ class Elections:
         for peer in self._membership.other_voters:
             self._wire.post(peer, request)
 
-    def engine_requests_vote(self, peer: str, message: dict[str, Any]) -> None:
+    def send_vote_request(self, peer: str, message: dict[str, Any]) -> None:
         """Send the engine's vote request to one peer, after the engine has become a candidate."""
         term = message["term"]
         if self._ballot is None or self._ballot.term != term:
@@ -118,7 +118,7 @@ class Elections:
         request = VoteRequest(message["last_log_index"], message["last_log_term"], transfer)
         self._wire.post(peer, request, claims=True)
 
-    def engine_votes(self, peer: str) -> None:
+    def send_vote(self, peer: str) -> None:
         self._wire.post(peer, Vote(), claims=True)
 
     # -- clocks ------------------------------------------------------------------------------------------------------
@@ -127,7 +127,7 @@ class Elections:
 
         Without a request, followers send frames, and so their clocks, to the leader alone.
         """
-        if self._clock.trusted() or not self._membership.is_voter:
+        if self._clock.is_trusted() or not self._membership.is_voter:
             return
         now = self._monotonic()
         if now - self._clocks_requested_at >= self._settings.election_timeout_min / 2:
@@ -138,7 +138,9 @@ class Elections:
     # -- frames ------------------------------------------------------------------------------------------------------
     def is_up_to_date(self, request: PreVoteRequest | VoteRequest) -> bool:
         """Whether a candidate's log is at least as new as this member's."""
-        return up_to_date(request.last_term, request.last_index, self._journal.last_term, self._journal.last_index)
+        return is_log_up_to_date(
+            request.last_term, request.last_index, self._journal.last_term, self._journal.last_index
+        )
 
     def on_pre_vote_request(self, peer: str, request: PreVoteRequest) -> None:
         granted = request.next_term > self.core.term and not self._supports_leader() and self.is_up_to_date(request)
@@ -188,5 +190,5 @@ class Elections:
             self._transfer_term = term
             self.core.deliver(peer, {"type": "timeout_now", "term": term})
 
-    def engine_transfers(self, peer: str) -> None:
+    def send_timeout_now(self, peer: str) -> None:
         self._wire.post(peer, TimeoutNow())

@@ -2,7 +2,8 @@
 
 It does no I/O. Frames, ticks and finished syncs come in by calls; frames, applied entries and snapshot requests go out
 by the protocols below. One thread makes all calls. After any call, `wants_sync` tells whether the journal has data to
-sync; call `synced` when they are on disk. Every RaftError or DatastoreError from a call is final: the node must stop.
+sync; call `on_journal_synced` when they are on disk. Every RaftError or DatastoreError from a call is final: the node
+must stop.
 """
 
 from __future__ import annotations
@@ -10,14 +11,14 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from typing import Any, Protocol
 
-from cluster.raft.applying import Applied, Applier, StateMachine
+from cluster.raft.applying import AppliedPosition, Applier, StateMachine
 from cluster.raft.digests import Digests
 from cluster.raft.dispatch import Dispatcher
 from cluster.raft.elections import Elections
 from cluster.raft.entry_builder import EntryBuilder
 from cluster.raft.errors import SafetyViolation
 from cluster.raft.follower import Follower
-from cluster.raft.log import EngineLog, membership_in
+from cluster.raft.log import EngineLog, read_membership
 from cluster.raft.membership import Configuration
 from cluster.raft.membership_change import MembershipChanges
 from cluster.raft.messages import Group, HandOver, Notice, decode
@@ -27,13 +28,13 @@ from cluster.raft.rollback_detection import PeerHistory
 from cluster.raft.settings import RaftSettings
 from cluster.raft.snapshot_transfer import SnapshotMeta, SnapshotReceiver, Snapshots, SnapshotSender
 from cluster.raft.status import EngineStatus, PeerStatus, StatusReader
-from cluster.raft.timestamps import Reading
-from cluster.raft.transfer import Transfer
+from cluster.raft.timestamps import ClockReading
+from cluster.raft.transfer import LeadershipTransfer
 from cluster.raft.wire import Clock, Outbound, Sender, Wire
 from datastore.journal import Journal
 
 __all__ = [
-    "Applied",
+    "AppliedPosition",
     "Clock",
     "Configuration",
     "Engine",
@@ -70,7 +71,7 @@ class Engine:
         incarnation: str,
         journal: Journal,
         state_machine: StateMachine,
-        applied: Applied,
+        applied: AppliedPosition,
         clock: Clock,
         random: Random,
         outbound: Outbound,
@@ -96,20 +97,20 @@ class Engine:
             # The journal begins after a snapshot. No frame may carry a term older than the log's.
             journal.set_term(journal.last_term, None)
         base = Configuration(tuple(sorted(members)), tuple(sorted(learners)))
-        self._membership = membership_in(journal, member_id, applied.index, base)
+        self._membership = read_membership(journal, member_id, applied.index, base)
         self._log = EngineLog(journal, applied.index, self._membership)
-        self._readings: dict[str, Reading] = {}
+        self._readings: dict[str, ClockReading] = {}
         self._histories = {peer: PeerHistory() for peer in self._membership.others}
         self._digests = Digests(self._membership, settings.digest_interval, clock.monotonic, log_event)
         self._leader: str | None = None
         self._connected: set[str] = set()
         session = random.randbytes(8)
         sender = Sender(incarnation, member_id, session, journal.current_term, journal.last_index)
-        self._wire = Wire(sender, journal, self._log, clock, outbound, self._digests.for_frame)
+        self._wire = Wire(sender, journal, self._log, clock, outbound, self._digests.take_digest_for)
         self._elections = Elections(self._membership, journal, self._wire, settings, clock, random.random)
         self._follower = Follower(journal, self._wire, clock, self._elections, log_event, settings.heartbeat)
         self._sender = SnapshotSender(self._wire, snapshots, settings, clock.monotonic)
-        self._receiver = SnapshotReceiver(journal, self._wire, snapshots, self._follower, self._snapshot_installed)
+        self._receiver = SnapshotReceiver(journal, self._wire, snapshots, self._follower, self._on_snapshot_installed)
         self._replication = Replication(
             self._membership, journal, self._wire, self._sender, self._histories, settings, clock.monotonic
         )
@@ -132,14 +133,14 @@ class Engine:
             settings,
             clock.monotonic,
         )
-        self._transfer = Transfer(
+        self._transfer = LeadershipTransfer(
             self._membership, journal, self._replication, self._proposals, settings, clock.monotonic
         )
         self._changes = MembershipChanges(self._membership, self._replication, self._proposals, clock.monotonic)
         self._dispatcher = self._make_dispatcher(sender)
         self._core = self._make_core(applied.index)
         self._status_reader = self._make_status_reader()
-        self._membership.changed = self._configuration_changed
+        self._membership.changed = self._on_membership_changed
 
     def _make_dispatcher(self, sender: Sender) -> Dispatcher:
         return Dispatcher(
@@ -222,25 +223,25 @@ class Engine:
             self._proposals.propose()
         self._report_leader()
 
-    def connected(self, member_id: str) -> None:
+    def on_peer_connected(self, member_id: str) -> None:
         """Note that frames can reach this peer. It may become a member only later."""
         self._core.enter()
         self._connected.add(member_id)
         self._core.set_connected(member_id, member_id in self._membership.others)
         self._replication.set_connected(member_id, True)
 
-    def disconnected(self, member_id: str) -> None:
+    def on_peer_disconnected(self, member_id: str) -> None:
         self._core.enter()
         self._connected.discard(member_id)
         self._core.set_connected(member_id, False)
         self._replication.set_connected(member_id, False)
         self._wire.forget(member_id)
 
-    def gone(self, member_id: str) -> None:
+    def on_peer_gone(self, member_id: str) -> None:
         """Note that nothing listens at a peer's address. A connection that has merely ended proves nothing."""
         self._core.enter()
         if member_id == self._core.leader:
-            self._elections.leader_is_gone(member_id)
+            self._elections.on_leader_gone(member_id)
 
     def tick(self) -> None:
         """Run timers, commit and apply. Call it every 10 to 20 ms, after frames and syncs, and at once while `busy`."""
@@ -256,15 +257,15 @@ class Engine:
             self._log_event("slow_disk_hands_over", peer=successor)
             self._transfer.start(successor, awaits_disk=True)
         self._transfer.tick()
-        for peer in self._digests.owed():
+        for peer in self._digests.list_peers_awaiting_digest():
             self._wire.post(peer, Notice())
         self._report_leader()
 
-    def synced(self) -> None:
+    def on_journal_synced(self) -> None:
         """Send the frames and report the acknowledgments that were waiting for the journal's last sync."""
         self._core.enter()
         self._wire.release()
-        self._replication.synced()
+        self._replication.on_journal_synced()
 
     def hand_over(self, group: Group) -> bool:
         """Send a group to the leader, which may be this member. False if no leader is known or reachable."""
@@ -306,9 +307,9 @@ class Engine:
         """The lowest index after which a live follower needs the log; None if this member knows of none."""
         return self._replication.needed_index()
 
-    def is_filled(self, member_id: str) -> bool:
+    def has_caught_up(self, member_id: str) -> bool:
         """Whether a learner's log has caught up, as this leader sees it."""
-        return self._replication.is_filled(member_id)
+        return self._replication.has_caught_up(member_id)
 
     def is_slow(self, member_id: str) -> bool:
         """Whether a voter stores entries much later than this leader."""
@@ -377,30 +378,30 @@ class Engine:
     def send(self, member_id: str, message: dict[str, Any]) -> None:
         match message["type"]:
             case "request_vote":
-                self._elections.engine_requests_vote(member_id, message)
+                self._elections.send_vote_request(member_id, message)
             case "response_vote":
-                self._elections.engine_votes(member_id)
+                self._elections.send_vote(member_id)
             case "next_node_idx":
-                self._follower.engine_acknowledges(member_id, message)
+                self._follower.send_acknowledgment(member_id, message)
             case "timeout_now":
-                self._elections.engine_transfers(member_id)
+                self._elections.send_timeout_now(member_id)
             case other:
                 raise SafetyViolation(f"the engine attempted to send {other}")
 
     # -- inside ------------------------------------------------------------------------------------------------------
-    def _configuration_changed(self) -> None:
+    def _on_membership_changed(self) -> None:
         for peer in self._membership.others:
             self._histories.setdefault(peer, PeerHistory())
             self._core.set_connected(peer, peer in self._connected)
         self._core.set_other_voters(self._membership.other_voters)
-        self._replication.configuration_changed()
-        self._digests.configuration_changed()
+        self._replication.on_configuration_changed()
+        self._digests.on_configuration_changed()
         self.on_configuration_changed()
 
-    def _snapshot_installed(self, meta: SnapshotMeta, configuration: Configuration) -> None:
-        self._membership.installed(meta.index, configuration)
+    def _on_snapshot_installed(self, meta: SnapshotMeta, configuration: Configuration) -> None:
+        self._membership.on_snapshot_installed(meta.index, configuration)
         self._digests.forget()
-        self._applier.snapshot_installed(meta.stamp_ms, meta.running_digest, configuration)
+        self._applier.on_snapshot_installed(meta.stamp_ms, meta.running_digest, configuration)
         self._log_event("snapshot_installed", index=meta.index, term=meta.term)
 
     def _report_leader(self) -> None:

@@ -73,11 +73,11 @@ def unpack(data: bytes) -> Envelope:
     if kind not in (GROUPS_KIND, CONFIGURATION_KIND) or version != ENVELOPE_VERSION or stamp_ms < 0:
         raise FrameRefused("an entry of a kind or version that this node does not know")
     if kind == CONFIGURATION_KIND:
-        return Envelope(stamp_ms, configuration=_configuration(contents))
-    return Envelope(stamp_ms, _groups(contents))
+        return Envelope(stamp_ms, configuration=_parse_configuration(contents))
+    return Envelope(stamp_ms, _parse_groups(contents))
 
 
-def _configuration(contents: tuple[object, ...]) -> Configuration:
+def _parse_configuration(contents: tuple[object, ...]) -> Configuration:
     match contents:
         case (tuple(voters), tuple(learners)) if all(isinstance(member, str) for member in (*voters, *learners)):
             pass
@@ -93,7 +93,7 @@ def _configuration(contents: tuple[object, ...]) -> Configuration:
     return Configuration(voters, learners)
 
 
-def _groups(groups: tuple[object, ...]) -> tuple[Group, ...]:
+def _parse_groups(groups: tuple[object, ...]) -> tuple[Group, ...]:
     unpacked: list[Group] = []
     for group in groups:
         match group:

@@ -9,7 +9,7 @@ from cluster.raft.membership import Configuration, Membership
 from cluster.raft.messages import Group, HandOverRefused
 from cluster.raft.pysyncobj_patches import Core
 from cluster.raft.settings import RaftSettings
-from cluster.raft.timestamps import Reading, judge, next_stamp, slowest
+from cluster.raft.timestamps import ClockReading, check_stamp, find_slowest_clock, next_stamp
 from cluster.raft.wire import Clock, Wire
 from datastore.journal import Journal
 
@@ -24,7 +24,7 @@ class EntryBuilder:
         journal: Journal,
         wire: Wire,
         clock: Clock,
-        readings: dict[str, Reading],
+        readings: dict[str, ClockReading],
         settings: RaftSettings,
         applied_stamp_ms: Callable[[], int],
     ) -> None:
@@ -47,13 +47,13 @@ class EntryBuilder:
     def offer(self, origin: str, groups: Sequence[Group]) -> None:
         """Queue groups for the next entry. If a group cannot be accepted, the node that sent it gets a refusal."""
         for group in groups:
-            reason = self._objection(group)
+            reason = self._find_objection(group)
             if reason is not None:
                 self._refuse(origin, group.group_id, reason)
             elif not self._is_appended(group.group_id):
                 self._waiting[group.group_id] = (origin, group)
 
-    def _objection(self, group: Group) -> str | None:
+    def _find_objection(self, group: Group) -> str | None:
         """Return the reason for which the group must be refused, or None."""
         if not self.core.is_leader or self.paused:
             return "not leader"
@@ -85,16 +85,16 @@ class EntryBuilder:
         if not self.core.is_leader or self.paused:
             self.refuse_all("not leader")
             return
-        while self._waiting and self._under_way() < self._settings.entries_in_flight_max:
-            stamp_ms = self._stamp()
+        while self._waiting and self._count_unapplied_entries() < self._settings.entries_in_flight_max:
+            stamp_ms = self._choose_stamp()
             if stamp_ms is None:
                 self.refuse_all("clock")
                 return
-            groups = self._take()
+            groups = self._take_next_batch()
             self.core.propose(entries.pack_groups(stamp_ms, groups))
-            self._remember(groups)
+            self._record_appended(groups)
 
-    def _remember(self, groups: Sequence[Group]) -> None:
+    def _record_appended(self, groups: Sequence[Group]) -> None:
         """Record the index of the entry that was just appended with these groups, and forget the applied ones."""
         term = self._journal.current_term
         applied_index = self.core.applied_index
@@ -107,7 +107,7 @@ class EntryBuilder:
         """Append a membership change. Returns False if the clocks disagree or leadership is being transferred."""
         if self.paused:
             return False
-        stamp_ms = self._stamp()
+        stamp_ms = self._choose_stamp()
         if stamp_ms is None:
             return False
         self.core.propose(entries.pack_configuration(stamp_ms, configuration))
@@ -134,28 +134,28 @@ class EntryBuilder:
                 return stamp
         return self._applied_stamp_ms()
 
-    def _under_way(self) -> int:
+    def _count_unapplied_entries(self) -> int:
         return self._journal.last_index - self.core.applied_index
 
-    def _stamp(self) -> int | None:
+    def _choose_stamp(self) -> int | None:
         """The stamp for the next entry, or None if too few clocks agree with it."""
         self.hand_leadership_to = None
         own_wall_ms = self._clock.wall_ms()
         now = self._clock.monotonic()
         voters = self._membership.other_voters
         readings = {peer: self._readings[peer] for peer in voters if peer in self._readings}
-        if not self._clock.trusted():
+        if not self._clock.is_trusted():
             # This clock is not trusted, so transfer leadership to a member with another clock.
-            self.hand_leadership_to = slowest(readings, now)
+            self.hand_leadership_to = find_slowest_clock(readings, now)
             return None
         stamp_ms = next_stamp(own_wall_ms, self.last_stamp_ms())
-        judgement = judge(stamp_ms, own_wall_ms, readings, len(voters) + 1, now)
+        judgement = check_stamp(stamp_ms, own_wall_ms, readings, len(voters) + 1, now)
         if judgement.agreed:
             return stamp_ms
         self.hand_leadership_to = judgement.slowest
         return None
 
-    def _take(self) -> list[Group]:
+    def _take_next_batch(self) -> list[Group]:
         """Remove and return as many waiting groups as fit into one entry, but at least one."""
         taken: list[Group] = []
         size = cost = 0

@@ -26,7 +26,7 @@ class Notice(msgspec.Struct, frozen=True):
     peer_address: _Text
 
 
-class Standing(NamedTuple):
+class IncarnationRank(NamedTuple):
     """The rank of an incarnation: the greater one wins. `failover_ms`: when the failover that began it was, or 0."""
 
     counter: int
@@ -34,7 +34,7 @@ class Standing(NamedTuple):
     incarnation_id: str
 
 
-def fences(notice: Notice, own: Standing, lifted: Collection[str] = ()) -> bool:
+def fences(notice: Notice, own: IncarnationRank, lifted: Collection[str] = ()) -> bool:
     """Whether a node of the incarnation `own` must stop. `lifted`: the incarnations that root has told it to ignore.
 
     Of two failovers with the same number, which were made while the link was down, the later one wins. So exactly one
@@ -42,7 +42,7 @@ def fences(notice: Notice, own: Standing, lifted: Collection[str] = ()) -> bool:
     """
     if notice.incarnation_id == own.incarnation_id or notice.incarnation_id in lifted:
         return False
-    return Standing(notice.counter, notice.at_ms, notice.incarnation_id) > own
+    return IncarnationRank(notice.counter, notice.at_ms, notice.incarnation_id) > own
 
 
 def may_announce(certified: tuple[str, str] | None, cluster_id: str, was_removed: Callable[[str], bool]) -> bool:

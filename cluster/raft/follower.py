@@ -45,7 +45,7 @@ class Follower:
         self._acknowledged = (0, 0)  # the term and index of the last acknowledgement
         self._acknowledged_at = 0.0
 
-    def leader_committed(self, index: int) -> None:
+    def record_leader_commit(self, index: int) -> None:
         self.leader_commit_index = max(self.leader_commit_index or 0, index)
 
     def on_append(self, peer: str, term: int, append: Append) -> None:
@@ -53,8 +53,8 @@ class Follower:
             return
         entries = append.journal_entries()
         self._check_terms(entries, append.prev_term, term)
-        self.leader_committed(append.commit_index)
-        if self._stamped_too_far_ahead(entries, append.commit_index):
+        self.record_leader_commit(append.commit_index)
+        if self._is_stamped_too_far_ahead(entries, append.commit_index):
             self._log_event("stamp_refused", leader=peer, lead_ms_max=FOLLOWER_LEAD_MS_MAX)
             self._wire.post(peer, HeartbeatReply())
             return
@@ -75,12 +75,12 @@ class Follower:
             return False
         if term == self.core.term and (self.core.is_leader or self.core.leader not in (None, peer)):
             raise SafetyViolation(f"two leaders in term {term}")
-        self._elections.heard_leader()
+        self._elections.on_leader_heard()
         # Without `prevLogIdx` the handler does not touch the log. Commit index 0, since nothing was compared.
         self.core.deliver(peer, {"type": "append_entries", "term": term, "commit_index": 0})
         return True
 
-    def engine_acknowledges(self, peer: str, message: dict[str, Any]) -> None:
+    def send_acknowledgment(self, peer: str, message: dict[str, Any]) -> None:
         """Send the engine's answer to an append. It is always a success: `matching` rejects all other messages."""
         matched = self._acknowledges
         if matched is None:
@@ -136,7 +136,7 @@ class Follower:
             unpack(entry.data)  # a malformed entry must never get as far as the log
             last = entry.term
 
-    def _stamped_too_far_ahead(self, entries: list[JournalEntry], commit_index: int) -> bool:
+    def _is_stamped_too_far_ahead(self, entries: list[JournalEntry], commit_index: int) -> bool:
         limit = self._clock.wall_ms() + FOLLOWER_LEAD_MS_MAX
         for entry in reversed(entries):
             if entry.index <= commit_index:

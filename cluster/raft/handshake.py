@@ -72,7 +72,7 @@ def decode_introduction(frame: bytes) -> Introduction:
         RefusedError: the other node refuses the connection, or the frame is not an introduction.
         RemovedError, TwiceError: refusals to react to. The caller checks whether the other node may send them.
     """
-    fields = _fields(frame)
+    fields = _unpack_fields(frame)
     match fields:
         case [int(zero), str(reason), *more] if zero == 0:
             refusal = f"the peer refused this node: {reason[:REASON_LENGTH_MAX]!r}"
@@ -118,7 +118,7 @@ def check_introduction(own: Introduction, other: Introduction, certified: tuple[
         raise RefusedError(f"claims to be member {other.member_id[:32]!r}, but its certificate says {certified[1]}")
 
 
-def _fields(frame: bytes) -> list[Any]:
+def _unpack_fields(frame: bytes) -> list[Any]:
     try:
         fields = msgpack.unpackb(frame, max_array_len=FIELDS_MAX, max_map_len=0, max_bin_len=0, max_ext_len=0)
     except (ValueError, msgpack.UnpackException) as error:

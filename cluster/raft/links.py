@@ -24,8 +24,8 @@ from cluster.raft.fence_notice import Notice
 from cluster.raft.framing import encode_frame
 from cluster.raft.handshake import Introduction
 from cluster.raft.known_hosts import KnownHosts
-from cluster.raft.peer_connection import Accepted, Dialled, PeerConnection
-from cluster.raft.peer_socket import describe, prepare
+from cluster.raft.peer_connection import IncomingConnection, OutgoingConnection, PeerConnection
+from cluster.raft.peer_socket import describe_connection_error, set_socket_options
 
 
 @dataclass(frozen=True, slots=True)
@@ -67,7 +67,7 @@ class PeerAddress(NamedTuple):
     port: int
 
 
-class _Refused(NamedTuple):
+class _RefusalSeries(NamedTuple):
     """A series of refused frames of one peer: when it began, when the latest one was, and the reason for that."""
 
     first: float
@@ -75,12 +75,12 @@ class _Refused(NamedTuple):
     reason: str
 
 
-class _Second(NamedTuple):
+class _SecondProcess(NamedTuple):
     """A process that was refused at `at`, because its member had the connection `first`."""
 
     host: str
     at: float
-    first: Accepted
+    first: IncomingConnection
 
 
 class Links:
@@ -136,15 +136,15 @@ class Links:
         self._peers: dict[str, PeerAddress] = {}
         self._dialling: dict[str, asyncio.Task[None]] = {}
         self._wake: dict[str, asyncio.Event] = {}
-        self._outgoing: dict[str, Dialled] = {}
-        self._incoming: dict[str, Accepted] = {}
+        self._outgoing: dict[str, OutgoingConnection] = {}
+        self._incoming: dict[str, IncomingConnection] = {}
         self._unauthenticated: dict[PeerConnection, None] = {}
         self._accepting: asyncio.Task[None] | None = None
         self._greeting: dict[asyncio.Task[None], None] = {}
         self._known_hosts = KnownHosts(settings.unauthenticated_max, settings.unknown_hosts_a_second)
         self._logged_at: dict[tuple[str, str], float] = {}
-        self._refused: dict[str, _Refused] = {}
-        self._second_processes: dict[str, _Second] = {}
+        self._refused: dict[str, _RefusalSeries] = {}
+        self._second_processes: dict[str, _SecondProcess] = {}
         self._closed = False
 
     # Called by the node
@@ -216,12 +216,12 @@ class Links:
         first = now
         if earlier is not None and now - earlier.last < self.settings.refused_lately_s:
             first = earlier.first
-        self._refused[member_id] = _Refused(first, now, reason)
+        self._refused[member_id] = _RefusalSeries(first, now, reason)
         self.warn("peer_frame_refused", member_id, reason=reason)
         if (connection := self._incoming.get(member_id)) is not None:
             connection.end()
 
-    def refusing(self) -> dict[str, str]:
+    def list_refused_peers(self) -> dict[str, str]:
         """The peers whose frames are refused repeatedly, and why.
 
         Single refusals do not count: during a change of members, a new member's frame may arrive before its entry.
@@ -238,7 +238,7 @@ class Links:
             if refused.last - refused.first >= self.settings.refusing_s
         }
 
-    def leader_changed(self, leader: str | None) -> None:
+    def on_leader_changed(self, leader: str | None) -> None:
         self._copy_detection.leader = leader
 
     @property
@@ -252,12 +252,12 @@ class Links:
     def is_connected(self, member_id: str) -> bool:
         return member_id in self._outgoing
 
-    def only_incoming(self, member_id: str) -> str | None:
+    def find_incoming_only_host(self, member_id: str) -> str | None:
         """The host from which a peer is connected, if this node's own connection to that peer is not open."""
         incoming = self._incoming.get(member_id)
         return incoming.host if incoming is not None and member_id not in self._outgoing else None
 
-    def copy_of(self, member_id: str, within_s: float) -> str | None:
+    def find_host_of_copy(self, member_id: str, within_s: float) -> str | None:
         """The host on which a second process of a peer has lately run.
 
         It counts only if the first one went on sending afterward. Otherwise the peer has merely restarted.
@@ -300,7 +300,7 @@ class Links:
         self._connect_to({**self._strangers, **self._listed})
         return True
 
-    def is_elsewhere(self, introduction: Introduction, host: str) -> bool:
+    def has_other_process(self, introduction: Introduction, host: str) -> bool:
         """Whether the member that introduces itself from `host` is already connected by another, live process."""
         other = self._incoming.get(introduction.member_id)
         if other is None or other.session == introduction.session:
@@ -308,32 +308,32 @@ class Links:
         now = asyncio.get_running_loop().time()
         is_alive = now - other.received_at < self.settings.alive_s
         if is_alive:
-            self._second_processes[introduction.member_id] = _Second(host, now, other)
+            self._second_processes[introduction.member_id] = _SecondProcess(host, now, other)
         return is_alive
 
-    def told_of_another(self, by: str) -> None:
+    def on_other_process_reported(self, by: str) -> None:
         """A peer reports that another process of this member is connected to it."""
         self.warn("another_process", by, way_out="stop one of the two processes, and never run a copy of a node")
-        if self._copy_detection.told(by, asyncio.get_running_loop().time()):
+        if self._copy_detection.record_refusal(by, asyncio.get_running_loop().time()):
             self._told_of_another()
 
-    def opened(self, connection: PeerConnection, member_id: str) -> None:
+    def on_connection_opened(self, connection: PeerConnection, member_id: str) -> None:
         """Start to use a connection whose peer has introduced itself, and was accepted."""
         self._unauthenticated.pop(connection, None)
         if self._closed:
             connection.end()
-        elif isinstance(connection, Dialled):
+        elif isinstance(connection, OutgoingConnection):
             self._outgoing[member_id] = connection
             self.log.info("peer_connected", peer=member_id)
             self._connected(member_id)
-        elif isinstance(connection, Accepted):
+        elif isinstance(connection, IncomingConnection):
             if (older := self._incoming.get(member_id)) is not None:
                 older.end()
             self._incoming[member_id] = connection
             self._known_hosts.add(connection.host)
             self._wake[member_id].set()  # the peer is running: dial it now
 
-    def ended(self, connection: PeerConnection, member_id: str | None) -> None:
+    def on_connection_ended(self, connection: PeerConnection, member_id: str | None) -> None:
         """Forget a connection that has ended. `member_id` is None if it was never opened."""
         self._unauthenticated.pop(connection, None)
         if member_id is None:
@@ -367,7 +367,7 @@ class Links:
         loop = asyncio.get_running_loop()
         while True:
             try:
-                await _readable(listening)
+                await _wait_until_readable(listening)
                 accepted, address = listening.accept()
             except BlockingIOError:
                 continue  # the peer has closed the connection already
@@ -387,10 +387,10 @@ class Links:
                 continue
             if len(self._greeting) >= self.settings.unauthenticated_max:
                 next(iter(self._greeting)).cancel()  # the oldest, since a normal handshake takes milliseconds
-            self._welcome(accepted, host)
+            self._start_handshake(accepted, host)
 
-    def _welcome(self, accepted: socket.socket, host: str) -> None:
-        connection = Accepted(self, host)
+    def _start_handshake(self, accepted: socket.socket, host: str) -> None:
+        connection = IncomingConnection(self, host)
 
         def on_handshake_done(task: asyncio.Task[None]) -> None:  # also if the task is cancelled before it starts
             del self._greeting[task]
@@ -400,20 +400,20 @@ class Links:
                 accepted.close()
 
         self._unauthenticated[connection] = None
-        task = asyncio.get_running_loop().create_task(self._greet(connection, accepted, host))
+        task = asyncio.get_running_loop().create_task(self._run_handshake(connection, accepted, host))
         self._greeting[task] = None
         task.add_done_callback(on_handshake_done)
 
-    async def _greet(self, connection: Accepted, accepted: socket.socket, host: str) -> None:
+    async def _run_handshake(self, connection: IncomingConnection, accepted: socket.socket, host: str) -> None:
         """Do the TLS handshake and the introduction of an accepted connection, within a time limit."""
         loop = asyncio.get_running_loop()
         try:
-            prepare(accepted, self.settings.silence_max_s)
+            set_socket_options(accepted, self.settings.silence_max_s)
             async with asyncio.timeout(self.settings.handshake_timeout_s):
                 await loop.connect_accepted_socket(lambda: connection, accepted, ssl=self._server_tls)
                 await connection.introduced
         except (OSError, TimeoutError) as error:
-            self.warn("peer_refused", host, reason=describe(error))
+            self.warn("peer_refused", host, reason=describe_connection_error(error))
 
     # Dialing
 
@@ -423,7 +423,7 @@ class Links:
         delay = 0.0
         began = loop.time()
         while True:
-            connection = Dialled(self, member_id)
+            connection = OutgoingConnection(self, member_id)
             delay_max = self.settings.retry_soon_s
             is_flapping = False
             try:
@@ -438,10 +438,10 @@ class Links:
             except ConnectionRefusedError:
                 self._on_peer_gone(member_id)
             except ssl.SSLError as error:
-                connection.refusal = describe(error)
+                connection.refusal = describe_connection_error(error)
             except (OSError, TimeoutError) as error:
                 delay_max = self.settings.retry_late_s
-                self.warn("peer_unreachable", member_id, reason=describe(error))
+                self.warn("peer_unreachable", member_id, reason=describe_connection_error(error))
             finally:
                 connection.end()
             if connection.refusal is not None:
@@ -457,7 +457,7 @@ class Links:
                         # Both sides refuse each other, so an incoming connection is no reason to retry sooner.
                         await loop.create_future()  # only the timeout ends this
 
-    async def _connect(self, connection: Dialled, address: PeerAddress) -> None:
+    async def _connect(self, connection: OutgoingConnection, address: PeerAddress) -> None:
         """Connect to the first of the host's IP addresses that answers, and wait for the peer's introduction."""
         loop = asyncio.get_running_loop()
         ip_addresses = await self._resolve(address.host, self.settings.handshake_timeout_s)
@@ -476,11 +476,11 @@ class Links:
             connected = transport.get_extra_info("socket")
             if connected is None or connected.fileno() < 0:
                 raise ConnectionResetError(errno.ECONNRESET, "the connection was reset right after the TLS handshake")
-            prepare(connected, self.settings.silence_max_s)
+            set_socket_options(connected, self.settings.silence_max_s)
             await connection.introduced
 
 
-async def _readable(listening: socket.socket) -> None:
+async def _wait_until_readable(listening: socket.socket) -> None:
     """Wait for a connection to accept. `loop.sock_accept` would lose an accepted socket when it is cancelled."""
     loop = asyncio.get_running_loop()
     readable = asyncio.Event()

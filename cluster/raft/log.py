@@ -34,15 +34,15 @@ class EngineLog:
     def __getitem__(self, position: slice) -> list[JournalEntry]: ...
     def __getitem__(self, position: int | slice) -> JournalEntry | list[JournalEntry]:
         if isinstance(position, slice):
-            return [self._at(number) for number in range(*position.indices(len(self)))]
+            return [self._entry_at(number) for number in range(*position.indices(len(self)))]
         length = len(self)
         if position < 0:
             position += length
         if not 0 <= position < length:
             raise IndexError(position)
-        return self._at(position)
+        return self._entry_at(position)
 
-    def _at(self, position: int) -> JournalEntry:
+    def _entry_at(self, position: int) -> JournalEntry:
         journal = self._journal
         if position == 0:
             return JournalEntry(NO_OP, journal.base_index, journal.base_term)
@@ -54,7 +54,7 @@ class EngineLog:
         self._journal.append(JournalEntry(command, index, term))
         configuration = configuration_in(command)
         if configuration is not None:
-            self._membership.appended(index, configuration)
+            self._membership.on_appended(index, configuration)
 
     def deleteEntriesFrom(self, position: int) -> None:  # noqa: N802  (the engine's name)
         index = self._journal.base_index + position
@@ -62,7 +62,7 @@ class EngineLog:
             raise SafetyViolation(f"the engine attempted to remove committed index {index}")
         if index <= self._journal.last_index:
             self._journal.truncate(index)
-            self._membership.truncated(index)
+            self._membership.on_truncated(index)
 
     def deleteEntriesTo(self, _: int) -> None:  # noqa: N802
         raise SafetyViolation("the engine attempted to compact the log by itself")
@@ -96,7 +96,7 @@ class EngineLog:
         pass
 
 
-def membership_in(journal: Journal, member_id: str, applied_index: int, base: Configuration) -> Membership:
+def read_membership(journal: Journal, member_id: str, applied_index: int, base: Configuration) -> Membership:
     """The membership at the end of the journal: the state's at `applied_index`, then all changes after it."""
     membership = Membership(member_id, applied_index, base)
     for index in range(applied_index + 1, journal.last_index + 1):
@@ -104,5 +104,5 @@ def membership_in(journal: Journal, member_id: str, applied_index: int, base: Co
         assert entry is not None, "the journal has a hole in memory"
         configuration = configuration_in(entry.data)
         if configuration is not None:
-            membership.appended(index, configuration)
+            membership.on_appended(index, configuration)
     return membership

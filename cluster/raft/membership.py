@@ -37,14 +37,14 @@ class Configuration:
         learners = tuple(learner for learner in self.learners if learner != member_id)
         return Configuration(tuple(sorted({*self.voters, member_id})), learners)
 
-    def without(self, member_id: str) -> Configuration:
+    def without_member(self, member_id: str) -> Configuration:
         return Configuration(
             tuple(voter for voter in self.voters if voter != member_id),
             tuple(learner for learner in self.learners if learner != member_id),
         )
 
 
-def objection(current: Configuration, new: Configuration) -> str | None:
+def find_objection(current: Configuration, new: Configuration) -> str | None:
     """Why `new` may not follow `current` in one step; None if it may."""
     if new == current:
         return "nothing changes"
@@ -61,7 +61,7 @@ def objection(current: Configuration, new: Configuration) -> str | None:
 
 
 @lru_cache(maxsize=64)
-def _others(configuration: Configuration, member_id: str) -> tuple[str, ...]:
+def _list_other_members(configuration: Configuration, member_id: str) -> tuple[str, ...]:
     # Called for every frame and every tick.
     return tuple(member for member in configuration.members if member != member_id)
 
@@ -97,7 +97,7 @@ class Membership:
 
     @property
     def others(self) -> tuple[str, ...]:
-        return _others(self.configuration, self.member_id)
+        return _list_other_members(self.configuration, self.member_id)
 
     @property
     def other_voters(self) -> tuple[str, ...]:
@@ -107,12 +107,12 @@ class Membership:
     def majority(self) -> int:
         return majority(len(self.configuration.voters))
 
-    def appended(self, index: int, configuration: Configuration) -> None:
+    def on_appended(self, index: int, configuration: Configuration) -> None:
         assert index > self.index, "configurations come in the order of the log"
         self._history.append((index, configuration))
         self.changed()
 
-    def truncated(self, from_index: int) -> None:
+    def on_truncated(self, from_index: int) -> None:
         """Drop the configurations of truncated entries, which begin at `from_index`."""
         before = len(self._history)
         while len(self._history) > 1 and self._history[-1][0] >= from_index:
@@ -120,12 +120,12 @@ class Membership:
         if len(self._history) != before:
             self.changed()
 
-    def applied(self, index: int) -> None:
+    def on_applied(self, index: int) -> None:
         """Drop the configurations before an applied one, since applied entries are never truncated."""
         while len(self._history) > 1 and self._history[1][0] <= index:
             del self._history[0]
 
-    def installed(self, index: int, configuration: Configuration) -> None:
+    def on_snapshot_installed(self, index: int, configuration: Configuration) -> None:
         """Start again from a snapshot's configuration."""
         self._history = [(index, configuration)]
         self.changed()

@@ -6,12 +6,12 @@ from collections.abc import Callable
 
 from cluster.raft.entry_builder import EntryBuilder
 from cluster.raft.errors import ChangeRefused
-from cluster.raft.membership import Configuration, Membership, objection
+from cluster.raft.membership import Configuration, Membership, find_objection
 from cluster.raft.pysyncobj_patches import Core
 from cluster.raft.replication import Replication
 from cluster.raft.votes import majority
 
-AGAIN_S = 1.0  # a refused change is proposed again much sooner than this
+PROPOSED_AGAIN_WITHIN_S = 1.0  # a refused change is proposed again much sooner than this
 
 
 class MembershipChanges:
@@ -35,13 +35,13 @@ class MembershipChanges:
 
     def propose(self, new: Configuration) -> None:
         """Append a change of members to the log. Raises ChangeRefused if it is not allowed now."""
-        reason = self._objection(new) or objection(self._membership.configuration, new)
+        reason = self._find_objection(new) or find_objection(self._membership.configuration, new)
         if reason is not None:
             raise ChangeRefused(reason)
         if not self._proposals.propose_configuration(new):
             raise ChangeRefused("the clocks don't agree, or leadership is being transferred")
 
-    def _objection(self, new: Configuration) -> str | None:
+    def _find_objection(self, new: Configuration) -> str | None:
         core = self.core
         membership = self._membership
         if not core.is_leader:
@@ -54,9 +54,11 @@ class MembershipChanges:
         if membership.member_id not in new.voters:
             return "a leader does not remove itself: transfer leadership first"
         promoted = set(new.voters) & set(membership.configuration.learners)
-        if any(not self._replication.is_filled(member) for member in promoted):
+        if any(not self._replication.has_caught_up(member) for member in promoted):
             return "the new member has not caught up"
-        answering = self._replication.answering() & self._replication.holding(self._index_when_asked(new))
+        answering = self._replication.list_responding_followers() & self._replication.list_followers_holding(
+            self._index_when_asked(new)
+        )
         responding_voters = (answering | {membership.member_id}).intersection(new.voters)
         if len(responding_voters) < majority(len(new.voters)):
             return "too few of the remaining voters are responding: the change would lose the quorum"
@@ -69,7 +71,7 @@ class MembershipChanges:
         """
         asked = (self.core.term, new)
         now = self._monotonic()
-        if asked != self._asked or now - self._asked_at > AGAIN_S:
+        if asked != self._asked or now - self._asked_at > PROPOSED_AGAIN_WITHIN_S:
             self._asked = asked
             self._asked_index = self.core.applied_index
         self._asked_at = now

@@ -282,8 +282,8 @@ def decode(data: bytes) -> Frame:
         start_index,
         wall_ms,
         term,
-        _body(_KINDS[number], values),
-        _digest(digest),
+        _parse_body(_KINDS[number], values),
+        _parse_digest(digest),
     )
 
 
@@ -291,7 +291,7 @@ def _is_count(value: object) -> bool:
     return type(value) is int and 0 <= value < _INTEGER_MAX
 
 
-def _digest(value: object) -> tuple[int, bytes] | None:
+def _parse_digest(value: object) -> tuple[int, bytes] | None:
     if value is None:
         return None
     if isinstance(value, tuple) and len(value) == 2 and _is_count(value[0]) and isinstance(value[1], bytes):
@@ -332,7 +332,7 @@ def _is_valid(value: object, annotation: str) -> bool:
     raise AssertionError(f"no rule for a field of type {annotation}")
 
 
-def _body(kind: type[Body], values: Any) -> Body:
+def _parse_body(kind: type[Body], values: Any) -> Body:
     shape = _FIELDS[kind]
     if not isinstance(values, tuple) or len(values) != len(shape):
         raise FrameRefused("malformed body")

@@ -31,35 +31,35 @@ from cluster.raft.handshake import (
 REFUSAL_LINGERS_S = 0.2
 
 
-class Bounds(Protocol):
+class FrameLimits(Protocol):
     @property
     def frame_bytes_max(self) -> int: ...
 
 
-class Owner(Protocol):
+class ConnectionOwner(Protocol):
     """The interface of `Links` for its connections."""
 
     own: Introduction
 
     @property
-    def settings(self) -> Bounds: ...
+    def settings(self) -> FrameLimits: ...
     def identify(self, certificate: bytes, /) -> tuple[str, str] | None: ...
     def receive(self, member_id: str, frame: bytes, /) -> None: ...
     def admits(self, introduction: Introduction) -> bool: ...
-    def is_elsewhere(self, introduction: Introduction, host: str) -> bool: ...
-    def told_of_another(self, by: str) -> None: ...
+    def has_other_process(self, introduction: Introduction, host: str) -> bool: ...
+    def on_other_process_reported(self, by: str) -> None: ...
     def was_removed(self, member_id: str, /) -> bool: ...
     def told_of_removal(self, by: str) -> None: ...
     def told_of_failover(self, notice: Notice, /) -> None: ...
-    def opened(self, connection: PeerConnection, member_id: str) -> None: ...
-    def ended(self, connection: PeerConnection, member_id: str | None) -> None: ...
+    def on_connection_opened(self, connection: PeerConnection, member_id: str) -> None: ...
+    def on_connection_ended(self, connection: PeerConnection, member_id: str | None) -> None: ...
     def warn(self, event: str, about: str, **fields: object) -> None: ...
 
 
 class PeerConnection(asyncio.Protocol):
     """The common part of both sides: transport, decoder, and end."""
 
-    def __init__(self, owner: Owner) -> None:
+    def __init__(self, owner: ConnectionOwner) -> None:
         loop = asyncio.get_running_loop()
         self._owner = owner
         self._transport: asyncio.Transport | None = None
@@ -86,9 +86,9 @@ class PeerConnection(asyncio.Protocol):
         try:
             while not self._ended and self.refusal is None and (frame := self._decoder.next_frame()) is not None:
                 if self.member_id is None:
-                    self._introduction_received(frame)
+                    self._on_introduction(frame)
                 else:
-                    self._frame_received(frame)
+                    self._on_frame(frame)
         except (RefusedError, FramingError) as error:
             self._refuse(error)
 
@@ -102,10 +102,10 @@ class PeerConnection(asyncio.Protocol):
         self._ended = True
         if self._transport is not None:
             self._transport.abort()
-        self._settle()
-        self._owner.ended(self, self.member_id)
+        self._wake_waiters()
+        self._owner.on_connection_ended(self, self.member_id)
 
-    def _settle(self) -> None:
+    def _wake_waiters(self) -> None:
         for future in (self.introduced, self.closed):
             if not future.done():
                 future.set_result(None)
@@ -113,26 +113,26 @@ class PeerConnection(asyncio.Protocol):
     def _open(self, member_id: str) -> None:
         self.member_id = member_id
         self._decoder.bytes_max = self._owner.settings.frame_bytes_max
-        self._owner.opened(self, member_id)
+        self._owner.on_connection_opened(self, member_id)
         if not self.introduced.done():
             self.introduced.set_result(None)
 
-    def _check(self, frame: bytes) -> Introduction:
+    def _check_introduction(self, frame: bytes) -> Introduction:
         other = decode_introduction(frame)
-        check_introduction(self._owner.own, other, self._certified())
+        check_introduction(self._owner.own, other, self._read_certified_identity())
         return other
 
-    def _certified(self) -> tuple[str, str] | None:
+    def _read_certified_identity(self) -> tuple[str, str] | None:
         """The cluster id and member id in the other side's certificate."""
         assert self._transport is not None, "frames come after the connection"
         tls: ssl.SSLObject = self._transport.get_extra_info("ssl_object")
         certificate = tls.getpeercert(binary_form=True)
         return self._owner.identify(certificate) if certificate else None
 
-    def _introduction_received(self, frame: bytes) -> None:
+    def _on_introduction(self, frame: bytes) -> None:
         raise NotImplementedError
 
-    def _frame_received(self, frame: bytes) -> None:
+    def _on_frame(self, frame: bytes) -> None:
         raise NotImplementedError
 
     def _refuse(self, error: Exception) -> None:
@@ -140,10 +140,10 @@ class PeerConnection(asyncio.Protocol):
         self.end()
 
 
-class Dialled(PeerConnection):
+class OutgoingConnection(PeerConnection):
     """A connection that this node dialled; it sends on it."""
 
-    def __init__(self, owner: Owner, expected: str) -> None:
+    def __init__(self, owner: ConnectionOwner, expected: str) -> None:
         super().__init__(owner)
         self._expected = expected
         self.another_answered = False
@@ -182,8 +182,8 @@ class Dialled(PeerConnection):
         if self._transport is not None and not self._ended:
             self._transport.write(b"".join(waiting))
 
-    def _introduction_received(self, frame: bytes) -> None:
-        other = self._check(frame)
+    def _on_introduction(self, frame: bytes) -> None:
+        other = self._check_introduction(frame)
         if other.member_id != self._expected:
             self.another_answered = True
             raise RefusedError(
@@ -193,38 +193,40 @@ class Dialled(PeerConnection):
 
     def _refuse(self, error: Exception) -> None:
         expected_identity = (self._owner.own.cluster_id, self._expected)
-        actionable = isinstance(error, RemovedError | TwiceError) and self._certified() == expected_identity
+        actionable = (
+            isinstance(error, RemovedError | TwiceError) and self._read_certified_identity() == expected_identity
+        )
         super()._refuse(error)
         if actionable and isinstance(error, RemovedError):
             self._owner.told_of_removal(self._expected)
         elif actionable:
-            self._owner.told_of_another(self._expected)
+            self._owner.on_other_process_reported(self._expected)
 
-    def _frame_received(self, frame: bytes) -> None:
+    def _on_frame(self, frame: bytes) -> None:
         raise RefusedError(f"the peer sent {len(frame)} bytes on a connection on which only this node sends")
 
 
-class Accepted(PeerConnection):
+class IncomingConnection(PeerConnection):
     """A connection that this node accepted; it receives on it."""
 
-    def __init__(self, owner: Owner, host: str) -> None:
+    def __init__(self, owner: ConnectionOwner, host: str) -> None:
         super().__init__(owner)
         self.host = host
         self.session = ""
         self.received_at = 0.0
 
-    def _introduction_received(self, frame: bytes) -> None:
+    def _on_introduction(self, frame: bytes) -> None:
         if (notice := decode_notice(frame)) is not None:
-            self._notice_received(notice)
+            self._on_failover_notice(notice)
             return
-        other = self._check(frame)
+        other = self._check_introduction(frame)
         if self._owner.was_removed(other.member_id):
             raise RemovedError(f"member {other.member_id} was removed from this cluster")
         if other.intended not in {"", self._owner.own.member_id}:
             # The peer wants a member that had this address before. Opening this connection would end its good one.
             self._decline("the connection is meant for another member", encode_introduction(self._owner.own))
             return
-        if self._owner.is_elsewhere(other, self.host):
+        if self._owner.has_other_process(other, self.host):
             raise TwiceError(f"another process of member {other.member_id} is connected; never run a copy of a node")
         if not self._owner.admits(other):
             raise RefusedError(f"member {other.member_id} is not a member of this cluster; it must join first")
@@ -233,13 +235,13 @@ class Accepted(PeerConnection):
         self._transport.write(encode_frame(encode_introduction(self._owner.own)))
         self._open(other.member_id)
 
-    def _notice_received(self, notice: Notice) -> None:
-        if not may_announce(self._certified(), self._owner.own.cluster_id, self._owner.was_removed):
+    def _on_failover_notice(self, notice: Notice) -> None:
+        if not may_announce(self._read_certified_identity(), self._owner.own.cluster_id, self._owner.was_removed):
             raise RefusedError("the notice of a failover is not from a node of this cluster")
         self._owner.told_of_failover(notice)
         self.end()
 
-    def _frame_received(self, frame: bytes) -> None:
+    def _on_frame(self, frame: bytes) -> None:
         assert self.member_id is not None, "frames come after the introduction"
         self.received_at = asyncio.get_running_loop().time()
         self._owner.receive(self.member_id, frame)

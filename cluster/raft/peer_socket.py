@@ -6,7 +6,7 @@ import socket
 import ssl
 
 
-def describe(error: BaseException) -> str:
+def describe_connection_error(error: BaseException) -> str:
     """Describe a connection error for the log. The text never contains data from the other side."""
     match error:
         case ssl.SSLCertVerificationError():
@@ -21,7 +21,7 @@ def describe(error: BaseException) -> str:
             return type(error).__name__
 
 
-def prepare(connected: socket.socket, silence_max_s: float) -> None:
+def set_socket_options(connected: socket.socket, silence_max_s: float) -> None:
     """Send small frames without delay, and detect a peer that has vanished."""
     connected.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
     connected.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)

@@ -52,7 +52,7 @@ class Progress:
     def __post_init__(self) -> None:
         self._round_end = self.next - 1
 
-    def sent_entries(self, last_index: int, size_bytes: int, now: float) -> None:
+    def on_entries_sent(self, last_index: int, size_bytes: int, now: float) -> None:
         """Record that entries up to `last_index` were sent."""
         if self.mode is Mode.PROBE:
             self.waiting = True
@@ -64,7 +64,7 @@ class Progress:
             self.in_flight_bytes += size_bytes
         self.sent = now
 
-    def accepted(self, index: int, now: float) -> None:
+    def on_accepted(self, index: int, now: float) -> None:
         """Record that the follower's log matches ours up to `index`."""
         self.heard = now
         self.waiting = False
@@ -93,7 +93,7 @@ class Progress:
         """
         return self.mode is Mode.REPLICATE and max(self._round_s, now - self._round_began) < within_s
 
-    def rejected(self, hint: int, last_index: int, now: float) -> None:
+    def on_rejected(self, hint: int, last_index: int, now: float) -> None:
         """Record that the follower lacks the entry before our message. A late reply never lowers `match`."""
         self.heard = now
         if self.mode is Mode.SNAPSHOT:
@@ -110,25 +110,25 @@ class Progress:
     def has_lost_entries(self) -> bool:
         return self.match > 0 and self._denials >= DENIALS_MIN and self.heard - self._denying_since >= DENYING_S
 
-    def lost_contact(self) -> None:
+    def on_contact_lost(self) -> None:
         """Probe the follower again after its connection has ended, since entries in flight may be lost."""
         self._denials = 0
         self._probe(self.match + 1 if self.match else self.next)
         self.sent = -math.inf
 
-    def installing(self, index: int) -> None:
+    def begin_snapshot(self, index: int) -> None:
         self._probe(index + 1)
         self.mode = Mode.SNAPSHOT
 
-    def installed_or_given_up(self, last_index: int) -> None:
+    def end_snapshot(self, last_index: int) -> None:
         self._probe(min(self.next, last_index + 1))
         self.sent = -math.inf
 
-    def stalled(self, now: float, timeout: float) -> bool:
+    def is_stalled(self, now: float, timeout: float) -> bool:
         """Whether entries are in flight, and `match` has not moved for `timeout` seconds."""
         return self.mode is Mode.REPLICATE and self.next - 1 > self.match and now - self.moved > timeout
 
-    def go_back(self) -> None:
+    def probe_from_match(self) -> None:
         self._probe(self.match + 1)
 
     def _probe(self, next_index: int) -> None:

@@ -313,13 +313,13 @@ class Core(SyncObj):  # type: ignore[misc]
         """End a failed transfer; otherwise heartbeats would no longer reset the election timer."""
         self._SyncObj__transferInProgress = False
 
-    def snapshot_installed(self, index: int) -> None:
+    def on_snapshot_installed(self, index: int) -> None:
         """Continue after a snapshot: journal and state machine are at `index`."""
         self._SyncObj__raftLastApplied = index
         self._SyncObj__raftCommitIndex = max(index, self.commit_index)
         self._log.setRaftCommitIndex(self.commit_index)
 
-    def entry_applied(self) -> int:
+    def advance_applied_index(self) -> int:
         """Advance last-applied, before the entry is applied, so that an error can't cause it to be applied twice."""
         self._SyncObj__raftLastApplied += 1
         return int(self._SyncObj__raftLastApplied)

@@ -59,9 +59,9 @@ class Replication:
             self._connected.discard(peer)
         self._snapshots.forget(peer)
         if peer in self.progress:
-            self.progress[peer].lost_contact()
+            self.progress[peer].on_contact_lost()
 
-    def configuration_changed(self) -> None:
+    def on_configuration_changed(self) -> None:
         """Follow a change of members: send entries to new ones, and none to removed ones."""
         if self.core.is_leader:
             members = self._membership.others
@@ -69,7 +69,7 @@ class Replication:
                 peer: self.progress.get(peer) or Progress(self._journal.last_index + 1) for peer in members
             }
 
-    def is_filled(self, peer: str) -> bool:
+    def has_caught_up(self, peer: str) -> bool:
         """Whether a follower's log has caught up with ours, except for entries in flight."""
         progress = self.progress.get(peer)
         return progress is not None and progress.has_caught_up(self._monotonic(), self._settings.election_timeout_min)
@@ -81,16 +81,16 @@ class Replication:
         needed = [
             progress.next - 1 if progress.mode is Mode.SNAPSHOT else progress.match
             for peer, progress in self.progress.items()
-            if peer in self.answering() and (progress.match or progress.mode is Mode.SNAPSHOT)
+            if peer in self.list_responding_followers() and (progress.match or progress.mode is Mode.SNAPSHOT)
         ]
         return min(needed, default=None)
 
-    def answering(self) -> frozenset[str]:
+    def list_responding_followers(self) -> frozenset[str]:
         """The followers that have sent a frame within the shortest election timeout."""
         oldest = self._monotonic() - self._settings.election_timeout_min
         return frozenset(peer for peer, progress in self.progress.items() if progress.heard >= oldest)
 
-    def holding(self, index: int) -> frozenset[str]:
+    def list_followers_holding(self, index: int) -> frozenset[str]:
         """The followers that have the log up to `index` on their disks."""
         return frozenset(peer for peer, progress in self.progress.items() if progress.match >= index)
 
@@ -99,7 +99,7 @@ class Replication:
         progress = self.progress.get(peer)
         return self.core.is_leader and progress is not None and progress.has_lost_entries
 
-    def reaches(self, peer: str) -> bool:
+    def is_connected(self, peer: str) -> bool:
         return peer in self._connected
 
     def replicate(self) -> None:
@@ -111,15 +111,15 @@ class Replication:
     def _replicate_to(self, peer: str) -> None:
         progress = self.progress[peer]
         now = self._monotonic()
-        if progress.stalled(now, self._settings.retransmit):
-            progress.go_back()
+        if progress.is_stalled(now, self._settings.retransmit):
+            progress.probe_from_match()
         in_log = progress.mode is not Mode.SNAPSHOT and self._send_entries(peer, progress, now)
         if not in_log and progress.mode is not Mode.SNAPSHOT:
             self._start_snapshot(peer, progress)
         if not in_log:
-            self._fill(peer, progress, now)
-        elif now - progress.sent >= 0.9 * self._settings.heartbeat or progress.commit_sent < self._committed:
-            self._append(peer, progress, [], now)
+            self._continue_snapshot(peer, progress, now)
+        elif now - progress.sent >= 0.9 * self._settings.heartbeat or progress.commit_sent < self._durable_commit_index:
+            self._send_append(peer, progress, [], now)
 
     def _send_entries(self, peer: str, progress: Progress, now: float) -> bool:
         """Send the next entries. False if they are no longer in the log."""
@@ -131,37 +131,37 @@ class Replication:
             and progress.in_flight_bytes < self._settings.window_bytes_max
         ):
             entries = self._journal.entries(progress.next, self._settings.append_bytes_max)[:ENTRIES_MAX]
-            self._append(peer, progress, [(entry.data, entry.term) for entry in entries], now)
+            self._send_append(peer, progress, [(entry.data, entry.term) for entry in entries], now)
             if progress.mode is Mode.PROBE:
                 break
         return True
 
-    def _append(self, peer: str, progress: Progress, entries: list[tuple[bytes, int]], now: float) -> None:
+    def _send_append(self, peer: str, progress: Progress, entries: list[tuple[bytes, int]], now: float) -> None:
         prev_index = progress.next - 1
         prev_term = self._journal.term_at(prev_index)
         assert prev_term is not None, "the entry before the next one is in the log"
-        commit_index = self._committed
+        commit_index = self._durable_commit_index
         self._wire.post(peer, Append(prev_index, prev_term, commit_index, tuple(entries), self._journal.synced_index))
         progress.commit_sent = commit_index
         if entries:
-            progress.sent_entries(prev_index + len(entries), sum(len(data) for data, _ in entries), now)
+            progress.on_entries_sent(prev_index + len(entries), sum(len(data) for data, _ in entries), now)
         else:
             progress.sent = now
 
     @property
-    def _committed(self) -> int:
+    def _durable_commit_index(self) -> int:
         """The commit index, capped at the synced index: a single voter commits before it has synced."""
         return min(self.core.commit_index, self._journal.synced_index)
 
     def _start_snapshot(self, peer: str, progress: Progress) -> None:
         meta = self._snapshots.start(peer)
         if meta is not None and meta.index >= self._journal.base_index:
-            progress.installing(meta.index)
+            progress.begin_snapshot(meta.index)
 
-    def _fill(self, peer: str, progress: Progress, now: float) -> None:
+    def _continue_snapshot(self, peer: str, progress: Progress, now: float) -> None:
         """Send the next part of the snapshot, and heartbeats even while there is no usable snapshot yet."""
-        if progress.mode is Mode.SNAPSHOT and not self._snapshots.pump(peer):
-            progress.installed_or_given_up(self._journal.last_index)
+        if progress.mode is Mode.SNAPSHOT and not self._snapshots.send_next_chunk(peer):
+            progress.end_snapshot(self._journal.last_index)
         if now - progress.sent >= 0.9 * self._settings.heartbeat:
             self._wire.post(peer, Heartbeat())
             progress.sent = now
@@ -172,31 +172,31 @@ class Replication:
         progress = self.progress[peer]
         now = self._monotonic()
         if not reply.success:
-            progress.rejected(reply.index, self._journal.last_index, now)
-            self._tell_engine(peer, alive_only=True)
+            progress.on_rejected(reply.index, self._journal.last_index, now)
+            self._report_progress(peer, alive_only=True)
             self._replicate_to(peer)
             return
         if reply.index > self._journal.last_index:
             # This leader never had such an entry, so the reply is not about its log.
             return
         was_installing = progress.mode is Mode.SNAPSHOT
-        progress.accepted(reply.index, now)
+        progress.on_accepted(reply.index, now)
         progress.count_round(self._journal.last_index, now)
         if was_installing and progress.mode is not Mode.SNAPSHOT:
             self._snapshots.forget(peer)
-        self._histories[peer].acknowledged(term, reply.index)
-        self._tell_engine(peer)
+        self._histories[peer].record_acknowledgment(term, reply.index)
+        self._report_progress(peer)
         self._replicate_to(peer)
 
     def on_heartbeat_reply(self, peer: str, term: int) -> None:
         if self._is_current(peer, term):
             self.progress[peer].heard = self._monotonic()
-            self._tell_engine(peer, alive_only=True)
+            self._report_progress(peer, alive_only=True)
 
     def on_snapshot_reply(self, peer: str, term: int, name: str, offset: int) -> None:
         if self._is_current(peer, term):
             self.progress[peer].heard = self._monotonic()
-            self._tell_engine(peer, alive_only=True)
+            self._report_progress(peer, alive_only=True)
             if self.progress[peer].mode is Mode.SNAPSHOT:
                 self._snapshots.on_reply(peer, name, offset)
 
@@ -226,19 +226,19 @@ class Replication:
         since = self._unsynced_since
         return since is not None and self._monotonic() - since > self._settings.election_timeout_max
 
-    def synced(self) -> None:
+    def on_journal_synced(self) -> None:
         """Report acknowledgements again after a sync: they count only up to this leader's own synced index."""
         self._unsynced_since = None
         if self.core.is_leader:
             for peer in self._membership.other_voters:
                 if self.progress[peer].match:
-                    self._tell_engine(peer, heard=False)
+                    self._report_progress(peer, heard=False)
 
     def _is_current(self, peer: str, term: int) -> bool:
         # An acknowledgement of another term is about another leader's log.
         return self.core.is_leader and term == self.core.term and peer in self.progress
 
-    def _tell_engine(self, peer: str, *, alive_only: bool = False, heard: bool = True) -> None:
+    def _report_progress(self, peer: str, *, alive_only: bool = False, heard: bool = True) -> None:
         """Report progress to pysyncobj, at most up to our synced index.
 
         pysyncobj counts this leader as holding every entry, although some may not be on its disk yet.

@@ -52,7 +52,7 @@ class PeerHistory:
             start_term == self.term == self.acknowledged_term and start_index < self.acknowledged_index
         )
 
-    def acknowledged(self, term: int, index: int) -> None:
+    def record_acknowledgment(self, term: int, index: int) -> None:
         if term > self.acknowledged_term:
             self.acknowledged_term = term
             self.acknowledged_index = index

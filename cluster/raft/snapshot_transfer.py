@@ -31,7 +31,7 @@ class SnapshotMeta:
     name: str
 
 
-class Installed(Protocol):
+class VerifiedSnapshot(Protocol):
     """A received data file that has been verified and decoded."""
 
     @property
@@ -52,12 +52,12 @@ class Snapshots(Protocol):
     def receive(self, meta: SnapshotMeta, offset: int, chunk: bytes, done: Callable[[bool], None]) -> None:
         """Store a part; offset 0 begins a new file. `done(False)`: it failed, and the sender must start again."""
 
-    def install(self, meta: SnapshotMeta, done: Callable[[Installed | None], None]) -> None:
+    def install(self, meta: SnapshotMeta, done: Callable[[VerifiedSnapshot | None], None]) -> None:
         """Verify the whole received file. `done(None)`: it is damaged."""
 
 
 @dataclass(slots=True)
-class _Sending:
+class _OutgoingSnapshot:
     meta: SnapshotMeta
     term: int
     offset: int = 0
@@ -75,23 +75,23 @@ class SnapshotSender:
         self._snapshots = snapshots
         self._settings = settings
         self._monotonic = monotonic
-        self._sending: dict[str, _Sending] = {}
+        self._sending: dict[str, _OutgoingSnapshot] = {}
         self.core: Core  # set by the engine, which the core needs first
 
     def start(self, peer: str) -> SnapshotMeta | None:
         meta = self._snapshots.latest()
         if meta is not None:
-            self._sending[peer] = _Sending(meta, self.core.term)
+            self._sending[peer] = _OutgoingSnapshot(meta, self.core.term)
         return meta
 
-    def pump(self, peer: str) -> bool:
+    def send_next_chunk(self, peer: str) -> bool:
         """Send the next part, or repeat the last one if no answer came. False if no snapshot is in progress."""
         sending = self._sending.get(peer)
         if sending is None:
             return False
         now = self._monotonic()
         if not sending.reading and (sending.sent is None or now - sending.sent >= 2 * self._settings.retransmit):
-            self._read(peer, sending)
+            self._read_and_send_chunk(peer, sending)
         return True
 
     def on_reply(self, peer: str, name: str, offset: int) -> None:
@@ -101,7 +101,7 @@ class SnapshotSender:
         if offset != sending.offset or offset == 0:
             sending.offset = offset
             if offset < sending.meta.size_bytes and not sending.reading:
-                self._read(peer, sending)
+                self._read_and_send_chunk(peer, sending)
 
     def forget(self, peer: str) -> None:
         self._sending.pop(peer, None)
@@ -109,7 +109,7 @@ class SnapshotSender:
     def forget_all(self) -> None:
         self._sending.clear()
 
-    def _read(self, peer: str, sending: _Sending) -> None:
+    def _read_and_send_chunk(self, peer: str, sending: _OutgoingSnapshot) -> None:
         sending.reading = True
         sending.sent = self._monotonic()
         offset = sending.offset
@@ -135,7 +135,7 @@ class SnapshotSender:
 
 
 @dataclass(slots=True)
-class _Receiving:
+class _IncomingSnapshot:
     meta: SnapshotMeta
     stored: int = 0
     busy: bool = False
@@ -157,17 +157,17 @@ class SnapshotReceiver:
         self._snapshots = snapshots
         self._follower = follower
         self._installed = installed
-        self._receiving: _Receiving | None = None
+        self._receiving: _IncomingSnapshot | None = None
         self.core: Core  # set by the engine, which the core needs first
 
     def on_chunk(self, peer: str, term: int, chunk: SnapshotChunk) -> None:
         if not self._follower.follow(peer, term):
             return
-        self._follower.leader_committed(chunk.index)
+        self._follower.record_leader_commit(chunk.index)
         meta = SnapshotMeta(
             chunk.index, chunk.index_term, chunk.stamp_ms, chunk.running_digest, chunk.size_bytes, chunk.name
         )
-        if self._has(meta):
+        if self._log_includes(meta):
             self._receiving = None
             self._wire.post(peer, AppendReply(True, meta.index), claims=True)
             return
@@ -175,18 +175,18 @@ class SnapshotReceiver:
         if receiving is not None and receiving.busy:
             return
         if receiving is None or receiving.meta != meta:
-            receiving = self._receiving = _Receiving(meta)
+            receiving = self._receiving = _IncomingSnapshot(meta)
             self._follower.filled_to = meta.index
         if chunk.offset != receiving.stored or not chunk.data:
             self._wire.post(peer, SnapshotReply(meta.name, receiving.stored))
             return
         self._store(peer, receiving, chunk.data)
 
-    def _has(self, meta: SnapshotMeta) -> bool:
+    def _log_includes(self, meta: SnapshotMeta) -> bool:
         """Whether the log already holds the snapshot's last entry, so that the snapshot is not needed."""
         return meta.index <= self.core.commit_index or self._journal.term_at(meta.index) == meta.term
 
-    def _store(self, peer: str, receiving: _Receiving, data: bytes) -> None:
+    def _store(self, peer: str, receiving: _IncomingSnapshot, data: bytes) -> None:
         receiving.busy = True
 
         def on_stored(stored: bool) -> None:
@@ -204,20 +204,20 @@ class SnapshotReceiver:
 
         self._snapshots.receive(receiving.meta, receiving.stored, data, on_stored)
 
-    def _install(self, peer: str, receiving: _Receiving) -> None:
+    def _install(self, peer: str, receiving: _IncomingSnapshot) -> None:
         receiving.busy = True
         meta = receiving.meta
 
-        def on_verified(file: Installed | None) -> None:
+        def on_verified(file: VerifiedSnapshot | None) -> None:
             if self._receiving is receiving:
                 self._receiving = None
             if file is None:
                 self._wire.post(peer, SnapshotReply(meta.name, 0))
                 return
-            if not self._has(meta):
+            if not self._log_includes(meta):
                 file.commit()
                 self._journal.install(meta.index, meta.term)
-                self.core.snapshot_installed(meta.index)
+                self.core.on_snapshot_installed(meta.index)
                 self._installed(meta, file.configuration)
             self._wire.post(peer, AppendReply(True, meta.index), claims=True)
 

@@ -15,7 +15,7 @@ from cluster.raft.membership import Membership
 from cluster.raft.pysyncobj_patches import Core
 from cluster.raft.replication import Replication
 from cluster.raft.settings import RaftSettings
-from cluster.raft.timestamps import Reading, majority_offset_ms
+from cluster.raft.timestamps import ClockReading, majority_offset_ms
 from cluster.raft.wire import Clock
 from datastore.journal import Journal
 
@@ -78,7 +78,7 @@ class StatusReader:
     member_id: str
     membership: Membership
     connected: AbstractSet[str]
-    readings: dict[str, Reading]
+    readings: dict[str, ClockReading]
     core: Core
     journal: Journal
     clock: Clock

@@ -17,7 +17,7 @@ READING_AGE_MAX: Final = 1.0
 
 
 @dataclass(frozen=True, slots=True)
-class Reading:
+class ClockReading:
     """A peer's wall clock from a frame, and the monotonic time at which the frame arrived."""
 
     wall_ms: int
@@ -28,7 +28,7 @@ class Reading:
 
 
 @dataclass(frozen=True, slots=True)
-class Judgement:
+class ClockVerdict:
     """The result of a clock check. If our clock is too far ahead, `slowest` is the member furthest behind."""
 
     agreed: bool
@@ -39,7 +39,9 @@ def next_stamp(own_wall_ms: int, last_stamp_ms: int) -> int:
     return max(own_wall_ms, last_stamp_ms)
 
 
-def judge(stamp_ms: int, own_wall_ms: int, readings: dict[str, Reading], members: int, now: float) -> Judgement:
+def check_stamp(
+    stamp_ms: int, own_wall_ms: int, readings: dict[str, ClockReading], members: int, now: float
+) -> ClockVerdict:
     """Whether the clocks of a majority, ours included, are at most LEAD_MS_MAX behind `stamp_ms`."""
     fresh = {
         member: reading.estimate_ms(now) for member, reading in readings.items() if now - reading.at <= READING_AGE_MAX
@@ -47,14 +49,14 @@ def judge(stamp_ms: int, own_wall_ms: int, readings: dict[str, Reading], members
     floor = stamp_ms - LEAD_MS_MAX
     agreeing = sum(1 for clock in fresh.values() if clock >= floor) + (own_wall_ms >= floor)
     if agreeing > members // 2:
-        return Judgement(True)
+        return ClockVerdict(True)
     behind = {member: clock for member, clock in fresh.items() if clock < floor}
     if own_wall_ms >= floor and behind:
-        return Judgement(False, min(sorted(behind), key=lambda member: behind[member]))
-    return Judgement(False)
+        return ClockVerdict(False, min(sorted(behind), key=lambda member: behind[member]))
+    return ClockVerdict(False)
 
 
-def slowest(readings: dict[str, Reading], now: float) -> str | None:
+def find_slowest_clock(readings: dict[str, ClockReading], now: float) -> str | None:
     """Return the member with the slowest recently measured clock. As leader, it cannot stamp entries too far ahead."""
     fresh = {
         member: reading.estimate_ms(now) for member, reading in readings.items() if now - reading.at <= READING_AGE_MAX
@@ -62,7 +64,7 @@ def slowest(readings: dict[str, Reading], now: float) -> str | None:
     return min(sorted(fresh), key=lambda member: fresh[member], default=None)
 
 
-def majority_offset_ms(own_wall_ms: int, readings: dict[str, Reading], members: int, now: float) -> int | None:
+def majority_offset_ms(own_wall_ms: int, readings: dict[str, ClockReading], members: int, now: float) -> int | None:
     """How far our clock is ahead of the median of a majority's clocks; None while fewer are measured."""
     clocks = [reading.estimate_ms(now) for reading in readings.values() if now - reading.at <= READING_AGE_MAX]
     clocks.append(own_wall_ms)

@@ -19,7 +19,7 @@ from cluster.raft.settings import RaftSettings
 from datastore.journal import Journal
 
 
-class Transfer:
+class LeadershipTransfer:
     """Runs one leadership transfer at a time."""
 
     def __init__(
@@ -72,16 +72,18 @@ class Transfer:
             return
         if self._asked or self._journal.synced_index < self._journal.last_index:
             return
-        target = self._choose()
+        target = self._choose_target()
         if target is not None:
             self._asked = True
             self.core.request_transfer(target)
 
-    def _choose(self) -> str | None:
+    def _choose_target(self) -> str | None:
         """The requested member, or any if none was requested, once its log equals ours."""
         for peer in self._membership.other_voters:
             if self._target not in (None, peer):
                 continue
-            if self._replication.progress[peer].match == self._journal.last_index and self._replication.reaches(peer):
+            if self._replication.progress[peer].match == self._journal.last_index and self._replication.is_connected(
+                peer
+            ):
                 return peer
         return None

@@ -26,6 +26,6 @@ def majority(members: int) -> int:
     return members // 2 + 1
 
 
-def up_to_date(last_term: int, last_index: int, own_last_term: int, own_last_index: int) -> bool:
+def is_log_up_to_date(last_term: int, last_index: int, own_last_term: int, own_last_index: int) -> bool:
     """Whether a candidate's log is at least as up to date as ours: by last term, then by length (section 5.4.1)."""
     return (last_term, last_index) >= (own_last_term, own_last_index)

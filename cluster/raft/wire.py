@@ -23,12 +23,13 @@ HELD_MAX: Final = 1024
 class Clock(Protocol):
     """The member's clocks: monotonic seconds, and wall time in milliseconds UTC.
 
-    `trusted` is False after the wall clock has jumped away from the monotonic one. This member then stamps no entries.
+    `is_trusted` is False after the wall clock has jumped away from the monotonic one. This member then stamps no
+    entries.
     """
 
     def monotonic(self) -> float: ...
     def wall_ms(self) -> int: ...
-    def trusted(self) -> bool: ...
+    def is_trusted(self) -> bool: ...
 
 
 class Outbound(Protocol):
@@ -49,7 +50,7 @@ class Sender:
 
 
 @dataclass(frozen=True, slots=True)
-class _Held:
+class _HeldFrame:
     """A frame that may be sent once `journal.synced` has reached `needs`."""
 
     needs: int
@@ -76,12 +77,12 @@ class Wire:
         self._clock = clock
         self._outbound = outbound
         self._digest_for = digest_for
-        self._held: deque[_Held] = deque(maxlen=HELD_MAX)
+        self._held: deque[_HeldFrame] = deque(maxlen=HELD_MAX)
 
     def post(self, member: str, body: Body, *, claims: bool = False) -> None:
         """Send a message. With `claims`, it asserts this member's log or vote, and waits for all writes to sync."""
         needs = self._journal.written if claims else self._log.hard_state_written
-        held = _Held(needs, member, self._journal.current_term, body)
+        held = _HeldFrame(needs, member, self._journal.current_term, body)
         if needs <= self._journal.synced:
             self._send(held)
         else:
@@ -90,7 +91,7 @@ class Wire:
     def release(self) -> None:
         """Send the frames that waited for the last sync, in their order."""
         synced = self._journal.synced
-        waiting: deque[_Held] = deque(maxlen=HELD_MAX)
+        waiting: deque[_HeldFrame] = deque(maxlen=HELD_MAX)
         for held in self._held:
             if held.needs <= synced:
                 self._send(held)
@@ -102,7 +103,7 @@ class Wire:
         """Drop the frames that wait for a peer whose connection has ended."""
         self._held = deque((held for held in self._held if held.member != member), maxlen=HELD_MAX)
 
-    def _send(self, held: _Held) -> None:
+    def _send(self, held: _HeldFrame) -> None:
         sender = self._sender
         frame = Frame(
             sender.incarnation,

@@ -14,7 +14,7 @@ from cluster.services.clients.authority import Authority
 from cluster.services.clients.clients import ClientAdministration
 from cluster.services.core import fields
 from cluster.services.core.paging import decode_page_token, encode_page_token
-from cluster.services.core.refusals import check, subject_of
+from cluster.services.core.refusals import raise_if_refused, subject_of
 from cluster.services.core.state_gateway import StateGateway
 from cluster.services.errors import CallError, ErrorKind, invalid
 from cluster.services.settings.settings import SettingsAdministration
@@ -27,7 +27,7 @@ from cluster.services.users.accounts import AccountAdministration
 from cluster.services.users.deleted_users import DeletedUserAdministration
 from cluster.services.users.identities import IdentityAdministration
 from cluster.services.users.unbound_users import UnboundUsers
-from cluster.services.views import attempt_message, token_message, user_message, with_block
+from cluster.services.views import add_user_status, attempt_message, token_message, user_message
 from cluster.state.settings.records import Rules
 from cluster.state.sign_in import reads as sign_in_reads
 from cluster.state.sign_in.attempts import locked_anywhere_until_ms
@@ -92,31 +92,31 @@ class AdministrationService(
 
     async def AddUser(self, request: messages.AddUserRequest, context: Context) -> messages.AddUserResponse:
         user_id = fields.user_id(request.user_id)
-        await self._gateway.change(AddUser(user_id), request.request_id, context)
+        await self._gateway.propose_or_raise(AddUser(user_id), request.request_id, context)
         user = user_reads.get_user(self._gateway.state, user_id, self._wall_ms())
         # None if the user was deleted before this retry. The first request did add it.
         return messages.AddUserResponse(user=user_message(user) if user else None)
 
     async def GetUser(self, request: messages.GetUserRequest, context: Context) -> messages.GetUserResponse:
         user_id = fields.user_id(request.user_id)
-        state = await self._gateway.fresh(context)
+        state = await self._gateway.read_latest_state(context)
         user = user_reads.get_user(state, user_id, self._wall_ms())
         if user is None:
-            may_be_short = request.or_full_names and state.packed(FORMER_USERS, user_id.encode()) is None
+            may_be_short = request.or_full_names and state.read_packed(FORMER_USERS, user_id.encode()) is None
             if may_be_short and (names := spelled_like(state, user_id)):
                 return messages.GetUserResponse(full_names=names[:FULL_NAMES_MAX])
             raise CallError(ErrorKind.NO_SUCH_USER)
         return messages.GetUserResponse(
-            user=with_block(user_message(user), state, self._wall_ms()),
+            user=add_user_status(user_message(user), state, self._wall_ms()),
             tokens=[token_message(token) for token in token_reads.list_tokens(state, user_id) or ()],
-            attempts=[attempt_message(attempt) for attempt in sign_in_reads.history(state, user_id)],
+            attempts=[attempt_message(attempt) for attempt in sign_in_reads.list_history(state, user_id)],
         )
 
     async def ListUsers(self, request: messages.ListUsersRequest, context: Context) -> messages.ListUsersResponse:
         wanted = user_filter(request)
-        limit = fields.within("page_size", request.page_size or limits.PAGE_SIZE_DEFAULT, 1, limits.PAGE_SIZE_MAX)
+        limit = fields.check_range("page_size", request.page_size or limits.PAGE_SIZE_DEFAULT, 1, limits.PAGE_SIZE_MAX)
         after = decode_page_token(request.page_token)
-        await self._gateway.fresh(context)
+        await self._gateway.read_latest_state(context)
         users: list[messages.User] = []
         for _ in range(PARTS_A_PAGE):
             part = user_reads.list_users(self._gateway.state, after, limit - len(users), self._wall_ms(), wanted)
@@ -130,19 +130,19 @@ class AdministrationService(
         return messages.ListUsersResponse(users=users, next_page_token=encode_page_token(after))
 
     async def EnableUser(self, request: messages.EnableUserRequest, context: Context) -> messages.EnableUserResponse:
-        await self._gateway.change(EnableUser(fields.user_id(request.user_id)), request.request_id, context)
+        await self._gateway.propose_or_raise(EnableUser(fields.user_id(request.user_id)), request.request_id, context)
         return messages.EnableUserResponse()
 
     async def DisableUser(self, request: messages.DisableUserRequest, context: Context) -> messages.DisableUserResponse:
-        await self._gateway.change(DisableUser(fields.user_id(request.user_id)), request.request_id, context)
+        await self._gateway.propose_or_raise(DisableUser(fields.user_id(request.user_id)), request.request_id, context)
         return messages.DisableUserResponse()
 
     async def DeleteUser(self, request: messages.DeleteUserRequest, context: Context) -> messages.DeleteUserResponse:
-        await self._gateway.change(DeleteUser(fields.user_id(request.user_id)), request.request_id, context)
+        await self._gateway.propose_or_raise(DeleteUser(fields.user_id(request.user_id)), request.request_id, context)
         return messages.DeleteUserResponse()
 
     async def UnlockUser(self, request: messages.UnlockUserRequest, context: Context) -> messages.UnlockUserResponse:
-        await self._gateway.change(UnlockUser(fields.user_id(request.user_id)), request.request_id, context)
+        await self._gateway.propose_or_raise(UnlockUser(fields.user_id(request.user_id)), request.request_id, context)
         return messages.UnlockUserResponse()
 
     async def AddToken(self, request: messages.AddTokenRequest, context: Context) -> messages.AddTokenResponse:
@@ -150,7 +150,7 @@ class AdministrationService(
         if isinstance(command, PutToken) and self._gateway.state.identity.command_version >= AddNumberedToken.SINCE:
             command = AddNumberedToken(*astuple(command))
         generated = self._random_bytes(add_token_random_bytes(command.algorithm))
-        result = await self._gateway.change(command, request.request_id, context, generated)
+        result = await self._gateway.propose_or_raise(command, request.request_id, context, generated)
         token = token_reads.token_with_secret(self._gateway.state, result.token_id)
         if token is None:
             raise CallError(ErrorKind.NO_SUCH_TOKEN, result.token_id)  # deleted before this retry
@@ -160,16 +160,16 @@ class AdministrationService(
 
     async def CheckToken(self, request: messages.AddTokenRequest, context: Context) -> messages.CheckTokenResponse:
         command = add_token_command(request)
-        await self._gateway.fresh(context)
+        await self._gateway.read_latest_state(context)
         generated = self._random_bytes(add_token_random_bytes(command.algorithm))
-        check(self._gateway.trial(command, generated), subject_of(command))
+        raise_if_refused(self._gateway.dry_run(command, generated), subject_of(command))
         return messages.CheckTokenResponse()
 
     async def ConfirmToken(
         self, request: messages.ConfirmTokenRequest, context: Context
     ) -> messages.ConfirmTokenResponse:
         command = ConfirmToken(fields.token_id(request.token_id), fields.passcode("code", request.code))
-        await self._gateway.change(command, request.request_id, context)
+        await self._gateway.propose_or_raise(command, request.request_id, context)
         return messages.ConfirmTokenResponse()
 
     async def ResyncToken(self, request: messages.ResyncTokenRequest, context: Context) -> messages.ResyncTokenResponse:
@@ -179,7 +179,7 @@ class AdministrationService(
             fields.passcode("second_code", request.second_code),
         )
         try:
-            await self._gateway.change(command, request.request_id, context)
+            await self._gateway.propose_or_raise(command, request.request_id, context)
         except CallError as error:
             if error.reason != ErrorKind.FIRST_CODE.reason:
                 raise
@@ -197,13 +197,17 @@ class AdministrationService(
         return messages.ResyncTokenResponse(locked_until_ms=until_ms)
 
     async def EnableToken(self, request: messages.EnableTokenRequest, context: Context) -> messages.EnableTokenResponse:
-        await self._gateway.change(EnableToken(fields.token_id(request.token_id)), request.request_id, context)
+        await self._gateway.propose_or_raise(
+            EnableToken(fields.token_id(request.token_id)), request.request_id, context
+        )
         return messages.EnableTokenResponse()
 
     async def DisableToken(
         self, request: messages.DisableTokenRequest, context: Context
     ) -> messages.DisableTokenResponse:
-        await self._gateway.change(DisableToken(fields.token_id(request.token_id)), request.request_id, context)
+        await self._gateway.propose_or_raise(
+            DisableToken(fields.token_id(request.token_id)), request.request_id, context
+        )
         return messages.DisableTokenResponse()
 
 
@@ -218,6 +222,8 @@ def user_filter(request: messages.ListUsersRequest) -> UserFilter:
         enabled=_ENABLED[request.state],
         locked=request.locked if request.HasField("locked") else None,
         source=fields.lease_name(request.source) if request.source else "",
-        user_ids=tuple(fields.bounded("user_ids", each, limits.USER_ID_BYTES_MAX) for each in request.user_ids),
-        source_ids=tuple(fields.bounded("source_ids", each, limits.USER_ID_BYTES_MAX) for each in request.source_ids),
+        user_ids=tuple(fields.check_max_bytes("user_ids", each, limits.USER_ID_BYTES_MAX) for each in request.user_ids),
+        source_ids=tuple(
+            fields.check_max_bytes("source_ids", each, limits.USER_ID_BYTES_MAX) for each in request.source_ids
+        ),
     )

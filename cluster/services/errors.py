@@ -33,11 +33,11 @@ from watchword.problems import CLOCK_WAS_AHEAD
 
 DOMAIN: Final = "watchword"
 DETAILS_KEY: Final = "grpc-status-details-bin"
-PLACE: Final = re.compile(r"\{([^}]+)\}")
+PLACEHOLDER: Final = re.compile(r"\{([^}]+)\}")
 
 
 @dataclass(frozen=True, slots=True)
-class Row:
+class ErrorRow:
     """One kind of error. Words in braces are placeholders for values.
 
     A value is never a passcode, a PIN, a secret or a user's name, because clients write these messages to their logs.
@@ -52,18 +52,18 @@ class Row:
     reason: str = ""
 
 
-_invalid = partial(Row, StatusCode.INVALID_ARGUMENT)
-_unauthenticated = partial(Row, StatusCode.UNAUTHENTICATED)
-_denied = partial(Row, StatusCode.PERMISSION_DENIED)
-_unavailable = partial(Row, StatusCode.UNAVAILABLE, advice="try again with the same request_id, at any node")
-_exhausted = partial(Row, StatusCode.RESOURCE_EXHAUSTED, advice="try again later, with the same request_id")
-_exists = partial(Row, StatusCode.ALREADY_EXISTS)
-_precondition = partial(Row, StatusCode.FAILED_PRECONDITION)
+_invalid = partial(ErrorRow, StatusCode.INVALID_ARGUMENT)
+_unauthenticated = partial(ErrorRow, StatusCode.UNAUTHENTICATED)
+_denied = partial(ErrorRow, StatusCode.PERMISSION_DENIED)
+_unavailable = partial(ErrorRow, StatusCode.UNAVAILABLE, advice="try again with the same request_id, at any node")
+_exhausted = partial(ErrorRow, StatusCode.RESOURCE_EXHAUSTED, advice="try again later, with the same request_id")
+_exists = partial(ErrorRow, StatusCode.ALREADY_EXISTS)
+_precondition = partial(ErrorRow, StatusCode.FAILED_PRECONDITION)
 
 
-def _missing(kind: str, command: str) -> Row:
+def _not_found_row(kind: str, command: str) -> ErrorRow:
     advice = f"look for it with `watchword {command}`"
-    return Row(StatusCode.NOT_FOUND, f"there is no {kind} {{name}}", advice, kind.capitalize())
+    return ErrorRow(StatusCode.NOT_FOUND, f"there is no {kind} {{name}}", advice, kind.capitalize())
 
 
 _INVITE: Final = "ask an operator for a new token (`watchword node invite`)"
@@ -214,59 +214,61 @@ class ErrorKind(Enum):
         "the client read the responses too slowly", advice="read each response as it arrives, or ask for less"
     )
 
-    DEADLINE_PASSED = Row(
+    DEADLINE_PASSED = ErrorRow(
         StatusCode.DEADLINE_EXCEEDED,
         "the deadline had passed when the call arrived; nothing was changed",
         "allow more time",
     )
 
-    NO_SUCH_USER = Row(StatusCode.NOT_FOUND, "there is no such user", "look for it with `watchword user list`", "User")
-    NO_DELETED_USER = Row(
+    NO_SUCH_USER = ErrorRow(
+        StatusCode.NOT_FOUND, "there is no such user", "look for it with `watchword user list`", "User"
+    )
+    NO_DELETED_USER = ErrorRow(
         StatusCode.NOT_FOUND,
         "no deleted user with this name can be restored",
         "`watchword user deleted` lists those who can; the setting deleted_users_days says for how long",
         "User",
     )
-    NO_DELETED_TOKEN = Row(
+    NO_DELETED_TOKEN = ErrorRow(
         StatusCode.NOT_FOUND,
         "no deleted token with this ID can be restored",
         "`watchword token restore --since 30d --dry-run` lists those that can",
         "Token",
     )
-    NO_FORMER_USER = Row(
+    NO_FORMER_USER = ErrorRow(
         StatusCode.NOT_FOUND,
         "no deleted user has this name, or the name was already erased",
         "compare it with `watchword report leavers`; delete an existing user first: `watchword user delete`",
         "User",
     )
-    NO_SUCH_TOKEN = _missing("token", "token list USER")
-    NO_SUCH_SERIAL_NUMBER = Row(
+    NO_SUCH_TOKEN = _not_found_row("token", "token list USER")
+    NO_SUCH_SERIAL_NUMBER = ErrorRow(
         StatusCode.NOT_FOUND,
         "there is no token with the serial number {number}",
         "compare it with the token; `watchword token list --unassigned` lists the unassigned tokens",
         "Token",
         "NO_SUCH_TOKEN",
     )
-    NO_SUCH_CLIENT = _missing("client", "client list")
-    NO_SUCH_API_KEY = Row(
+    NO_SUCH_CLIENT = _not_found_row("client", "client list")
+    NO_SUCH_API_KEY = ErrorRow(
         StatusCode.NOT_FOUND, "there is no API key {name}", "look for it with `watchword api-key list`", "ApiKey"
     )
-    NO_SUCH_MACHINE = _missing("machine", "machine list")
-    NO_SUCH_SECRET = _missing("secret", "secret list")
-    NO_SUCH_REVISION = _missing("revision", "site history")
-    NO_SUCH_JOIN_CODE = _missing("join code", "machine codes")
-    NO_SUCH_LEASE = _missing("lease", "status")
-    NO_SUCH_SIGN_IN = Row(
+    NO_SUCH_MACHINE = _not_found_row("machine", "machine list")
+    NO_SUCH_SECRET = _not_found_row("secret", "secret list")
+    NO_SUCH_REVISION = _not_found_row("revision", "site history")
+    NO_SUCH_JOIN_CODE = _not_found_row("join code", "machine codes")
+    NO_SUCH_LEASE = _not_found_row("lease", "status")
+    NO_SUCH_SIGN_IN = ErrorRow(
         StatusCode.NOT_FOUND, "this sign-in is no longer recorded", "only the last ten are kept", "SignIn"
     )
-    NO_SUCH_MAIL = _missing("mail", "mail status")
-    NO_SUCH_BOUND_GROUP = Row(
+    NO_SUCH_MAIL = _not_found_row("mail", "mail status")
+    NO_SUCH_BOUND_GROUP = ErrorRow(
         StatusCode.NOT_FOUND, "no directory follows such a group", "look for it with `watchword group list`", "Group"
     )
-    NO_SUCH_CONNECTOR = _missing("connector", "status")
-    NO_SUCH_NODE = _missing("node", "node list")
-    NO_INVITATION = Row(StatusCode.NOT_FOUND, "this cluster does not know the join token", _INVITE, "Invitation")
-    NO_JOIN_CODE = Row(StatusCode.NOT_FOUND, "this cluster does not know the join code", _NEW_CODE, "JoinCode")
+    NO_SUCH_CONNECTOR = _not_found_row("connector", "status")
+    NO_SUCH_NODE = _not_found_row("node", "node list")
+    NO_INVITATION = ErrorRow(StatusCode.NOT_FOUND, "this cluster does not know the join token", _INVITE, "Invitation")
+    NO_JOIN_CODE = ErrorRow(StatusCode.NOT_FOUND, "this cluster does not know the join code", _NEW_CODE, "JoinCode")
 
     MACHINE_EXISTS = _exists(
         "the cluster already has a node or a machine named {name}",
@@ -817,7 +819,7 @@ class ErrorKind(Enum):
         "LIMIT_REACHED",
     )
 
-    INTERNAL = Row(
+    INTERNAL = ErrorRow(
         StatusCode.INTERNAL,
         "this node failed because of a defect",
         "read its log of this moment, and report the defect",
@@ -833,15 +835,18 @@ class CallError(Exception):
 
     def __init__(self, kind: ErrorKind, *values: object, advice: str = "") -> None:
         row = kind.value
-        text = filled(row.text, values)
-        advice = advice or filled(row.advice, values)
+        text = fill_placeholders(row.text, values)
+        advice = advice or fill_placeholders(row.advice, values)
         super().__init__(f"{text}; {advice}")
         self.code = row.status
         self.reason = kind.reason
         self.text = text
         self.advice = advice
         info = ErrorInfo(reason=kind.reason, domain=DOMAIN, metadata={"next": advice})
-        self.details: tuple[Message, ...] = (info, *_details(row, kind.reason, filled(row.subject, values), text))
+        self.details: tuple[Message, ...] = (
+            info,
+            *_details(row, kind.reason, fill_placeholders(row.subject, values), text),
+        )
 
     def status(self) -> Status:
         """Return the error as a google.rpc.Status, for a result in a stream."""
@@ -856,13 +861,13 @@ class CallError(Exception):
         return packed
 
 
-def filled(text: str, values: Iterable[object]) -> str:
+def fill_placeholders(text: str, values: Iterable[object]) -> str:
     """Replace the placeholders in the text with the values, in order."""
     remaining = iter(values)
-    return PLACE.sub(lambda _: str(next(remaining, "?")), text)
+    return PLACEHOLDER.sub(lambda _: str(next(remaining, "?")), text)
 
 
-def _details(row: Row, reason: str, subject: str, text: str) -> list[Message]:
+def _details(row: ErrorRow, reason: str, subject: str, text: str) -> list[Message]:
     """Return the details that google.rpc defines for this status code, in addition to the ErrorInfo."""
     match row.status:
         case StatusCode.UNAVAILABLE | StatusCode.RESOURCE_EXHAUSTED:

@@ -135,7 +135,7 @@ class PhoneServicers(NamedTuple):
     store_app: store_app_pb2_grpc.StoreAppServicer
 
 
-class _Methods:
+class _HandlerCollector:
     """Wraps a server for the generated code. It collects all handlers, and registers only those of sign-ins.
 
     grpc.aio waits for a call of each registered method separately, so sign-ins do not delay the calls of other
@@ -183,7 +183,7 @@ def build_server(
     options = (*OPTIONS, ("grpc.max_allowed_incoming_connections", connections_max))
     interceptors = OpenCalls(), gate
     server = aio.server(interceptors=interceptors, options=options, maximum_concurrent_rpcs=limits.CALLS_MAX)
-    methods = _Methods(server)
+    methods = _HandlerCollector(server)
     wrapped = cast("aio.Server", methods)
     authentication_pb2_grpc.add_AuthenticationServicer_to_server(authentication, wrapped)
     administration_pb2_grpc.add_AdministrationServicer_to_server(administration, wrapped)

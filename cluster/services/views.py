@@ -4,7 +4,7 @@ from typing import Any
 
 from cluster.state.app.records import AppDevice
 from cluster.state.apply import State
-from cluster.state.browsers.forgetting import remembered, web_sessions
+from cluster.state.browsers.forgetting import list_remembered, web_sessions
 from cluster.state.challenges import reads as challenge_reads
 from cluster.state.clients import reads as client_reads
 from cluster.state.clients.reads import ClientView
@@ -53,7 +53,7 @@ def user_message(user: UserView) -> administration_pb2.User:
     )
 
 
-def with_block(user: administration_pb2.User, state: State, now_ms: int) -> administration_pb2.User:
+def add_user_status(user: administration_pb2.User, state: State, now_ms: int) -> administration_pb2.User:
     """Add the user's role, groups, block, allowed methods, call pause and phone delay to the message, and return it."""
     block = challenge_reads.get_block(state, user.user_id, now_ms)
     if block is not None:
@@ -74,9 +74,9 @@ def with_block(user: administration_pb2.User, state: State, now_ms: int) -> admi
         methods |= {Method.APP}
     user.methods.extend(map(people_pb2.Method.ValueType, sorted(methods)))
     user.paused_until_ms = challenge_reads.paused_until_ms(state, user.user_id, now_ms)
-    user.standing = Standing.ValueType(standing.of(state, user.user_id))
+    user.standing = Standing.ValueType(standing.standing_of(state, user.user_id))
     user.groups.extend(group_messages(state, user.user_id))
-    user.former_groups.extend(former_ties.of(state, user.user_id.encode()).groups)
+    user.former_groups.extend(former_ties.read_ties(state, user.user_id.encode()).groups)
     return user
 
 
@@ -191,7 +191,7 @@ def browser_messages(state: State, user_id: str, now_ms: int) -> list[browsers_p
             signed_in_ms=each.signed_in_ms,
             until_ms=each.until_ms,
         )
-        for each in reversed(remembered(state, user_id, now_ms))
+        for each in reversed(list_remembered(state, user_id, now_ms))
     ]
 
 
@@ -199,5 +199,5 @@ def enrollment_status(state: State, user_id: str, now_ms: int) -> EnrollmentStat
     """The status by which a gateway's options `require_token` and `require_user_match` decide."""
     if (user := get_user(state, user_id, now_ms)) is None:
         return EnrollmentStatus.UNKNOWN
-    is_new = never_enrolled(with_block(user_message(user), state, now_ms))
+    is_new = never_enrolled(add_user_status(user_message(user), state, now_ms))
     return EnrollmentStatus.NEVER_HAD_A_TOKEN if is_new else EnrollmentStatus.USER

@@ -29,7 +29,7 @@ from cluster.state.core import codec, digest, event_details, features
 from cluster.state.core.codec import Envelope
 from cluster.state.core.commands import Barrier, Command, Passkey
 from cluster.state.core.context import Context
-from cluster.state.core.copy_on_write import Frozen, no_pause, sorted_items
+from cluster.state.core.copy_on_write import FrozenPieces, no_pause, sorted_items
 from cluster.state.core.errors import DamagedState, NewerCommand, NewerState
 from cluster.state.core.names import KEY, MACHINE, SERVICE, STAFF_USER, client_prefix
 from cluster.state.core.overlay import Overlay
@@ -49,7 +49,7 @@ from cluster.state.core.results import (
     Result,
 )
 from cluster.state.core.store import IDENTITY, REQUEST_KEY, Store, Table, Transaction
-from cluster.state.core.vocabulary import Vocabulary
+from cluster.state.core.vocabulary import CommandRegistry
 from cluster.state.disconnects import triggers as disconnects
 from cluster.state.first_factor.records import LOCKOUT_POLICIES
 from cluster.state.handlers import CURRENT
@@ -86,7 +86,7 @@ R = TypeVar("R")
 
 _encode: Final = msgspec.msgpack.Encoder().encode
 # Connectors and nodes rewrite these tables all the time, and do so again after a restore.
-_ROUTINE: Final = frozenset(
+_ROUTINE_TABLES: Final = frozenset(
     each.name
     for each in (
         BACKUP_FOLDERS,
@@ -103,7 +103,7 @@ _ROUTINE: Final = frozenset(
 )
 
 
-class At(Protocol):
+class LogPositionLike(Protocol):
     """A position in the log, as the header of a data file has it."""
 
     @property
@@ -131,7 +131,7 @@ class Snapshot:
     """The state at `position`. It never changes, so another thread can write it to disk."""
 
     position: Position
-    tables: dict[str, Frozen]
+    tables: dict[str, FrozenPieces]
     requests: dict[int, Generation]
 
     @property
@@ -158,7 +158,8 @@ class State:
     """All records of the cluster, in memory, as they are after the log entry at `position`.
 
     Only committed entries change it, through `apply` and `configure`. Each command runs in a `Transaction`, so it takes
-    effect completely or not at all. `trial`, `draft` and `supposing` show what a change would do, without making it.
+    effect completely or not at all. `dry_run`, `begin_draft` and `with_transaction` show what a change would do,
+    without making it.
 
     All calls must come from one thread. To write a data file or a backup in another thread, take a `snapshot`.
     """
@@ -187,31 +188,33 @@ class State:
     )
 
     def __init__(
-        self, position: Position, store: Store, requests: RequestMemory, vocabulary: Vocabulary = CURRENT
+        self, position: Position, store: Store, requests: RequestMemory, vocabulary: CommandRegistry = CURRENT
     ) -> None:
         """Create a state from checked records. Use `load` or `genesis` instead of calling this directly."""
         self.vocabulary = vocabulary
         self._position = position
         self._now_ms = position.stamp_ms  # the log time of the entry that is being applied
         self._store = store
-        self._counted: tallies.Counted = Counter()  # the sign-ins of the entry which is being applied
+        self._counted: tallies.SignInCounts = Counter()  # the sign-ins of the entry which is being applied
         self.signed_in_ms = 0  # the time of the last sign-in; it is not stored, and no command depends on it
         # The last entry that the archive needs at once. These are not stored either.
         self.changed_index = position.index
         self.changed_ms = position.stamp_ms
         self._requests = requests
-        self.pseudonyms = Pseudonyms(store.single(REQUEST_KEY).key)
+        self.pseudonyms = Pseudonyms(store.read_single(REQUEST_KEY).key)
         self._rule_list: RuleList | None = None
         self.access_rules = NO_RULES  # the rules in effect
-        self._refresh()
+        self._refresh_caches()
 
     @classmethod
-    def load(cls, position: At, records: Iterable[Record], vocabulary: Vocabulary = CURRENT) -> "State":
+    def load(
+        cls, position: LogPositionLike, records: Iterable[Record], vocabulary: CommandRegistry = CURRENT
+    ) -> "State":
         """Build a state from stored records. Raises NewerState or DamagedState."""
         return cls._load_into(Store(), position, records, vocabulary)
 
     def copy(
-        self, position: At | None = None, replaced: Collection[str] = (), records: Iterable[Record] = ()
+        self, position: LogPositionLike | None = None, replaced: Collection[str] = (), records: Iterable[Record] = ()
     ) -> "State":
         """Return an independent state in which the `replaced` tables have only `records`. Raises as `load`.
 
@@ -222,9 +225,11 @@ class State:
         return self._load_into(store, position or self._position, chain(records, requests), CURRENT)
 
     @classmethod
-    def _load_into(cls, store: Store, position: At, records: Iterable[Record], vocabulary: Vocabulary) -> "State":
+    def _load_into(
+        cls, store: Store, position: LogPositionLike, records: Iterable[Record], vocabulary: CommandRegistry
+    ) -> "State":
         requests = fill_store(store, records, frozenset((REQUESTS, CLIENTS)))
-        memory = RequestMemory(store.single(REQUEST_KEY).key)
+        memory = RequestMemory(store.read_single(REQUEST_KEY).key)
         for record in requests:
             memory.insert(*record)
         memory.check()
@@ -280,9 +285,9 @@ class State:
         """One committed record."""
         return self._store.read(table, key)
 
-    def packed(self, table: Table[Any], key: bytes) -> bytes | None:
+    def read_packed(self, table: Table[Any], key: bytes) -> bytes | None:
         """One committed record as it is stored."""
-        return self._store.packed(table, key)
+        return self._store.read_packed(table, key)
 
     def find(self, table: Table[Any], term: bytes) -> list[bytes]:
         """The sorted keys of the committed records that have this term."""
@@ -292,13 +297,13 @@ class State:
         """Whether any committed record has this term."""
         return self._store.count_of(table, term) > 0
 
-    def pieces(self, table: Table[Any]) -> Frozen:
+    def pieces(self, table: Table[Any]) -> FrozenPieces:
         """Return an immutable view of a table. A piece that has not changed stays the same object."""
         return self._store.pieces(table)
 
     def keys(self, table: Table[Any]) -> Sequence[bytes]:
         """Return the sorted keys of a table. Use them immediately, because the next entry changes the sequence."""
-        return self._store.ordered(table)
+        return self._store.sorted_keys(table)
 
     def keys_from(self, table: Table[Any], key: bytes) -> Iterator[bytes]:
         """The keys of a large table from `key` on; see Store.keys_from."""
@@ -315,22 +320,22 @@ class State:
         """All records, sorted by table and key."""
         return self.snapshot().records()
 
-    def draft(self) -> Transaction:
+    def begin_draft(self) -> Transaction:
         """A transaction on this state that is never committed. A restore builds another state from its writes."""
         return Transaction(self._store)
 
-    def supposing(self, transaction: Transaction) -> "State":
+    def with_transaction(self, transaction: Transaction) -> "State":
         """The state as it would be after a transaction on this one. It is only for reading, and for further trials."""
         preview = copy(self)
         preview._store = Overlay(self._store, transaction)  # noqa: SLF001 - it is a State too
-        preview._refresh()  # noqa: SLF001
+        preview._refresh_caches()  # noqa: SLF001
         return preview
 
-    def supposed_keys(self, table: Table[Any]) -> set[bytes]:
-        """The keys that the transaction of `supposing` has changed. A real state has none."""
-        return self._store.written(table) if isinstance(self._store, Overlay) else set()
+    def previewed_keys(self, table: Table[Any]) -> set[bytes]:
+        """The keys that the transaction of `with_transaction` has changed. A real state has none."""
+        return self._store.written_keys(table) if isinstance(self._store, Overlay) else set()
 
-    def group(self, commands: Sequence[bytes]) -> bytes:
+    def pack_group(self, commands: Sequence[bytes]) -> bytes:
         """The payload of a group with these packed commands, dated with the log's time as this node knows it."""
         return codec.pack_group(commands, self._position.stamp_ms)
 
@@ -340,49 +345,52 @@ class State:
         A payload that is not a group has one result, CORRUPT. Raises NewerCommand, and then applies nothing.
         """
         before = self._position
-        groups = _unpacked(index, group_payloads, self.vocabulary.version)
-        now_ms = self._advance(index, term, stamp_ms)
-        results = [self._answer_group(issued_ms, group, now_ms) for issued_ms, group in groups]
+        groups = _unpack_groups(index, group_payloads, self.vocabulary.version)
+        now_ms = self._advance_time(index, term, stamp_ms)
+        results = [self._apply_group(issued_ms, group, now_ms) for issued_ms, group in groups]
         if self._counted:
-            tallies.add(self._store, self._counted, now_ms, self._identity.command_version)
+            tallies.commit_counts(self._store, self._counted, now_ms, self._identity.command_version)
             self._counted.clear()
             self.signed_in_ms = now_ms
         running = digest.extend(before.running_digest, index, term, stamp_ms, group_payloads, _encode(results))
         self._position = Position(index, term, now_ms, running)
         return results
 
-    def trial(self, packed: bytes) -> Result:
+    def dry_run(self, packed: bytes) -> Result:
         """The result that a packed command would have now as a new request. Nothing is changed.
 
         STALE: the command needs a `generated` part that it does not have. Raises Newer.
         """
-        return self.tried(packed)[0]
+        return self.dry_run_with_writes(packed)[0]
 
-    def tried(self, packed: bytes) -> tuple[Result, Transaction | None]:
-        """As `trial`, with the command's transaction for `supposing`. There is none if the command is refused."""
+    def dry_run_with_writes(self, packed: bytes) -> tuple[Result, Transaction | None]:
+        """As `dry_run`, with the command's transaction for `with_transaction`.
+
+        There is none if the command is refused.
+        """
         envelope = codec.unpack(packed, self.vocabulary.version)
         command = self.vocabulary.decode(envelope) if envelope else None
         if envelope is None or command is None:
             return RESULT_CORRUPT, None
         if not self._may_propose(envelope.client, envelope.kind):
             return RESULT_PERMISSION_DENIED, None
-        return self._run(envelope, command, self._position.stamp_ms)
+        return self._run_handler(envelope, command, self._position.stamp_ms)
 
     def configure(self, index: int, term: int, stamp_ms: int, voters: Sequence[str], learners: Sequence[str]) -> None:
         """Apply a configuration entry, which lists the member ids of the voters and learners."""
         before = self._position
-        now_ms = self._advance(index, term, stamp_ms)
+        now_ms = self._advance_time(index, term, stamp_ms)
         transaction = Transaction(self._store)
         self.changed_index = index
         self.changed_ms = now_ms
         membership.configure(transaction, voters, learners, now_ms)
         self._store.commit(transaction.writes)
         if transaction.touches_unpacked:
-            self._refresh()
+            self._refresh_caches()
         running = digest.extend(before.running_digest, index, term, stamp_ms, (), _encode((voters, learners)))
         self._position = Position(index, term, now_ms, running)
 
-    def _advance(self, index: int, term: int, stamp_ms: int) -> int:
+    def _advance_time(self, index: int, term: int, stamp_ms: int) -> int:
         """Advance the log time to this entry and return it. Expired requests, sessions and the like are deleted."""
         before = self._position
         assert index == before.index + 1, f"entry {index} comes after {before.index}"
@@ -393,24 +401,24 @@ class State:
         if term != before.term:
             self.changed_index = index
             self.changed_ms = now_ms
-        self._requests.advance(now_ms, self._settings.request_ids_kept_ms)
-        continuations.forget(self._store, now_ms)
+        self._requests.forget_expired(now_ms, self._settings.request_ids_kept_ms)
+        continuations.forget_expired(self._store, now_ms)
         challenge_ends.forget(self._store, now_ms)
         rate_limits.forget(self._store, now_ms)
         sessions.forget(self._store, now_ms)
-        tallies.forget(self._store, now_ms, self._identity.command_version)
+        tallies.forget_old_hours(self._store, now_ms, self._identity.command_version)
         former_users.forget(self._store, before.stamp_ms, now_ms, self._settings)
         deleted_users.forget(self._store, now_ms, self._settings.deleted_users_days)
         restorable_tokens.forget(self._store, now_ms, self._settings)
         return now_ms
 
-    def _answer_group(self, issued_ms: int, group: list[Envelope | None], now_ms: int) -> list[Result]:
+    def _apply_group(self, issued_ms: int, group: list[Envelope | None], now_ms: int) -> list[Result]:
         """Apply a group. All results are LATE if it is so old that its requests may have been forgotten."""
         if now_ms - issued_ms <= codec.GROUP_MS_MAX:
-            return [self._answer(envelope, now_ms) for envelope in group]
+            return [self._apply_envelope(envelope, now_ms) for envelope in group]
         return [RESULT_OK if envelope and envelope.kind == Barrier.KIND else RESULT_LATE for envelope in group]
 
-    def _answer(self, envelope: Envelope | None, now_ms: int) -> Result:
+    def _apply_envelope(self, envelope: Envelope | None, now_ms: int) -> Result:
         """Check one command's envelope and caller, and apply it unless its request was answered before."""
         if envelope is None:
             return RESULT_CORRUPT
@@ -436,9 +444,9 @@ class State:
             first_result = self._requests.find(key, contents)
         if first_result is not None:
             return first_result
-        if not self._requests.admits(client, self._settings.request_ids_max):
+        if not self._requests.has_room_for(client, self._settings.request_ids_max):
             return RESULT_RESOURCE_EXHAUSTED
-        result = self._execute(envelope, command, now_ms)
+        result = self._run_and_commit(envelope, command, now_ms)
         if result.code is not Code.STALE:
             if forms is not None:
                 contents = self._requests.digest(envelope.kind, retries.choose_form(forms, command, result))
@@ -457,21 +465,21 @@ class State:
             return True
         return not access.roles.isdisjoint(self.roles_of(client))
 
-    def _execute(self, envelope: Envelope, command: Command, now_ms: int) -> Result:
+    def _run_and_commit(self, envelope: Envelope, command: Command, now_ms: int) -> Result:
         """Run the handler, and commit its writes unless it refuses or fails."""
-        result, transaction = self._run(envelope, command, now_ms)
+        result, transaction = self._run_handler(envelope, command, now_ms)
         if transaction is not None:
             if self.changed_index <= self._position.index and _changes_data(transaction, result):
                 self.changed_index = self._position.index + 1
                 self.changed_ms = now_ms
             if self._identity.command_version >= features.TALLIES:
-                tallies.count(self._counted, transaction, result.events, self._identity.command_version)
+                tallies.count_sign_ins(self._counted, transaction, result.events, self._identity.command_version)
             self._store.commit(transaction.writes)
             if transaction.touches_unpacked:
-                self._refresh()
+                self._refresh_caches()
         return result
 
-    def _run(self, envelope: Envelope, command: Command, now_ms: int) -> tuple[Result, Transaction | None]:
+    def _run_handler(self, envelope: Envelope, command: Command, now_ms: int) -> tuple[Result, Transaction | None]:
         """Run the handler and the steps that follow every command, without committing anything.
 
         Returns the result and the transaction; no transaction if the handler refused or failed.
@@ -512,7 +520,7 @@ class State:
             if context.command_version >= features.DISCONNECTS:
                 disconnects.follow(self, transaction, command, result, context)
             result = exempt_groups.follow(self, transaction, result, context)
-            result = event_values.add(self, transaction, command, result, context)
+            result = event_values.add_to_result(self, transaction, command, result, context)
         except Refused as refused:
             return refused.result, None
         except (MemoryError, RecursionError, OSError):
@@ -524,10 +532,10 @@ class State:
         result = staff_console.with_address(self, result, context)
         return event_details.with_address(result, command, context), transaction
 
-    def _refresh(self) -> None:
+    def _refresh_caches(self) -> None:
         """Decode the records that every command needs. Called again when one of them changes."""
-        self._identity = self._store.single(IDENTITY)
-        self._settings = self._store.single(SETTINGS)
+        self._identity = self._store.read_single(IDENTITY)
+        self._settings = self._store.read_single(SETTINGS)
         self._rules = Rules.from_settings(self._settings)
         self._prefix = client_prefix(self._identity.cluster_id)
         self._persons = self._prefix + STAFF_USER
@@ -547,10 +555,10 @@ class State:
 def _changes_data(transaction: Transaction, result: Result) -> bool:
     """Whether a command has changed something that the archive needs at once, and not only routine tables."""
     tables = {name for name, _ in transaction.writes}
-    return not tables <= _ROUTINE or (bool(result.events) and LEASES.name not in tables)
+    return not tables <= _ROUTINE_TABLES or (bool(result.events) and LEASES.name not in tables)
 
 
-def _unpacked(index: int, payloads: Sequence[bytes], known: int) -> list[tuple[int, list[Envelope | None]]]:
+def _unpack_groups(index: int, payloads: Sequence[bytes], known: int) -> list[tuple[int, list[Envelope | None]]]:
     """Return the creation time and the envelopes of each group; None for a corrupt one. Raises NewerCommand."""
     corrupt = codec.NEVER_LATE, [b""]
     try:

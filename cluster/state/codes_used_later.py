@@ -100,14 +100,14 @@ class LaterTokenUse:
     def follow(self, later: State, restored: State) -> None:
         """Collect how a later state differs from the restored one, and all that is applied to it from now on."""
         restored_tokens = _TokensBySecret(restored)
-        for key, token in _list_tokens(later, lambda key, packed: packed != restored.packed(TOKENS, key)):
+        for key, token in _list_tokens(later, lambda key, packed: packed != restored.read_packed(TOKENS, key)):
             self._note_token(later, key, token, restored_tokens)
-        self.withdrawn.update(key for key in restored.keys(TOKENS) if later.packed(TOKENS, key) is None)
+        self.withdrawn.update(key for key in restored.keys(TOKENS) if later.read_packed(TOKENS, key) is None)
         for key in later.keys(USED_CODES):
-            packed = later.packed(USED_CODES, key)
-            if packed is not None and packed != restored.packed(USED_CODES, key):
+            packed = later.read_packed(USED_CODES, key)
+            if packed is not None and packed != restored.read_packed(USED_CODES, key):
                 self._note_record(key, USED_CODES.decode(packed))
-        later.vocabulary = later.vocabulary.watched(lambda handler: self._watch(handler, restored_tokens))
+        later.vocabulary = later.vocabulary.with_wrapped_handlers(lambda handler: self._watch(handler, restored_tokens))
 
     def count_jumps(self, restored: int, new: int) -> int:
         """How often a counter jumps when the incarnation with the number `restored` is continued as `new`."""
@@ -163,7 +163,7 @@ def _is_assigned(reads: Reads, key: bytes) -> bool:
 def _list_tokens(state: State, is_wanted: Callable[[bytes, bytes], bool]) -> Iterator[tuple[bytes, Token]]:
     """The tokens that are wanted by their key and packed record, and all those of deleted users."""
     for key in state.keys(TOKENS):
-        packed = state.packed(TOKENS, key)
+        packed = state.read_packed(TOKENS, key)
         if packed is not None and is_wanted(key, packed):
             yield key, TOKENS.decode(packed)
     for key in state.keys(DELETED_USERS):
@@ -175,7 +175,7 @@ def _list_tokens(state: State, is_wanted: Callable[[bytes, bytes], bool]) -> Ite
 
 def shows_all_use(earlier: State, later: State) -> bool:
     """Whether `later` shows all that the entries since `earlier` would. Time-based codes expire in any case."""
-    missing = _list_tokens(earlier, lambda key, _packed: later.packed(TOKENS, key) is None)
+    missing = _list_tokens(earlier, lambda key, _packed: later.read_packed(TOKENS, key) is None)
     deleted = [token for _, token in missing if token.type is TokenType.HOTP]
     if earlier.identity.command_version < features.USED_CODES or later.count(DELETED_TOKENS) >= REMEMBERED_MAX:
         return not deleted  # their codes were not recorded
@@ -200,11 +200,11 @@ class TokenAdvancer:
         uses = [self._later.tokens[key]] if key in self._later.tokens else []
         if not token.type.has_codes:
             return replace(token, last_used_ms=max(token.last_used_ms, uses[0].last_used_ms)) if uses else token
-        is_out_of_service = not token.user_id or self._restored.packed(TOKENS, key) is None
+        is_out_of_service = not token.user_id or self._restored.read_packed(TOKENS, key) is None
         if is_out_of_service or key in self._later.withdrawn:
             uses += self._list_uses_of_successors(key, token)
         for use in uses:
-            token = self._apply(token, use)
+            token = self._apply_use(token, use)
         return token
 
     def count_imported(self, key: bytes, token: Token) -> int:
@@ -227,7 +227,7 @@ class TokenAdvancer:
             else:
                 yield record_key, UsedCodes(claimed=max((*record.positions, record.claimed)))
 
-    def _apply(self, token: Token, use: LaterToken) -> Token:
+    def _apply_use(self, token: Token, use: LaterToken) -> Token:
         progress = used_codes.progress_of(token, used_codes.read_record(self._restored, token, VERSION))
         if not self._is_proven:
             return used_codes.with_progress(token, progress.merge(use.progress._replace(accepted=progress.accepted)))

@@ -29,7 +29,7 @@ _FOR_USERS: Final = frozenset({Role.PORTAL, Role.RELAY, Role.CONSOLE, Role.FRONT
 Finder = Callable[[Event], bytes]
 
 
-def _settings(reads: Reads) -> Finder:
+def _setting_finder(reads: Reads) -> Finder:
     settings = reads.read(SETTINGS, SINGLE)
 
     def find(event: Event) -> bytes:
@@ -39,7 +39,7 @@ def _settings(reads: Reads) -> Finder:
     return find
 
 
-def _rules(reads: Reads) -> Finder:
+def _rule_finder(reads: Reads) -> Finder:
     """Return the finder of access rules. A rule is packed together with its position in the list."""
     latest = rule_revisions.latest(reads)
     rules = rule_revisions.index_of(reads, latest if latest.revision else None).rules
@@ -50,20 +50,20 @@ def _rules(reads: Reads) -> Finder:
     return lambda event: packed.get(getattr(event, "rule", ""), b"")
 
 
-def _file(reads: Reads) -> Finder:
+def _site_file_finder(reads: Reads) -> Finder:
     present = reads.read(REVISIONS, revisions.key_of(revisions.head_of(reads).revision))
     return lambda _: contents.content_of(reads, present.parts if present else ())
 
 
 _FINDERS: Final[Mapping[str, Callable[[Reads], Finder]]] = {
-    "settings_changed": _settings,
-    **dict.fromkeys(("rule_added", "rule_changed", "rule_removed"), _rules),
-    "site_changed": _file,
+    "settings_changed": _setting_finder,
+    **dict.fromkeys(("rule_added", "rule_changed", "rule_removed"), _rule_finder),
+    "site_changed": _site_file_finder,
 }
 _KINDS: Final = {name for name, kind in EVENT_KINDS.items() if kind.own} | _FINDERS.keys()
 
 
-def add(before: Reads, after: Reads, command: Command, result: Result, context: Context) -> Result:
+def add_to_result(before: Reads, after: Reads, command: Command, result: Result, context: Context) -> Result:
     """Return the result with these details. `before` and `after` are the states around the command."""
     if context.command_version < features.EVENT_VALUES or _KINDS.isdisjoint([each.kind for each in result.events]):
         return result

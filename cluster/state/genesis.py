@@ -56,7 +56,7 @@ def genesis(
     return State.load(Position(GENESIS_INDEX, GENESIS_TERM, cluster.created_ms, first_digest), records)
 
 
-def unfilled(*, cluster: ClusterIdentity, members: Mapping[str, Member], root_certificate: bytes) -> State:
+def build_joining_state(*, cluster: ClusterIdentity, members: Mapping[str, Member], root_certificate: bytes) -> State:
     """Return the initial state of a joining node. Its index 0 precedes every log, so a peer will send it the data.
 
     It has the members' addresses, but no keys, clients or users. No request is answered from it.

@@ -32,7 +32,7 @@ from typing import Final
 
 from cluster.state.core import codec
 from cluster.state.core.commands import VERSION
-from cluster.state.core.vocabulary import ROWS, Vocabulary
+from cluster.state.core.vocabulary import COMMAND_HANDLERS, CommandRegistry
 
 FEATURES: Final = (
     "api_keys",
@@ -57,15 +57,15 @@ FEATURES: Final = (
 _QUERIES: Final = frozenset({"reads", "problems"})  # these modules need the finished State, and have no handlers
 
 
-def _vocabulary() -> Vocabulary:
+def _build_registry() -> CommandRegistry:
     for feature in (import_module(f"cluster.state.{name}") for name in FEATURES):
         for module in iter_modules(feature.__path__):
             if module.name not in _QUERIES:
                 import_module(f"{feature.__name__}.{module.name}")
-    return Vocabulary(VERSION, (ROWS[kind] for kind in sorted(ROWS)))
+    return CommandRegistry(VERSION, (COMMAND_HANDLERS[kind] for kind in sorted(COMMAND_HANDLERS)))
 
 
-CURRENT: Final = _vocabulary()
+CURRENT: Final = _build_registry()
 _COSTS: Final = {kind: row.command.COST for kind, row in CURRENT.rows.items()}
 
 

@@ -34,10 +34,10 @@ def fill_store(store: Store, records: Iterable[Record], foreign: frozenset[str])
     """
     columns: defaultdict[str, Columns] = defaultdict(lambda: ([], []))
     foreign_records: list[Record] = []
-    owners = _Owners()
+    owners = _OwnershipCheck()
     for table in (USERS, TOKENS):
         for piece in filter(None, store.pieces(table)):
-            owners.add(table.name, list(piece), _decoded(table.name, piece, piece.values()))
+            owners.add(table.name, list(piece), _decode_records(table.name, piece, piece.values()))
     records = iter(records)
     while batch := list(islice(records, AT_ONCE)):
         for name, group in groupby(batch, itemgetter(0)):
@@ -45,27 +45,27 @@ def fill_store(store: Store, records: Iterable[Record], foreign: frozenset[str])
                 foreign_records += group
                 continue
             _, keys, values = zip(*group, strict=True)
-            owners.add(name, keys, _decoded(name, keys, values))
+            owners.add(name, keys, _decode_records(name, keys, values))
             store.index(name, zip(keys, values, strict=True))
             table_keys, table_values = columns[name]
             table_keys.extend(keys)
             table_values.extend(values)
     while columns:
         name, (stored_keys, packed) = columns.popitem()
-        contents = CopyOnWriteDict.of(stored_keys, packed)
+        contents = CopyOnWriteDict.from_columns(stored_keys, packed)
         if len(contents) != len(stored_keys):
             raise DamagedState(name, "a record occurs twice")
         store.fill(name, contents, stored_keys)
     for table in TABLES.values():
-        if table.single and store.packed(table, SINGLE) is None:
+        if table.single and store.read_packed(table, SINGLE) is None:
             raise DamagedState(table.name, "its record is missing")
-    if (setting := settings_out_of_range(store.single(SETTINGS))) is not None:
+    if (setting := settings_out_of_range(store.read_single(SETTINGS))) is not None:
         raise DamagedState(SETTINGS.name, f"{setting} is out of range")
     owners.check(store)
     return foreign_records
 
 
-def _decoded(name: str, keys: Iterable[bytes], values: Iterable[bytes]) -> list[Any]:
+def _decode_records(name: str, keys: Iterable[bytes], values: Iterable[bytes]) -> list[Any]:
     """Decode the records of a table, which also checks their form."""
     table = TABLES.get(name)
     if table is None:
@@ -79,7 +79,7 @@ def _decoded(name: str, keys: Iterable[bytes], values: Iterable[bytes]) -> list[
         raise DamagedState(name, "a record cannot be decoded") from None
 
 
-class _Owners:
+class _OwnershipCheck:
     """Checks that users and tokens refer to each other, and that each unassigned token has a serial number.
 
     Users list their tokens, and tokens name their user. Both give the same pairs in a different order, so the sums of

@@ -18,7 +18,7 @@ Migration = Callable[[Iterable[Record]], Iterable[Record]]
 MIGRATIONS: Final[Mapping[int, Migration]] = {}
 
 
-def migrated(
+def migrate_records(
     records: Iterable[Record],
     schema: int,
     migrations: Mapping[int, Migration] = MIGRATIONS,

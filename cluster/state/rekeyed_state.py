@@ -66,13 +66,13 @@ def signing_keys(state: State) -> list[str]:
 
 def rekey(state: State, new: NewKeys, later: LaterTokenUse | None = None) -> State:
     """Return the state with new keys. `state` comes from `reincarnate`, and is unchanged."""
-    draft = state.draft()
+    draft = state.begin_draft()
     now_ms = state.position.stamp_ms
     (member_id,) = state.keys(MEMBERS)
     by = f"node/{member_id.decode()}"
     cleaning.empty_tables(draft, *EMPTIED)
     draft.write(ISSUING_KEY, SINGLE, new.issuing)
-    _revoke(state, draft, now_ms, by)
+    _revoke_clients_and_keys(state, draft, now_ms, by)
     _replace_secrets(state, draft, new, by)
     _clean_site(state, draft, new)
     _end_push_subscriptions(state, draft)
@@ -120,7 +120,7 @@ def _record_break_in(state: State, draft: Transaction, now_ms: int) -> None:
 
 def mark_secrets(later: State) -> set[tuple[str, bytes]]:
     """The tables and keys of the records that mark a later state's secrets as exposed."""
-    draft = later.draft()
+    draft = later.begin_draft()
     site_secrets.note_exposed(later, draft)
     marks = set(draft.writes)
     digest_tables: tuple[Table[Any], ...] = (DELETED_TOKENS, EXPOSED_VALUES)
@@ -135,11 +135,11 @@ def _note_later_secrets(later: LaterTokenUse, draft: Transaction) -> None:
         draft.write(TABLES[table], key, True)
     unproven_tokens = later.unproven.tokens if later.unproven else {}
     for key, used in chain(later.tokens.items(), unproven_tokens.items()):
-        if used.token.type.has_codes and draft.packed(TOKENS, key) is None:
+        if used.token.type.has_codes and draft.read_packed(TOKENS, key) is None:
             draft.write(DELETED_TOKENS, deleted_tokens.list_keys(used.token.otp, VERSION)[0], True)
 
 
-def _revoke(state: State, draft: Transaction, now_ms: int, by: str) -> None:
+def _revoke_clients_and_keys(state: State, draft: Transaction, now_ms: int, by: str) -> None:
     """Revoke all clients and API keys, so that their names can be added again. The new CA ends certificates anyway."""
     tables: tuple[Table[Any], ...] = (ROLES, API_KEYS)
     for table in tables:
@@ -160,11 +160,13 @@ def _replace_secrets(state: State, draft: Transaction, new: NewKeys, by: str) ->
         secret = state.read(SECRETS, key)
         assert secret is not None, "every key has a record"
         if name.startswith(GENERATED) and name not in trusted:
-            after = replace(secret, parts=_stored(draft, new.value_of(name)), previous=(), version=secret.version + 1)
+            after = replace(
+                secret, parts=_store_parts(draft, new.value_of(name)), previous=(), version=secret.version + 1
+            )
             draft.write(SECRETS, key, replace(after, set_ms=state.position.stamp_ms, set_by=by))
         elif name.startswith(SAML_KEY):  # `application prepare-key` would offer a prepared key as the new one
             signing, *_ = saml_keys.files_in(contents.content_of(state, secret.parts))
-            draft.write(SECRETS, key, replace(secret, parts=_stored(draft, signing)))
+            draft.write(SECRETS, key, replace(secret, parts=_store_parts(draft, signing)))
 
 
 def _clean_site(state: State, draft: Transaction, new: NewKeys) -> None:
@@ -173,11 +175,11 @@ def _clean_site(state: State, draft: Transaction, new: NewKeys) -> None:
     for key in state.keys(REVISIONS):
         if revision := state.read(REVISIONS, key):
             content = contents.content_of(state, revision.parts)
-            files[key] = _stored(draft, new.cleaned(content))
+            files[key] = _store_parts(draft, new.cleaned(content))
     cleaning.clean_site(draft, files)
 
 
-def _stored(draft: Transaction, content: bytes) -> Parts:
+def _store_parts(draft: Transaction, content: bytes) -> Parts:
     """As `contents.store`, but a table that the intruder has filled can't prevent the restore."""
     parts = contents.split(content)
     for part in parts:
@@ -193,10 +195,10 @@ def _end_push_subscriptions(state: State, draft: Transaction) -> None:
     draft.delete(CONNECTORS, LEASE_OF[Method.APP].encode())
     for key in state.keys(APP_DEVICES):
         if device := state.read(APP_DEVICES, key):
-            draft.write(APP_DEVICES, key, _unsubscribed(device))
+            draft.write(APP_DEVICES, key, _without_subscription(device))
 
 
-def _unsubscribed(device: AppDevice) -> AppDevice:
+def _without_subscription(device: AppDevice) -> AppDevice:
     return replace(device, push_address="", push_p256dh=b"", push_auth=b"")
 
 
@@ -207,7 +209,7 @@ def _replace_request_key(state: State, draft: Transaction, request_key: bytes) -
     for key in state.keys(DELETED_USERS):
         if deleted := state.read(DELETED_USERS, key):
             kept = {PERMANENT_IDS.name: PERMANENT_IDS.encode(key[deleted_users.TIME_BYTES :])}
-            devices = tuple(replace(each, app=each.app and _unsubscribed(each.app)) for each in deleted.devices)
+            devices = tuple(replace(each, app=each.app and _without_subscription(each.app)) for each in deleted.devices)
             records = tuple(sorted((dict(deleted.records) | kept).items()))
             draft.write(DELETED_USERS, key, replace(deleted, records=records, devices=devices))
     draft.write(REQUEST_KEY, SINGLE, RequestKey(request_key))

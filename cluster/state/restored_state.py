@@ -1,8 +1,8 @@
 """Builds the state of a restored cluster, which begins a new incarnation and accepts no previously used code.
 
 The source is an earlier state. It does not know which codes were used between then and the loss of the cluster. So
-every code that may have been used in between is *closed*, which means revoked or skipped: see `Options` and `Closed`.
-Later entries that can still be read are also taken into account (`LaterTokenUse`).
+every code that may have been used in between is *closed*, which means revoked or skipped: see `Options` and
+`InvalidationReport`. Later entries that can still be read are also taken into account (`LaterTokenUse`).
 """
 
 from collections import Counter, defaultdict
@@ -129,7 +129,7 @@ class Options:
 
 
 @dataclass(slots=True)
-class Closed:
+class InvalidationReport:
     """A report for the operator of what the restore has invalidated. Lists are in the order of the tables' keys."""
 
     counter_jump: int = 0  # of each HOTP token, beyond its last proven counter
@@ -148,32 +148,36 @@ class Closed:
 
 def reincarnate(
     state: State, successor: Successor, options: Options, later: LaterTokenUse | None = None
-) -> tuple[State, Closed]:
+) -> tuple[State, InvalidationReport]:
     """Return the restored state, at the index of `state`, and a report of what was closed. `state` is unchanged.
 
     Raises ClockIsEarlier unless the options accept an earlier clock.
     """
     assert successor.incarnation_counter > state.identity.incarnation_counter, "a restore begins a new incarnation"
     assert 0 <= options.counter_jump <= COUNTER_JUMP_MAX, "the jump is within its bounds"
-    converter = _Work(state, successor, options, later or LaterTokenUse())
+    converter = _StateConverter(state, successor, options, later or LaterTokenUse())
     tables: dict[str, list[Record]] = {name: [] for name in converter.tables}
     for table, key, packed in converter.records():
         tables[table].append((table, key, packed))
-    changed = [name for name, records in tables.items() if name not in TABLES or _differs(state, name, records)]
+    changed = [
+        name for name, records in tables.items() if name not in TABLES or _has_other_records(state, name, records)
+    ]
     position = state.position
-    running = digest.reincarnated(position.running_digest, successor.incarnation_counter, successor.incarnation_id)
+    running = digest.begin_incarnation(position.running_digest, successor.incarnation_counter, successor.incarnation_id)
     records = (record for name in changed for record in tables[name])
     return state.copy(
         Position(position.index, position.term, converter.now_ms, running), changed, records
     ), converter.closed
 
 
-def _differs(state: State, name: str, records: list[Record]) -> bool:
+def _has_other_records(state: State, name: str, records: list[Record]) -> bool:
     table = TABLES[name]
-    return len(records) != state.count(table) or any(state.packed(table, key) != packed for _, key, packed in records)
+    return len(records) != state.count(table) or any(
+        state.read_packed(table, key) != packed for _, key, packed in records
+    )
 
 
-class _Work:
+class _StateConverter:
     """Converts the records one by one. A table without an entry in `tables` stays as it is.
 
     A conversion yields the records that replace the old one. Some collect their records instead, and `records` adds
@@ -203,7 +207,7 @@ class _Work:
         self._unproven = TokenAdvancer(state, later.unproven or LaterTokenUse(), is_proven=False)
         incarnations = (state.identity.incarnation_counter, successor.incarnation_counter)
         self._unproven_jump = (later.unproven or later).count_jumps(*incarnations) * options.counter_jump
-        self.closed = Closed(counter_jump=later.count_jumps(*incarnations) * options.counter_jump)
+        self.closed = InvalidationReport(counter_jump=later.count_jumps(*incarnations) * options.counter_jump)
         self._window_steps = state.settings.totp_window_steps
 
         # The records that are collected.
@@ -217,60 +221,62 @@ class _Work:
     def _choose_conversions(self) -> dict[str, _Conversion]:
         """Return the conversion of each table that changes, by the table's name."""
         conversions: dict[str, _Conversion] = {
-            BACKUP_FOLDERS.name: self._backup_folder,
-            BYPASSES.name: self._bypass,
-            CLOSED_CODES.name: self._closed_codes,
-            DELETED_USERS.name: self._deleted_user,
-            MAIN_FAILURES.name: partial(self._failures, MAIN_FAILURES),
-            FAILURES_WITHOUT_PASSWORD.name: partial(self._failures, FAILURES_WITHOUT_PASSWORD),
-            SECOND_PROOF_FAILURES.name: partial(self._failures, SECOND_PROOF_FAILURES),
-            STREAKS.name: self._streaks,
-            FORMER_MEMBERS.name: self._former_member,
-            IDENTITY.name: self._identity,
-            INVITATIONS.name: self._invitation,
-            LEASES.name: self._lease,
-            MACHINES.name: self._machine,
-            MEMBERS.name: self._member,
-            PINS.name: self._pin,
-            RECOVERY_CODES.name: self._recovery_codes,
-            REPLACEMENT.name: _replacement,
-            ROLES.name: self._client,
-            TOKENS.name: self._token,
-            USED_CODES.name: self._used_codes_record,
+            BACKUP_FOLDERS.name: self._convert_backup_folder,
+            BYPASSES.name: self._convert_bypass,
+            CLOSED_CODES.name: self._convert_closed_codes,
+            DELETED_USERS.name: self._convert_deleted_user,
+            MAIN_FAILURES.name: partial(self._convert_failures, MAIN_FAILURES),
+            FAILURES_WITHOUT_PASSWORD.name: partial(self._convert_failures, FAILURES_WITHOUT_PASSWORD),
+            SECOND_PROOF_FAILURES.name: partial(self._convert_failures, SECOND_PROOF_FAILURES),
+            STREAKS.name: self._convert_streaks,
+            FORMER_MEMBERS.name: self._convert_former_member,
+            IDENTITY.name: self._convert_identity,
+            INVITATIONS.name: self._convert_invitation,
+            LEASES.name: self._convert_lease,
+            MACHINES.name: self._convert_machine,
+            MEMBERS.name: self._convert_member,
+            PINS.name: self._convert_pin,
+            RECOVERY_CODES.name: self._convert_recovery_codes,
+            REPLACEMENT.name: _convert_replacement,
+            ROLES.name: self._convert_client,
+            TOKENS.name: self._convert_token,
+            USED_CODES.name: self._convert_used_codes_record,
             # These only gain a record.
             **{table.name: partial(_keep_record, table.name) for table in (BOUND_NAMES, ORIGINS, TRIAL)},
             # The only member is a new one. It starts with a new data key, under the key that the restore was given.
-            MEMBER_REPORTS.name: _gone,
-            KEY_ROTATIONS.name: _gone,
-            COMPARISON.name: _gone,
-            COMPARED.name: _gone,
-            TRANSFERS.name: _gone,
-            BACKUP_REQUEST.name: _gone,
-            FAILOVER.name: _gone,  # a drill or a trial restore must not fence the cluster that it was made from
-            JOIN_CODES.name: _gone,  # they may have been used
-            CONTINUATIONS.name: _gone,  # these sign-ins must start again
-            CHALLENGES.name: _gone,  # so must these, because their codes may have been used
-            USER_CHALLENGES.name: _gone,
-            RESTORABLE_TOKENS.name: _gone,  # these devices may have been reported lost since
-            REACHED.name: _gone,
-            FAILURE_BUDGETS.name: _gone,
-            **{table.name: _gone for table in LINKS_AND_SESSIONS},
-            SPENT.name: _gone,  # challenges belong to an incarnation
-            DISCONNECTS.name: _gone,  # their users may have regained access since
-            SWEEPS.name: _gone,  # holds stay, or the next sweep would disconnect their users without an approval
-            MACHINE_REPORTS.name: _gone,  # agents report again
-            REQUESTS: self._request,
-            CLIENTS: self._request_client,
+            MEMBER_REPORTS.name: _drop_record,
+            KEY_ROTATIONS.name: _drop_record,
+            COMPARISON.name: _drop_record,
+            COMPARED.name: _drop_record,
+            TRANSFERS.name: _drop_record,
+            BACKUP_REQUEST.name: _drop_record,
+            FAILOVER.name: _drop_record,  # a drill or a trial restore must not fence the cluster that it was made from
+            JOIN_CODES.name: _drop_record,  # they may have been used
+            CONTINUATIONS.name: _drop_record,  # these sign-ins must start again
+            CHALLENGES.name: _drop_record,  # so must these, because their codes may have been used
+            USER_CHALLENGES.name: _drop_record,
+            RESTORABLE_TOKENS.name: _drop_record,  # these devices may have been reported lost since
+            REACHED.name: _drop_record,
+            FAILURE_BUDGETS.name: _drop_record,
+            **{table.name: _drop_record for table in LINKS_AND_SESSIONS},
+            SPENT.name: _drop_record,  # challenges belong to an incarnation
+            DISCONNECTS.name: _drop_record,  # their users may have regained access since
+            SWEEPS.name: _drop_record,  # holds stay, or the next sweep would disconnect their users without an approval
+            MACHINE_REPORTS.name: _drop_record,  # agents report again
+            REQUESTS: self._convert_request,
+            CLIENTS: self._convert_request_client,
         }
         if self._options.trial is not None:
-            conversions[MACHINES.name] = _gone
+            conversions[MACHINES.name] = _drop_record
         if self._is_clock_earlier:  # these would silence warnings, or refuse passwords, until the clock has caught up
-            conversions |= {table.name: _gone for table in (ACKNOWLEDGMENTS, LOCKOUT_NOTICES, LONG_LOCK_NOTICES, TRIES)}
+            conversions |= {
+                table.name: _drop_record for table in (ACKNOWLEDGMENTS, LOCKOUT_NOTICES, LONG_LOCK_NOTICES, TRIES)
+            }
         return conversions
 
     def records(self) -> Iterator[Record]:
         """Yield the new records of all `tables`."""
-        converted = (name for name, conversion in self.tables.items() if conversion is not _gone)
+        converted = (name for name, conversion in self.tables.items() if conversion is not _drop_record)
         for table, key, packed in self._state.snapshot().records_in(converted):
             yield from self.tables[table](key, packed)
         successor = self._successor
@@ -293,13 +299,13 @@ class _Work:
 
     # The cluster, its members, and leases
 
-    def _backup_folder(self, key: bytes, packed: bytes) -> Iterator[Record]:
+    def _convert_backup_folder(self, key: bytes, packed: bytes) -> Iterator[Record]:
         """Keep only the folder of a failover's node, and with it any loss that is not acknowledged."""
         member = self._state.read(MEMBERS, key)
         if self._options.failover and member is not None and member.name == self._successor.member.name:
             yield BACKUP_FOLDERS.name, self._successor.member_id.encode(), packed
 
-    def _identity(self, key: bytes, packed: bytes) -> Iterator[Record]:
+    def _convert_identity(self, key: bytes, packed: bytes) -> Iterator[Record]:
         """Begin the new incarnation, and record where it comes from."""
         before = IDENTITY.decode(packed)
         successor = self._successor
@@ -327,34 +333,34 @@ class _Work:
         )
         yield ORIGINS.name, origins.key_of(successor.incarnation_counter), _encode(origin)
 
-    def _member(self, key: bytes, packed: bytes) -> Iterator[Record]:
+    def _convert_member(self, key: bytes, packed: bytes) -> Iterator[Record]:
         name = MEMBERS.decode(packed).name
         self.closed.former_members.append(name)
         self._former_members[key] = FormerMember(name, self.now_ms)
         yield from ()
 
-    def _former_member(self, key: bytes, packed: bytes) -> Iterator[Record]:
+    def _convert_former_member(self, key: bytes, packed: bytes) -> Iterator[Record]:
         self._former_members.setdefault(key, FORMER_MEMBERS.decode(packed))
         yield from ()
 
-    def _invitation(self, _key: bytes, packed: bytes) -> Iterator[Record]:
+    def _convert_invitation(self, _key: bytes, packed: bytes) -> Iterator[Record]:
         invitation = INVITATIONS.decode(packed)
         if not invitation.member_id and invitation.expires_ms > self._last_stamp_ms:
             self.closed.invitations += 1
         yield from ()
 
-    def _machine(self, key: bytes, packed: bytes) -> Iterator[Record]:
-        machine = MACHINES.decode(packed).upgraded(self._state.identity.command_version, VERSION)
+    def _convert_machine(self, key: bytes, packed: bytes) -> Iterator[Record]:
+        machine = MACHINES.decode(packed).with_new_services(self._state.identity.command_version, VERSION)
         yield MACHINES.name, key, _encode(replace(machine, is_restored=True))
 
-    def _lease(self, key: bytes, packed: bytes) -> Iterator[Record]:
+    def _convert_lease(self, key: bytes, packed: bytes) -> Iterator[Record]:
         lease = LEASES.decode(packed)
         if lease.is_held(self._last_stamp_ms):
             self.closed.leases.append(key.decode())
         epoch = max(lease.epoch, epoch_floor(self._successor.incarnation_counter))
         yield LEASES.name, key, _encode(replace(lease, epoch=epoch, until_ms=min(lease.until_ms, self.now_ms)))
 
-    def _client(self, key: bytes, packed: bytes) -> Iterator[Record]:
+    def _convert_client(self, key: bytes, packed: bytes) -> Iterator[Record]:
         client = ROLES.decode(packed)
         if self._successor.operator is not None:
             operator_identity, certificate = self._successor.operator
@@ -366,25 +372,25 @@ class _Work:
 
     # Codes
 
-    def _token(self, key: bytes, packed: bytes) -> Iterator[Record]:
-        yield TOKENS.name, key, TOKENS.encode(self._moved(key, TOKENS.decode(packed)))
+    def _convert_token(self, key: bytes, packed: bytes) -> Iterator[Record]:
+        yield TOKENS.name, key, TOKENS.encode(self._close_used_codes(key, TOKENS.decode(packed)))
 
-    def _used_codes_record(self, key: bytes, packed: bytes) -> Iterator[Record]:
+    def _convert_used_codes_record(self, key: bytes, packed: bytes) -> Iterator[Record]:
         if key in self._used_codes:
             self._used_codes[key] = merge_records(USED_CODES.decode(packed), self._used_codes[key])
         else:
             yield USED_CODES.name, key, packed
 
-    def _moved(self, key: bytes, restored: Token) -> Token:
+    def _close_used_codes(self, key: bytes, restored: Token) -> Token:
         """Return a token that refuses every code that may have been used since the recovery point."""
         token = self._proven.advance(key, restored)
         if self._proven.count_imported(key, restored) > SKIPPED_CODES_MAX:
             self.closed.imported.append(key.decode())
         if not token.type.has_codes:
             return token
-        return self._event_based(key, token) if token.type is TokenType.HOTP else self._time_based(key, token)
+        return self._close_counters(key, token) if token.type is TokenType.HOTP else self._close_time_steps(key, token)
 
-    def _deleted_user(self, key: bytes, packed: bytes) -> Iterator[Record]:
+    def _convert_deleted_user(self, key: bytes, packed: bytes) -> Iterator[Record]:
         """Convert a deleted user's devices and records like a present user's, but leave them out of the report.
 
         The user may have been restored since, and have used codes.
@@ -393,9 +399,9 @@ class _Work:
         if not self._options.keep_one_time_codes:
             deleted = deleted_users.without_recovery_codes(deleted)
         report = self.closed
-        self.closed = Closed(report.counter_jump)
+        self.closed = InvalidationReport(report.counter_jump)
         devices = tuple(
-            replace(device, token=device.token and self._moved(device.token_id.encode(), device.token))
+            replace(device, token=device.token and self._close_used_codes(device.token_id.encode(), device.token))
             for device in deleted.devices
         )
         records: list[tuple[str, bytes]] = []
@@ -409,7 +415,7 @@ class _Work:
         key = deleted_users.key_at(deleted_ms, key[deleted_users.TIME_BYTES :])
         yield DELETED_USERS.name, key, DELETED_USERS.encode(replace(deleted, devices=devices, records=tuple(records)))
 
-    def _event_based(self, key: bytes, token: Token) -> Token:
+    def _close_counters(self, key: bytes, token: Token) -> Token:
         """Move the counter past every code that may have been used.
 
         It jumps from the last proven counter, or from the one that unproven data claims, whichever ends higher. For
@@ -418,19 +424,19 @@ class _Work:
         """
         self.closed.jumped.append((token.user_id, key.decode()))
         claimed = self._unproven.advance(key, token)
-        reached = self._limit(key, claimed.counter, token.counter + UNPROVEN_CODES_MAX)
+        reached = self._limit_claim(key, claimed.counter, token.counter + UNPROVEN_CODES_MAX)
         counter = max(token.counter + self.closed.counter_jump, reached + self._unproven_jump)
         counter = min(counter, COUNTER_MAX + 1)
         base = claimed if reached == claimed.counter else token
         return replace(base, counter=counter, closed=base.closed + counter - base.counter)
 
-    def _limit(self, key: bytes, claimed: int, limit: int) -> int:
+    def _limit_claim(self, key: bytes, claimed: int, limit: int) -> int:
         """Return the claimed position, up to `limit`. A token that is held back is named in the report."""
         if claimed > limit:
             self.closed.held_back.append(key.decode())
         return min(claimed, limit)
 
-    def _time_based(self, key: bytes, token: Token) -> Token:
+    def _close_time_steps(self, key: bytes, token: Token) -> Token:
         """Move the token past every step that may have been used, by a clock with the known drift or without any."""
         drift = max(token.drift_steps, 0)
         last_possible_step = step_at(self.now_ms, token.period_s) + drift + self._window_steps + _BETWEEN_STEPS
@@ -439,7 +445,7 @@ class _Work:
             return replace(token, status=TokenStatus.DISABLED, last_step=COUNTER_MAX, closed=0)
         last_step = max(token.last_step, last_possible_step)
         claimed = self._unproven.advance(key, token).last_step
-        last_step = max(last_step, self._limit(key, claimed, last_step + UNPROVEN_STEPS_MAX))
+        last_step = max(last_step, self._limit_claim(key, claimed, last_step + UNPROVEN_STEPS_MAX))
         if token.last_used_ms > self.now_ms and token.last_step > last_possible_step:
             self.closed.ahead.append(key.decode())
         elif token.status is not TokenStatus.DISABLED and last_step < COUNTER_MAX:
@@ -447,7 +453,7 @@ class _Work:
             self.closed.totp_from_ms = max(self.closed.totp_from_ms, from_ms)
         return replace(token, last_step=last_step, closed=token.closed + last_step - token.last_step)
 
-    def _recovery_codes(self, key: bytes, packed: bytes) -> Iterator[Record]:
+    def _convert_recovery_codes(self, key: bytes, packed: bytes) -> Iterator[Record]:
         codes = RECOVERY_CODES.decode(packed)
         self.closed.recovery_codes.append((key.decode(), len(codes.fingerprints)))
         if self._options.keep_one_time_codes:
@@ -455,7 +461,7 @@ class _Work:
         else:
             self._codes_by_user[key].append(codes)
 
-    def _bypass(self, key: bytes, packed: bytes) -> Iterator[Record]:
+    def _convert_bypass(self, key: bytes, packed: bytes) -> Iterator[Record]:
         bypass = BYPASSES.decode(packed)
         if bypass.expires_ms <= self._last_stamp_ms:
             return
@@ -465,13 +471,13 @@ class _Work:
         else:
             self._codes_by_user[key].append(RecoveryCodes(bypass.salt, (bypass.fingerprint,), 0))
 
-    def _closed_codes(self, key: bytes, packed: bytes) -> Iterator[Record]:
+    def _convert_closed_codes(self, key: bytes, packed: bytes) -> Iterator[Record]:
         self._codes_by_user[key] = [*CLOSED_CODES.decode(packed), *self._codes_by_user[key]]
         yield from ()
 
     # Records whose times must be shifted if the log time restarts at an earlier value
 
-    def _failures(self, table: Table[Failures], key: bytes, packed: bytes) -> Iterator[Record]:
+    def _convert_failures(self, table: Table[Failures], key: bytes, packed: bytes) -> Iterator[Record]:
         failures = table.decode(packed)
         shifted = replace(
             failures,
@@ -480,33 +486,33 @@ class _Work:
         )
         yield table.name, key, table.encode(shifted) if self._shift_ms else packed
 
-    def _streaks(self, key: bytes, packed: bytes) -> Iterator[Record]:
+    def _convert_streaks(self, key: bytes, packed: bytes) -> Iterator[Record]:
         streaks = STREAKS.decode(packed)
         shifted = tuple(
             (name, streak._replace(locked_until_ms=max(0, streak.locked_until_ms + self._shift_ms)))
             for name, streak in streaks.by_lockout
         )
-        yield STREAKS.name, key, _encode(streaks.of(streaks.epoch, shifted))
+        yield STREAKS.name, key, _encode(streaks.from_streaks(streaks.epoch, shifted))
 
-    def _pin(self, key: bytes, packed: bytes) -> Iterator[Record]:
+    def _convert_pin(self, key: bytes, packed: bytes) -> Iterator[Record]:
         pin = PINS.decode(packed)
         is_in_future = pin.changed_ms > self.now_ms
         yield PINS.name, key, _encode(replace(pin, changed_ms=self.now_ms)) if is_in_future else packed
 
-    def _request(self, key: bytes, packed: bytes) -> Iterator[Record]:
-        yield REQUESTS, self._generation(key), packed
+    def _convert_request(self, key: bytes, packed: bytes) -> Iterator[Record]:
+        yield REQUESTS, self._limit_generation(key), packed
 
-    def _request_client(self, key: bytes, packed: bytes) -> Iterator[Record]:
-        self._request_counts[self._generation(key)] += int.from_bytes(packed, "big")
+    def _convert_request_client(self, key: bytes, packed: bytes) -> Iterator[Record]:
+        self._request_counts[self._limit_generation(key)] += int.from_bytes(packed, "big")
         yield from ()
 
-    def _generation(self, key: bytes) -> bytes:
+    def _limit_generation(self, key: bytes) -> bytes:
         """The key with a generation that is not newer than the present one: see `requests`."""
         number = min(int.from_bytes(key[:_NUMBER_BYTES], "big"), self.now_ms // GENERATION_MS)
         return number.to_bytes(_NUMBER_BYTES, "big") + key[_NUMBER_BYTES:]
 
 
-def _replacement(key: bytes, packed: bytes) -> Iterator[Record]:
+def _convert_replacement(key: bytes, packed: bytes) -> Iterator[Record]:
     """Return an unfinished replacement of the authority to its first step: the new node has an old certificate."""
     replacement = REPLACEMENT.decode(packed)
     yield (
@@ -520,5 +526,5 @@ def _keep_record(table: str, key: bytes, packed: bytes) -> Iterator[Record]:
     yield table, key, packed
 
 
-def _gone(_key: bytes, _packed: bytes) -> Iterator[Record]:
+def _drop_record(_key: bytes, _packed: bytes) -> Iterator[Record]:
     return iter(())

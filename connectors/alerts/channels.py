@@ -13,7 +13,7 @@ from connectors.mail.configuration import Server
 from connectors.mail.delivery import Fate, MailServer
 from connectors.mail.errors import MailServerUnavailable
 from connectors.mail.message import Letterhead, compose, message_id
-from connectors.mail.refusals import explained
+from connectors.mail.refusals import explain_refusal
 from connectors.mail.templates import Text
 from connectors.outgoing import HttpAccess, http_client, problem_of, retry_after_s
 
@@ -57,7 +57,7 @@ class Email:
                 if delivery.fate is Fate.ACCEPTED:
                     has_arrived = True
                 else:
-                    problem = f"the mail server did not accept recipient {number}: {explained(delivery.why)}"
+                    problem = f"the mail server did not accept recipient {number}: {explain_refusal(delivery.why)}"
                     is_refused = is_refused or delivery.fate is Fate.NEVER
         except MailServerUnavailable as error:
             problem = str(error)

@@ -112,8 +112,8 @@ class Collector:
         since_ms = {key: at_ms for key, (at_ms, alert) in self._changes.items() if not alert.caused_by}
         self._changes = {key: (since_ms.get(key, now_ms), alert) for key, alert in changes.items()}
 
-    def due(self, now_ms: int) -> Batch | None:
-        """Return the message to send now, if any. It stays due until `sent` is called."""
+    def find_due_batch(self, now_ms: int) -> Batch | None:
+        """Return the message to send now, if any. It stays due until `record_delivery` is called."""
         waiting: list[tuple[Topic, int]] = [
             ("problems", at) for at, each in self._changes.values() if not each.caused_by
         ]
@@ -132,7 +132,7 @@ class Collector:
         listed = [each for alerts in self._listed.values() for each in alerts]
         return Batch(topic, changes, listed, self._counts.copy(), self.place)
 
-    def sent(self, batch: Batch, now_ms: int) -> None:
+    def record_delivery(self, batch: Batch, now_ms: int) -> None:
         """Note that the message has arrived. Events that came in the meantime wait for the next one."""
         problems = dict(self.delivered.problems)
         for key, alert in batch.changes.items():

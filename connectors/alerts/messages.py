@@ -74,7 +74,7 @@ def message_of(alerts: Sequence[Alert], organization: str, machine: str) -> Mess
         summary = f"{OUTAGE}: {summary}"
     footer = f"Sent by {machine}. For details, run `watchword status` or `watchword events search`."
     subject = _one_line(f"Watchword at {organization}: {summary}" if organization else f"Watchword: {summary}")
-    fitting = _fitting(lines, CHAT_CHARACTERS_MAX - len(subject) - len(_text_of({}, footer)))
+    fitting = _take_fitting_lines(lines, CHAT_CHARACTERS_MAX - len(subject) - len(_text_of({}, footer)))
     return Message(subject, _text_of(lines, footer), alerts, _text_of(fitting, footer))
 
 
@@ -95,7 +95,7 @@ def _text_of(lines: Mapping[str, Sequence[str]], footer: str) -> str:
     return "\n\n".join([*("\n".join([title, *own]) for title, own in lines.items()), f"{footer}\n"])
 
 
-def _fitting(lines: Mapping[str, Sequence[str]], room: int) -> dict[str, list[str]]:
+def _take_fitting_lines(lines: Mapping[str, Sequence[str]], room: int) -> dict[str, list[str]]:
     """Keep every title, and take the kinds' lines in turn while they fit. So many of one kind hide no other."""
     kept: dict[str, list[str]] = {title: [] for title in lines}
     room -= sum(len(f"{title}\n{_MORE}\n\n") for title in lines)

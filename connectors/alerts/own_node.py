@@ -15,7 +15,7 @@ FILE: Final = Path("sockets/alerts/node-problems")  # beside the configuration, 
 BYTES_MAX: Final = 64 * 1024
 
 
-def encoded(problems: Iterable[SiteProblem]) -> bytes:
+def encode_problems(problems: Iterable[SiteProblem]) -> bytes:
     return ListProblemsResponse(problems=problems).SerializeToString()
 
 

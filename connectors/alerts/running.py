@@ -24,7 +24,7 @@ from connectors.alerts.messages import GAP, PROBLEM, Alert, alert_of, message_of
 from connectors.certificates import cluster_client
 from connectors.lease import always_under_lease
 from connectors.outgoing import Failover
-from connectors.reporting import reporting
+from connectors.reporting import report_in_background
 from connectors.syslog.trail import Place, Trail
 from watchword.client import Client
 from watchword.errors import FailedPrecondition, Unavailable, WatchwordError
@@ -44,7 +44,7 @@ SILENCES: Final = frozenset({NODE_AWAY, "machine_silent"})  # these problems hid
 
 async def run(configuration: Configuration, log: FilteringBoundLogger) -> NoReturn:
     """Send alerts until canceled. Raises errors that a retry can't fix, such as NotAllowed."""
-    async with cluster_client(configuration.profile) as client, reporting(client):
+    async with cluster_client(configuration.profile) as client, report_in_background(client):
         alerter = Alerter(client, configuration, log, lambda: time.time_ns() // 1_000_000)
         holding = asyncio.ensure_future(always_under_lease(client, LEASE, alerter.hold, log))
         try:
@@ -145,7 +145,7 @@ class Alerter:
         return True
 
     async def _store(self, lease: HeldLease) -> None:
-        memory = packed({name: each.delivered for name, each in self._collectors.items()})
+        memory = pack_deliveries({name: each.delivered for name, each in self._collectors.items()})
         with suppress(Unavailable, FailedPrecondition):  # the next check tries again
             if memory != self._stored:
                 await self._client.put_connector(lease, memory)
@@ -155,7 +155,10 @@ class Alerter:
 
     async def _send(self, name: str) -> None:
         collector = self._collectors[name]
-        if self._wall_ms() < self._paused_until_ms[name] or (batch := collector.due(self._wall_ms())) is None:
+        if (
+            self._wall_ms() < self._paused_until_ms[name]
+            or (batch := collector.find_due_batch(self._wall_ms())) is None
+        ):
             return
         result = await self._deliver(name, batch.alerts())
         if result.is_refused:  # it would stay in the way of all later alerts
@@ -166,7 +169,7 @@ class Alerter:
         self._report(name, result.problem)
         self._failures[name] = 0 if result.has_arrived else self._failures[name] + 1
         if result.has_arrived:
-            collector.sent(batch, self._wall_ms())
+            collector.record_delivery(batch, self._wall_ms())
             self._log.info("alert_sent", channel=name, topic=batch.topic)
 
     async def _deliver(self, name: str, alerts: Sequence[Alert]) -> Result:
@@ -184,7 +187,7 @@ class Alerter:
         """Make a failing channel a problem of the site, which `status` and the other channel then show."""
         server = self._servers[name]
         if not problem:
-            server.answered(name)
+            server.record_answer(name)
         elif problem != server.problems.get(name):
             server.failed(name, problem)
             self._log.warning("alert_failed", channel=name, why=problem)
@@ -245,7 +248,7 @@ def problems_of(listed: Sequence[SiteProblem], *, has_quorum: bool) -> Problems:
     )
 
 
-def packed(channels: dict[str, Delivered]) -> bytes:
+def pack_deliveries(channels: dict[str, Delivered]) -> bytes:
     """Encode what the channels have received. Problems that don't fit are announced again by the next machine."""
     while len(memory := msgspec.json.encode(channels)) > STORED_BYTES_MAX:
         channels = {

@@ -11,7 +11,9 @@ from connectors.errors import DirectoryRefused
 from watchword.plurals import counted
 
 # The default attributes. Few directories have all of them.
-_DEFAULTS = {name.lower() for name in chain(*AttributeOptions().by_option().values(), *USER_NAMES.values())}
+_DEFAULTS = {
+    name.lower() for name in chain(*AttributeOptions().list_attributes_by_option().values(), *USER_NAMES.values())
+}
 _FIELDS = {"phones": "phone", "mail": "mail"}
 
 Found = Iterable[tuple[object, Iterable[Entry]]]
@@ -22,7 +24,7 @@ def missing_attributes(found: Found, attributes: AttributeOptions) -> list[Probl
     there = _attributes_in(found)
     return [
         Problem(name, Trouble.NOWHERE, f"attributes.{option}")
-        for option, names in attributes.by_option().items()
+        for option, names in attributes.list_attributes_by_option().items()
         for name in names
         if there and name.lower() not in there | _DEFAULTS
     ]
@@ -32,7 +34,7 @@ def check_losses(found: Found, attributes: AttributeOptions, changes: Sequence[C
     """Raise DirectoryRefused if no entry has a phone (or email), and over `allowed` users would lose theirs."""
     there = _attributes_in(found)
     for option, field in _FIELDS.items():
-        names = [name.lower() for name in attributes.by_option()[option]]
+        names = [name.lower() for name in attributes.list_attributes_by_option()[option]]
         losses = sum(change.action is Action.CHANGE and getattr(change.person, field) == "" for change in changes)
         if names and there.isdisjoint(names) and losses > max(1, allowed):
             raise DirectoryRefused(

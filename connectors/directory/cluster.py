@@ -47,13 +47,13 @@ async def all_known(client: Client, source: str) -> AsyncIterator[list[KnownUser
     while True:
         began_s = time.monotonic()
         page = await client.list_users(page_size=PAGE_SIZE, page_token=token, source=source)
-        yield [*map(known_of, page.users)]
+        yield [*map(to_known_user, page.users)]
         if not (token := page.next_page_token):
             return
         await give_way(time.monotonic() - began_s)
 
 
-async def known_among(
+async def list_known_users_among(
     client: Client, source: str, ids: Iterable[str], names: Iterable[str]
 ) -> AsyncIterator[list[KnownUser]]:
     """As `all_known`, with at least the users who have one of these IDs or names. A user may come more than once."""
@@ -66,7 +66,7 @@ async def known_among(
             async for users in all_known(client, source):
                 yield users
             return
-        yield [*map(known_of, page.users)]
+        yield [*map(to_known_user, page.users)]
         if start + ASKED < most:
             await give_way(time.monotonic() - began_s)
 
@@ -108,7 +108,7 @@ async def memberships_among(client: Client, source: str, names: Iterable[str]) -
     return stored
 
 
-def known_of(user: administration_pb2.User) -> KnownUser:
+def to_known_user(user: administration_pb2.User) -> KnownUser:
     values = {each.name: getattr(user.person, each.name) for each in fields(UserDetails)}
     values["enabled"] = user.state == administration_pb2.USER_STATE_ENABLED
     values |= dict.fromkeys(values.keys() & user.source.unreviewed, UNREVIEWED)

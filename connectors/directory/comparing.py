@@ -14,7 +14,7 @@ from typing import Final
 
 from connectors.directory.hidden_members import Possible, certain_users, possible_ids
 from connectors.directory.options import AttributeOptions, ItemOptions
-from connectors.directory.plan import Change, KnownUser, in_order, still_enabled
+from connectors.directory.plan import Change, KnownUser, sort_changes, still_enabled
 from connectors.directory.users import DirectoryUser, Entry, Problem
 from connectors.ldap_entries import canonical_name
 from watchword.names import normalised_name
@@ -98,7 +98,7 @@ class Comparing:
             self._compare_alone(new[start : start + NEW_AT_ONCE], [])
         self._done.discard("")
         self._compare([[each for each in entries if each.id not in self._done] for entries in self._lists], known)
-        return in_order(self._changes)
+        return sort_changes(self._changes)
 
     def _compare_alone(self, ids: Collection[str], known: list[KnownUser]) -> None:
         self._done.update(ids)

@@ -5,7 +5,7 @@ from pathlib import Path
 
 from msgspec.structs import replace
 
-from connectors.configuration import errors_in, load_options, read_secret, trusting
+from connectors.configuration import errors_in, load_options, make_trust_context, read_secret
 from connectors.directory.options import DirectoryOptions, Options
 from connectors.errors import ConfigurationError
 from connectors.outgoing import Failover
@@ -54,7 +54,7 @@ def _access(options: DirectoryOptions, base: Path) -> Access:
             f"directory.ca_file: there is no file {base / options.ca_file}", advice="put the CA certificate there"
         )
     if options.ca_file:
-        trusting(options.ca_file, base, "directory.ca_file")
+        make_trust_context(options.ca_file, base, "directory.ca_file")
     return Access(
         Failover(options.servers),
         options.bind_name,

@@ -15,9 +15,9 @@ from connectors.ldap import (
     LdapError,
     Scope,
     Session,
-    connected,
     endpoint_of,
     look_up_ahead,
+    open_session,
 )
 from connectors.ldap_entries import LdapEntry
 from connectors.outgoing import NoServerAnswered
@@ -46,9 +46,9 @@ class Connection:
 
     async def search(self, base: str, scope: Scope, filter_text: str, attributes: Sequence[str]) -> list[LdapEntry]:
         """All matching entries. They are read page by page, and the timeout is per page."""
-        return await self.converted(base, scope, filter_text, attributes, lambda page: page)
+        return await self.search_and_convert(base, scope, filter_text, attributes, lambda page: page)
 
-    async def converted(
+    async def search_and_convert(
         self,
         base: str,
         scope: Scope,
@@ -85,14 +85,14 @@ async def read_from_any(access: Access, read: Callable[[Connection], Awaitable[R
     """
 
     async def ask(server: str) -> Read:
-        async with connected(
+        async with open_session(
             server, ca_file=access.ca_file, allow_plain=access.allow_plain, timeout_s=access.timeout_s
         ) as session:
             with _refusals(server, "bind"):
                 await session.bind(access.bind_name, access.password)
             return await read(Connection(session, access, server))
 
-    look_up_ahead(access.servers.in_order())
+    look_up_ahead(access.servers.list_servers())
     try:
         return await access.servers.ask(ask, None)
     except NoServerAnswered as error:

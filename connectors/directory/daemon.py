@@ -13,9 +13,9 @@ from connectors.directory.configuration import Configuration
 from connectors.directory.disconnects import DisconnectAllowance
 from connectors.directory.rule_groups import follow_groups, wanted_groups
 from connectors.directory.run import now_ms, synchronise
-from connectors.directory.run_state import due_ms, unpacked
+from connectors.directory.run_state import due_ms, unpack_memory
 from connectors.errors import ConfigurationError
-from connectors.lease import HELD, under_lease
+from connectors.lease import HELD, run_under_lease
 from watchword.client import TIMEOUT_S_MAX, Client
 from watchword.errors import NotAllowed, ProfileError, WatchwordError
 from watchword.v1.people_pb2 import HeldLease
@@ -39,7 +39,7 @@ async def serve(configuration: Configuration, log: FilteringBoundLogger) -> NoRe
         async def get_wait_s() -> float:
             nonlocal requested_ms
             connector = await client.get_connector(options.lease)
-            memory = unpacked(connector.memory if connector else b"")
+            memory = unpack_memory(connector.memory if connector else b"")
             requested_ms = connector.requested_ms if connector else 0
             if requested_ms != memory.requested_ms:
                 return 0
@@ -68,7 +68,7 @@ async def _follow_new_groups(
             if wanted is not None and wanted.requested_ms > known_request_ms and seconds > POLL_S:
                 return  # a shorter wait may follow a failed run, which must not be repeated any sooner
             if wanted is not None and (new := _new_groups(wanted) - tried):
-                await under_lease(client, lease, partial(_read_groups, client, configuration))
+                await run_under_lease(client, lease, partial(_read_groups, client, configuration))
                 tried.update(new)
 
 
@@ -76,7 +76,7 @@ async def _read_groups(client: Client, configuration: Configuration, lease: Held
     """This also finds who has left the groups that were already in use."""
     await follow_groups(client, configuration, lease)
     connector = await client.get_connector(lease.name)
-    users = unpacked(connector.memory if connector else b"").people
+    users = unpack_memory(connector.memory if connector else b"").people
     await DisconnectAllowance(client, lease, configuration.options, users).settle()
 
 

@@ -12,7 +12,7 @@ from connectors.directory.connection import Connection
 from connectors.directory.groups import digest
 from connectors.directory.users import Problem, Trouble
 from connectors.ldap import Scope
-from connectors.ldap_entries import LdapEntry, canonical_name, domain_of, escaped
+from connectors.ldap_entries import LdapEntry, canonical_name, domain_of, escape_for_filter
 
 NAMES_PER_SEARCH = 100
 NAMED_MEMBERS_MAX = 500
@@ -39,7 +39,7 @@ class Nesting:
 
 
 async def nested_groups(connection: Connection, top: str, names: Sequence[str]) -> list[LdapEntry]:
-    """These groups and those nested in them. Unlike `nesting_of`, this reads no other members."""
+    """These groups and those nested in them. Unlike `read_nesting`, this reads no other members."""
     base = _base_of(connection, top)
     level = await _search(connection, base, "distinguishedName", names, active_directory.GROUPS)
     found = {each.name: each for each in level}
@@ -50,7 +50,7 @@ async def nested_groups(connection: Connection, top: str, names: Sequence[str]) 
     return [*found.values()]
 
 
-async def nesting_of(
+async def read_nesting(
     connection: Connection, top: str, names: Sequence[str], domains: Collection[str], newer: str = ""
 ) -> Nesting:
     """Follow these groups, level by level. `top` is the server's domain, and `domains` are all that are searched.
@@ -147,7 +147,8 @@ async def _search(
 def filters_for(attribute: str, names: Sequence[str]) -> Iterator[str]:
     """Yield filters that together match the entries with one of these values."""
     for start in range(0, len(names), NAMES_PER_SEARCH):
-        yield f"(|{''.join(f'({attribute}={escaped(name)})' for name in names[start : start + NAMES_PER_SEARCH])})"
+        terms = (f"({attribute}={escape_for_filter(name)})" for name in names[start : start + NAMES_PER_SEARCH])
+        yield f"(|{''.join(terms)})"
 
 
 async def _members(connection: Connection, group: str) -> list[str]:

@@ -5,18 +5,18 @@ from functools import partial
 
 from msgspec.structs import replace
 
-from connectors.directory.cluster import known_among
+from connectors.directory.cluster import list_known_users_among
 from connectors.directory.configuration import USER_NAMES, Configuration
 from connectors.directory.connection import Connection, read_from_any
 from connectors.directory.hidden_members import possible_ids
 from connectors.directory.options import ItemOptions
 from connectors.directory.plan import Change, KnownUser
 from connectors.directory.reading import LDAP_USERS, Reader, reader_of_items
-from connectors.directory.run import Comparison, planned
-from connectors.directory.run_state import unpacked
+from connectors.directory.run import Comparison, plan_full_run
+from connectors.directory.run_state import unpack_memory
 from connectors.directory.users import NAME_BYTES_MAX, Entry, Problem, Trouble
 from connectors.errors import DirectoryRefused
-from connectors.ldap_entries import escaped
+from connectors.ldap_entries import escape_for_filter
 from watchword.client import Client
 from watchword.errors import InvalidArgument
 from watchword.names import normalised_name
@@ -57,17 +57,17 @@ async def explain(client: Client, configuration: Configuration, name: str) -> Ex
     if not found:
         return Explanation([])
     try:
-        compared = await planned(client, configuration)
+        compared = await plan_full_run(client, configuration)
         error = ""
     except DirectoryRefused as refusal:
         compared = Comparison((), (), 0, 0, full=True)
         error = str(refusal)
     ids = [entry.id for entry, _ in found]
-    known = {each.id: each async for page in known_among(client, options.lease, ids, ()) for each in page}
+    known = {each.id: each async for page in list_known_users_among(client, options.lease, ids, ()) for each in page}
     changes = {each.id: each for each in compared.changes}
     # Only a real run learns which changes the cluster refuses.
     connector = await client.get_connector(options.lease)
-    told = unpacked(connector.memory if connector else b"").told
+    told = unpack_memory(connector.memory if connector else b"").told
     refused = [Problem(each.who, Trouble.REFUSED, each.where) for each in told if each.trouble == Trouble.REFUSED]
     accounts = []
     for entry, results in found:
@@ -86,10 +86,12 @@ async def _find(configuration: Configuration, name: str, connection: Connection)
     reader = await reader_of_items(connection, configuration)
     mapping = configuration.options.attributes
     attributes = dict.fromkeys((*mapping.user_name, *USER_NAMES[reader.options.directory.kind], *mapping.mail))
-    named = f"(|{''.join(f'({each}={escaped(name)})' for each in attributes)})"
+    named = f"(|{''.join(f'({each}={escape_for_filter(name)})' for each in attributes)})"
     bases = dict.fromkeys((await reader.top(), *(item.base for item in reader.options.items)))
     entries = {
-        each.name: each for base in bases for each in await reader.selected(ItemOptions(name, base=base, filter=named))
+        each.name: each
+        for base in bases
+        for each in await reader.select_entries(ItemOptions(name, base=base, filter=named))
     }
     return [
         (entry, [(item.name, await _result(reader, item, entry, named)) for item in reader.options.items])
@@ -107,6 +109,6 @@ async def _result(reader: Reader, item: ItemOptions, entry: Entry, named: str) -
     }
     reader.possible.clear()
     for failure, step in steps.items():
-        if all(each.name != entry.name for each in await reader.selected(step)):
+        if all(each.name != entry.name for each in await reader.select_entries(step)):
             return "hidden" if entry.id in possible_ids(reader.possible) else failure
     return "selected" if item.enabled else "selected_disabled"

@@ -18,7 +18,7 @@ class Namesakes:
 
 async def entry_of(reader: Reader, bound: BoundGroup, *, by_names: bool) -> LdapEntry | Namesakes | None:
     """`by_names`: the directory was migrated, so a group whose ID is gone is the one with its name."""
-    own = await _by_id(reader, bound) if bound.id else None
+    own = await _find_group_by_id(reader, bound) if bound.id else None
     if bound.is_released or (own is None and (by_names or not bound.id)):
         named = await groups_named(reader, bound.name, ATTRIBUTES)
         if len(named) == 1:
@@ -45,7 +45,7 @@ def names_of(entry: LdapEntry) -> list[str]:
     return [name for attribute in GROUP_NAMES for name in texts.get(attribute.lower(), ())]
 
 
-async def _by_id(reader: Reader, bound: BoundGroup) -> LdapEntry | None:
+async def _find_group_by_id(reader: Reader, bound: BoundGroup) -> LdapEntry | None:
     """The last place is tried first, since a group that is named in full may lie outside of the base."""
     if bound.entry and (entry := await reader.read(bound.entry, ATTRIBUTES)) and id_of(entry) == bound.id:
         return entry

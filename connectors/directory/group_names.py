@@ -68,7 +68,7 @@ def parts_of(entries: Iterable[LdapEntry]) -> tuple[list[str], bool]:
             lines[part_of(key)] += groups.values()
         else:
             lines[part_of(key)] += [f"{name}\t{place}" for place, name in groups.items() if _can_be_typed(place)]
-    kept = [_fitting(sorted(each)) for each in lines]
+    kept = [_take_fitting_lines(sorted(each)) for each in lines]
     return ["\n".join(each) for each in kept], sum(map(len, kept)) == sum(map(len, lines))
 
 
@@ -76,6 +76,6 @@ def _can_be_typed(name: str) -> bool:
     return 0 < len(name) <= GROUP_CHARACTERS_MAX and is_visible(name)
 
 
-def _fitting(lines: list[str]) -> list[str]:
+def _take_fitting_lines(lines: list[str]) -> list[str]:
     sizes = accumulate(len(each.encode()) + 1 for each in lines)
     return [line for line, size in zip(lines, sizes, strict=True) if size <= LIST_PART_BYTES_MAX]

@@ -50,7 +50,7 @@ class Members:
             or (bool(self.numbers) and entry.text(BY_NUMBER) in self.numbers)
         )
 
-    def listed(self) -> str:
+    def compute_digest(self) -> str:
         """A digest of what the groups list."""
         return "".join(digest(map(str.encode, each)) for each in (self.names, self.uids, self.numbers, self.unlisted))
 
@@ -99,7 +99,7 @@ async def members_of(
         members = [_UNIQUE.sub("", each) for attribute in BY_NAME for each in texts.get(attribute.lower(), ())]
         lists_members = any(map(group.value, (*BY_NAME, BY_UID)))
         if run_searches and group.value(BY_SEARCH):
-            results = [await _found_by(connection, url) for url in texts.get(BY_SEARCH.lower(), ())]
+            results = [await _run_dynamic_search(connection, url) for url in texts.get(BY_SEARCH.lower(), ())]
             members += [each for found in results for each in found or ()]
             if None in results and not lists_members:
                 hidden.append(name)
@@ -116,7 +116,7 @@ async def members_of(
     return Members(frozenset(names), frozenset(uids), tuple(unlisted), frozenset(numbers), tuple(hidden))
 
 
-async def _found_by(connection: Connection, url: str) -> list[str] | None:
+async def _run_dynamic_search(connection: Connection, url: str) -> list[str] | None:
     """The names of the entries that a dynamic group's search finds; None if this server can't run it."""
     if not (parts := _SEARCH.fullmatch(url)):
         return None

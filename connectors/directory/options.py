@@ -59,7 +59,7 @@ class AttributeOptions(Struct, frozen=True, forbid_unknown_fields=True):
         """Both default orders have the same attributes, so either serves until the cluster has been asked."""
         return DESK_PHONE_FIRST if self.phones is None else self.phones
 
-    def by_option(self) -> dict[str, tuple[str, ...]]:
+    def list_attributes_by_option(self) -> dict[str, tuple[str, ...]]:
         """The attributes to read for each option."""
         return asdict(self) | {"phones": self.phone_attributes}
 

@@ -98,7 +98,7 @@ def plan(
                 continue  # only an account whose state is known can return
             if there is not None:
                 former = there.user_id if there.user_id != user.user_id else ""
-                difference = user.person.differing(there.person, there.overrides)
+                difference = user.person.find_differences(there.person, there.overrides)
                 former_id = moved[user.id].id if user.id in moved else ""
                 welcome = user.welcome and becomes_reachable(there.person, difference)
                 if ends_overrides and "enabled" in there.overrides and there.person.enabled and user.person.enabled:
@@ -111,7 +111,7 @@ def plan(
             elif user.active:
                 yield Change(Action.ADD, user.id, user.user_id, user.person, user.welcome)
 
-    return in_order((*departures(), *arrivals_and_updates()))
+    return sort_changes((*departures(), *arrivals_and_updates()))
 
 
 def with_successions(
@@ -134,7 +134,7 @@ def with_successions(
     return (*removals, *others)
 
 
-def in_order(changes: Iterable[Change]) -> tuple[Change, ...]:
+def sort_changes(changes: Iterable[Change]) -> tuple[Change, ...]:
     """The order in which changes must be applied."""
     order = {action: place for place, action in enumerate(Action)}
     return tuple(names_freed_first(sorted(changes, key=lambda change: (order[change.action], change.user_id))))

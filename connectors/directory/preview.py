@@ -7,7 +7,7 @@ from connectors.directory.configuration import Configuration
 from connectors.directory.connection import Connection, read_from_any
 from connectors.directory.reading import Selection, check_ids, name_filter, reader_of, reader_of_items
 from connectors.directory.users import DirectoryUser, Problem, desired_users
-from connectors.ldap_entries import LdapEntry, escaped
+from connectors.ldap_entries import LdapEntry, escape_for_filter
 
 SAMPLE = 3
 
@@ -64,7 +64,7 @@ async def has_group(configuration: Configuration, name: str) -> bool:
 
 async def groups(configuration: Configuration, part: str) -> list[tuple[str, str]]:
     """The distinguished name and description of each group whose name contains `part`."""
-    named = f"(cn=*{escaped(part)}*)" if part else ""
+    named = f"(cn=*{escape_for_filter(part)}*)" if part else ""
 
     async def read(connection: Connection) -> list[LdapEntry]:
         return await reader_of(connection, configuration.options).find_groups(named, ["description"])

@@ -15,13 +15,13 @@ from connectors.directory import account_marks, active_directory
 from connectors.directory.account_marks import is_enabled, ldap_time, marks_of_others
 from connectors.directory.configuration import Configuration
 from connectors.directory.connection import Connection
-from connectors.directory.domain_groups import Nesting, filters_for, nested_groups, nesting_of
+from connectors.directory.domain_groups import Nesting, filters_for, nested_groups, read_nesting
 from connectors.directory.groups import BY_NUMBER, BY_UID, GROUPS, Members, all_groups, digest, members_of
 from connectors.directory.options import ItemOptions, Options
 from connectors.directory.users import Entry, PackedValues, Problem, Trouble
 from connectors.errors import DirectoryRefused
 from connectors.ldap import InvalidFilter, Scope, parsed_filter
-from connectors.ldap_entries import LdapEntry, canonical_name, domain_of, escaped
+from connectors.ldap_entries import LdapEntry, canonical_name, domain_of, escape_for_filter
 
 LDAP_ID = "entryUUID"
 GROUP_NAMES = ("cn", "sAMAccountName")
@@ -84,7 +84,7 @@ class Reader(Protocol):
         """The bases below which the directory has users, and `further`, without those that lie below another."""
         ...
 
-    async def selected(self, item: ItemOptions, newer: str = "") -> list[Entry]:
+    async def select_entries(self, item: ItemOptions, newer: str = "") -> list[Entry]:
         """The entries that an item selects. Here and below, the filter `newer` leaves out the unchanged ones."""
         ...
 
@@ -116,7 +116,7 @@ class Reader(Protocol):
         """A filter for the entries that changed since a mark; None if unchanged users may be affected too."""
         ...
 
-    async def changed(self, newer: str) -> ChangedEntries:
+    async def read_changed_entries(self, newer: str) -> ChangedEntries:
         """The entries that this filter finds."""
         ...
 
@@ -128,7 +128,7 @@ def asked_attributes(options: Options) -> tuple[str, ...]:
         own = [*active_directory.ATTRIBUTES, active_directory.CHANGED, active_directory.OWN_POLICY]
     else:
         own = [LDAP_ID, "uid", BY_UID, BY_NUMBER, *account_marks.ATTRIBUTES]
-    names = [*own, *(name for listed in mapping.by_option().values() for name in listed)]
+    names = [*own, *(name for listed in mapping.list_attributes_by_option().values() for name in listed)]
     return tuple(dict.fromkeys(names))
 
 
@@ -186,11 +186,15 @@ async def groups_named(reader: Reader, name: str, attributes: Sequence[str]) -> 
 
 def id_filter(kind: str, entry_id: str) -> str:
     """A filter for the entry with this permanent ID. It is empty if that kind of directory has no such IDs."""
-    return active_directory.with_id(entry_id) if kind == "active-directory" else f"({LDAP_ID}={escaped(entry_id)})"
+    return (
+        active_directory.with_id(entry_id)
+        if kind == "active-directory"
+        else f"({LDAP_ID}={escape_for_filter(entry_id)})"
+    )
 
 
 def name_filter(name: str) -> str:
-    return f"(|{''.join(f'({attribute}={escaped(name)})' for attribute in GROUP_NAMES)})"
+    return f"(|{''.join(f'({attribute}={escape_for_filter(name)})' for attribute in GROUP_NAMES)})"
 
 
 async def _distinguished_name(reader: Reader, item: ItemOptions, group: str) -> str:
@@ -228,7 +232,7 @@ class _Items(ABC):
     def _entry_of(self, entry: LdapEntry, now_s: float) -> Entry: ...
 
     @abstractmethod
-    async def selected(self, item: ItemOptions, newer: str = "") -> list[Entry]: ...
+    async def select_entries(self, item: ItemOptions, newer: str = "") -> list[Entry]: ...
 
     async def all_entries(self) -> Selection:
         return [(item, await self._certain(item)) for item in self.options.items]
@@ -237,11 +241,11 @@ class _Items(ABC):
         """The entries that an item selects through its remaining groups. Without any, it selects nobody."""
         rest = replace(item, groups=tuple(each for each in item.groups if each not in self.missing))
         if rest == item:
-            return await self.selected(item)
+            return await self.select_entries(item)
         self._note(Problem(each, Trouble.MISSING_GROUP, item.name) for each in item.groups if each in self.missing)
-        found = await self.selected(rest) if rest.groups else []
+        found = await self.select_entries(rest) if rest.groups else []
         self.possible.pop(rest, None)
-        self.possible[item] = await self.selected(replace(item, groups=()))
+        self.possible[item] = await self.select_entries(replace(item, groups=()))
         return found
 
     async def base(self) -> str:
@@ -288,7 +292,9 @@ class _Items(ABC):
             now_s = time.time()
             return [self._once(self._entry_of(each, now_s)) for each in page if keep(each)]
 
-        return await self._connection.converted(base, SCOPES[item.scope], filter_text, self._attributes, convert)
+        return await self._connection.search_and_convert(
+            base, SCOPES[item.scope], filter_text, self._attributes, convert
+        )
 
     def _once(self, entry: Entry) -> Entry:
         """The packed entry. One that several items or groups have is in memory only once."""
@@ -297,7 +303,7 @@ class _Items(ABC):
             self._entries[kept.name] = kept
         return kept
 
-    async def _any(self, base: str, filter_text: str) -> bool:
+    async def _has_any_entry(self, base: str, filter_text: str) -> bool:
         return bool(await self._connection.search(base, Scope.SUBTREE, filter_text, ["objectClass"]))
 
 
@@ -343,7 +349,7 @@ class ActiveDirectory(_Items):
             return None
         found = [await self._users(ItemOptions(group, (group,), base), newer) for base in await self.bases()]
         entries = {entry.id: entry for entries in found for entry in entries}
-        nesting = await self._nesting((group,), newer)
+        nesting = await self._get_nesting((group,), newer)
         return GroupMembers([*entries.values()], nesting.problems, listed=nesting.listed)
 
     async def foreign_members(self, members: Sequence[str], newer: str = "") -> GroupMembers:
@@ -368,13 +374,13 @@ class ActiveDirectory(_Items):
             digest(map(str.encode, (*members, *(each.listed for each in groups)))),
         )
 
-    async def _nesting(self, groups: tuple[str, ...], newer: str) -> Nesting:
+    async def _get_nesting(self, groups: tuple[str, ...], newer: str) -> Nesting:
         """The result of the first call is cached."""
         if groups and (groups, newer) not in self._nestings:
             top = await self.top()
             bases = (top, *(item.base or self.options.directory.base for item in self.options.items))
             domains = {*map(domain_of, bases)}
-            self._nestings[groups, newer] = await nesting_of(self._connection, top, groups, domains, newer)
+            self._nestings[groups, newer] = await read_nesting(self._connection, top, groups, domains, newer)
         return self._nestings.get((groups, newer), Nesting())
 
     async def newer(self, mark: str) -> str | None:
@@ -384,23 +390,23 @@ class ActiveDirectory(_Items):
             return None
         newer = active_directory.newer(int(since))
         # These changes can affect users whose own entries have not changed.
-        if await self._any(await self.top(), f"(&{newer}{active_directory.CONTAINERS})"):
+        if await self._has_any_entry(await self.top(), f"(&{newer}{active_directory.CONTAINERS})"):
             return None
         groups = await self.find_groups(newer, [active_directory.ID]) if self._all_groups else []
         if (await self._groups_of_items()).intersection(each.value(active_directory.ID) for each in groups):
             return None
         return newer
 
-    async def changed(self, newer: str) -> ChangedEntries:
+    async def read_changed_entries(self, newer: str) -> ChangedEntries:
         users = f"(&{active_directory.USERS}{newer})"
         ids = await self._connection.search(await self.top(), Scope.SUBTREE, users, [active_directory.ID])
         if not ids:
             return ChangedEntries([], frozenset())
-        found = [(item, await self.selected(item, newer)) for item in self.options.items]
+        found = [(item, await self.select_entries(item, newer)) for item in self.options.items]
         return ChangedEntries(found, frozenset(map(active_directory.id_of, ids)))
 
-    async def selected(self, item: ItemOptions, newer: str = "") -> list[Entry]:
-        found = GroupMembers(await self._users(item, newer), (await self._nesting(item.groups, newer)).problems)
+    async def select_entries(self, item: ItemOptions, newer: str = "") -> list[Entry]:
+        found = GroupMembers(await self._users(item, newer), (await self._get_nesting(item.groups, newer)).problems)
         self._note(found.problems)
         if found.has_hidden:
             self.possible[item] = await self._users(replace(item, groups=()), newer)
@@ -408,7 +414,7 @@ class ActiveDirectory(_Items):
 
     async def _users(self, item: ItemOptions, newer: str) -> list[Entry]:
         base = await self._checked_base(item)
-        nesting = await self._nesting(item.groups, newer)
+        nesting = await self._get_nesting(item.groups, newer)
         further = f"{item.filter}{newer}"
         members = [*filters_for("memberOf", nesting.parents), *filters_for("distinguishedName", nesting.missed)]
         found: list[Entry] = []
@@ -434,10 +440,14 @@ class Ldap(_Items):
         self._everyone: dict[str, list[tuple[Entry, str]]] = {}  # by `newer`, each with its canonical name
 
     async def mark(self) -> str:
-        lists = [f"{item.name} {(await self._listed_by(item)).listed()}" for item in self.options.items if item.groups]
+        lists = [
+            f"{item.name} {(await self._get_group_members(item)).compute_digest()}"
+            for item in self.options.items
+            if item.groups
+        ]
         return f"{digest(map(str.encode, lists))}:{ldap_time(time.time() - OVERLAP_S)}"
 
-    async def _listed_by(self, item: ItemOptions) -> Members:
+    async def _get_group_members(self, item: ItemOptions) -> Members:
         """Return the members of an item's groups. They are cached, so that the mark and the selection agree."""
         if (groups := tuple(each for each in item.groups if each not in self.missing)) not in self._listed:
             self._listed[groups] = await members_of(self._connection, await self._groups(), groups)
@@ -457,15 +467,15 @@ class Ldap(_Items):
         if before != (await self.mark()).rpartition(":")[0]:
             return None
         newer = f"(modifyTimestamp>={since})"
-        if await self._any(await self.top(), f"(&{newer}(objectClass=organizationalUnit))"):
+        if await self._has_any_entry(await self.top(), f"(&{newer}(objectClass=organizationalUnit))"):
             return None
         return newer
 
-    async def changed(self, newer: str) -> ChangedEntries:
+    async def read_changed_entries(self, newer: str) -> ChangedEntries:
         ids = await self._connection.search(await self.top(), Scope.SUBTREE, newer, [LDAP_ID])
         if not ids:
             return ChangedEntries([], frozenset())
-        found = [(item, await self.selected(item, newer)) for item in self.options.items]
+        found = [(item, await self.select_entries(item, newer)) for item in self.options.items]
         return ChangedEntries(found, frozenset(each.text(LDAP_ID) for each in ids))
 
     async def members(self, group: str, newer: str = "") -> GroupMembers | None:
@@ -477,7 +487,7 @@ class Ldap(_Items):
             self._everyone[newer] = [(entry, canonical_name(entry.name)) for entries in found for entry in entries]
         members = await members_of(self._connection, await self._groups(), [group], run_searches=True)
         entries = [entry for entry, form in self._everyone[newer] if members.has(entry, form)]
-        return GroupMembers(entries, _problems_of(members), listed=members.listed())
+        return GroupMembers(entries, _problems_of(members), listed=members.compute_digest())
 
     async def foreign_members(
         self,
@@ -497,11 +507,11 @@ class Ldap(_Items):
                 return top
         return base
 
-    async def selected(self, item: ItemOptions, newer: str = "") -> list[Entry]:
+    async def select_entries(self, item: ItemOptions, newer: str = "") -> list[Entry]:
         base = await self._checked_base(item)
         found = await self._search(item, base, f"(&{item.filter or LDAP_USERS}{newer})")
         if item.groups and found:
-            members = await self._listed_by(item)
+            members = await self._get_group_members(item)
             self._note(_problems_of(members))
             if members.hidden:
                 self.possible[item] = found

@@ -22,7 +22,7 @@ from cluster.state.core import features
 from cluster.state.rules.records import GROUP_CHARACTERS_MAX, MISSES_UNTIL_GONE
 from cluster.state.users.fields import FOREIGN, POSSIBLY
 from connectors.directory import group_entries
-from connectors.directory.cluster import all_known, known_among, memberships_among, stored_memberships
+from connectors.directory.cluster import all_known, list_known_users_among, memberships_among, stored_memberships
 from connectors.directory.configuration import Configuration
 from connectors.directory.connection import Connection, read_from_any
 from connectors.directory.groups import digest
@@ -163,11 +163,11 @@ async def _are_stored(client: Client, configuration: Configuration, lease: HeldL
 
 async def count_misses(client: Client, lease: HeldLease, missing: Iterable[BoundGroup]) -> None:
     """Call this after a complete run with a full comparison, which shows that the account can still read at all."""
-    counted = [_changed(each, misses=each.misses + 1) for each in missing]
+    counted = [_copy_with_misses(each, misses=each.misses + 1) for each in missing]
     await client.bind_groups(lease, counted)
 
 
-def _changed(bound: BoundGroup, *, misses: int) -> BoundGroup:
+def _copy_with_misses(bound: BoundGroup, *, misses: int) -> BoundGroup:
     """A copy, without the operator's request to look the group up again."""
     return BoundGroup(
         name=bound.name, id=bound.id, entry=bound.entry, new_name=bound.new_name, misses=misses, foreign=bound.foreign
@@ -194,11 +194,13 @@ async def _store_members(
         if full or len(names) > NAMES_ASKED_MAX:
             pages = all_known(client, lease.name)
         else:
-            pages = known_among(client, lease.name, await asyncio.to_thread(_ids_of, names, found, attribute), names)
+            pages = list_known_users_among(
+                client, lease.name, await asyncio.to_thread(_ids_of, names, found, attribute), names
+            )
         users = {each.id: each.user_id async for page in pages for each in page}
         desired = await asyncio.to_thread(memberships_of, found, stored, attribute, users)
     for name, groups in possible.items():
-        desired[name] = _settled({*desired.get(name, ()), *(POSSIBLY + each for each in groups)})
+        desired[name] = _drop_redundant_memberships({*desired.get(name, ()), *(POSSIBLY + each for each in groups)})
     if desired != stored and (await client.get_status()).command_version < features.POSSIBLE_MEMBERSHIPS:
         desired = {name: own.intersection(found) for name, own in desired.items()}
     changed = {name: desired.get(name, ()) for name in {*stored, *desired} if stored.get(name) != desired.get(name)}
@@ -231,11 +233,11 @@ def memberships_of(
                         groups[name].add(POSSIBLY + group)
                 elif 0 < len(name.encode()) <= NAME_BYTES_MAX and is_visible(name):
                     groups.setdefault(name, set()).add(group)
-    shared = cache(_settled)  # many accounts have the same groups
+    shared = cache(_drop_redundant_memberships)  # many accounts have the same groups
     return {account: shared(frozenset(own)) for account, own in groups.items() if own}
 
 
-def _settled(groups: AbstractSet[str]) -> frozenset[str]:
+def _drop_redundant_memberships(groups: AbstractSet[str]) -> frozenset[str]:
     """Drop the possible memberships that are also certain."""
     return frozenset(groups - {POSSIBLY + each for each in groups})
 
@@ -266,7 +268,7 @@ async def _read(configuration: Configuration, wanted: GetWantedGroupsResponse, s
         result.position = await reader.mark() if result.position is None else ""
         with suppress(DirectoryRefused):  # such as for too many changes
             if since and result.position and (newer := await reader.newer(since)):
-                changed = await reader.selected(ItemOptions(top, base=top, filter="(objectClass=*)"), newer)
+                changed = await reader.select_entries(ItemOptions(top, base=top, filter="(objectClass=*)"), newer)
                 result.changed = {normalised_name(each.first(attribute).strip()) for each in changed}
                 result.newer = newer
         while waiting:
@@ -294,7 +296,7 @@ async def _read(configuration: Configuration, wanted: GetWantedGroupsResponse, s
                 f"the search for its members has failed ({problem}), so the last ones stay"
             )
             while stopped:  # a server that has really failed does so again with the next connection
-                servers.answered(stopped.pop())
+                servers.record_answer(stopped.pop())
     if wanted.binds:
         _pass_on_foreign(result)
     return result
@@ -308,19 +310,20 @@ async def _read_group(reader: Reader, before: BoundGroup, result: _Read, *, by_n
         return
     result.found[name] = members = await reader.members(entry.name, result.newer) if entry else None
     if entry is None or members is None:
-        result.bound[name] = _changed(before, misses=before.misses)
+        result.bound[name] = _copy_with_misses(before, misses=before.misses)
         result.missing.append(result.bound[name])
     elif members.has_hidden and before.id not in ("", group_entries.id_of(entry)):
-        result.bound[name] = _changed(before, misses=before.misses)  # the last members are not those of this entry
+        # The last members are not those of this entry.
+        result.bound[name] = _copy_with_misses(before, misses=before.misses)
         result.found[name] = INCOMPLETE[Trouble.HIDDEN_MEMBERS]
     else:
-        place, new_name = (_shown(each) for each in (entry.name, group_entries.new_name_of(entry, name)))
+        place, new_name = (_name_if_displayable(each) for each in (entry.name, group_entries.new_name_of(entry, name)))
         result.bound[name] = BoundGroup(name=name, id=group_entries.id_of(entry), entry=place, new_name=new_name)
         if members.has_hidden:  # so its last members from other domains stay too
             result.bound[name].foreign.extend(before.foreign)
 
 
-def _shown(name: str) -> str:
+def _name_if_displayable(name: str) -> str:
     return name if len(name) <= GROUP_CHARACTERS_MAX and is_visible(name) else ""
 
 
@@ -332,7 +335,7 @@ def _pass_on_foreign(result: _Read) -> None:
             others = tuple(each for each in members.problems if each.trouble is not Trouble.OTHER_DOMAIN)
             foreign = {*bound.foreign, *(each.who for each in members.problems if each.trouble is Trouble.OTHER_DOMAIN)}
             size = sum(len(each.encode()) + 3 for each in foreign)
-            if size <= min(left, FOREIGN_BYTES_MAX) and all(map(_shown, foreign)):
+            if size <= min(left, FOREIGN_BYTES_MAX) and all(map(_name_if_displayable, foreign)):
                 bound.foreign[:] = sorted(foreign)
                 left -= size
                 result.found[name] = GroupMembers(members.entries, others, listed=members.listed)

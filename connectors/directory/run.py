@@ -14,7 +14,7 @@ from cluster.state.core import features
 from cluster.state.users.fields import FIELDS, PERSONAL_NAMES
 from connectors.directory.approval import Waiting, departures_allowed, required_approval
 from connectors.directory.attributes import check_losses, missing_attributes
-from connectors.directory.cluster import all_known, apply, known_among
+from connectors.directory.cluster import all_known, apply, list_known_users_among
 from connectors.directory.comparing import Comparing
 from connectors.directory.configuration import Configuration
 from connectors.directory.connection import Connection, read_from_any
@@ -37,15 +37,15 @@ from connectors.directory.run_state import (
     Memory,
     is_full,
     options_digest,
-    packed,
+    pack_memory,
     pause_s,
     some_of,
-    unpacked,
+    unpack_memory,
 )
 from connectors.directory.unmatched import watch_accounts
 from connectors.directory.users import Problem, Trouble
 from connectors.errors import DirectoryRefused
-from connectors.lease import under_lease
+from connectors.lease import run_under_lease
 from watchword.client import Client
 from watchword.errors import FailedPrecondition, WatchwordError
 from watchword.identity_calls import CLUSTER_VERSION
@@ -130,7 +130,7 @@ async def compare(
     )
     # Removals that wait for an approval are of users whose entries have not changed.
     asks_all = examined is None or memory.waiting is not None or not memory.known
-    ask = all_known if asks_all else partial(known_among, ids=comparing.ids, names=comparing.names)
+    ask = all_known if asks_all else partial(list_known_users_among, ids=comparing.ids, names=comparing.names)
     async for page in ask(client, options.lease):
         await asyncio.to_thread(comparing.add, page)
     changes = await asyncio.to_thread(comparing.finish)
@@ -161,16 +161,16 @@ async def _read(
         # If this is refused, for example because there are too many changes, all users are read instead.
         with suppress(DirectoryRefused):
             if (newer := await reader.newer(since)) is not None:
-                changed = await reader.changed(newer)
+                changed = await reader.read_changed_entries(newer)
                 return reader, mark, changed.found, changed.examined, None
     found = await reader.all_entries()
     return reader, mark, found, None, await read_policy(connection, reader, found)
 
 
-async def planned(client: Client, configuration: Configuration, *, by_names: bool = False) -> Comparison:
+async def plan_full_run(client: Client, configuration: Configuration, *, by_names: bool = False) -> Comparison:
     """What a full run would do now. `waiting` is set if it would need an approval."""
     connector = await client.get_connector(configuration.options.lease)
-    memory = unpacked(connector.memory if connector else b"")
+    memory = unpack_memory(connector.memory if connector else b"")
     compared = await compare(client, configuration, memory, full=True, by_names=by_names)
     waiting = required_approval(compared.departures, compared.allowed, None, "", now_ms())
     put_off = _without_late(compared, waiting).put_off if waiting else 0
@@ -206,7 +206,7 @@ class Run:
         self._configuration = await with_phone_order(self._client, self._configuration)
         options = self._configuration.options
         connector = await self._client.get_connector(options.lease)
-        memory = unpacked(connector.memory if connector else b"")
+        memory = unpack_memory(connector.memory if connector else b"")
         approved = connector.approved if connector else ""
         requested_ms = connector.requested_ms if connector else 0
         full = full or requested_ms != memory.requested_ms
@@ -253,7 +253,7 @@ class Run:
             await self._remember(msgspec.structs.replace(memory, error=str(error)[:ERROR_MAX], refusals=refusals))
             raise
         compared = replace(compared, problems=(*compared.problems, *refused))
-        await self._remember(self._after(memory, compared))
+        await self._remember(self._update_memory(memory, compared))
         return compared
 
     async def _apply(self, changes: tuple[Change, ...], memory: Memory, *, full: bool) -> list[Problem]:
@@ -286,7 +286,7 @@ class Run:
             if error.reason != CLUSTER_VERSION:
                 raise
 
-    def _after(self, memory: Memory, compared: Comparison) -> Memory:
+    def _update_memory(self, memory: Memory, compared: Comparison) -> Memory:
         actions = Counter(each.action for each in compared.changes)
         # Any refusal may be that of a new user. A number that is too low only asks for an approval sooner.
         refused = sum(each.trouble is Trouble.REFUSED for each in compared.problems)
@@ -316,7 +316,7 @@ class Run:
         memory = memory.with_failed_servers(self._configuration.access.servers.problems)
         pause = pause_s(memory, self._configuration.options)
         memory = msgspec.structs.replace(memory, pause_s=pause, groups_mark=self._groups_mark)
-        await self._client.put_connector(self._lease, packed(memory))
+        await self._client.put_connector(self._lease, pack_memory(memory))
 
 
 async def synchronise(
@@ -327,4 +327,4 @@ async def synchronise(
     async def work(lease: HeldLease) -> Comparison:
         return await Run(client, configuration, lease, progress).run(full=full, by_names=by_names)
 
-    return await under_lease(client, configuration.options.lease, work)
+    return await run_under_lease(client, configuration.options.lease, work)

@@ -95,14 +95,14 @@ def some_of(names: Iterable[str]) -> tuple[str, ...]:
 _decoder = msgspec.msgpack.Decoder(Memory)
 
 
-def packed(memory: Memory) -> bytes:
+def pack_memory(memory: Memory) -> bytes:
     """Encode the state. `directory status` of release 0.3.0 fails on an unknown trouble, so those are stored apart."""
     hidden = tuple(each for each in memory.told if each.trouble in {trouble.value for trouble in _HIDDEN})
     told = tuple(each for each in memory.told if each not in hidden)
     return msgspec.msgpack.encode(replace(memory, told=told, hidden=hidden))
 
 
-def unpacked(data: bytes) -> Memory:
+def unpack_memory(data: bytes) -> Memory:
     """Decode the state. An unreadable state, as from another release, is empty, which causes a full comparison."""
     try:
         memory = _decoder.decode(data) if data else Memory()

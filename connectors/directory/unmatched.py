@@ -73,7 +73,9 @@ async def _read(options: Options, names: Sequence[str], connection: Connection) 
     found: dict[str, Entry] = {}
     for base in await reader.bases(await reader.top()):
         for named in any_of:
-            found |= {each.name: each for each in await reader.selected(ItemOptions(base, base=base, filter=named))}
+            found |= {
+                each.name: each for each in await reader.select_entries(ItemOptions(base, base=base, filter=named))
+            }
     return [*found.values()]
 
 

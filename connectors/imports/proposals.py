@@ -1,7 +1,7 @@
 """Guesses about a file, which take effect only after the operator has accepted them.
 
-A reader passes its guesses to `accepted`, which raises Unconfirmed until each has an answer. `settle` gets the answers
-from the setting `import_guesses` or from a terminal, and runs the reader again.
+A reader passes its guesses to `select_accepted`, which raises Unconfirmed until each has an answer. `settle` gets the
+answers from the setting `import_guesses` or from a terminal, and runs the reader again.
 """
 
 import asyncio
@@ -63,7 +63,7 @@ def _otherwise(proposals: Sequence[Proposal]) -> str:
     return f"; if that is wrong, add {' or '.join(ways)}" if ways else ""
 
 
-def accepted(proposals: Sequence[Proposal], answers: Answers) -> list[Proposal]:
+def select_accepted(proposals: Sequence[Proposal], answers: Answers) -> list[Proposal]:
     """Return the proposals that were accepted. Raises Unconfirmed if some have no answer yet."""
     if unanswered := [each for each in proposals if each not in answers]:
         raise Unconfirmed(unanswered)

@@ -129,10 +129,10 @@ class AccessTokens:
             answer = _Answer()
         if response.is_success and _TOKEN.fullmatch(answer.access_token):
             return answer
-        raise _refused(server, response.status_code, answer)
+        raise _make_refusal_error(server, response.status_code, answer)
 
 
-def _refused(server: str, status: int, answer: _Answer) -> MailServerUnavailable:
+def _make_refusal_error(server: str, status: int, answer: _Answer) -> MailServerUnavailable:
     """Build the error from the OAuth error name and Microsoft's code. The description could name the account."""
     error = answer.error if _ERROR.fullmatch(answer.error) else ""
     number = _MICROSOFT_CODE.match(answer.error_description)

@@ -8,7 +8,7 @@ from ipaddress import ip_address
 from pathlib import Path
 from zoneinfo import ZoneInfo
 
-from connectors.configuration import errors_in, load_options, read_secret, trusting
+from connectors.configuration import errors_in, load_options, make_trust_context, read_secret
 from connectors.errors import ConfigurationError
 from connectors.look import SVG, Look, look_of
 from connectors.mail.access_tokens import AccessTokens
@@ -97,11 +97,11 @@ def load_configuration(path: Path) -> Configuration:
         templates = Templates.load(
             own,
             options.language,
-            _known(look, options.enrolment.url, has_logo=logo is not None),
+            _list_template_values(look, options.enrolment.url, has_logo=logo is not None),
             _zone(options.time_zone),
         )
         url = _enrollment_url(options.enrolment)
-        notices = _unused(base)
+        notices = _warn_of_unused_templates(base)
         if own:
             gaps = templates.gaps(with_links=bool(url))
             notices = (*template_notices(own, templates.files, options.language), *templates.warnings, *gaps)
@@ -117,7 +117,7 @@ def load_configuration(path: Path) -> Configuration:
         )
 
 
-def _unused(base: Path) -> tuple[str, ...]:
+def _warn_of_unused_templates(base: Path) -> tuple[str, ...]:
     """Warn about a folder of templates that the configuration does not name."""
     there = (base / "templates").is_dir()
     return (f'{base / "templates"} is not used: write templates = "templates" at the top of the file',) if there else ()
@@ -130,7 +130,7 @@ def _zone(name: str) -> ZoneInfo | None:
         raise ConfigurationError(f"time_zone: {name} is unknown", advice="write it like Europe/Berlin") from None
 
 
-def _known(look: Look, enrollment_url: str, *, has_logo: bool) -> dict[str, str]:
+def _list_template_values(look: Look, enrollment_url: str, *, has_logo: bool) -> dict[str, str]:
     """The values that every template can use."""
     return {
         "organisation": look.name,
@@ -196,7 +196,7 @@ def server_of(options: ServerOptions, base: Path) -> Server:
     return Server(
         host=options.host,
         port=options.port or PORTS[options.tls],
-        tls=None if options.tls == "none" else trusting(options.ca_file, base, "server.ca_file"),
+        tls=None if options.tls == "none" else make_trust_context(options.ca_file, base, "server.ca_file"),
         tls_first=options.tls == "first",
         user=options.user,
         password=read_secret(options.password, base, "server.password") if options.password else "",

@@ -32,8 +32,8 @@ from connectors.mail.refusals import (
     NO_PASSWORDS,
     PERMANENT,
     codes_of,
+    interpret_refusal,
     is_daily_limit,
-    judged,
     login_advice,
     takes_no_passwords,
 )
@@ -155,7 +155,9 @@ class MailServer:
             with suppress(*_SMTP_ERRORS):
                 await smtp.rset()
             self._hear(error.message)
-            refusal = judged(error.code, error.message, "" if sender.addr_spec == to.addr_spec else sender.addr_spec)
+            refusal = interpret_refusal(
+                error.code, error.message, "" if sender.addr_spec == to.addr_spec else sender.addr_spec
+            )
             return Delivery(
                 Fate.NEVER if refusal.final else Fate.LATER, refusal.why, at_daily_limit=refusal.at_daily_limit
             )

@@ -46,17 +46,17 @@ def access_tokens(options: OauthOptions, user: str, base: Path) -> AccessTokens:
     form = {"client_id": options.client_id.strip(), "client_secret": _secret(options, "client_secret", base)}
     if options.provider == "google":
         form |= {"grant_type": "refresh_token", "refresh_token": _secret(options, "refresh_token", base)}
-        return _same(options.token_url or GOOGLE_URL, form, access)
+        return _make_tokens_with_fixed_form(options.token_url or GOOGLE_URL, form, access)
     if options.tenant.lower() in NO_TENANTS:
         raise ConfigurationError(
             f'server.oauth.tenant is "{options.tenant}", which is not a specific tenant',
             advice="write your own tenant's id",
         )
     form |= {"grant_type": "client_credentials", "scope": options.scope or MICROSOFT_SCOPE}
-    return _same(options.token_url or MICROSOFT_URL.format(tenant=options.tenant), form, access)
+    return _make_tokens_with_fixed_form(options.token_url or MICROSOFT_URL.format(tenant=options.tenant), form, access)
 
 
-def _same(url: str, form: Form, access: HttpAccess) -> AccessTokens:
+def _make_tokens_with_fixed_form(url: str, form: Form, access: HttpAccess) -> AccessTokens:
     return AccessTokens(url, lambda _now_s: form, access)
 
 

@@ -10,7 +10,7 @@ from typing import Any, Final, NoReturn, Protocol
 import msgspec
 from structlog.typing import FilteringBoundLogger
 
-from cluster.state.mail.daily_limit import Memory, counted, has_had_its_share
+from cluster.state.mail.daily_limit import Memory, add_to_counts, has_had_its_share
 from connectors.errors import ConfigurationError
 from connectors.mail.configuration import Configuration
 from connectors.mail.delivery import Delivery, Fate, MailServer
@@ -177,7 +177,7 @@ class Outbox:
         """Count emails toward a known daily limit. Returns whether only urgent ones may be sent now."""
         if self._per_day is None:
             return False
-        self._sent = counted(self._sent, more, self._wall_ms())
+        self._sent = add_to_counts(self._sent, more, self._wall_ms())
         return has_had_its_share(self._sent, self._per_day)
 
     def _is_none_due(self, waiting: int) -> bool:

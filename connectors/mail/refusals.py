@@ -92,7 +92,7 @@ class Refusal:
 
 def codes_of(code: int, text: str) -> str:
     """Return the reply code with the enhanced status code, such as `550 5.1.1`."""
-    return f"{code} {_enhanced(text)}".rstrip()
+    return f"{code} {_find_enhanced_code(text)}".rstrip()
 
 
 def without_private(text: str) -> str:
@@ -100,12 +100,12 @@ def without_private(text: str) -> str:
     return " ".join(_PRIVATE.sub("…", word) for word in text[:TEXT_CHARACTERS_MAX].split())
 
 
-def _enhanced(text: str) -> str:
+def _find_enhanced_code(text: str) -> str:
     match = _ENHANCED.search(text)
     return match[1] or match[2] if match else ""
 
 
-def judged(code: int, text: str, sender: str = "") -> Refusal:
+def interpret_refusal(code: int, text: str, sender: str = "") -> Refusal:
     """Interpret the refusal of one email.
 
     It is final only if it clearly says that this recipient can't receive email. Anything else may be a problem of the
@@ -113,25 +113,25 @@ def judged(code: int, text: str, sender: str = "") -> Refusal:
     is the sender's address, or empty if that is also the recipient's.
     """
     text = text.replace(f"<{sender}>", "sender") if sender else text
-    enhanced = _enhanced(text)
+    enhanced = _find_enhanced_code(text)
     words = _ADDRESS.sub("", text)
     codes = codes_of(code, text)
     if is_daily_limit(words):
         return Refusal(final=False, why=f"{codes}: {DAILY_LIMIT}", at_daily_limit=True)
     if code < PERMANENT:
-        return _later(codes, _reason(_WAITS, words))
+        return _make_temporary_refusal(codes, _reason(_WAITS, words))
     if enhanced in {*_NO_MAILBOX, "5.4.1"} and _RECIPIENT in words.lower():
         return Refusal(final=True, why=codes)
     if reason := NO_PASSWORDS if takes_no_passwords(text) else _reason(_SERVERS, words):
-        return _later(codes, reason)
+        return _make_temporary_refusal(codes, reason)
     if enhanced in _NO_MAILBOX:  # only now: some servers give these codes for the sender's mailbox too
         return Refusal(final=True, why=codes)
     if enhanced in ("", "5.0.0", "5.1.0", "5.5.0", "5.7.17") and _NO_MAILBOX_TEXT.search(words):
         return Refusal(final=True, why=f"{codes}: there is no such mailbox")
-    return _later(codes, _reason(_WAITS, words) or SEE_TEST)
+    return _make_temporary_refusal(codes, _reason(_WAITS, words) or SEE_TEST)
 
 
-def explained(why: str) -> str:
+def explain_refusal(why: str) -> str:
     """Add a description to the reason of a final refusal, if it has only codes."""
     enhanced = why.partition(" ")[2]
     meaning = _NO_MAILBOX.get(enhanced) or ("the server knows no such recipient" if enhanced == "5.4.1" else "")
@@ -142,7 +142,7 @@ def _reason(known: Sequence[tuple[str, re.Pattern[str]]], words: str) -> str:
     return next((reason for reason, pattern in known if pattern.search(words)), "")
 
 
-def _later(codes: str, reason: str) -> Refusal:
+def _make_temporary_refusal(codes: str, reason: str) -> Refusal:
     return Refusal(final=False, why=f"{codes}: {reason}" if reason else codes)
 
 
@@ -164,7 +164,7 @@ def login_advice(text: str, *, with_token: bool) -> str:
         return "correct server.user, or the permissions for this mailbox, as docs/mail.md says"
     if _APP_PASSWORD.search(text):
         return "this account's own password is not taken: use an app password of it, or set up server.oauth"
-    if _enhanced(text) in _ONLY_TOKENS or takes_no_passwords(text):
+    if _find_enhanced_code(text) in _ONLY_TOKENS or takes_no_passwords(text):
         return NO_PASSWORDS
     if _BY_POLICY.search(text):
         return "the provider forbids this login: allow SMTP for the account there, or set up server.oauth"

@@ -30,7 +30,7 @@ from jinja2.loaders import split_template_path
 from jinja2.sandbox import ImmutableSandboxedEnvironment
 
 from connectors.errors import ConfigurationError
-from connectors.languages import LANGUAGES, built_in, fallbacks
+from connectors.languages import LANGUAGES, fallbacks, list_built_in_files
 from connectors.look import DEFAULT_ACCENT
 from connectors.mail.line_breaks import with_line_breaks
 from connectors.mail.template_warnings import (
@@ -172,7 +172,7 @@ class Templates:
                 )
             return found
 
-        ours = read(built_in(FOLDER).items())
+        ours = read(list_built_in_files(FOLDER).items())
         theirs = [] if own is None else sorted(own.glob("*"))
         found = ours | read((each.name.lower().replace("_", "-"), each) for each in theirs)
         templates = cls(found, language, known, files, zone)
@@ -196,7 +196,9 @@ class Templates:
         """Warn of templates that refer to an empty value, or omit one. `with_links` means self-enrollment is on."""
         for (_, kind), parts in self._found.items():
             for template in filter(None, (parts.subject, parts.plain, parts.html)):
-                filled = partial(_filled_with, template, {**DEFAULTS, **self._known, **SAMPLES[kind], **SAMPLE_USER})
+                filled = partial(
+                    _fill_with_extras, template, {**DEFAULTS, **self._known, **SAMPLES[kind], **SAMPLE_USER}
+                )
                 found = [*unset_options(filled, [name for name, text in self._known.items() if not text])]
                 if kind == "new-user" and template is not parts.subject:
                     found += gaps_in_first_mail(filled, with_links=with_links)
@@ -233,7 +235,7 @@ class Templates:
         parts = self._found[tag, kind]
         given = {**DEFAULTS, "display_name": values.get("user", ""), **self._known, **values}
         given |= {
-            name: _written(value.astimezone(self._zone), tag)
+            name: _format_local_time(value.astimezone(self._zone), tag)
             for name, value in given.items()
             if isinstance(value, datetime)
         }
@@ -241,7 +243,7 @@ class Templates:
         return Text(" ".join(_fill(parts.subject, given).split()), _fill(parts.plain, given).strip() + "\n", html)
 
 
-def _written(local: datetime, tag: str) -> str:
+def _format_local_time(local: datetime, tag: str) -> str:
     """Format a time for a template's language."""
     try:
         locale = Locale.parse(tag, sep="-")
@@ -268,7 +270,7 @@ def _sandbox(loader: BaseLoader | None = None) -> ImmutableSandboxedEnvironment:
 
 
 @lru_cache(maxsize=256)
-def _compiled(source: str, path: Path) -> CodeType:
+def _compile_template(source: str, path: Path) -> CodeType:
     """Compiling takes most of the time of loading, and each load has the same built-in templates."""
     return _sandbox().compile(source, path.name, str(path))
 
@@ -283,7 +285,7 @@ def _read(environment: ImmutableSandboxedEnvironment, path: Path) -> tuple[Templ
                 f"{path}: the file does not begin with a subject", advice=f"begin it with {SUBJECT}…"
             )
         parts = (first[label.end() :], line_end + text)
-        codes = [_compiled(part, path) for part in parts]
+        codes = [_compile_template(part, path) for part in parts]
     except TemplateSyntaxError as error:
         advice = "if { and # stand together, put a space between" if "comment" in str(error) else "correct that line"
         advice = "remove Word's tags from between the braces" if re.search(r"\{\{[^{}]*<span", source) else advice
@@ -306,7 +308,7 @@ def _source(path: Path) -> str:
         raise ConfigurationError(f"{path}: {error}", advice=error.advice) from error
 
 
-def _filled_with(template: Template, values: Mapping[str, Any], **others: str) -> str:
+def _fill_with_extras(template: Template, values: Mapping[str, Any], **others: str) -> str:
     return _fill(template, {**values, **others})
 
 

@@ -70,7 +70,7 @@ class Accounts:
     def routes(self) -> list[Route]:
         return [account.route() for account in self._accounts]
 
-    def of(self, country: str) -> Account:
+    def choose_for_country(self, country: str) -> Account:
         return next((each for each in self._accounts if country in each.countries), self._accounts[-1])
 
     @property

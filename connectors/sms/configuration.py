@@ -7,7 +7,7 @@ from pathlib import Path
 
 import httpx
 
-from connectors.configuration import errors_in, load_options, read_secret, trusting
+from connectors.configuration import errors_in, load_options, make_trust_context, read_secret
 from connectors.errors import ConfigurationError
 from connectors.mail.configuration import is_this_machine
 from connectors.outgoing import http_access
@@ -86,7 +86,7 @@ def _smpp(smpp: SmppOptions, base: Path, timeout_s: float) -> Callable[[], Provi
     if smpp.ca_file and not smpp.tls:
         raise ConfigurationError("smpp.ca_file has no effect without TLS", advice="set smpp.tls = true")
     hosts = tuple(_host(each, smpp.port) for each in ([smpp.host] if isinstance(smpp.host, str) else smpp.host))
-    tls = trusting(smpp.ca_file, base, "smpp.ca_file") if smpp.tls else None
+    tls = make_trust_context(smpp.ca_file, base, "smpp.ca_file") if smpp.tls else None
     password = read_secret(smpp.password, base, "smpp.password", PASSWORD_BYTES_MAX)
     bind_body = pdus.bind_body(smpp.system_id, password, smpp.system_type)
     return lambda: Smpp(smpp, Access(hosts, tls, bind_body, timeout_s, smpp.enquire_link_s))

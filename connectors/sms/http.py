@@ -72,8 +72,8 @@ class Http:
             "text": text.text,
             "password": self._password,
         }
-        fields = filled(options.fields if is_gsm(text.text) else options.fields | options.unicode_fields, values)
-        headers = {name.encode(): filled(value, values).encode() for name, value in options.headers.items()}
+        fields = fill_template(options.fields if is_gsm(text.text) else options.fields | options.unicode_fields, values)
+        headers = {name.encode(): fill_template(value, values).encode() for name, value in options.headers.items()}
         if options.send_as == "query":
             request = self._client.stream("GET", httpx.URL(options.url).copy_merge_params(fields), headers=headers)
         elif options.send_as == "json":
@@ -89,10 +89,10 @@ class Http:
                         return Sending(Fate.UNKNOWN, "its answer is too long")
         except httpx.HTTPError as error:
             return Sending(Fate.REFUSED if isinstance(error, _NOT_SENT) else Fate.UNKNOWN, problem_of(error))
-        return sending_of(response.status_code, answer.decode("utf-8", "replace"), options)
+        return interpret_response(response.status_code, answer.decode("utf-8", "replace"), options)
 
 
-def sending_of(status: int, answer: str, options: HttpOptions) -> Sending:
+def interpret_response(status: int, answer: str, options: HttpOptions) -> Sending:
     """Interpret a provider's response."""
     if not httpx.codes.is_success(status):
         # A server error may come from a gateway in front of the provider, after the text was passed on.
@@ -114,13 +114,13 @@ def sending_of(status: int, answer: str, options: HttpOptions) -> Sending:
     return Sending(fate, why if code is None else f"{why}, code {code}")
 
 
-def filled(template: Any, values: dict[str, str]) -> Any:
+def fill_template(template: Any, values: dict[str, str]) -> Any:
     """Substitute the values into a template. They are encoded with the request, so they can't alter its structure."""
     match template:
         case str():
             return PLACE.sub(lambda place: values[place[1]], template)
         case dict():
-            return {name: filled(each, values) for name, each in template.items()}
+            return {name: fill_template(each, values) for name, each in template.items()}
         case list():
-            return [filled(each, values) for each in template]
+            return [fill_template(each, values) for each in template]
     return template

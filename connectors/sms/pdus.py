@@ -226,12 +226,12 @@ class Receipt:
         is_same_number = any(number.endswith(to[-_NUMBER_DIGITS:]) for number in self.numbers)
         if ours == theirs:
             return 4 if is_same_number else 2
-        if _in_hexadecimal(ours) != theirs and _in_hexadecimal(theirs) != ours:
+        if _convert_to_hexadecimal(ours) != theirs and _convert_to_hexadecimal(theirs) != ours:
             return 0
         return 3 if is_same_number else int(len(ours) >= _LONG_ID_CHARACTERS)
 
 
-def _in_hexadecimal(decimal: str) -> str | None:
+def _convert_to_hexadecimal(decimal: str) -> str | None:
     return f"{int(decimal):x}" if decimal.isascii() and decimal.isdecimal() else None
 
 

@@ -66,7 +66,7 @@ class Texts:
     async def carry_out(self, job: Errand, report: Report) -> None:
         """Send the message. Until the challenge ends, wait for a reply, or for a receipt of a failed delivery."""
         reference = f"{job.challenge_id}-{job.attempt}"
-        account = self._accounts.of(job.country)
+        account = self._accounts.choose_for_country(job.country)
         waiting = self._waiting[reference] = Waiting(job, account)
         try:
             sending = await self._send(reference, waiting, job, account)

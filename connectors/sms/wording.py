@@ -8,7 +8,7 @@ from typing import Final
 import msgspec
 
 from connectors.errors import ConfigurationError
-from connectors.languages import built_in, fallbacks
+from connectors.languages import fallbacks, list_built_in_files
 from watchword.text_files import UnusableFile
 from watchword.toml_files import toml_of
 
@@ -32,7 +32,7 @@ class Wording(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 
 def texts_of(kind: str) -> dict[str, str]:
     """Return one kind of message (a field of `Wording`) in each language. Raises ConfigurationError."""
-    return {tag: text for tag, file in built_in(FILE).items() if (text := getattr(_read(file), kind))}
+    return {tag: text for tag, file in list_built_in_files(FILE).items() if (text := getattr(_read(file), kind))}
 
 
 @cache

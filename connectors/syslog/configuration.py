@@ -8,7 +8,7 @@ from pathlib import Path
 from typing import Final
 
 from connectors.certificates import expiry_of
-from connectors.configuration import errors_in, load_options, trusting
+from connectors.configuration import errors_in, load_options, make_trust_context
 from connectors.errors import ConfigurationError
 from connectors.syslog.options import PORT, Options
 from watchword.pem_files import pem_file
@@ -38,7 +38,7 @@ def load_configuration(path: Path) -> Configuration:
     base = path.absolute().parent
     with errors_in(path):
         host, port = _server_of(options)
-        tls = trusting(options.ca_file, base, "ca_file")
+        tls = make_trust_context(options.ca_file, base, "ca_file")
         _show_certificate(tls, options, base)
     name = options.host_name or socket.gethostname()
     return Configuration(options, base / options.profile, host, port, tls, name, base / options.checkpoint)

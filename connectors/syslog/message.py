@@ -73,6 +73,6 @@ def _message(severity: int, at_ms: int, host_name: str, kind: str, fields: dict[
     return (head + text).encode("ascii")
 
 
-def framed(message: bytes, framing: Framing) -> bytes:
+def frame_message(message: bytes, framing: Framing) -> bytes:
     """Prefix the message with its length (RFC 5425, section 4.3), or append a line feed (RFC 6587, section 3.4.2)."""
     return message + b"\n" if framing == "newline" else b"%d %b" % (len(message), message)

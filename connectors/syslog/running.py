@@ -21,9 +21,9 @@ from structlog.typing import FilteringBoundLogger
 from connectors.certificates import cluster_client
 from connectors.errors import ConfigurationError
 from connectors.outgoing import Failover, problem_of
-from connectors.reporting import reporting
+from connectors.reporting import report_in_background
 from connectors.syslog.configuration import Configuration
-from connectors.syslog.message import event_message, framed, gap_message
+from connectors.syslog.message import event_message, frame_message, gap_message
 from connectors.syslog.trail import Place, Trail
 from watchword.client import Client
 from watchword.errors import Unavailable
@@ -59,7 +59,7 @@ async def run(configuration: Configuration, log: FilteringBoundLogger) -> NoRetu
             advice="the connector must be able to write there; without the file it begins with new events",
         ) from error
     server = Failover([configuration.options.server], "syslog")
-    async with cluster_client(configuration.profile) as client, reporting(client):
+    async with cluster_client(configuration.profile) as client, report_in_background(client):
         while True:
             forwarding = Forwarding(client, configuration, log, sent, server)
             try:
@@ -145,9 +145,9 @@ class Forwarding:
         async for event in trail.events(time.time_ns() // 1_000_000):
             if isinstance(event, EventGap):
                 self._log.warning("events_missing", from_index=event.from_index, to_index=event.to_index)
-                message = framed(gap_message(event, trail.place.at_ms, name), options.framing)
+                message = frame_message(gap_message(event, trail.place.at_ms, name), options.framing)
             else:
-                message = framed(event_message(event, name, names=options.names), options.framing)
+                message = frame_message(event_message(event, name, names=options.names), options.framing)
             writer.write(message)
             self._written += len(message)
             async with asyncio.timeout(options.timeout_s):
@@ -179,7 +179,7 @@ class Forwarding:
                 self._has_worked = True
                 self.sent.store(self._configuration.checkpoint)
             if self._has_worked or (not self._written and now_s >= accepted_s):
-                self._server.answered(self._configuration.options.server)
+                self._server.record_answer(self._configuration.options.server)
 
     async def _watch(self, reader: asyncio.StreamReader) -> None:
         """Wait until the server closes the connection. A syslog server sends no data."""

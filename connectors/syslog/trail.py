@@ -28,7 +28,7 @@ class Place:
     number: int = 0
 
     @classmethod
-    def of(cls, event: AuditEvent) -> Self:
+    def from_event(cls, event: AuditEvent) -> Self:
         return cls(event.at_ms, event.index, event.number)
 
     @classmethod
@@ -80,7 +80,7 @@ class Trail:
         """Whether an event or gap comes after `place`. A new event advances `place`."""
         if isinstance(each, EventGap):
             return each.to_index > self.place.index
-        place = Place.of(each)
+        place = Place.from_event(each)
         is_new = place > self.place
         self.place = max(place, self.place)
         return is_new

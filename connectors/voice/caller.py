@@ -15,7 +15,7 @@ from connectors.voice.conversation import Conversation, Report
 from connectors.voice.extension import reach_extension
 from connectors.voice.options import Options
 from connectors.voice.prompts import Prompts
-from connectors.voice.trunks import Trunk, caller_id_of, described, dialled, outcome_of, trunks_for
+from connectors.voice.trunks import Trunk, caller_id_of, describe_failure, format_for_trunk, outcome_of, trunks_for
 from watchword.v1 import errands_pb2 as errands
 from watchword.v1.challenges_pb2 import OUTCOME_NO_ANSWER, OUTCOME_NO_LINE, OUTCOME_TRITONE, Outcome
 
@@ -109,12 +109,12 @@ class Caller:
 
     async def _call(self, trunk: Trunk, caller_id: str, job: errands.Errand, report: ReportJob) -> None:
         """Make one call and report its outcome. Raises TrunkFailed, without a report."""
-        number, extension = dialled(job.to, trunk.options.prefix)
+        number, extension = format_for_trunk(job.to, trunk.options.prefix)
         call = await self._dialler().dial(trunk.agent(caller_id), number, caller_id)
         try:
             try:
-                await self._until_answered(call, trunk, job.ring_ms / 1000)
-                await _until_reached(call, extension)
+                await self._wait_until_answered(call, trunk, job.ring_ms / 1000)
+                await _reach_extension_or_raise(call, extension)
                 talk = Conversation(call, job, self._prompts, job.after_greeting_ms / 1000)
                 await talk.hold(_with_detail(report, _detail("", caller_id)))
             except NotReached as reason:
@@ -127,7 +127,7 @@ class Caller:
         finally:
             call.hang_up()
 
-    async def _until_answered(self, call: Call, trunk: Trunk, ring_s: float) -> None:
+    async def _wait_until_answered(self, call: Call, trunk: Trunk, ring_s: float) -> None:
         """Wait until the call is answered. Raises NotReached or TrunkFailed."""
         rings = False
         event = await self._first_answer(call, trunk)
@@ -165,7 +165,7 @@ class Caller:
             raise TrunkFailed(SILENT, may_have_rung=False) from None
 
 
-async def _until_reached(call: Call, extension: str) -> None:
+async def _reach_extension_or_raise(call: Call, extension: str) -> None:
     if (found := await reach_extension(call, extension)) is not None:
         raise NotReached(found, "the extension was not reached")
 
@@ -173,7 +173,7 @@ async def _until_reached(call: Call, extension: str) -> None:
 def _refusal(closed: messages.Closed, trunk: Trunk, *, has_rung: bool) -> NotReached | TrunkFailed:
     if closed.reason == LOST:
         return NotReached(OUTCOME_NO_LINE, LOST)
-    detail = described(f"{closed.status or ''} {closed.reason}".strip(), trunk.agent())
+    detail = describe_failure(f"{closed.status or ''} {closed.reason}".strip(), trunk.agent())
     outcome = outcome_of(closed, trunk.options.answers, has_rung=has_rung)
     return TrunkFailed(detail, may_have_rung=has_rung) if outcome is None else NotReached(outcome, detail)
 

@@ -11,7 +11,7 @@ from typing import Final, NoReturn, Protocol
 from structlog.typing import FilteringBoundLogger
 
 from connectors.voice import messages
-from connectors.voice.trunks import Trunk, described
+from connectors.voice.trunks import Trunk, describe_failure
 
 CALLS_MAX: Final = 128  # in one process; the SIP library has audio slots for 256
 # A call uses two ports, which the library picks at random. It crashes if it finds none, so half of them stay free.
@@ -31,7 +31,7 @@ class Call:
         self._events: asyncio.Queue[messages.CallEvent] = asyncio.Queue()
         self._closed: messages.Closed | None = None
 
-    def happened(self, event: messages.CallEvent) -> None:
+    def on_event(self, event: messages.CallEvent) -> None:
         self._events.put_nowait(event)
 
     async def event(self) -> messages.CallEvent:
@@ -84,7 +84,7 @@ class SipProcess:
     def is_ready(self) -> bool:
         return self._ready.is_set()
 
-    async def until_ready(self) -> None:
+    async def wait_until_ready(self) -> None:
         await self._ready.wait()
 
     @property
@@ -102,7 +102,7 @@ class SipProcess:
         call = self._calls[place] = Call(place, self._send)  # before any wait, so that it counts as active
         if not self.is_ready:
             with suppress(TimeoutError):
-                await asyncio.wait_for(self.until_ready(), START_S)
+                await asyncio.wait_for(self.wait_until_ready(), START_S)
         if not self.is_ready:
             self._take(messages.Closed(place, reason=LOST))
         elif place in self._calls:  # else the process has ended again
@@ -159,7 +159,7 @@ class SipProcess:
                 await process.wait()
 
     def _note_registration(self, event: messages.Registered) -> None:
-        reason = described(event.error, event.agent)
+        reason = describe_failure(event.error, event.agent)
         for trunk in self._registered:
             if trunk.agent() == event.agent:
                 trunk.registration_error = reason
@@ -178,7 +178,7 @@ class SipProcess:
                 self._note_registration(event)
             case messages.Closed():
                 if (call := self._calls.pop(event.call, None)) is not None:
-                    call.happened(event)
+                    call.on_event(event)
             case _:
                 if (call := self._calls.get(event.call)) is not None:
-                    call.happened(event)
+                    call.on_event(event)

@@ -12,7 +12,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from connectors.configuration import errors_in, load_options, read_secret, trusting
+from connectors.configuration import errors_in, load_options, make_trust_context, read_secret
 from connectors.errors import ConfigurationError
 from connectors.voice import messages
 from connectors.voice.options import Options, TrunkOptions
@@ -122,7 +122,7 @@ def _proxy(trunk: TrunkOptions) -> str:
 def _ca_file(options: Options, base: Path) -> str:
     """The CA certificates for TLS: those of `ca_file`, or the system's."""
     if options.ca_file:
-        trusting(options.ca_file, base, "ca_file")  # checks the file
+        make_trust_context(options.ca_file, base, "ca_file")  # checks the file
         return str(base / options.ca_file)
     hosts = [_next_hop(trunk)[0] for trunk in options.trunk if trunk.transport == "tls"]
     if not hosts:

@@ -6,7 +6,7 @@ from dataclasses import dataclass
 from typing import Final, Protocol
 
 from connectors.voice import messages
-from connectors.voice.prompts import Prompts, asking, seconds_of
+from connectors.voice.prompts import Prompts, list_instruction_parts, seconds_of
 from watchword.v1 import errands_pb2 as errands
 from watchword.v1.challenges_pb2 import (
     OUTCOME_FRAUD,
@@ -75,7 +75,9 @@ class Conversation:
                 break
             match next_step:
                 case errands.NEXT_AGAIN:
-                    found = await self._ask(self._prompts.files(("again", *asking(self._job)), self._job))
+                    found = await self._ask(
+                        self._prompts.files(("again", *list_instruction_parts(self._job)), self._job)
+                    )
                 case errands.NEXT_VERIFIED:
                     return await self._say("verified")
                 case errands.NEXT_REFUSED:

@@ -9,7 +9,7 @@ from pathlib import Path
 from typing import Final
 
 from connectors.errors import ConfigurationError
-from connectors.languages import built_in, fallbacks
+from connectors.languages import fallbacks, list_built_in_files
 from watchword.v1 import errands_pb2 as errands
 
 FOLDER: Final = "calls"
@@ -47,7 +47,7 @@ class Prompts:
 
     def __init__(self, own: Path | None, language: str) -> None:
         self._language = language.lower()
-        self._built_in = _sounds_in(built_in(FOLDER))
+        self._built_in = _sounds_in(list_built_in_files(FOLDER))
         self._own = _languages_in(own) if own else {}
         applications = _folders_in(own / "applications") if own else []
         self._applications = {each.name.casefold(): _languages_in(each) for each in applications}
@@ -66,13 +66,13 @@ class Prompts:
 
     def greeting(self, job: errands.Errand) -> tuple[str, ...]:
         """Return the greeting: who is calling, what to press to sign in, and what to press to report fraud."""
-        return self.files(("hello", *asking(job), "fraud"), job)
+        return self.files(("hello", *list_instruction_parts(job), "fraud"), job)
 
     def files(self, parts: Iterable[str], job: errands.Errand) -> tuple[str, ...]:
         return tuple(self.find(part, job.language, job.application) for part in parts)
 
 
-def asking(job: errands.Errand) -> Sequence[str]:
+def list_instruction_parts(job: errands.Errand) -> Sequence[str]:
     """The parts that say what to type."""
     match job.expected:
         case errands.EXPECTED_DIGIT:
@@ -105,12 +105,12 @@ def _languages_in(place: Path) -> dict[str, dict[str, Path]]:
 
 def _sounds_in(folders: Mapping[str, Path]) -> dict[str, dict[str, Path]]:
     return {
-        tag: {file.stem: _checked(file) for file in folder.iterdir() if file.suffix.lower() in SOUNDS}
+        tag: {file.stem: _check_prompt_file(file) for file in folder.iterdir() if file.suffix.lower() in SOUNDS}
         for tag, folder in folders.items()
     }
 
 
-def _checked(file: Path) -> Path:
+def _check_prompt_file(file: Path) -> Path:
     if file.stem not in PARTS:
         raise ConfigurationError(f"prompts: {file} has no known name", advice=f"use one of {', '.join(sorted(PARTS))}")
     try:

@@ -27,7 +27,7 @@ async def run(configuration: Configuration, log: FilteringBoundLogger) -> NoRetu
     async with cluster_client(configuration.profile) as client:
         tasks = [asyncio.ensure_future(process.run()) for process in processes]
         try:
-            await processes[0].until_ready()
+            await processes[0].wait_until_ready()
             await serve_jobs(
                 client,
                 LEASE,

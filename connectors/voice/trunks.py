@@ -119,13 +119,13 @@ def caller_id_of(options: Options, trunk: Trunk, country: str, application: str)
     )
 
 
-def dialled(to: str, prefix: str) -> tuple[str, str]:
+def format_for_trunk(to: str, prefix: str) -> tuple[str, str]:
     """Return the number in the trunk's format, and the extension."""
     number, _, extension = to.partition("x")
     return prefix + number.removeprefix("+"), extension
 
 
-def described(failure: str, agent: messages.Agent) -> str:
+def describe_failure(failure: str, agent: messages.Agent) -> str:
     """Describe a failure for logs and `status`. Long numbers are removed, since they may be phone numbers."""
     plain = _NUMBER.sub("...", "".join(character for character in failure if " " <= character <= "~"))
     words = next((words for start, words in _EXPLAINED.items() if plain.startswith(start)), "{}")
@@ -140,13 +140,13 @@ def outcome_of(closed: messages.Closed, answers: AnswerOptions, *, has_rung: boo
     """
     cause = _CAUSE.search(closed.reason)
     by_cause = _STATUS_OF_CAUSE.get(int(cause[1]), 0) if cause else 0
-    outcome = _listed(closed.status, answers) or _listed(by_cause, answers)
+    outcome = _find_configured_outcome(closed.status, answers) or _find_configured_outcome(by_cause, answers)
     if outcome is None and has_rung and closed.status // 100 in (4, 6):
         return OUTCOME_NO_ANSWER
     return outcome
 
 
-def _listed(status: int, answers: AnswerOptions) -> Outcome.ValueType | None:
+def _find_configured_outcome(status: int, answers: AnswerOptions) -> Outcome.ValueType | None:
     if status in answers.busy:
         return OUTCOME_BUSY
     if status in answers.invalid:

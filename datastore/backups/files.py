@@ -13,8 +13,8 @@ from pathlib import Path
 
 from datastore.backups.reading_again import note_stale, retry_if_removed
 from datastore.errors import Damaged, DatastoreError, InsecurePermissions, NotFound, StorageFailed
-from datastore.files import FILE_MODE, RealFile, RealFiles, Stamp, stamp_of
-from datastore.folder_owner import at, in_folder
+from datastore.files import FILE_MODE, FileVersion, RealFile, RealFiles, file_version_of
+from datastore.folder_owner import call_as_folder_owner, call_in_folder
 
 __all__ = ["BackupFiles", "make_folder_error", "retry_if_removed"]
 
@@ -46,7 +46,7 @@ class BackupFiles(RealFiles):
 
     def check_directory(self, path: str) -> None:
         try:
-            status = at(path, os.stat)
+            status = call_as_folder_owner(path, os.stat)
         except FileNotFoundError as error:
             raise NotFound(path, "mount or create it") from error
         except OSError as error:
@@ -62,7 +62,7 @@ class BackupFiles(RealFiles):
             return super().open(path, writable=True)
         flags = os.O_RDONLY | os.O_CLOEXEC | os.O_NONBLOCK | os.O_NOCTTY
         try:
-            descriptor = at(
+            descriptor = call_as_folder_owner(
                 path,
                 lambda file_path: os.open(file_path, flags if self._is_named(file_path) else flags | os.O_NOFOLLOW),
             )
@@ -86,7 +86,7 @@ class BackupFiles(RealFiles):
         return self._named is not None and Path(path) == self._named
 
     def create(self, path: str) -> RealFile:
-        return at(path, self._create)
+        return call_as_folder_owner(path, self._create)
 
     def _create(self, path: str) -> RealFile:
         file = super().create(path)
@@ -98,9 +98,9 @@ class BackupFiles(RealFiles):
                 os.fchown(file.fileno(), folder.st_uid, folder.st_gid)
         return file
 
-    def stamp(self, path: str) -> Stamp | None:
+    def read_version(self, path: str) -> FileVersion | None:
         try:
-            return stamp_of(at(path, os.stat if self._is_named(path) else os.lstat))
+            return file_version_of(call_as_folder_owner(path, os.stat if self._is_named(path) else os.lstat))
         except (FileNotFoundError, NotADirectoryError):
             return None
         except OSError as error:
@@ -109,7 +109,7 @@ class BackupFiles(RealFiles):
     def exists(self, path: str) -> bool:
         """Whether the path exists. A file that this user may not see counts as missing, which its next use reports."""
         try:
-            at(path, os.lstat)
+            call_as_folder_owner(path, os.lstat)
         except (FileNotFoundError, NotADirectoryError, PermissionError):
             return False
         except OSError as error:
@@ -121,17 +121,17 @@ class BackupFiles(RealFiles):
             os.posix_fadvise(file.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)
 
     def list(self, directory: str) -> list[str]:
-        return in_folder(directory, partial(super().list, directory))
+        return call_in_folder(directory, partial(super().list, directory))
 
     def replace(self, source: str, target: str) -> None:
-        at(target, partial(super().replace, source))
+        call_as_folder_owner(target, partial(super().replace, source))
 
     def remove(self, path: str) -> None:
-        at(path, super().remove)
+        call_as_folder_owner(path, super().remove)
 
     def sync_directory(self, path: str) -> None:
         try:
-            in_folder(path, partial(super().sync_directory, path))
+            call_in_folder(path, partial(super().sync_directory, path))
         except StorageFailed as error:
             if error.errno not in {errno.EINVAL, errno.ENOTSUP, errno.ENOSYS}:  # some shares don't support it
                 raise

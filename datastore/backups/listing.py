@@ -26,10 +26,10 @@ from datastore.errors import (
     StorageFailed,
 )
 from datastore.files import Files, read_file
-from datastore.generations import place_in
+from datastore.generations import parse_data_file_place
 from datastore.header import MAGIC, Identity, header_of, incarnation_name
 from datastore.segment import JournalEntry
-from datastore.wrapping import Opens
+from datastore.wrapping import KeyUnwrapper
 
 BACKUP_SUFFIX = ".backup"
 
@@ -76,13 +76,13 @@ class IncarnationFiles:
     def is_of(self, identity: Identity) -> bool:
         return self.name == identity.name
 
-    def reach(self, after_index: int) -> int:
+    def last_reachable_index(self, after_index: int) -> int:
         """Return the last index that the archives can restore from a state at `after_index`, up to the first gap."""
-        return reach(self.archives, after_index)
+        return last_reachable_index(self.archives, after_index)
 
 
 @dataclass(slots=True)
-class _Found:
+class _UnsortedFiles:
     archives: list[ArchiveFile] = field(default_factory=list)
     backups: list[BackupFile] = field(default_factory=list)
 
@@ -99,7 +99,7 @@ class Listing:
     unreadable: tuple[tuple[str, DatastoreError], ...] = ()
     others: tuple[str, ...] = ()
 
-    def of(self, identity: Identity) -> IncarnationFiles:
+    def files_of(self, identity: Identity) -> IncarnationFiles:
         """Return the files of that incarnation. The result is empty if the directory has none."""
         empty = IncarnationFiles(identity.incarnation_counter, identity.incarnation_id[:8])
         return next((holding for holding in self.holdings if holding.is_of(identity)), empty)
@@ -122,7 +122,7 @@ def list_directory(files: Files, directory: str, cluster_id: str | None = None) 
 
     With `cluster_id`, the backups of other clusters are left out. The names of archive files don't state the cluster.
     """
-    by_incarnation: dict[tuple[int, str], _Found] = {}
+    by_incarnation: dict[tuple[int, str], _UnsortedFiles] = {}
     unreadable: list[tuple[str, DatastoreError]] = []
     others: list[str] = []
     for file_name in files.list(directory):
@@ -130,13 +130,13 @@ def list_directory(files: Files, directory: str, cluster_id: str | None = None) 
         name = parse_archive_name(file_name)
         if name is not None:
             key = name.incarnation_counter, name.incarnation_prefix
-            by_incarnation.setdefault(key, _Found()).archives.append(
+            by_incarnation.setdefault(key, _UnsortedFiles()).archives.append(
                 ArchiveFile(name.first_index, name.last_index, path)
             )
         elif file_name.endswith(BACKUP_SUFFIX):
             try:
                 header = header_of(files, path)
-                identity, index = place_in(header, path)
+                identity, index = parse_data_file_place(header, path)
             except NotFound:
                 continue  # a node has removed it meanwhile
             except (Damaged, NewerFormat, InsecurePermissions, StorageFailed) as error:
@@ -147,7 +147,7 @@ def list_directory(files: Files, directory: str, cluster_id: str | None = None) 
                 continue
             if cluster_id in (None, identity.cluster_id):
                 key = identity.incarnation_counter, identity.incarnation_id[:8]
-                by_incarnation.setdefault(key, _Found()).backups.append(BackupFile(index, path, header.kek_ids))
+                by_incarnation.setdefault(key, _UnsortedFiles()).backups.append(BackupFile(index, path, header.kek_ids))
         else:
             others.append(file_name)
     holdings = (
@@ -166,7 +166,7 @@ def _begins_like_ours(files: Files, path: str) -> bool:
         return False
 
 
-def reach(archives: Sequence[ArchiveFile], after_index: int) -> int:
+def last_reachable_index(archives: Sequence[ArchiveFile], after_index: int) -> int:
     """Return the last index that these archive files can restore from a state at `after_index`, up to the first gap."""
     reached = after_index
     for archive in archives:
@@ -189,7 +189,7 @@ def find_gaps(archives: Sequence[ArchiveFile], after_index: int | None = None, t
     return gaps
 
 
-def bridged_at(gap: Gap, backups: Sequence[BackupFile]) -> int | None:
+def find_bridging_index(gap: Gap, backups: Sequence[BackupFile]) -> int | None:
     """Return the log index of the first backup that includes the gap's entries.
 
     Any point in time from that index on can be restored. Returns None if there is no such backup, in which case the
@@ -201,7 +201,7 @@ def bridged_at(gap: Gap, backups: Sequence[BackupFile]) -> int | None:
 def read_entries(
     files: Files,
     archives: Sequence[ArchiveFile],
-    keys: Opens,
+    keys: KeyUnwrapper,
     identity: Identity,
     after_index: int,
     on_file: Callable[[ArchiveReader], None] = lambda _reader: None,

@@ -38,7 +38,7 @@ def parse_backup_name(name: str) -> BackupName | None:
     return BackupName(match[1], int(match[2]), int(match[3]), int(moment.timestamp()) * 1000)
 
 
-def backup_name_within(name: str) -> str | None:
+def find_embedded_backup_name(name: str) -> str | None:
     """Find an automatic backup name in a name that another program has extended, as in `NAME.locked`."""
     match = _NAME.search(name)
     return match[0] if match else None

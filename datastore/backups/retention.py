@@ -16,7 +16,7 @@ from math import inf
 from os.path import basename
 from typing import Final, NamedTuple
 
-from datastore.backups.listing import ArchiveFile, BackupFile, IncarnationFiles, reach
+from datastore.backups.listing import ArchiveFile, BackupFile, IncarnationFiles, last_reachable_index
 from datastore.backups.names import parse_backup_name
 from datastore.backups.verification_record import Takeover
 
@@ -102,24 +102,28 @@ def plan_pruning(holdings: Sequence[IncarnationFiles], keep: KeepNumbers, eviden
         if holding is live or holding.name not in evidence.running:
             dating_backups += list_checked_backups(holding, evidence.intact)
     ages = _Ages(dating_backups, checked[-1].created_ms, keep)
-    protected = _protect_backups(holdings, ages, evidence)
+    protected = _protection_rules(holdings, ages, evidence)
     for_backups: dict[str, Reason] = {}
     for_archives: dict[str, Reason] = {}
     for holding in holdings:
         paths = {backup.path for backup in holding.backups}
         if holding is live:
-            rules = _thin_out(live, keep, ages, protected, evidence)
-            expired_index = max((backup.index for backup in ages.expired_among(checked)), default=0)
-        elif holding.name not in evidence.running and ages.has_expired(_end_ms(holding, holdings, evidence.takeovers)):
+            rules = _live_backup_rules(live, keep, ages, protected, evidence)
+            expired_index = max((backup.index for backup in ages.list_expired(checked)), default=0)
+        elif holding.name not in evidence.running and ages.has_expired(
+            _find_end_ms(holding, holdings, evidence.takeovers)
+        ):
             rules = protected | {Reason.EXPIRED: paths}
             expired_index = max((archive.last_index for archive in holding.archives), default=0)
         else:
             rules = protected | {Reason.OTHER_INCARNATION: paths}
             expired_index = 0
-        for_backups |= _decide(holding.backups, rules)
+        for_backups |= _assign_reasons(holding.backups, rules)
         kept_indexes = [backup.index for backup in holding.backups if not for_backups[backup.path].deletes]
         kept_from = min(kept_indexes, default=inf)
-        for_archives |= _decide(holding.archives, _archive_rules(holding.archives, kept_from, expired_index, evidence))
+        for_archives |= _assign_reasons(
+            holding.archives, _archive_rules(holding.archives, kept_from, expired_index, evidence)
+        )
     return for_backups | for_archives
 
 
@@ -131,7 +135,7 @@ def _find_verified_incarnation(holdings: Sequence[IncarnationFiles], evidence: E
     return None
 
 
-def _decide(files: Iterable[BackupFile | ArchiveFile], rules: _Rules) -> dict[str, Reason]:
+def _assign_reasons(files: Iterable[BackupFile | ArchiveFile], rules: _Rules) -> dict[str, Reason]:
     """Give each file the first reason that applies to it."""
     ordered = [reason for reason in Reason if reason in rules]
     return {file.path: next(reason for reason in ordered if file.path in rules[reason]) for file in files}
@@ -224,7 +228,7 @@ class _Ages:
         age_ms = self._elapsed_ms[-1] - self._elapsed_ms[bisect_left(self._dates_ms, at_ms)]
         return age_ms >= self._period.length_ms
 
-    def expired_among(self, backups: Iterable[DatedBackup]) -> list[DatedBackup]:
+    def list_expired(self, backups: Iterable[DatedBackup]) -> list[DatedBackup]:
         """The expired backups at the beginning of a log. So one date that is too early expires nothing before it."""
         credible = (backup for backup in backups if backup.created_ms <= self.present_ms)
         return [*takewhile(lambda backup: self.has_expired(backup.created_ms), credible)]
@@ -241,7 +245,7 @@ def list_checked_backups(holding: IncarnationFiles, intact: Collection[str]) -> 
     return [backup for backup in _list_dated_backups(holding) if backup.path in intact]
 
 
-def _protect_backups(holdings: Sequence[IncarnationFiles], ages: _Ages, evidence: Evidence) -> _Rules:
+def _protection_rules(holdings: Sequence[IncarnationFiles], ages: _Ages, evidence: Evidence) -> _Rules:
     """The rules that keep a backup whatever the retention is."""
     dated = sorted(backup for holding in holdings for backup in _list_dated_backups(holding))
     all_paths = {backup.path for holding in holdings for backup in holding.backups}
@@ -256,7 +260,7 @@ def _protect_backups(holdings: Sequence[IncarnationFiles], ages: _Ages, evidence
     }
 
 
-def _end_ms(
+def _find_end_ms(
     holding: IncarnationFiles, holdings: Sequence[IncarnationFiles], takeovers: Collection[Takeover]
 ) -> int | None:
     """The time from which another incarnation ages; None if nothing shows it.
@@ -274,10 +278,12 @@ def _end_ms(
     return max(times_ms, default=None)
 
 
-def _thin_out(live: IncarnationFiles, keep: KeepNumbers, ages: _Ages, protected: _Rules, evidence: Evidence) -> _Rules:
+def _live_backup_rules(
+    live: IncarnationFiles, keep: KeepNumbers, ages: _Ages, protected: _Rules, evidence: Evidence
+) -> _Rules:
     """The rules for the backups of the live incarnation."""
     usable = [backup for backup in list_checked_backups(live, evidence.intact) if backup.created_ms <= ages.present_ms]
-    expired = ages.expired_among(usable)
+    expired = ages.list_expired(usable)
     unexpired = usable[len(expired) :]
     newest = [backup for period in _periods(keep) for backup in period.newest_of_each(usable)[: period.number]]
     # Without these, the gap after the oldest backup would grow beyond what counts, and it would never expire.
@@ -292,7 +298,7 @@ def _thin_out(live: IncarnationFiles, keep: KeepNumbers, ages: _Ages, protected:
         Reason.SUPERSEDED: {backup.path for backup in unexpired},
         Reason.EXPIRED: {backup.path for backup in live.backups},
     }
-    provisional_reasons = _decide((backup for backup in live.backups if backup.path in usable_paths), rules)
+    provisional_reasons = _assign_reasons((backup for backup in live.backups if backup.path in usable_paths), rules)
     return rules | _find_irreplaceable(live, provisional_reasons, evidence)
 
 
@@ -311,11 +317,11 @@ def _find_irreplaceable(live: IncarnationFiles, reasons: Mapping[str, Reason], e
             continue
         if not reasons[backup.path].deletes:
             last_kept = backup
-        elif last_kept is not None and live.reach(backup.index) > backup.index:
-            is_reached = reach(intact, last_kept.index) >= backup.index
+        elif last_kept is not None and live.last_reachable_index(backup.index) > backup.index:
+            is_reached = last_reachable_index(intact, last_kept.index) >= backup.index
             has_new_keys = {*last_kept.key_ids}.isdisjoint(backup.key_ids)
             if not is_reached or has_new_keys:
-                is_certain = has_new_keys or reach(undamaged, last_kept.index) < backup.index
+                is_certain = has_new_keys or last_reachable_index(undamaged, last_kept.index) < backup.index
                 rules[Reason.IRREPLACEABLE if is_certain else Reason.AFTER_UNCHECKED].add(backup.path)
                 last_kept = backup
     return rules

@@ -32,7 +32,7 @@ class Entry:
         self._attributes = attributes
         self._folded = {key.lower().encode(): [*map(str.casefold, values)] for key, values in attributes.items()}
 
-    def folded(self, attribute: bytes) -> Sequence[str]:
+    def get_folded_values(self, attribute: bytes) -> Sequence[str]:
         """The attribute's values, for comparisons."""
         return self._folded.get(attribute.lower(), ())
 
@@ -93,7 +93,11 @@ class LdapServer:
                 return Code.SUCCESS, False
             case [_, (_, name), (frames.SIMPLE, password)]:
                 entry = self._entries.get(_key(name))
-                if entry and ACCOUNT_CLASSES.intersection(entry.folded(b"objectClass")) and password == self._password:
+                if (
+                    entry
+                    and ACCOUNT_CLASSES.intersection(entry.get_folded_values(b"objectClass"))
+                    and password == self._password
+                ):
                     return Code.SUCCESS, True
                 return Code.INVALID_CREDENTIALS, False
         return Code.AUTH_METHOD_NOT_SUPPORTED, False
@@ -109,7 +113,7 @@ class LdapServer:
             return Code.INSUFFICIENT_ACCESS_RIGHTS, []
         if base not in self._entries:
             return Code.NO_SUCH_OBJECT, []
-        wanted = {_folded(each) for _, each in frames.elements(attributes)}
+        wanted = {_fold_value(each) for _, each in frames.elements(attributes)}
         within = (each for key, each in self._entries.items() if _is_within(key, base, int.from_bytes(scope)))
         found = [each.encode(wanted) for each in within if matches(each)]
         most = int.from_bytes(size_limit) or len(found)
@@ -137,14 +141,14 @@ def _filter(tag: int, body: bytes, depth: int = 0) -> Callable[[Entry], bool]:
         combine = any if tag == _OR else all
         return lambda entry: combine(each(entry) for each in parts) != (tag == _NOT)
     if tag == _PRESENT:
-        return lambda entry: bool(entry.folded(body))
+        return lambda entry: bool(entry.get_folded_values(body))
     if tag == _SUBSTRINGS:
         attribute, encoded = frames.exactly(body, STRING, SEQUENCE)
-        substrings = [(place, _folded(each)) for place, each in frames.elements(encoded)]
-        return lambda entry: any(_has_substrings(each, substrings) for each in entry.folded(attribute))
+        substrings = [(place, _fold_value(each)) for place, each in frames.elements(encoded)]
+        return lambda entry: any(_has_substrings(each, substrings) for each in entry.get_folded_values(attribute))
     if compare := {_EQUALS: str.__eq__, _AT_LEAST: str.__ge__, _AT_MOST: str.__le__}.get(tag):
         attribute, value = frames.exactly(body, STRING, STRING)
-        return lambda entry: any(compare(each, _folded(value)) for each in entry.folded(attribute))
+        return lambda entry: any(compare(each, _fold_value(value)) for each in entry.get_folded_values(attribute))
     return lambda _: False
 
 
@@ -157,9 +161,9 @@ def _has_substrings(text: str, substrings: Sequence[tuple[int, str]]) -> bool:
     return True
 
 
-def _folded(value: bytes) -> str:
+def _fold_value(value: bytes) -> str:
     return value.decode(errors="replace").casefold()
 
 
 def _key(name: bytes) -> str:
-    return canonical_name(_folded(name)) if name else ""
+    return canonical_name(_fold_value(name)) if name else ""

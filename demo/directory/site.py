@@ -9,8 +9,8 @@ from contextlib import suppress
 from typing import Final
 
 from cluster.state.core.names import Address
-from connectors.directory.run_state import unpacked
-from connectors.lease import under_lease
+from connectors.directory.run_state import unpack_memory
+from connectors.lease import run_under_lease
 from demo.directory.entries import (
     ACCOUNTS,
     BASE,
@@ -50,7 +50,7 @@ def table_for(server: Address, *, synchronized: bool) -> reading.Tables:
 
 async def stored_table(client: Client) -> reading.Tables:
     """The site's present table `[directory]`. It is empty if there is none, or if it names another directory."""
-    table: reading.Tables = reading.parsed((await client.get_site()).file).get("directory", {})
+    table: reading.Tables = reading.parse_site_file((await client.get_site()).file).get("directory", {})
     return table if table.get("bind_name") == SERVICE_ACCOUNT else {}
 
 
@@ -59,7 +59,7 @@ async def has_synchronized(client: Client) -> bool:
     if not (table := await stored_table(client)).get("items"):
         return True
     connector = await client.get_connector(table.get("lease", LEASE))
-    memory = unpacked(connector.memory if connector else b"")
+    memory = unpack_memory(connector.memory if connector else b"")
     return bool(memory.ended_ms or memory.error)
 
 
@@ -71,7 +71,7 @@ async def bind_unsynchronized(client: Client) -> None:
         await client.put_people(changes, lease=lease)
 
     if (table := await stored_table(client)) and not table.get("items"):
-        await under_lease(client, OWN_LEASE, bind)
+        await run_under_lease(client, OWN_LEASE, bind)
 
 
 async def add_new_employee(client: Client) -> None:

@@ -132,7 +132,7 @@ class Company:
 
     def _set_up(self) -> None:
         """Add the users as the directory connector would have, so that its first run changes none of them."""
-        epoch = AcquireLease.ANSWER.of(self._past.run(AcquireLease(LEASE, 60_000)))
+        epoch = AcquireLease.ANSWER.value_of(self._past.run(AcquireLease(LEASE, 60_000)))
         for employee in self._employees.values():
             values = (
                 ("display_name", employee.account.display_name),
@@ -162,7 +162,7 @@ class Company:
     def _add_passkey(self, employee: Employee) -> None:
         past = self._past
         opened = past.run(OpenByCode(employee.name, self._code(employee), "", "portal", employee.home or OFFICE))
-        if session := OpenByCode.ANSWER.of(opened):  # unless a sign-in has just used this code
+        if session := OpenByCode.ANSWER.value_of(opened):  # unless a sign-in has just used this code
             past.run(CountPassword(session, ""))
             past.run(CountPassword(session, "", PasswordStep.RIGHT, past.last_request_id))
             employee.credential = bytes(AttestedCredentialData.create(Aaguid(bytes(16)), self._random(16), self._key))
@@ -197,7 +197,7 @@ class Company:
             "action": "deny",
         }
         file = f"[[rules]]\n{tomli_w.dumps({**rule, **options})}".encode()
-        packed = revisions.packed(rules_in(file))
+        packed = revisions.pack_rules(rules_in(file))
         latest = revisions.latest(self._past.state).revision
         replacement = ReplaceRules(latest, (sha256(file).digest(),), (sha256(packed).digest(),))
         self._change(ADMINISTRATOR, PutRulesPart(file), PutRulesPart(packed), replacement)

@@ -41,9 +41,9 @@ class Recorder:
         self.state = first
         # The sample commands name no console session.
         quiet = msgspec.structs.replace(self._settings, self_notices=0, access_without_passkey=1)
-        self.state = self._reloaded(ROLES.encode(_ROLES), SETTINGS.encode(quiet))
+        self.state = self._reload_state(ROLES.encode(_ROLES), SETTINGS.encode(quiet))
 
-    def _reloaded(self, roles: bytes | None, settings: bytes) -> State:
+    def _reload_state(self, roles: bytes | None, settings: bytes) -> State:
         records: dict[tuple[str, bytes], bytes | None] = {each[:2]: each[2] for each in self.state.records()}
         records |= {(ROLES.name, (self._prefix + CLIENT).encode()): roles, (SETTINGS.name, SINGLE): settings}
         kept = sorted((*key, value) for key, value in records.items() if value is not None)
@@ -67,12 +67,14 @@ class Recorder:
         assert result.code is Code.OK, (type(command), result.code, result.field)
         events = result.events
         methods = methods_of(state, result.events)
-        self.lines += lines_of(index, self.now_ms, events, state.pseudonyms.of, self._prefix, key_of(state), methods)
+        self.lines += lines_of(
+            index, self.now_ms, events, state.pseudonyms.pseudonym_of, self._prefix, key_of(state), methods
+        )
         return result
 
     def final_state(self) -> State:
         """Return the state with which the nodes start."""
-        return self._reloaded(None, SETTINGS.encode(self._settings))
+        return self._reload_state(None, SETTINGS.encode(self._settings))
 
     def write_trail(self, files: Files, node: Path, member_id: str) -> None:
         """Write the history as the first file of a node's audit trail. Raises DatastoreError."""

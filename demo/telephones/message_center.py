@@ -65,10 +65,10 @@ class MessageCenter:
             case Command.ENQUIRE_LINK | Command.UNBIND:
                 return [pdu.response()]
             case Command.SUBMIT_SM:
-                return self._submitted(pdu, pdus.decode_message(pdu))
+                return self._on_submit(pdu, pdus.decode_message(pdu))
         return []  # such as the response to a delivery receipt
 
-    def _submitted(self, pdu: Pdu, text: Message) -> list[Pdu]:
+    def _on_submit(self, pdu: Pdu, text: Message) -> list[Pdu]:
         to = text.destination.value
         if self._behavior(to).refusal == DOES_NOT_EXIST:
             return [pdu.response(Status.ESME_RINVDSTADR)]

@@ -141,7 +141,7 @@ def _key_packets() -> Iterable[tuple[int, bool]]:
     return ((place, place >= KEY_PACKETS) for place in range(KEY_PACKETS + KEY_END_PACKETS))
 
 
-def offered(sdp: str) -> tuple[tuple[str, int], int]:
+def parse_offer(sdp: str) -> tuple[tuple[str, int], int]:
     """Return the caller's RTP address and the payload type of telephone events (default 101) from an SDP offer."""
     host = "127.0.0.1"
     port = 0

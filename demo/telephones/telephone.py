@@ -9,7 +9,17 @@ from typing import Final, cast
 
 from demo.telephones.behavior import Behavior, behavior_of
 from demo.telephones.handset import Handset
-from demo.telephones.sound import PACKET_S, RATE_HZ, RINGING_TONE, SOUNDS, Sound, answer, key_tones, offered, silence
+from demo.telephones.sound import (
+    PACKET_S,
+    RATE_HZ,
+    RINGING_TONE,
+    SOUNDS,
+    Sound,
+    answer,
+    key_tones,
+    parse_offer,
+    silence,
+)
 
 RINGS_S: Final = 0.5
 LISTENS_S: Final = 1.0  # the delay between answering and pressing a key
@@ -183,7 +193,7 @@ class Telephones(asyncio.DatagramProtocol):
         behaviour = call.behaviour
         await asyncio.sleep(behaviour.late_s)
         self._reply(call, 100)
-        to, events = offered(call.invitation.body)
+        to, events = parse_offer(call.invitation.body)
         if behaviour.is_early:
             sound = await self._open_sound(call, 183, events)
             await sound.play(SOUNDS[behaviour.sound], to)
@@ -206,11 +216,11 @@ class Telephones(asyncio.DatagramProtocol):
             # A switchboard ignores keys during its greeting. That ends by the clock, as a busy machine stretches audio.
             greeting_s = len(SOUNDS.get(behaviour.sound, b"")) / RATE_HZ
             asyncio.get_running_loop().call_later(greeting_s, setattr, sound, "keys", "")
-        await self._until_acknowledged(call)
+        await self._resend_until_acknowledged(call)
         if behaviour.sound:
             await sound.play(SOUNDS[behaviour.sound], to)
         if behaviour.extension:
-            await _until_pressed(sound, behaviour.extension)
+            await _wait_for_keys(sound, behaviour.extension)
         if behaviour.keys:
             await asyncio.sleep(LISTENS_S)
         for key in behaviour.keys:
@@ -229,7 +239,7 @@ class Telephones(asyncio.DatagramProtocol):
                 self._reply(call, 486)
                 return
             sound = await self._open_sound(call, 200, events)
-            await self._until_acknowledged(call)
+            await self._resend_until_acknowledged(call)
             await asyncio.sleep(LISTENS_S)
             while key is not None:
                 if key:
@@ -253,7 +263,7 @@ class Telephones(asyncio.DatagramProtocol):
         self._reply(call, status, answer(self._host, call.sound.port, None if call.behaviour.in_band else events))
         return call.sound
 
-    async def _until_acknowledged(self, call: Call) -> None:
+    async def _resend_until_acknowledged(self, call: Call) -> None:
         """Retransmit the last response until it is acknowledged, at most RESENDS times."""
         for _ in range(RESENDS):
             with suppress(TimeoutError):
@@ -297,7 +307,7 @@ class Telephones(asyncio.DatagramProtocol):
         return _message(lines, "")
 
 
-async def _until_pressed(sound: Sound, keys: str) -> None:
+async def _wait_for_keys(sound: Sound, keys: str) -> None:
     while sound.keys != keys:  # noqa: ASYNC110 - packets arrive 50 times per second anyway
         await asyncio.sleep(PACKET_S)
 

@@ -100,7 +100,7 @@ class SampleApplication:
         provider = await self._fetch(f"{self._issuer}/.well-known/openid-configuration")
         fields = {"grant_type": "authorization_code", "code": code, "redirect_uri": self._redirect_uri}
         tokens = await self._fetch(provider["token_endpoint"], fields | {"code_verifier": begun.verifier})
-        claims = await self._verified(tokens["id_token"], nonce=begun.nonce)
+        claims = await self._verify_token(tokens["id_token"], nonce=begun.nonce)
         session = secrets.token_urlsafe()
         self.sessions = dict([*self.sessions.items(), (session, claims)][-WAITING_MAX:])
         self._id_tokens = {key: self._id_tokens.get(key, tokens["id_token"]) for key in self.sessions}
@@ -116,13 +116,13 @@ class SampleApplication:
 
     async def log_out(self, token: str) -> None:
         """End the sessions that a logout token names. Raises NotSignedIn."""
-        claims = await self._verified(token)
+        claims = await self._verify_token(token)
         if EVENT not in claims.get("events", ()):
             raise NotSignedIn("This is no logout token.")
         named = "sid" if "sid" in claims else "sub"
         self.sessions = {key: each for key, each in self.sessions.items() if each.get(named) != claims[named]}
 
-    async def _verified(self, token: str, **expected: str) -> dict[str, Any]:
+    async def _verify_token(self, token: str, **expected: str) -> dict[str, Any]:
         provider = await self._fetch(f"{self._issuer}/.well-known/openid-configuration")
         keys = KeySet.import_key_set(await self._fetch(provider["jwks_uri"]))
         expected |= {"iss": self._issuer, "aud": self.sample.key}

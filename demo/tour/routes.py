@@ -341,7 +341,9 @@ class DemoPages:
 
     async def _connect(self, secret: str, user: str) -> None:
         port, _ = self._demo.web.place.layout.radius_ports
-        password = [PASSWORD] if gateway.asks_password(reading.parsed((await self._client.get_site()).file)) else []
+        password = (
+            [PASSWORD] if gateway.asks_password(reading.parse_site_file((await self._client.get_site()).file)) else []
+        )
         if not await gateway.is_accepted(port, secret, user, *password, await self._apps.unused_code(user)):
             latest = (await self._client.get_user(user)).attempts[:1]
             how = next((_REFUSALS[each.reason] for each in latest if each.reason in _REFUSALS), "rejected")

@@ -83,7 +83,7 @@ def _merge(fields: dict[str, Any], message: Message, place: str) -> None:
         try:
             json_format.ParseDict({name: value}, message)
         except (*_UNPARSED, RecursionError):
-            raise _invalid(path, f"must be {_expected(field)}", _SEE) from None
+            raise _invalid(path, f"must be {_describe_expected_value(field)}", _SEE) from None
 
 
 def _merge_nested(field: FieldDescriptor, value: Any, message: Message, path: str) -> None:
@@ -91,14 +91,14 @@ def _merge_nested(field: FieldDescriptor, value: Any, message: Message, path: st
     items = value if field.is_repeated else [value]
     inner = getattr(message, field.name)
     if not isinstance(items, list) or not all(isinstance(each, dict) for each in items):
-        raise _invalid(path, f"must be {_expected(field)}", _SEE)
+        raise _invalid(path, f"must be {_describe_expected_value(field)}", _SEE)
     for item in items:
         part = inner.add() if field.is_repeated else inner
         part.SetInParent()
         _merge(item, part, f"{path}.")
 
 
-def _expected(field: FieldDescriptor) -> str:
+def _describe_expected_value(field: FieldDescriptor) -> str:
     if field.enum_type is not None:
         one = f"one of {', '.join(each.name for each in field.enum_type.values)}"
     else:

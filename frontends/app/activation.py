@@ -73,7 +73,7 @@ class Activation:
             request_id=self.app.request_id(form, step.code, passkey),
         )
         if activated.outcome == ActivateResponse.OUTCOME_ACTIVATED:
-            return self.app.opened(activated.visit)
+            return self.app.start_visit(activated.visit)
         return self.app.go("/activate", step.but(notice=ACTIVATION_NOTICES.get(activated.outcome, "passkey_not_made")))
 
     async def app_closed(self, request: Request, step: Step) -> Response:
@@ -91,4 +91,4 @@ class Activation:
             opened = await self.app.cluster.open_visit(passkey, request_id=self.app.request_id(form, passkey))
         except errors.InvalidArgument:  # no passkey at all
             return self.app.go("/open", Step(notice="not_opened"))
-        return self.app.opened(opened.visit) if opened.visit else self.app.go("/open", Step(notice="not_opened"))
+        return self.app.start_visit(opened.visit) if opened.visit else self.app.go("/open", Step(notice="not_opened"))

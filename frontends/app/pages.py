@@ -57,7 +57,7 @@ class AppPages(FormPages[Step]):
         forget(answer, COOKIE)
         return answer
 
-    def opened(self, secret: bytes) -> Response:
+    def start_visit(self, secret: bytes) -> Response:
         """Store a new visit secret on the device, and redirect to the start page."""
         return remember(self.go("/", Step()), secret)
 

@@ -44,21 +44,21 @@ class StoreApp:
         try:
             if request.method == "GET":
                 return await self._ask(request.query_params)
-            return await self._posted(fields_of(await request.body()))
+            return await self._handle_post(fields_of(await request.body()))
         except (FormError, ValueError, KeyError):
-            return _failed(400, FAILED)
+            return _make_error_response(400, FAILED)
         except errors.InvalidArgument as error:
-            return _failed(400, error.message)
+            return _make_error_response(400, error.message)
         except errors.WatchwordError as error:
             self.site.log.warning("no_decision", why=error.reason)
-            return _failed(503, FAILED)
+            return _make_error_response(503, FAILED)
 
-    async def _posted(self, fields: Fields) -> Response:
+    async def _handle_post(self, fields: Fields) -> Response:
         if "enrollment_credential" in fields:
             return await self._enroll(fields)
         if "nonce" in fields:
             return await self._answer(fields)
-        return _answered(value=True)  # an iPhone's first contact, or a token for Google's push service
+        return _make_result(value=True)  # an iPhone's first contact, or a token for Google's push service
 
     async def _enroll(self, fields: Fields) -> Response:
         serial = fields["serial"]
@@ -66,13 +66,13 @@ class StoreApp:
         key = b64decode(fields["pubkey"].replace(" ", "+").translate(_STANDARD), validate=True)
         enrolled = await self.cluster.enrol_phone(serial, code, key, request_id=self._request_id(fields))
         if enrolled.outcome != app.ActivateResponse.OUTCOME_ACTIVATED:
-            return _failed(400, WRONG[ACTIVATION_NOTICES[enrolled.outcome]])
-        return _answered(value=True, public_key=b64encode(enrolled.public_key).decode())
+            return _make_error_response(400, WRONG[ACTIVATION_NOTICES[enrolled.outcome]])
+        return _make_result(value=True, public_key=b64encode(enrolled.public_key).decode())
 
     async def _ask(self, fields: Fields) -> Response:
         serial = fields["serial"]
         found = await self.cluster.list_signed(serial, fields["timestamp"], b32decode(fields["signature"]))
-        return _answered(value=[_challenge(serial, question) for question in found])
+        return _make_result(value=[_challenge(serial, question) for question in found])
 
     async def _answer(self, fields: Fields) -> Response:
         given = AnswerSignedRequest(
@@ -84,7 +84,7 @@ class StoreApp:
             signature=b32decode(fields["signature"]),
         )
         outcome = await self.cluster.answer_signed(given, request_id=self._request_id(fields))
-        return _answered(value=outcome in DONE)
+        return _make_result(value=outcome in DONE)
 
     def _request_id(self, fields: Fields) -> str:
         """Derive the request ID from the fields, since the app resends a request that got no response."""
@@ -110,10 +110,10 @@ def _challenge(serial: str, question: SignedQuestion) -> dict[str, str]:
     }
 
 
-def _answered(value: object, **detail: str) -> JSONResponse:
+def _make_result(value: object, **detail: str) -> JSONResponse:
     return JSONResponse({"id": 1, "jsonrpc": "2.0", "result": {"status": True, "value": value}, "detail": detail})
 
 
-def _failed(status: int, message: str) -> JSONResponse:
+def _make_error_response(status: int, message: str) -> JSONResponse:
     error = {"code": status, "message": translated(message)}
     return JSONResponse({"id": 1, "jsonrpc": "2.0", "result": {"status": False, "error": error}}, status)

@@ -35,7 +35,7 @@ from frontends.console import reviews, rule_texts
 from frontends.console.application_activity import activity_of
 from frontends.console.application_names import id_for, labels_of, names_of
 from frontends.console.group_checks import unusable
-from frontends.console.pages import Console, Staff, address, number_in, signed_in, with_passkey
+from frontends.console.pages import Console, Staff, address, number_in, requires_session, with_passkey
 from frontends.errors import ConfigurationError
 from frontends.saml import importing
 from frontends.saml.reading import Unreadable, provider_in
@@ -43,7 +43,7 @@ from frontends.site import editable, services, texts
 from frontends.site.connection_details import connection_details
 from frontends.site.credentials import valid_credentials
 from frontends.site.published_ports import find_published_port
-from frontends.site.reading import SiteError, Tables, parsed
+from frontends.site.reading import SiteError, Tables, parse_site_file
 from frontends.web.forms import form_of
 from frontends.web.languages import said, translated
 from frontends.web_applications import check_groups
@@ -180,7 +180,7 @@ class Entered(NamedTuple):
 
 @lru_cache(maxsize=1)  # a large site takes long to parse
 def _tables_of(file: bytes) -> Tables:
-    return parsed(file)
+    return parse_site_file(file)
 
 
 async def site_of(staff: Staff) -> tuple[GetSiteResponse, Tables]:
@@ -202,7 +202,7 @@ class ApplicationPages:
             *self.console.route(f"{APPLICATION}/confirm", self.console_application_ask, self.console_application_done),
         )
 
-    @signed_in
+    @requires_session
     async def console_applications(self, _: Request, staff: Staff) -> Response:
         site, tables = await site_of(staff)
         names = await names_of(staff)
@@ -215,14 +215,14 @@ class ApplicationPages:
             "applications", staff, rows=rows, kinds=KINDS, has_site=bool(site.revision), connector=held
         )
 
-    @signed_in
+    @requires_session
     async def console_application_kinds(self, _: Request, staff: Staff) -> Response:
         site, tables = await site_of(staff)
         entra = next((name for name, each in tables.get("applications", {}).items() if each["kind"] == "entra"), "")
         values = {"addable": site.addable, "has_directory": site.has_directory, "entra": entra}
         return self.console.page("application-kinds", staff, kinds=KINDS, **values)
 
-    @signed_in
+    @requires_session
     async def console_application(self, request: Request, staff: Staff) -> Response:
         query = request.query_params
         return await self._details(staff, query.get("name", ""), days=number_in(query, "days"))
@@ -279,14 +279,14 @@ class ApplicationPages:
             disconnect_option=DISCONNECTING.get(options["kind"], ""),
             is_without_sessions=name in site.without_sessions,
             is_editable=name in site.editable,
-            table=texts.dumped({"applications": {name: options}}),
+            table=texts.dump_toml({"applications": {name: options}}),
             api_url=f"{tables['web']['address'].removesuffix(':443')}/api/v1"
             if {"api", "web"} <= tables.keys()
             else "",
             **activity,
         )
 
-    @signed_in
+    @requires_session
     @with_passkey
     async def console_application_form(self, request: Request, staff: Staff) -> Response:
         site, tables = await site_of(staff)
@@ -310,7 +310,7 @@ class ApplicationPages:
     ) -> Response:
         return self.console.page(
             "application-form",
-            staff.noting("not_saved") if objections else staff,
+            staff.with_notice("not_saved") if objections else staff,
             entered=entered,
             kind=KINDS[entered.application.kind],
             has_directory=site.has_directory,
@@ -322,13 +322,13 @@ class ApplicationPages:
             objections=objections,
         )
 
-    @signed_in
+    @requires_session
     async def console_application_saved(self, request: Request, staff: Staff) -> Response:
         form = await form_of(request)
         if form.get("kind") not in EDITABLE_KINDS:
             return self.console.back(staff.visit, "application_fixed")
         site, tables = await site_of(staff)
-        entered = await asyncio.to_thread(entered_in, form, tables)
+        entered = await asyncio.to_thread(parse_application_form, form, tables)
         # With another revision, the cluster either refuses the change or recognizes the form as sent twice.
         if entered.revision == site.revision and (
             objections := await asyncio.to_thread(objections_to, entered, tables)
@@ -355,14 +355,14 @@ class ApplicationPages:
         except (errors.FailedPrecondition, errors.InvalidArgument) as error:
             if error.reason == "SITE_CHANGED":
                 return self._form(
-                    staff.noting("changed_meanwhile"), site, tables, entered._replace(revision=site.revision)
+                    staff.with_notice("changed_meanwhile"), site, tables, entered._replace(revision=site.revision)
                 )
             if error.reason in {"PASSKEY_NEEDED", "SESSION_OVER"}:
                 raise
             return self._form(staff, site, tables, entered, **_objection_in(error))
         if done.secret or entered.is_new:
             unmet = [translated(UNMET[key]) % {"values": each} for key, each in saml.unmet.items()] if saml else []
-            return await self._details(staff.noting("application_added"), entered.name, done.secret, unmet)
+            return await self._details(staff.with_notice("application_added"), entered.name, done.secret, unmet)
         return self.console.go(
             address(APPLICATION, name=entered.name), staff.visit.but(next="", notice="application_saved")
         )
@@ -380,16 +380,16 @@ class ApplicationPages:
         options = {each: value for each, value in stored.items() if each not in _IN_FORM} | {
             each: written[each] for each in _IN_FORM if each in written
         }
-        change = ProposedChange(application_tables=texts.dumped({"applications": {name: options}}).encode())
+        change = ProposedChange(application_tables=texts.dump_toml({"applications": {name: options}}).encode())
         if is_download:
             return await reviews.download(staff, change)
-        if options == stored or not has_gains(checked := await reviews.tried(staff, change)):
+        if options == stored or not has_gains(checked := await reviews.dry_run_change(staff, change)):
             return None
         fields = {field: value for field, value in form.items() if field not in {"attempt", "back"}}
         review = reviews.review_of(checked, await labels_of(staff), staff.clock)
         return self.console.page("application-preview", staff, name=name, fields=fields, review=review)
 
-    @signed_in
+    @requires_session
     @with_passkey
     async def console_application_ask(self, request: Request, staff: Staff) -> Response:
         """Ask before an application is removed, or its secret is replaced."""
@@ -401,7 +401,7 @@ class ApplicationPages:
         values = {"name": name, "display_name": (await names_of(staff)).get(name, name), "revision": site.revision}
         return self.console.page("application-confirm", staff, is_removal=is_removal, **values)
 
-    @signed_in
+    @requires_session
     async def console_application_done(self, request: Request, staff: Staff) -> Response:
         form = await form_of(request)
         name = form.get("name", "")
@@ -415,7 +415,7 @@ class ApplicationPages:
             return self.console.back(staff.visit, "application_fixed")
         message = _message_of(kept, editable.details_of(tables["applications"][name]))
         done = await staff.client.change_application(name, message, revision, new_secret=True, request_id=request_id)
-        return await self._details(staff.noting("secret_replaced"), name, done.secret)
+        return await self._details(staff.with_notice("secret_replaced"), name, done.secret)
 
 
 def _message_of(application: Application, details: Details | None) -> EditableApplication:
@@ -432,7 +432,7 @@ def _objection_in(error: errors.WatchwordError) -> dict[str, str]:
     return {"site_error": CONFLICT if error.reason == "APPLICATION_CONFLICT" else str(error)}
 
 
-def entered_in(form: Mapping[str, str], tables: Tables) -> Entered:
+def parse_application_form(form: Mapping[str, str], tables: Tables) -> Entered:
     """Pasted metadata adds to the entity IDs and URLs. An existing application keeps its kind of subject."""
     kind = form["kind"]
     shown = " ".join(form.get("name", "").split())
@@ -440,7 +440,7 @@ def entered_in(form: Mapping[str, str], tables: Tables) -> Entered:
     name = form.get("id", "").strip() or id_for(shown)
     peers = re.split(r"[\s,;]+", form.get("peers", ""))
     entity_ids = form.get("entity_ids", "").split()
-    saml = importing.typed(entity_ids, _distinct(peers)) if kind == "saml" and is_new else None
+    saml = importing.metadata_from_entries(entity_ids, _distinct(peers)) if kind == "saml" and is_new else None
     if (metadata := form.get("metadata", "").strip()) and saml:
         with suppress(Unreadable):
             saml = _with_metadata(saml, metadata, has_groups=bool(form.get("groups", "").strip()))
@@ -480,8 +480,8 @@ def entered_in(form: Mapping[str, str], tables: Tables) -> Entered:
 
 def _with_metadata(typed: importing.ImportedMetadata, metadata: str, *, has_groups: bool) -> importing.ImportedMetadata:
     """A URL that was only typed has no index. Raises Unreadable."""
-    found = importing.imported([provider_in(metadata.encode())], has_groups=has_groups)
-    both = importing.typed(typed.entity_ids + found.entity_ids, typed.acs_urls + found.acs_urls)
+    found = importing.import_metadata([provider_in(metadata.encode())], has_groups=has_groups)
+    both = importing.metadata_from_entries(typed.entity_ids + found.entity_ids, typed.acs_urls + found.acs_urls)
     if {*both.acs_urls} != {*found.acs_urls}:
         found = found._replace(acs_urls=both.acs_urls, acs_indexes=())
     is_alone = len(both.entity_ids) == 1
@@ -517,7 +517,7 @@ def objections_to(entered: Entered, tables: Tables) -> dict[str, str]:
     if not found:
         site = tables | {"applications": others | {name: options_of(name, application, details)}}
         try:
-            services.validated(texts.dumped(site).encode())
+            services.validate_site_file(texts.dump_toml(site).encode())
         except SiteError as error:
             found["site_error"] = str(error)
     return found

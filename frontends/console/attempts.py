@@ -23,7 +23,7 @@ WITHOUT_DEVICE: Final = {
 }
 
 
-def described(attempt: Attempt, devices: Mapping[str, Device]) -> str:
+def describe_attempt(attempt: Attempt, devices: Mapping[str, Device]) -> str:
     device = devices.get(attempt.token_id)
     method = device.name if device else translated(WITHOUT_DEVICE.get(attempt.token_id, ""))
     return " · ".join(filter(None, (method, _note(attempt))))

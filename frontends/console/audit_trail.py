@@ -8,7 +8,7 @@ from starlette.responses import Response
 from starlette.routing import Route
 
 from frontends.console import change_labels, change_values
-from frontends.console.pages import Console, Staff, signed_in
+from frontends.console.pages import Console, Staff, requires_session
 from frontends.console.trail_search import Found, Search
 from frontends.web.languages import said
 from watchword.v1.console_pb2 import ListChangesRequest
@@ -27,22 +27,22 @@ class AuditPages:
             *self.console.route(f"{AUDIT}/table", self.console_audit_table),
         )
 
-    @signed_in
+    @requires_session
     async def console_audit(self, request: Request, staff: Staff) -> Response:
-        search = await Search.of(AUDIT, request, staff)
+        search = await Search.from_request(AUDIT, request, staff)
         found = await search.page(_read, request.query_params.get("page", ""))
         return self.console.page(
             "audit", staff, search=search, found=found, labels=change_labels, values=change_values.rows
         )
 
-    @signed_in
+    @requires_session
     async def console_audit_table(self, request: Request, staff: Staff) -> Response:
-        search = await Search.of(AUDIT, request, staff)
+        search = await Search.from_request(AUDIT, request, staff)
         return await search.export(
             _read,
             {
                 said("Time"): lambda row: staff.clock.at(row.at_ms),
-                said("Changed by"): change_labels.acting,
+                said("Changed by"): change_labels.actor_of,
                 said("IP address"): lambda row: row.address,
                 said("Activity"): change_labels.activity,
                 said("User"): lambda row: row.user_id or (row.pseudonym and f"~{row.pseudonym}"),

@@ -21,7 +21,7 @@ from frontends.console.change_labels import author
 from frontends.console.charts import PERIODS
 from frontends.console.clock import Clock
 from frontends.console.health import health_for, machines_for, shown_problems
-from frontends.console.pages import Console, Staff, number_in, signed_in
+from frontends.console.pages import Console, Staff, number_in, requires_session
 from frontends.console.trail_search import LAST_MS, gap_text
 from frontends.web.forms import form_of
 from frontends.web.languages import said
@@ -54,7 +54,7 @@ class BackupPages:
     def routes(self) -> tuple[Route, ...]:
         return self.console.route(BACKUPS, self.console_backups, self.console_backup_requested)
 
-    @signed_in
+    @requires_session
     async def console_backups(self, request: Request, staff: Staff) -> Response:
         site = await machines_for(staff)
         clock = staff.clock
@@ -84,10 +84,10 @@ class BackupPages:
             shows_request=recovery.is_request_open or (period and clock.now_ms < requested_ms + REQUEST_SHOWN_MS),
             rehearsal=shlex.join(("watchword", "restore", "--kit", KIT_FILE, folder, "--trial", *allowed)),
             kit_file=KIT_FILE,
-            **(_of_period(period, request.query_params, clock, has_kit=kit is not None) if period else {}),
+            **(_timeline_values(period, request.query_params, clock, has_kit=kit is not None) if period else {}),
         )
 
-    @signed_in
+    @requires_session
     async def console_backup_requested(self, request: Request, staff: Staff) -> Response:
         await staff.client.request_backup(request_id=self.console.request_id(await form_of(request), "backup"))
         return self.console.go(BACKUPS, staff.visit.but(next=""))
@@ -112,7 +112,7 @@ def drills_of(recovery: Recovery, events: Sequence[AuditEvent]) -> list[DrillRow
     return sorted(rows, reverse=True)
 
 
-def _of_period(period: Period, query: Mapping[str, str], clock: Clock, *, has_kit: bool) -> dict[str, Any]:
+def _timeline_values(period: Period, query: Mapping[str, str], clock: Clock, *, has_kit: bool) -> dict[str, Any]:
     """The values for the timeline, and for the form that picks a time."""
     days = asked if (asked := number_in(query, "days")) in PERIODS else 0
     picked_ms = _picked_ms(query, clock)
@@ -121,7 +121,7 @@ def _of_period(period: Period, query: Mapping[str, str], clock: Clock, *, has_ki
     return {
         "days": days,
         "periods": {**PERIODS, 0: said("All")},
-        "axis": timeline.Axis.of(period, days, clock.now_ms),
+        "axis": timeline.Axis.from_period(period, days, clock.now_ms),
         "stretches": timeline.stretches_of(period),
         "picked_ms": picked_ms,
         "is_invalid": not picked_ms and bool(query.get("at") or query.get("at_ms")),

@@ -16,7 +16,7 @@ from starlette.routing import Route
 from connectors.errors import ConfigurationError
 from connectors.look import DEFAULT_ACCENT, SVG, Logo, logo_of
 from frontends.console.applications import site_of
-from frontends.console.pages import Console, Staff, number_in, signed_in, with_passkey
+from frontends.console.pages import Console, Staff, number_in, requires_session, with_passkey
 from frontends.web.forms import parts_of
 from frontends.web.languages import said, translated
 from frontends.web.look import style_of
@@ -49,7 +49,7 @@ class BrandingPages:
             Route(f"{BRANDING}/preview.css", console_branding_style),
         )
 
-    @signed_in
+    @requires_session
     @with_passkey
     async def console_branding(self, _: Request, staff: Staff) -> Response:
         site, tables = await site_of(staff)
@@ -60,13 +60,13 @@ class BrandingPages:
         present.issuer = issuer_for(present.name) if issuer == PRODUCT else issuer
         return self._page(staff, present, None, {}, is_editable=site.branding_editable)
 
-    @signed_in
+    @requires_session
     async def console_branding_sent(self, request: Request, staff: Staff) -> Response:
         site = await staff.client.get_site()  # the cluster checks the session before the file is read
         parts = await parts_of(request)
         uploaded = parts.pop("logo", b"")
         form = {name: " ".join(value.decode(errors="replace").split()) for name, value in parts.items()}
-        wanted, logo, objections = _entered(form, uploaded)
+        wanted, logo, objections = _parse_branding_form(form, uploaded)
         if objections or "save" not in form:
             return self._page(staff, wanted, logo, objections)
         image = logo.data if logo else b""
@@ -76,12 +76,12 @@ class BrandingPages:
         except errors.WatchwordError as error:
             if error.reason == "SITE_CHANGED":
                 wanted.replaces = site.revision
-                return self._page(staff.noting("changed_meanwhile"), wanted, logo, {})
+                return self._page(staff.with_notice("changed_meanwhile"), wanted, logo, {})
             if not isinstance(error, errors.InvalidArgument) or error.field not in OBJECTIONS:
                 raise
             return self._page(staff, wanted, logo, {error.field: OBJECTIONS[error.field]})
         # There is no redirect, because this program is about to restart, and has the previous logo until then.
-        return self._page(staff.noting("branding_saved"), wanted, logo, {})
+        return self._page(staff.with_notice("branding_saved"), wanted, logo, {})
 
     def _page(
         self,
@@ -94,7 +94,7 @@ class BrandingPages:
     ) -> Response:
         return self.console.page(
             "branding",
-            staff.noting("not_saved") if objections else staff,
+            staff.with_notice("not_saved") if objections else staff,
             wanted=wanted,
             color=wanted.accent_color.lower() or DEFAULT_ACCENT,
             own_issuer="" if wanted.issuer == issuer_for(wanted.name) else wanted.issuer,
@@ -115,7 +115,9 @@ def issuer_for(name: str) -> str:
     return name.replace(":", "").encode()[:ISSUER_BYTES_MAX].decode(errors="ignore").strip() or PRODUCT
 
 
-def _entered(form: Mapping[str, str], uploaded: bytes) -> tuple[ChangeBrandingRequest, Logo | None, dict[str, str]]:
+def _parse_branding_form(
+    form: Mapping[str, str], uploaded: bytes
+) -> tuple[ChangeBrandingRequest, Logo | None, dict[str, str]]:
     """Return the form's values, its new logo, and what is wrong by field. The cluster checks the texts."""
     objections = {}
     logo = None

@@ -10,7 +10,7 @@ from starlette.responses import Response
 from starlette.routing import Route
 
 from frontends.console.devices import device_of
-from frontends.console.pages import Console, Staff, address, signed_in
+from frontends.console.pages import Console, Staff, address, requires_session
 from frontends.console.remedies import USER
 from frontends.console.words import REASONS
 from frontends.web.forms import form_of
@@ -49,7 +49,7 @@ class CallerPages:
             *self.console.route(LOST, self.console_lost_phone, self.console_phone_reported),
         )
 
-    @signed_in
+    @requires_session
     async def console_verify_caller(self, request: Request, staff: Staff) -> Response:
         return await self._choice(staff, request.query_params.get("user", ""))
 
@@ -59,7 +59,7 @@ class CallerPages:
         has = {"has_app": True in are_apps, "has_device": False in are_apps, "has_phone": bool(usable_phones(found))}
         return self.console.page("verify", staff, user=user, why=_words(reason), **has)
 
-    @signed_in
+    @requires_session
     async def console_caller_challenged(self, request: Request, staff: Staff) -> Response:
         form = await form_of(request)
         user = form.get("user", "")
@@ -75,7 +75,7 @@ class CallerPages:
             return self.console.go(waiting, staff.visit.but(next=""))
         return self.console.page("verify-text", staff, user=user, challenge=begun)
 
-    @signed_in
+    @requires_session
     async def console_caller_word(self, request: Request, staff: Staff) -> Response:
         form = await form_of(request)
         user = form.get("user", "")
@@ -84,7 +84,7 @@ class CallerPages:
         checked = await staff.client.finish_caller_check(user, word, request_id=request_id)
         return self.console.page("verify-word", staff, user=user, checked=checked)
 
-    @signed_in
+    @requires_session
     async def console_caller_approval(self, request: Request, staff: Staff) -> Response:
         user = request.query_params.get("user", "")
         found = None
@@ -94,7 +94,7 @@ class CallerPages:
             return await self._choice(staff, user, "EXPIRED")
         return self.console.page("verify-approval", staff, user=user, challenge=found, why=_words(found.reason))
 
-    @signed_in
+    @requires_session
     async def console_lost_phone(self, request: Request, staff: Staff) -> Response:
         found = await staff.client.get_user(request.query_params.get("user", ""))
         return self.console.page(
@@ -106,7 +106,7 @@ class CallerPages:
             phones={field: (number, PHONES[field]) for field, number in usable_phones(found).items()},
         )
 
-    @signed_in
+    @requires_session
     async def console_phone_reported(self, request: Request, staff: Staff) -> Response:
         """Keep only what the page has shown without a check mark. The phone's finder may have added a device since."""
         form = await form_of(request)

@@ -205,7 +205,7 @@ def author(event: AuditEvent) -> tuple[str, str]:
     return name, translated(_AUTHORS.get(kind, said("node")))
 
 
-def acting(event: AuditEvent) -> str:
+def actor_of(event: AuditEvent) -> str:
     """Return who made a change, for a spreadsheet."""
     return f"person/{event.user_id or event.pseudonym}" if event.by_user else event.client
 

@@ -19,7 +19,7 @@ from frontends.console.checklist_steps import (
     is_testing,
     steps_of,
 )
-from frontends.console.pages import Console, Staff, address, number_in, signed_in
+from frontends.console.pages import Console, Staff, address, number_in, requires_session
 from frontends.console.user_list import USERS
 from frontends.web.languages import said
 from watchword import errors
@@ -77,7 +77,7 @@ class Checklist:
     def routes(self) -> tuple[Route, ...]:
         return self.console.route(CHECKLIST, self.console_checklist, self.console_checklist_tested)
 
-    @signed_in
+    @requires_session
     async def console_checklist(self, request: Request, staff: Staff) -> Response:
         status, site, overview, enrollment = await asyncio.gather(
             _answer(staff.client.get_status()),
@@ -104,7 +104,7 @@ class Checklist:
             problem_count=sum(not (each.notice or each.consequence) for each in overview.problems) if overview else 0,
         )
 
-    @signed_in
+    @requires_session
     async def console_checklist_tested(self, _: Request, staff: Staff) -> Response:
         check_ms = await staff.client.request_site_check()
         return self.console.go(address(CHECKLIST, test=check_ms), staff.visit.but(next=""))

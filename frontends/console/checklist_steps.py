@@ -157,18 +157,18 @@ def _step(name: str, facts: Facts) -> Step:
         case "kit":
             return Step(State.TO_DO, command=topic.command)
         case "enrollment":
-            return _of_enrollment(facts.enrollment)
-    return _of_services(name, site)
+            return _enrollment_step(facts.enrollment)
+    return _service_step(name, site)
 
 
-def _of_enrollment(found: Enrollment | None) -> Step:
+def _enrollment_step(found: Enrollment | None) -> Step:
     """The first user who has enrolled completes it, since there will always be a new one who hasn't."""
     if found is None:
         return Step(State.UNKNOWN, NO_ANSWER)
     return Step(State.DONE) if found.others_enrolled else Step(State.TO_DO, "" if found.others else ONLY_STAFF)
 
 
-def _of_services(name: str, site: ListMachinesResponse) -> Step:
+def _service_step(name: str, site: ListMachinesResponse) -> Step:
     topic = TOPICS[name]
     if not site.revision:
         return Step(State.UNKNOWN, NO_SITE, "watchword status")

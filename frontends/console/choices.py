@@ -52,12 +52,14 @@ async def _groups(staff: Staff, text: str, *, source: str = "", with_source: boo
     unusable = () if source else (GROUP_STATE_MISSING, GROUP_STATE_GONE, GROUP_STATE_AMBIGUOUS)
     ordered = sorted((*exact, *found.groups), key=lambda each: each.name.casefold() != text.casefold())
     choices = {
-        each.name if is_bare else spelling_of(each): _about(each) for each in ordered if each.state not in unusable
+        each.name if is_bare else spelling_of(each): _describe_group(each)
+        for each in ordered
+        if each.state not in unusable
     }
     return list(choices.items())
 
 
-def _about(group: GroupSummary) -> str:
+def _describe_group(group: GroupSummary) -> str:
     details = [source_label(group.source)]
     if group.new_name:
         details.append(translated(RENAMED) % {"name": group.new_name})

@@ -39,7 +39,7 @@ class Clock:
     now: datetime
 
     @classmethod
-    def of(cls, request: Request, now_s: float) -> "Clock":
+    def from_request(cls, request: Request, now_s: float) -> "Clock":
         zone = zone_of(request.cookies.get(COOKIE, ""))
         return cls(zone, datetime.fromtimestamp(now_s, zone))
 

@@ -15,17 +15,19 @@ class Configured(NamedTuple):
     text: str
 
 
-async def of_mail(staff: Staff) -> Configured | None:
+async def read_mail_configuration(staff: Staff) -> Configured | None:
     """None if there is no such table, or if the staff member may not read the site file."""
     options = (await site_of(staff))[1].get("mail") if staff.reads_all else None
-    return Configured(options, texts.dumped({"mail": options})) if options else None
+    return Configured(options, texts.dump_toml({"mail": options})) if options else None
 
 
-async def of_directory(staff: Staff, lease: str) -> Configured | None:
-    """As `of_mail`, for the directory whose connector has this lease."""
+async def read_directory_configuration(staff: Staff, lease: str) -> Configured | None:
+    """As `read_mail_configuration`, for the directory whose connector has this lease."""
     tables = (await site_of(staff))[1] if staff.reads_all else {}
     for program, options in directories_in(tables).items():
         if options.get("lease", program) == lease:
             name = program.partition("-")[2]
-            return Configured(options, texts.dumped({"directories": {name: options}} if name else {program: options}))
+            return Configured(
+                options, texts.dump_toml({"directories": {name: options}} if name else {program: options})
+            )
     return None

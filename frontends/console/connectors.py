@@ -10,7 +10,7 @@ from starlette.responses import Response
 from starlette.routing import Route
 
 from frontends.console import configuration
-from frontends.console.pages import Console, Staff, address, signed_in
+from frontends.console.pages import Console, Staff, address, requires_session
 from frontends.web.forms import form_of
 from frontends.web.languages import said
 from watchword.v1 import people_pb2 as people
@@ -87,23 +87,27 @@ class ConnectorPages:
             self.console.form(f"{DIRECTORY}/sync", self.console_sync_requested),
         )
 
-    @signed_in
+    @requires_session
     async def console_mail(self, request: Request, staff: Staff) -> Response:
         """List unsent email, with failed messages first."""
         failed = await staff.client.list_mail(failed=True)
         waiting = await staff.client.list_mail(page_token=request.query_params.get("page", ""))
         following = address(MAIL, page=waiting.next_page_token) if waiting.next_page_token else ""
-        values = {"kinds": MAILS, "following": following, "configured": await configuration.of_mail(staff)}
+        values = {
+            "kinds": MAILS,
+            "following": following,
+            "configured": await configuration.read_mail_configuration(staff),
+        }
         return self.console.page("mail", staff, failed=failed, waiting=waiting, **values)
 
-    @signed_in
+    @requires_session
     async def console_mail_retried(self, request: Request, staff: Staff) -> Response:
         form = await form_of(request)
         mail = form.get("mail", "")
         await staff.client.retry_mail(mail, request_id=self.console.request_id(form, "retry", mail))
         return self.console.back(staff.visit, "mail_retried")
 
-    @signed_in
+    @requires_session
     async def console_phones(self, _: Request, staff: Staff) -> Response:
         found = await staff.client.get_phones()
         reached: dict[str, list[int]] = {each.country: [0, 0, 0] for each in found.countries}
@@ -112,7 +116,7 @@ class ConnectorPages:
                 reached.setdefault(reached_count.country, [0, 0, 0])[place] += count
         return self.console.page("phones", staff, found=found, reached=reached)
 
-    @signed_in
+    @requires_session
     async def console_country_opened(self, request: Request, staff: Staff) -> Response:
         """Allow an automatically blocked country again, with its previous options."""
         form = await form_of(request)
@@ -125,7 +129,7 @@ class ConnectorPages:
                 return self.console.back(staff.visit, "country_opened")
         return self.console.back(staff.visit, "")
 
-    @signed_in
+    @requires_session
     async def console_directory(self, request: Request, staff: Staff) -> Response:
         name = request.query_params.get("name", "") or "directory"
         connector = await staff.client.get_connector(name)
@@ -133,19 +137,19 @@ class ConnectorPages:
         waiting = memory.waiting if memory else None
         if connector and waiting and waiting.run == connector.approved:
             waiting = None  # already approved, so the connector will continue soon
-        values = {"troubles": TROUBLES, "configured": await configuration.of_directory(staff, name)}
+        values = {"troubles": TROUBLES, "configured": await configuration.read_directory_configuration(staff, name)}
         return self.console.page(
             "directory", staff, name=name, memory=memory, waiting=waiting, connector=connector, **values
         )
 
-    @signed_in
+    @requires_session
     async def console_sync_requested(self, request: Request, staff: Staff) -> Response:
         form = await form_of(request)
         name = form.get("name", "")
         await staff.client.request_sync(name, request_id=self.console.request_id(form, "sync", name))
         return self.console.back(staff.visit, "")
 
-    @signed_in
+    @requires_session
     async def console_run_approved(self, request: Request, staff: Staff) -> Response:
         """Approve exactly the run that the page showed."""
         form = await form_of(request)

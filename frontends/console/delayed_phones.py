@@ -6,7 +6,7 @@ from starlette.requests import Request
 from starlette.responses import Response
 from starlette.routing import Route
 
-from frontends.console.pages import Console, Staff, address, signed_in
+from frontends.console.pages import Console, Staff, address, requires_session
 from frontends.console.remedies import USER
 from frontends.web.forms import form_of
 from watchword.account_calls import phones_of
@@ -19,7 +19,7 @@ class DelayedPhones:
     def routes(self) -> tuple[Route, ...]:
         return (*self.console.route(f"{USER}/confirm-phones", self.console_phones, self.console_phones_confirmed),)
 
-    @signed_in
+    @requires_session
     async def console_phones(self, request: Request, staff: Staff) -> Response:
         if not staff.is_operator:
             return self.console.back(staff.visit.but(next=""), "not_allowed")
@@ -28,7 +28,7 @@ class DelayedPhones:
             return self._to_user(staff, found.user_id, "phones_confirmed")
         return self.console.page("confirm-phones", staff, user=found.user_id, found=found, phones=phones_of(found))
 
-    @signed_in
+    @requires_session
     async def console_phones_confirmed(self, request: Request, staff: Staff) -> Response:
         """The form names the numbers that it has shown, and the cluster refuses it if the user now has others."""
         form = await form_of(request)

@@ -8,7 +8,7 @@ from starlette.responses import Response
 from starlette.routing import Route
 
 from frontends.console.notices import WRONG
-from frontends.console.pages import Console, Staff, signed_in, with_passkey
+from frontends.console.pages import Console, Staff, requires_session, with_passkey
 from frontends.web.forms import form_of
 from frontends.web.languages import said
 from watchword.errors import WatchwordError
@@ -39,7 +39,7 @@ class DeletedUserPages:
     def routes(self) -> tuple[Route, ...]:
         return (*self.console.route("/console/people/deleted", self.console_deleted, self.console_restored),)
 
-    @signed_in
+    @requires_session
     async def console_deleted(self, request: Request, staff: Staff) -> Response:
         text = request.query_params.get("text", "").strip()
         chosen = request.query_params.get("id", "")
@@ -60,7 +60,7 @@ class DeletedUserPages:
             has_passkey=self.console.has_passkey(staff.visit),
         )
 
-    @signed_in
+    @requires_session
     @with_passkey
     async def console_restored(self, request: Request, staff: Staff) -> Response:
         form = await form_of(request)

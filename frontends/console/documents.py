@@ -11,7 +11,7 @@ from starlette.responses import FileResponse, Response
 from starlette.routing import Route
 
 from frontends.console import manual
-from frontends.console.pages import Console, Staff, signed_in
+from frontends.console.pages import Console, Staff, requires_session
 
 IMAGES: Final = {".png": "image/png", ".svg": "image/svg+xml"}
 
@@ -26,7 +26,7 @@ class Documents:
             *self.console.route("/console/application/certificate", self.console_certificate),
         )
 
-    @signed_in
+    @requires_session
     async def console_manual(self, request: Request, staff: Staff) -> Response:
         """It makes no call, so that the manual can be read while the cluster doesn't answer."""
         name = request.path_params["name"]
@@ -36,7 +36,7 @@ class Documents:
             return FileResponse(file, media_type=IMAGES.get(file.suffix, "text/plain"))
         return self.console.page("manual", staff, shown=await asyncio.to_thread(manual.page, name))
 
-    @signed_in
+    @requires_session
     async def console_certificate(self, request: Request, staff: Staff) -> Response:
         """It comes from the cluster, since the SAML service may still be starting, or be unreachable from here."""
         name = request.query_params.get("name", "")

@@ -59,7 +59,7 @@ CONDITIONS: Final = {
 _CONDITION: Final = re.compile(f"(?:^|(?<=; ))(?:{'|'.join(CONDITIONS)})(?=:|$)")
 
 
-def in_words(columns: Sequence[str], cells: Sequence[str], labels: Mapping[str, str]) -> tuple[str, ...]:
+def translate_row(columns: Sequence[str], cells: Sequence[str], labels: Mapping[str, str]) -> tuple[str, ...]:
     """A row with the reader's words in place of keywords. `labels` are the names of the applications."""
     row = dict(zip(columns, cells, strict=True))
     name = row["application"]

@@ -10,7 +10,7 @@ from starlette.routing import Route
 
 from frontends.console import rule_texts
 from frontends.console.application_names import labels_of
-from frontends.console.pages import Console, Staff, address, signed_in
+from frontends.console.pages import Console, Staff, address, requires_session
 from frontends.console.rules import WORDS
 from frontends.console.user_list import USERS, list_values, request_of
 from frontends.web.languages import said, translated
@@ -74,7 +74,7 @@ class GroupPages:
             *self.console.route(f"{GROUP}/add", self.console_members_form),
         )
 
-    @signed_in
+    @requires_session
     async def console_groups(self, request: Request, staff: Staff) -> Response:
         text, page = (request.query_params.get(each, "").strip() for each in ("text", "page"))
         try:
@@ -94,7 +94,7 @@ class GroupPages:
             states=STATES,
         )
 
-    @signed_in
+    @requires_session
     async def console_group(self, request: Request, staff: Staff) -> Response:
         name = request.query_params.get("name", "")
         source = request.query_params.get("source", LOCAL)
@@ -126,7 +126,7 @@ class GroupPages:
             **list_values(wanted, found),
         )
 
-    @signed_in
+    @requires_session
     async def console_members_form(self, request: Request, staff: Staff) -> Response:
         if not staff.is_operator:
             return self.console.back(staff.visit.but(next=GROUPS), "not_allowed")

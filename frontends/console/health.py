@@ -44,6 +44,6 @@ def shown_problems(
             if with_consequences or not row.consequence:
                 alike.setdefault((row.name, row.text, "" if problem.of_node else id_of(problem)), []).append(row)
     return [
-        problems.shown(first, staff.clock)._replace(also_on=", ".join(each.subject for each in others))
+        problems.format_problem(first, staff.clock)._replace(also_on=", ".join(each.subject for each in others))
         for first, *others in alike.values()
     ]

@@ -7,7 +7,7 @@ from starlette.requests import Request
 from starlette.responses import Response
 from starlette.routing import Route
 
-from frontends.console.pages import Console, Staff, signed_in, with_passkey
+from frontends.console.pages import Console, Staff, requires_session, with_passkey
 from frontends.errors import NoDecision
 from frontends.web.forms import form_of
 from watchword.v1.identities_pb2 import USER_SELECTION_UNMATCHED
@@ -25,12 +25,12 @@ class LocalUserPages:
             self.console.form("/console/directory/local", self.console_local_set),
         )
 
-    @signed_in
+    @requires_session
     async def console_unmatched(self, _: Request, staff: Staff) -> Response:
         users = await staff.client.select_users(USER_SELECTION_UNMATCHED)
         return self.console.page("unmatched", staff, users=users[:SHOWN_MAX], number=len(users))
 
-    @signed_in
+    @requires_session
     @with_passkey
     async def console_local_set(self, request: Request, staff: Staff) -> Response:
         form = await form_of(request)

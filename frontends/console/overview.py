@@ -9,7 +9,7 @@ from starlette.routing import Route
 from frontends.console import charts, checklist
 from frontends.console.application_names import names_of
 from frontends.console.health import health_for, machines_for, shown_problems
-from frontends.console.pages import START, Console, Staff, address, number_in, signed_in
+from frontends.console.pages import START, Console, Staff, address, number_in, requires_session
 from frontends.console.sign_ins import SIGN_INS
 from frontends.console.words import STATES
 from frontends.web.forms import form_of
@@ -27,7 +27,7 @@ class Overview:
             self.console.form(f"{START}/fraud-report", self.console_fraud_reviewed),
         )
 
-    @signed_in
+    @requires_session
     async def console_fraud_reviewed(self, request: Request, staff: Staff) -> Response:
         form = await form_of(request)
         user = form.get("user", "")
@@ -35,7 +35,7 @@ class Overview:
         await staff.client.review_fraud_report(user, at_ms, request_id=self.console.request_id(form, "review", user))
         return self.console.back(staff.visit, "fraud_reviewed")
 
-    @signed_in
+    @requires_session
     async def console_overview(self, request: Request, staff: Staff) -> Response:
         days = asked if (asked := number_in(request.query_params, "days")) in charts.PERIODS else 1
         edges = charts.edges_of(days, staff.clock)

@@ -48,7 +48,7 @@ class Staff:
     def reads_all(self) -> bool:
         return self.visit.role != administration.ROLE_HELPDESK
 
-    def noting(self, notice: str) -> "Staff":
+    def with_notice(self, notice: str) -> "Staff":
         """Return a copy with a notice, for a page that is shown without a redirect."""
         return replace(self, visit=self.visit.but(notice=notice))
 
@@ -107,10 +107,10 @@ class Console(FormPages[ConsoleVisit]):
     def staff(self, request: Request, visit: ConsoleVisit) -> Staff:
         unattended = request.headers.get("x-unattended") == "1"
         client = self.client.with_session(visit.session, unattended=unattended)
-        return Staff(visit, client, Clock.of(request, self.site.now_s()))
+        return Staff(visit, client, Clock.from_request(request, self.site.now_s()))
 
 
-def signed_in(page: Page) -> Callable[[Any, Request, ConsoleVisit], Awaitable[Response]]:
+def requires_session(page: Page) -> Callable[[Any, Request, ConsoleVisit], Awaitable[Response]]:
     """Decorate a page that requires a session.
 
     A user who must sign in again returns to the requested page, or to the form's page after a form submission.
@@ -144,7 +144,7 @@ async def own_address(request: Request) -> str:
 
 
 def recently_proved(page: Page) -> Page:
-    """Decorate a page that requires recent authentication. Apply it below `signed_in`."""
+    """Decorate a page that requires recent authentication. Apply it below `requires_session`."""
 
     @functools.wraps(page)
     async def guarded_page(self: Any, request: Request, staff: Staff) -> Response:
@@ -159,7 +159,7 @@ def recently_proved(page: Page) -> Page:
 def with_passkey(page: Page) -> Page:
     """Decorate a form whose change needs an operator's recent passkey, so that the user learns it before typing.
 
-    The cluster enforces both. Apply this below `signed_in`.
+    The cluster enforces both. Apply this below `requires_session`.
     """
 
     @functools.wraps(page)

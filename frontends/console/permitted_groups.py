@@ -17,7 +17,7 @@ from frontends.console import reviews, rule_texts
 from frontends.console.application_names import labels_of, names_of
 from frontends.console.applications import APPLICATION, APPLICATIONS, site_of
 from frontends.console.group_checks import unusable
-from frontends.console.pages import Console, Staff, address, signed_in, with_passkey
+from frontends.console.pages import Console, Staff, address, requires_session, with_passkey
 from frontends.console.rules import VALID_S
 from frontends.web.forms import form_of
 from frontends.web.languages import said
@@ -45,8 +45,8 @@ class Change(msgspec.Struct, frozen=True, array_like=True):
     pair: tuple[int, ...] = ()
 
 
-async def _proposed(present: GetRulesResponse, change: Change) -> ProposedChange:
-    rules = await asyncio.to_thread(rule_texts.without, present.file, change.pair) if change.pair else None
+async def _build_proposed_change(present: GetRulesResponse, change: Change) -> ProposedChange:
+    rules = await asyncio.to_thread(rule_texts.remove_rules, present.file, change.pair) if change.pair else None
     return ProposedChange(rules, permitted_groups={change.name: change.groups})
 
 
@@ -61,13 +61,13 @@ class PermittedGroupPages:
             self.console.form(f"{GROUPS}/affected", self.console_permitted_affected),
         )
 
-    @signed_in
+    @requires_session
     @with_passkey
     async def console_permitted_form(self, request: Request, staff: Staff) -> Response:
         name = request.query_params.get("name", "")
         (_, tables) = await site_of(staff)
         if (options := tables.get("applications", {}).get(name)) is None:
-            return self._gone(staff)
+            return self._redirect_for_missing_application(staff)
         rules = await asyncio.to_thread(rule_texts.rules_in, (await staff.client.get_rules()).file)
         pair = rule_texts.pair_for(rules, name)
         groups = options.get("permitted_groups") or (rules[pair[0]]["groups"] if pair else ())
@@ -78,7 +78,7 @@ class PermittedGroupPages:
     ) -> Response:
         return self.console.page(
             "permitted-form",
-            staff.noting("check_input") if wrong else staff,
+            staff.with_notice("check_input") if wrong else staff,
             name=name,
             display_name=(await names_of(staff)).get(name, name),
             groups=groups,
@@ -87,14 +87,14 @@ class PermittedGroupPages:
             objections={"groups": wrong} if wrong else {},
         )
 
-    @signed_in
+    @requires_session
     async def console_permitted_previewed(self, request: Request, staff: Staff) -> Response:
         form = await form_of(request)
         (site, tables) = await site_of(staff)
         name = form.get("name", "")
         found = await staff.client.get_rules()
         if (options := tables.get("applications", {}).get(name)) is None:
-            return self._gone(staff)
+            return self._redirect_for_missing_application(staff)
         rules = await asyncio.to_thread(rule_texts.rules_in, found.file)
         pair = rule_texts.pair_for(rules, name)
         is_limited = form.get("who") != "everyone"
@@ -112,7 +112,7 @@ class PermittedGroupPages:
         if wrong := await unusable(staff, change.groups):
             return await show_refusal(wrong)
         try:
-            checked = await reviews.tried(staff, await _proposed(found, change))
+            checked = await reviews.dry_run_change(staff, await _build_proposed_change(found, change))
         except errors.InvalidArgument:
             return await show_refusal(WRONG_GROUPS)
         return self.console.page(
@@ -127,7 +127,7 @@ class PermittedGroupPages:
             sealed=self.console.site.forms.seal(SEALED, change, VALID_S),
         )
 
-    @signed_in
+    @requires_session
     async def console_permitted_saved(self, request: Request, staff: Staff) -> Response:
         """Save exactly what the review has shown. A pair of rules stays until the groups are in effect."""
         change = self.console.site.forms.open(SEALED, (await form_of(request)).get("change", ""), Change)
@@ -139,19 +139,19 @@ class PermittedGroupPages:
             return self.console.go(page, staff.visit.but(next="", notice="changed_meanwhile"))
         saved = await staff.client.permit_groups(change.name, change.groups, change.site_revision)
         if change.pair and not saved.waits:
-            file = await asyncio.to_thread(rule_texts.without, found.file, change.pair)
+            file = await asyncio.to_thread(rule_texts.remove_rules, found.file, change.pair)
             await staff.client.replace_rules(file, found.revision)
         return self.console.go(
             page, staff.visit.but(next="", notice="permitted_wait" if saved.waits else "permitted_saved")
         )
 
-    @signed_in
+    @requires_session
     async def console_permitted_affected(self, request: Request, staff: Staff) -> Response:
         change = self.console.site.forms.open(SEALED, (await form_of(request)).get("change", ""), Change)
         found = await staff.client.get_rules()
         if change is None or found.revision != change.rules_revision:
             return self.console.go(APPLICATIONS, staff.visit.but(next="", notice="changed_meanwhile"))
-        return await reviews.download(staff, await _proposed(found, change))
+        return await reviews.download(staff, await _build_proposed_change(found, change))
 
-    def _gone(self, staff: Staff) -> Response:
+    def _redirect_for_missing_application(self, staff: Staff) -> Response:
         return self.console.go(APPLICATIONS, staff.visit.but(next="", notice="no_application"))

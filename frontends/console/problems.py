@@ -359,7 +359,7 @@ class Shown(NamedTuple):
     also_on: str = ""
 
 
-def shown(problem: OverviewProblem, clock: Clock) -> Shown:
+def format_problem(problem: OverviewProblem, clock: Clock) -> Shown:
     """Format a problem for display. Rare problems of a node, and those of a later release, get a general title."""
     general = said("%(subject)s needs attention.") if problem.subject else said("The site needs attention.")
     plain = PROBLEMS.get(problem.name, Plain(general))

@@ -88,7 +88,7 @@ def fixes_for(problem: Hindrance, may: Iterable[int]) -> list[Button]:
     return buttons
 
 
-def for_device(token: Token, may: Iterable[int]) -> list[Button]:
+def buttons_for_device(token: Token, may: Iterable[int]) -> list[Button]:
     """Return the buttons for a device, omitting those that would have no effect.
 
     A token with a serial number is unassigned rather than deleted, so that it can be given to another user.
@@ -108,11 +108,11 @@ def for_device(token: Token, may: Iterable[int]) -> list[Button]:
     return found
 
 
-def for_former_group(name: str) -> list[Button]:
+def buttons_for_former_group(name: str) -> list[Button]:
     return [Button(said("Add again"), "join", token_id=name), Button(said("Remove"), "leave", token_id=name)]
 
 
-def for_bypass(may: Iterable[int]) -> list[Button]:
+def buttons_for_bypass(may: Iterable[int]) -> list[Button]:
     """Whoever may unlock a user may also revoke the user's bypass code, even if no new one could be issued."""
     return [Button(said("Revoke"), action="revoke-bypass", is_bad=True)] * (console.REMEDY_UNLOCK in may)
 

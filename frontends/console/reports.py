@@ -15,10 +15,10 @@ from starlette.routing import Route
 from frontends.console import exemptions
 from frontends.console.application_names import names_of
 from frontends.console.clock import Clock
-from frontends.console.pages import Console, Staff, address, signed_in
+from frontends.console.pages import Console, Staff, address, requires_session
 from frontends.console.trail_search import gap_text
 from frontends.console.workbook import ROWS_MAX, Cell, download, workbook
-from frontends.report_columns import for_reading
+from frontends.report_columns import arrange_for_reading
 from frontends.web.languages import said, translated
 from watchword import errors
 from watchword.v1 import console_pb2 as console
@@ -104,7 +104,7 @@ class Reports:
             *self.console.route(f"{REPORTS}/table", self.console_report_table),
         )
 
-    @signed_in
+    @requires_session
     async def console_reports(self, request: Request, staff: Staff) -> Response:
         query = request.query_params
         kind = query.get("kind", "")
@@ -120,7 +120,7 @@ class Reports:
         except errors.NotAllowed:
             problem = "not_for_helpdesk"
         columns, rows = await _readable(staff, kind, found)
-        chosen = {"kind": kind, "first": first.isoformat(), "last": last.isoformat(), **_selected(query)}
+        chosen = {"kind": kind, "first": first.isoformat(), "last": last.isoformat(), **_filters_in(query)}
         return self.console.page(
             "reports",
             staff,
@@ -130,7 +130,7 @@ class Reports:
             first=first.isoformat(),
             last=last.isoformat(),
             columns=[heading(each) for each in columns],
-            rows=[_shown(columns, row, staff.clock) for row in rows],
+            rows=[_format_row(columns, row, staff.clock) for row in rows],
             people=[place for place, each in enumerate(columns) if each == "user"],
             scope=exemptions.SCOPE if kind == "exemptions" else "",
             gaps=_gaps(kind, found, staff.clock),
@@ -140,7 +140,7 @@ class Reports:
             sections=_sections(found, columns, rows, staff.clock) if kind == "exemptions" and "risk" in columns else {},
         )
 
-    @signed_in
+    @requires_session
     async def console_report_table(self, request: Request, staff: Staff) -> Response:
         query = request.query_params
         kind = query.get("kind", "")
@@ -168,14 +168,14 @@ class Reports:
 async def _readable(
     staff: Staff, kind: str, page: console.GetReportResponse
 ) -> tuple[tuple[str, ...], list[tuple[str, ...]]]:
-    columns, rows = for_reading(page.columns, (row.cells for row in page.rows))
+    columns, rows = arrange_for_reading(page.columns, (row.cells for row in page.rows))
     if kind not in ("exemptions", "exempt-users") or not rows:
         return columns, rows
     labels = await names_of(staff)
-    return columns, [exemptions.in_words(columns, each, labels) for each in rows]
+    return columns, [exemptions.translate_row(columns, each, labels) for each in rows]
 
 
-def _selected(query: QueryParams) -> dict[str, str]:
+def _filters_in(query: QueryParams) -> dict[str, str]:
     return {name: query[name] for name in SELECTING if name in query}
 
 
@@ -187,7 +187,7 @@ def _sections(
     for row, worded in zip(page.rows, rows, strict=True):
         raw = dict(zip(page.columns, row.cells, strict=True))
         link = address(REPORTS, kind="exempt-users", **{name: raw[name] for name in SELECTING})
-        shown = dict(zip(columns, _shown(columns, worded, clock), strict=True))
+        shown = dict(zip(columns, _format_row(columns, worded, clock), strict=True))
         found[raw["risk"]].append({**shown, "names": row.user_ids, "link": link, "has_others": raw["others"] == "yes"})
     return {exemptions.RISKS[risk]: each for risk, each in found.items() if each}
 
@@ -221,7 +221,7 @@ def request_of(kind: str, query: QueryParams, clock: Clock) -> console.GetReport
     """Build the request. Days begin and end in the reader's time zone."""
     wanted = console.GetReportRequest(kind=KINDS[kind][0])
     if "cause" in query:
-        wanted.exemption.CopyFrom(wanted.Exemption(**_selected(query)))
+        wanted.exemption.CopyFrom(wanted.Exemption(**_filters_in(query)))
     if kind in OVER_TIME:
         first, last = period(query, clock)
         wanted.since_ms = clock.start_ms(first)
@@ -235,7 +235,7 @@ def heading(column: str) -> str:
     return translated(COLUMNS.get(name, name.replace("_", " ")))
 
 
-def _shown(columns: Sequence[str], cells: Sequence[str], clock: Clock) -> list[str]:
+def _format_row(columns: Sequence[str], cells: Sequence[str], clock: Clock) -> list[str]:
     """A row for the page."""
     return [
         clock.text(each) if isinstance(each, datetime) else str(each or "") for each in _cells(columns, cells, clock)

@@ -212,7 +212,7 @@ def review_of(checked: ReplaceRulesResponse, labels: Mapping[str, str], clock: C
     return Review(is_compared, rows, checked.review.omitted, sentences_of(shown, labels, clock), has_gains(checked))
 
 
-async def tried(staff: Staff, change: ProposedChange) -> ReplaceRulesResponse:
+async def dry_run_change(staff: Staff, change: ProposedChange) -> ReplaceRulesResponse:
     """The dry run of a change, after its new directory groups have been read."""
     return await staff.client.review_change(change, reading_s=READING_S)
 

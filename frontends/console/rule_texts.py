@@ -10,7 +10,7 @@ from typing import Any, Final
 
 import msgspec
 
-from frontends.site.texts import dumped, repaired
+from frontends.site.texts import dump_toml, repair_text
 from watchword.methods import standard_name
 from watchword.text_files import UnusableFile
 from watchword.toml_files import settings_in, toml_of
@@ -46,10 +46,10 @@ def rules_in(file: bytes) -> list[Rule]:
 
 def text_of(rules: Sequence[Rule]) -> str:
     """Write rules as tables. Their texts stay values, whatever they contain."""
-    return "\n".join(f"[[rules]]\n{dumped({key: value for key, value in each.items() if value})}" for each in rules)
+    return "\n".join(f"[[rules]]\n{dump_toml({key: value for key, value in each.items() if value})}" for each in rules)
 
 
-def edited(file: bytes, edit: Edit) -> bytes:
+def apply_edit(file: bytes, edit: Edit) -> bytes:
     head, blocks = _blocks_in(file)
     taken = "" if edit.removed is None else blocks.pop(edit.removed)
     comments = _comments_of(taken) if edit.added else ""
@@ -63,7 +63,7 @@ def _comments_of(block: str) -> str:
 
 def _blocks_in(file: bytes) -> tuple[str, list[str]]:
     """Split the file into what precedes the rules, and each rule with the comments above it."""
-    text = repaired(settings_in(file))
+    text = repair_text(settings_in(file))
     rules = toml_of(file).get("rules", [])
     starts = [each.start() for each in _START.finditer(text)]
     blocks = [text[start:end] for start, end in zip(starts, (*starts[1:], len(text)), strict=False)]
@@ -133,8 +133,8 @@ def pair_for(rules: Sequence[Rule], application: str) -> tuple[int, ...]:
     return (admitting[0], last) if len(admitting) == 1 else ()
 
 
-def without(file: bytes, indexes: Sequence[int]) -> bytes:
+def remove_rules(file: bytes, indexes: Sequence[int]) -> bytes:
     """The file without these rules."""
     for index in sorted(indexes, reverse=True):
-        file = edited(file, Edit(0, index, 0))
+        file = apply_edit(file, Edit(0, index, 0))
     return file

@@ -12,7 +12,7 @@ from starlette.routing import Route
 from frontends.console import reviews, rule_texts
 from frontends.console.application_names import id_of, labels_of
 from frontends.console.group_checks import unusable
-from frontends.console.pages import Console, Staff, number_in, signed_in, with_passkey
+from frontends.console.pages import Console, Staff, number_in, requires_session, with_passkey
 from frontends.console.rule_texts import Edit, Rule
 from frontends.web.forms import form_of
 from frontends.web.languages import said
@@ -95,7 +95,7 @@ class RulePages:
             self.console.form(f"{RULES}/affected", self.console_rules_affected),
         )
 
-    @signed_in
+    @requires_session
     async def console_rules(self, _: Request, staff: Staff) -> Response:
         found, rules = await _present(staff)
         labels = await labels_of(staff)
@@ -104,7 +104,7 @@ class RulePages:
             "rules", staff, found=found, rules=rules, words=WORDS, labels=labels, warnings=warnings
         )
 
-    @signed_in
+    @requires_session
     async def console_rules_explained(self, request: Request, staff: Staff) -> Response:
         asked = {name: request.query_params.get(name, "").strip() for name in ("user", "application", "address")}
         found = None
@@ -116,7 +116,7 @@ class RulePages:
                 asked["user"] = (await user_meant(staff.client, asked["user"])).user_id or asked["user"]
                 found = await staff.client.explain_rules(asked["user"], application, asked["address"])
             except errors.InvalidArgument:
-                staff = staff.noting("check_input")
+                staff = staff.with_notice("check_input")
         return self.console.page(
             "rules-explained",
             staff,
@@ -128,7 +128,7 @@ class RulePages:
             proofs=PROOFS,
         )
 
-    @signed_in
+    @requires_session
     @with_passkey
     async def console_rule_form(self, request: Request, staff: Staff) -> Response:
         found, rules = await _present(staff)
@@ -155,12 +155,12 @@ class RulePages:
             wrong_groups=groups,
         )
 
-    @signed_in
+    @requires_session
     async def console_rule_previewed(self, request: Request, staff: Staff) -> Response:
         form = await form_of(request)
         (found, rules) = await _present(staff)
         if number_in(form, "revision") != found.revision:
-            return self._outdated(staff)
+            return self._redirect_for_outdated_edit(staff)
         removed = _index(form.get("rule", ""), len(rules))
         position = _index(form.get("position", ""), len(rules) + 1)
         labels = await labels_of(staff, () if removed is None else rules[removed].get("applications", ()))
@@ -171,27 +171,29 @@ class RulePages:
         edit = Edit(found.revision, removed, len(rules) if position is None else position, added)
         if added and (wrong := await unusable(staff, rule["groups"], in_rules=True)):
             return self._form(
-                staff.noting("not_saved"), {**rule, "applications": typed}, edit, len(rules), groups=wrong
+                staff.with_notice("not_saved"), {**rule, "applications": typed}, edit, len(rules), groups=wrong
             )
         try:
             return await self._preview(staff, found, rules, edit)
         except errors.InvalidArgument as error:
             problem = str(error).removeprefix("file: ")  # the form has no such field
-            return self._form(staff.noting("not_saved"), {**rule, "applications": typed}, edit, len(rules), problem)
+            return self._form(
+                staff.with_notice("not_saved"), {**rule, "applications": typed}, edit, len(rules), problem
+            )
 
-    @signed_in
+    @requires_session
     @with_passkey
     async def console_rule_moved(self, request: Request, staff: Staff) -> Response:
         found, rules = await _present(staff)
         removed, position = (_index(request.query_params.get(each, ""), len(rules)) for each in ("rule", "to"))
         if removed is None or position is None or number_in(request.query_params, "revision") != found.revision:
-            return self._outdated(staff)
+            return self._redirect_for_outdated_edit(staff)
         return await self._preview(staff, found, rules, Edit(found.revision, removed, position, None))
 
     async def _preview(self, staff: Staff, found: GetRulesResponse, before: Sequence[Rule], edit: Edit) -> Response:
         """Show the list as it would be. Raises InvalidArgument if the cluster would not accept it."""
-        file = await asyncio.to_thread(rule_texts.edited, found.file, edit)
-        checked = await reviews.tried(staff, ProposedChange(file))
+        file = await asyncio.to_thread(rule_texts.apply_edit, found.file, edit)
+        checked = await reviews.dry_run_change(staff, ProposedChange(file))
         rules = await asyncio.to_thread(rule_texts.rules_in, file)
         count = len(rules) - len(before) + (edit.removed is not None)
         labels = await labels_of(staff)
@@ -207,29 +209,29 @@ class RulePages:
             words=WORDS,
         )
 
-    @signed_in
+    @requires_session
     async def console_rules_saved(self, request: Request, staff: Staff) -> Response:
         """Save exactly the change that the preview has shown."""
-        if (previewed := await self._previewed(request, staff)) is None:
-            return self._outdated(staff)
+        if (previewed := await self._load_previewed_file(request, staff)) is None:
+            return self._redirect_for_outdated_edit(staff)
         saved = await staff.client.replace_rules(*previewed)
         return self.console.go(
             RULES, staff.visit.but(next="", notice="rules_wait" if saved.awaited_groups else "rules_saved")
         )
 
-    @signed_in
+    @requires_session
     async def console_rules_affected(self, request: Request, staff: Staff) -> Response:
-        if (previewed := await self._previewed(request, staff)) is None:
-            return self._outdated(staff)
+        if (previewed := await self._load_previewed_file(request, staff)) is None:
+            return self._redirect_for_outdated_edit(staff)
         return await reviews.download(staff, ProposedChange(previewed[0]))
 
-    async def _previewed(self, request: Request, staff: Staff) -> tuple[bytes, int] | None:
+    async def _load_previewed_file(self, request: Request, staff: Staff) -> tuple[bytes, int] | None:
         """The file that a preview has shown, and the revision that it replaces. None if that is not the latest."""
         edit = self.console.site.forms.open(SEALED, (await form_of(request)).get("edit", ""), Edit)
         found = await staff.client.get_rules()
         if edit is None or edit.replaces != found.revision:
             return None
-        return await asyncio.to_thread(rule_texts.edited, found.file, edit), edit.replaces
+        return await asyncio.to_thread(rule_texts.apply_edit, found.file, edit), edit.replaces
 
-    def _outdated(self, staff: Staff) -> Response:
+    def _redirect_for_outdated_edit(self, staff: Staff) -> Response:
         return self.console.go(RULES, staff.visit.but(next="", notice="changed_meanwhile"))

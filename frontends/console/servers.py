@@ -8,7 +8,7 @@ from starlette.responses import Response
 from starlette.routing import Route
 
 from frontends.console.health import health_for, machines_for, shown_problems
-from frontends.console.pages import Console, Staff, signed_in
+from frontends.console.pages import Console, Staff, requires_session
 from frontends.site.running import services_of
 from frontends.web.languages import said
 from watchword.v1 import cluster_pb2 as cluster
@@ -35,7 +35,7 @@ class ServerPages:
     def routes(self) -> tuple[Route, ...]:
         return self.console.route(SERVERS, self.console_servers)
 
-    @signed_in
+    @requires_session
     async def console_servers(self, _: Request, staff: Staff) -> Response:
         status = await staff.client.get_status()
         site = await machines_for(staff)

@@ -82,7 +82,11 @@ def console_service(options: ConsoleOptions, site: WebSite) -> WebService:
     """Build the console's routes. Raises ConfigurationError."""
     manual.guides()  # read now, so that no page waits for the disk
     client = site.sign_ins.cluster
-    passwords = None if options.ldap is None else Passwords.of(options.ldap, site.directory, site.sign_ins, APPLICATION)
+    passwords = (
+        None
+        if options.ldap is None
+        else Passwords.from_options(options.ldap, site.directory, site.sign_ins, APPLICATION)
+    )
     keys = [read_secret_bytes(each, site.directory, "console.cookie_keys") for each in options.cookie_keys]
     forms = CookieSealer(keys, site) if keys else site.forms
     visits = Visits(forms, Console.service, ConsoleVisit, VISIT_S, "/" if options.own_host_name else "/console")

@@ -11,7 +11,7 @@ from starlette.responses import Response
 from starlette.routing import Route
 
 from cluster.state.settings.declarations import DECLARATIONS, Group, Needs, Range, remedy_of
-from frontends.console.pages import Console, Staff, signed_in
+from frontends.console.pages import Console, Staff, requires_session
 from frontends.console.setting_hints import HINTS
 from frontends.web.forms import form_of
 from frontends.web.languages import said, translated
@@ -70,14 +70,14 @@ class SettingsPages:
             self.console.form(f"{SETTINGS}/done", self.console_settings_done),
         )
 
-    @signed_in
+    @requires_session
     async def console_settings(self, request: Request, staff: Staff) -> Response:
         found = await staff.client.get_settings()
         group = Group.__members__.get(request.query_params.get("group", "").upper(), Group.LOCKOUT)
         lines = [line(found, name) for name, each in DECLARATIONS.items() if each.group is group]
         return self.console.page("settings", staff, groups=list(Group), group=group, lines=lines)
 
-    @signed_in
+    @requires_session
     async def console_settings_preview(self, request: Request, staff: Staff) -> Response:
         """Preview the changes without applying them."""
         form = await form_of(request)
@@ -91,7 +91,7 @@ class SettingsPages:
             return self.console.back(staff.visit, "nothing_changed")
         return self.console.page("settings-preview", staff, changes=changes)
 
-    @signed_in
+    @requires_session
     async def console_settings_done(self, request: Request, staff: Staff) -> Response:
         form = await form_of(request)
         wanted = Settings()

@@ -8,7 +8,7 @@ from starlette.requests import Request
 from starlette.responses import Response
 from starlette.routing import Route
 
-from frontends.console.pages import APPLICATION, PASSWORD, SIGN_IN, START, Console, Staff, signed_in
+from frontends.console.pages import APPLICATION, PASSWORD, SIGN_IN, START, Console, Staff, requires_session
 from frontends.console.visit import ConsoleVisit
 from frontends.errors import NoDecision
 from frontends.password.results import NO_ACCOUNT
@@ -48,7 +48,7 @@ class ConsoleSignIn:
         code = without_separators(form.get("code", ""))
         if not user or not code:
             return self.console.go(SIGN_IN, visit.but(notice="no_code"))
-        async with self.console.site.admitted(request, APPLICATION, user):
+        async with self.console.site.wait_for_admission(request, APPLICATION, user):
             account = await self.console.passwords.account_of(user) if self.console.passwords else NO_ACCOUNT
             try:
                 opened = await self.console.client.sign_in_staff(
@@ -104,9 +104,9 @@ class ConsoleSignIn:
             is_limited=opened.limited,
             next=visit.next,
         )
-        return self.console.go(PASSWORD, begun) if begun.password_due else self.arrived(begun)
+        return self.console.go(PASSWORD, begun) if begun.password_due else self.redirect_after_sign_in(begun)
 
-    def arrived(self, visit: ConsoleVisit) -> Response:
+    def redirect_after_sign_in(self, visit: ConsoleVisit) -> Response:
         return self.console.go(visit.next or START, visit.but(next="", password_due=False))
 
     async def console_password(self, _: Request, visit: ConsoleVisit) -> Response:
@@ -125,11 +125,11 @@ class ConsoleSignIn:
             self.console.site.log.warning("no_directory", why=str(error))
             return self.console.go(PASSWORD, visit.but(notice="no_directory"))
         if refusal is None:
-            return self.arrived(visit)
+            return self.redirect_after_sign_in(visit)
         notice = "account_restricted" if refusal.because == "account_restricted" else "password_wrong"
         return self.console.go(PASSWORD, visit.but(notice="password_expired" if refusal.is_expired else notice))
 
-    @signed_in
+    @requires_session
     async def console_confirm(self, _: Request, staff: Staff) -> Response:
         """Ask for a passkey, and then return to the page that has offered this."""
         return self.console.go(SIGN_IN, staff.visit.but(notice="passkey_needed"))

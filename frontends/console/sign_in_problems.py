@@ -480,7 +480,7 @@ BY: Final = said("By %(by)s, %(since)s.")
 
 
 def title_of(problem: Hindrance, clock: Clock, device: str) -> Markup:
-    return _said(_plain(problem).title, problem, clock, device)
+    return _format_sentence(_plain(problem).title, problem, clock, device)
 
 
 def text_of(problem: Hindrance, clock: Clock, device: str) -> Markup:
@@ -494,7 +494,7 @@ def text_of(problem: Hindrance, clock: Clock, device: str) -> Markup:
             sentences.append(BY)
     if problem.phone:
         sentences.insert(0, TEXTED_BEFORE if problem.kind == HINDRANCE_KIND_CODE_WRONG else TEXTED)
-    return Markup(" ").join(_said(each, problem, clock, device) for each in sentences if each)
+    return Markup(" ").join(_format_sentence(each, problem, clock, device) for each in sentences if each)
 
 
 def _plain(problem: Hindrance) -> Plain:
@@ -507,7 +507,7 @@ def _plain(problem: Hindrance) -> Plain:
     if name == "LEFT_DIRECTORY" and problem.count:
         return AWAITS_DIRECTORY
     if name == "PHONE_CHANGED":
-        return _of_changed_phone(problem)
+        return _wording_for_changed_phone(problem)
     if name == "MAIL_WAITS" and not problem.remedies and not problem.detail:
         return MAIL_GOES
     if name == "NOT_SEEN" and problem.since_ms and not problem.detail:
@@ -519,7 +519,7 @@ def _plain(problem: Hindrance) -> Plain:
     return WITH_DETAIL.get(f"{name} {problem.detail}") or exact or KINDS.get(name, OTHER)
 
 
-def _of_changed_phone(problem: Hindrance) -> Plain:
+def _wording_for_changed_phone(problem: Hindrance) -> Plain:
     is_removed = bool(problem.count)
     if problem.detail:  # a former number is still in use
         return PHONE_REMOVED if is_removed else KINDS["PHONE_CHANGED"]
@@ -534,7 +534,7 @@ def _detail(problem: Hindrance) -> str:
     return translated(REASONS[reason]) if reason in REASONS else problem.detail
 
 
-def _said(sentence: str, problem: Hindrance, clock: Clock, device: str) -> Markup:
+def _format_sentence(sentence: str, problem: Hindrance, clock: Clock, device: str) -> Markup:
     """Translate a sentence and fill in its placeholders. All values are escaped."""
     by = problem.by.partition("://")[2].partition("/")[2] or problem.by  # without the cluster
     return escape(translated(sentence)) % {

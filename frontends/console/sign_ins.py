@@ -7,7 +7,7 @@ from starlette.requests import Request
 from starlette.responses import Response
 from starlette.routing import Route
 
-from frontends.console.pages import Console, Staff, number_in, signed_in
+from frontends.console.pages import Console, Staff, number_in, requires_session
 from frontends.console.trail_search import INVALID, OLD_SERVER, Found, Search
 from frontends.console.words import REASONS
 from frontends.web.languages import said, translated
@@ -30,9 +30,9 @@ class SignInPages:
             *self.console.route(f"{SIGN_INS}/table", self.console_sign_ins_table),
         )
 
-    @signed_in
+    @requires_session
     async def console_sign_ins(self, request: Request, staff: Staff) -> Response:
-        search = await Search.of(SIGN_INS, request, staff)
+        search = await Search.from_request(SIGN_INS, request, staff)
         token = request.query_params.get("page", "")
         return self.console.page(
             "sign-ins",
@@ -46,9 +46,9 @@ class SignInPages:
             is_accepted=_is_accepted,
         )
 
-    @signed_in
+    @requires_session
     async def console_sign_ins_table(self, request: Request, staff: Staff) -> Response:
-        search = await Search.of(SIGN_INS, request, staff)
+        search = await Search.from_request(SIGN_INS, request, staff)
         return await search.export(
             _read,
             {

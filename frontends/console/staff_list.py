@@ -8,7 +8,7 @@ from starlette.requests import Request
 from starlette.responses import Response
 from starlette.routing import Route
 
-from frontends.console.pages import Console, Staff, address, signed_in
+from frontends.console.pages import Console, Staff, address, requires_session
 from watchword.v1.administration_pb2 import Role
 from watchword.v1.console_pb2 import REPORT_KIND_STAFF, GetReportRequest
 
@@ -23,7 +23,7 @@ class StaffList:
     def routes(self) -> tuple[Route, ...]:
         return self.console.route(STAFF, self.console_staff)
 
-    @signed_in
+    @requires_session
     async def console_staff(self, request: Request, staff: Staff) -> Response:
         """The report lists users before certificates, and has no scopes."""
         page = request.query_params.get("page", "")

@@ -29,7 +29,7 @@ from connectors.imports.tokens.model import (
     valid,
 )
 from connectors.imports.tokens.reading import read_tokens
-from frontends.console.pages import Console, Staff, signed_in, with_passkey
+from frontends.console.pages import Console, Staff, requires_session, with_passkey
 from frontends.console.token_stock import TOKENS
 from frontends.console.user_import import FILE_BYTES_MAX, SHOWN, field_of, with_answers
 from frontends.web.forms import parts_of
@@ -78,7 +78,7 @@ class TokenImportPages:
     def routes(self) -> tuple[Route, ...]:
         return self.console.route(TOKEN_IMPORT, self.console_token_import, self.console_token_import_sent)
 
-    @signed_in
+    @requires_session
     @with_passkey
     async def console_token_import(self, _: Request, staff: Staff) -> Response:
         return self._page(staff)
@@ -87,7 +87,7 @@ class TokenImportPages:
         shared = {"error": "", "tokens_max": TOKENS_MAX, "defaults": DEFAULTS, "of_tokens": True}
         return self.console.page(page, staff, **shared | values)
 
-    @signed_in
+    @requires_session
     async def console_token_import_sent(self, request: Request, staff: Staff) -> Response:
         await staff.client.check_tokens([])  # the cluster checks the role and the passkey before the file is read
         parts = await parts_of(request)
@@ -97,7 +97,7 @@ class TokenImportPages:
         purpose = f"token import {sha256(staff.visit.session).hexdigest()}"
         upload = forms.open(purpose, form["upload"], Upload) if "upload" in form else _upload_in(form, data)
         if upload is None or len(upload.data) > FILE_BYTES_MAX:
-            return self._page(staff.noting("import_too_large" if upload else "upload_over"))
+            return self._page(staff.with_notice("import_too_large" if upload else "upload_over"))
         kept = {name: value for name, value in form.items() if name.startswith("guess-")}
         kept["upload"] = forms.seal(purpose, upload, UPLOAD_S)
         try:
@@ -106,11 +106,11 @@ class TokenImportPages:
             questions = {field_of(each): each.reason for each in error.proposals}
             return self._page(staff, "import-questions", kept=kept, questions=questions)
         except FileRefused as error:
-            return self._page(staff.noting("tokens_refused"), error=error.wording)
+            return self._page(staff.with_notice("tokens_refused"), error=error.wording)
         if len(file.found) + len(file.left_behind) > TOKENS_MAX:
-            return self._page(staff.noting("import_too_large"))
+            return self._page(staff.with_notice("import_too_large"))
         if file.phones or any(each.pin is not None for each in valid(file.found)):
-            return self._page(staff.noting("tokens_with_pins"))
+            return self._page(staff.with_notice("tokens_with_pins"))
         return await self._import(staff, file, kept, form.get("plan", ""))
 
     async def _import(self, staff: Staff, file: TokenFile, kept: dict[str, str], confirmed: str) -> Response:
@@ -132,7 +132,7 @@ class TokenImportPages:
         if digest() == confirmed:
             return self._page(staff, "import-done", outcome=outcome, problems=problems[:SHOWN])
         return self._page(
-            staff.noting("changed_meanwhile") if confirmed else staff,
+            staff.with_notice("changed_meanwhile") if confirmed else staff,
             "token-import-preview",
             kept=kept | {"plan": digest()},
             plan=work.plan,

@@ -8,7 +8,7 @@ from starlette.responses import Response
 from starlette.routing import Route
 
 from connectors.typed_values import typed_serial
-from frontends.console.pages import Console, Staff, address, signed_in
+from frontends.console.pages import Console, Staff, address, requires_session
 from frontends.console.remedies import USER
 from frontends.web.forms import form_of
 from watchword import errors
@@ -28,7 +28,7 @@ class TokenStock:
             *self.console.route(f"{TOKENS}/assign", self.console_assign_form, self.console_token_assigned),
         )
 
-    @signed_in
+    @requires_session
     async def console_tokens(self, request: Request, staff: Staff) -> Response:
         """List the stock, or find any token by its serial number."""
         serial = typed_serial(request.query_params.get("serial", ""))
@@ -45,11 +45,11 @@ class TokenStock:
             "tokens", staff, tokens=found.tokens, serial=serial, following=following, disabled=TOKEN_STATE_DISABLED
         )
 
-    @signed_in
+    @requires_session
     async def console_assign_form(self, request: Request, staff: Staff) -> Response:
         return self.console.page("assign-token", staff, serial=request.query_params.get("serial", ""))
 
-    @signed_in
+    @requires_session
     async def console_token_assigned(self, request: Request, staff: Staff) -> Response:
         form = await form_of(request)
         serial = form.get("serial", "")

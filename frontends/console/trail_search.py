@@ -76,11 +76,11 @@ class Search:
     users: Mapping[str, Meant] = field(default_factory=dict)
 
     @classmethod
-    async def of(cls, path: str, request: Request, staff: Staff) -> "Search":
+    async def from_request(cls, path: str, request: Request, staff: Staff) -> "Search":
         asked = {name: text for name in FIELDS if (text := request.query_params.get(name, "").strip())}
         if "first" in asked or "last" in asked:
             asked = {name: text for name, text in asked.items() if name not in ("since", "until")}
-        users = {name: await _meant(staff, name, text) for name, text in asked.items() if name in ("user", "by")}
+        users = {name: await _resolve_user(staff, name, text) for name, text in asked.items() if name in ("user", "by")}
         return cls(path, staff, asked, await names_of(staff), users)
 
     def user(self, name: str) -> str:
@@ -180,10 +180,12 @@ class Search:
         gaps = [gap_text(gap, self.staff.clock) for page in pages if page.coverage for gap in page.coverage.gaps]
         problems = [translated(page.problem) for page in pages if page.problem]
         if not problems and not any(page.rows for page in pages):
-            problems = [translated(self._why_unknown(each)) % {"text": self.asked[each]} for each in self._unknown()]
+            problems = [
+                translated(self._explain_unknown_user(each)) % {"text": self.asked[each]} for each in self._unknown()
+            ]
         return list(dict.fromkeys([*problems, *gaps, *([translated(NOWHERE)] if gaps else [])]))
 
-    def _why_unknown(self, name: str) -> str:
+    def _explain_unknown_user(self, name: str) -> str:
         return AMBIGUOUS if self.users.get(name, Meant()).is_ambiguous else UNKNOWN[name]
 
     async def export(self, read: "Read[Row]", columns: Mapping[str, Callable[[Row], Cell]], name: str) -> Response:
@@ -203,7 +205,7 @@ class Search:
 Read = Callable[[Search, dict[str, Any]], Awaitable[Found[Row]]]
 
 
-async def _meant(staff: Staff, name: str, text: str) -> Meant:
+async def _resolve_user(staff: Staff, name: str, text: str) -> Meant:
     with suppress(errors.InvalidArgument):  # the search itself then says so
         meant = await user_meant(staff.client, text)
         # A certificate is often named after its owner, so a single word must not turn into that user's name.

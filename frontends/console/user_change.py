@@ -9,7 +9,7 @@ from starlette.responses import Response
 from starlette.routing import Route
 
 from connectors.typed_values import READERS
-from frontends.console.pages import Console, Staff, address, signed_in
+from frontends.console.pages import Console, Staff, address, requires_session
 from frontends.console.remedies import USER
 from frontends.web.forms import form_of
 from frontends.web.languages import said
@@ -85,12 +85,12 @@ class UserChange:
             *self.console.route(f"{USER}/add", self.console_add_person, self.console_person_added),
         )
 
-    @signed_in
+    @requires_session
     async def console_add_person(self, _: Request, staff: Staff) -> Response:
         entries = dict.fromkeys(("user", *FIELDS), Entry("", ""))
         return self.console.page("change-user", staff, found=None, entries=entries, welcome=True)
 
-    @signed_in
+    @requires_session
     async def console_person_added(self, request: Request, staff: Staff) -> Response:
         form = await form_of(request)
         entries = {name: entry_of(name, form, "") for name in FIELDS}
@@ -115,15 +115,15 @@ class UserChange:
                 notice = "similar_user"
             elif not isinstance(refusal, errors.InvalidArgument):
                 raise refusal
-        return self.console.page("change-user", staff.noting(notice), found=None, entries=entries, welcome=welcome)
+        return self.console.page("change-user", staff.with_notice(notice), found=None, entries=entries, welcome=welcome)
 
-    @signed_in
+    @requires_session
     async def console_change_person(self, request: Request, staff: Staff) -> Response:
         found = (await staff.client.get_user(request.query_params.get("user", ""))).user
         values = {name: str(getattr(found.person, name)) for name in (*FIELDS, "method")}
         return self._form(staff, found, {name: Entry(value, value) for name, value in values.items()})
 
-    @signed_in
+    @requires_session
     async def console_person_changed(self, request: Request, staff: Staff) -> Response:
         """Only what was changed in the form is saved.
 
@@ -159,7 +159,7 @@ class UserChange:
         self, staff: Staff, found: administration.User, entries: Mapping[str, Entry], notice: str = ""
     ) -> Response:
         """Render the form. After an error it is rendered without a redirect, so that it keeps the input."""
-        staff = staff.noting(notice or staff.visit.notice)
+        staff = staff.with_notice(notice or staff.visit.notice)
         return self.console.page(
             "change-user", staff, user=found.user_id, found=found, entries=entries, methods=METHODS
         )

@@ -11,7 +11,7 @@ from starlette.routing import Route
 from connectors.typed_values import typed_serial
 from frontends.console.application_names import names_of
 from frontends.console.devices import device_of
-from frontends.console.pages import Console, Staff, address, recently_proved, signed_in
+from frontends.console.pages import Console, Staff, address, recently_proved, requires_session
 from frontends.console.remedies import USER
 from frontends.console.user_list import USERS
 from frontends.pins import without_separators
@@ -115,13 +115,13 @@ class UserForms:
             *self.console.route(f"{USER}/{{asked}}", self.console_ask, self.console_answered),
         )
 
-    @signed_in
+    @requires_session
     @recently_proved
     async def console_bypass(self, request: Request, staff: Staff) -> Response:
         user = request.query_params.get("user", "")
         return self.console.page("bypass", staff, user=user, times=BYPASS_S, **await _bypass_use(staff, user))
 
-    @signed_in
+    @requires_session
     @recently_proved
     async def console_bypass_given(self, request: Request, staff: Staff) -> Response:
         """Issue a bypass. There is no redirect, so no cookie or URL has the code. Reloading shows the same code."""
@@ -132,18 +132,21 @@ class UserForms:
             return self.console.back(staff.visit, "reason_missing")
         use = await _bypass_use(staff, user)
         given = await staff.client.issue_bypass(
-            user, reason, seconds=chosen(form, BYPASS_S), request_id=self.console.request_id(form, "bypass", user)
+            user,
+            reason,
+            seconds=parse_duration_s(form, BYPASS_S),
+            request_id=self.console.request_id(form, "bypass", user),
         )
         code = f"{given.passcode[:4]}-{given.passcode[4:]}"
         return self.console.page(
             "bypass-given", staff, user=user, code=code, until_ms=given.expires_ms, ruled_out=given.refused_at, **use
         )
 
-    @signed_in
+    @requires_session
     async def console_block(self, request: Request, staff: Staff) -> Response:
         return self.console.page("block", staff, user=request.query_params.get("user", ""), times=BLOCK_S)
 
-    @signed_in
+    @requires_session
     async def console_block_sent(self, request: Request, staff: Staff) -> Response:
         form = await form_of(request)
         user = form.get("user", "")
@@ -151,11 +154,14 @@ class UserForms:
         if not reason:
             return self.console.back(staff.visit, "reason_missing")
         await staff.client.block_user(
-            user, reason, seconds=chosen(form, BLOCK_S), request_id=self.console.request_id(form, "block", user)
+            user,
+            reason,
+            seconds=parse_duration_s(form, BLOCK_S),
+            request_id=self.console.request_id(form, "block", user),
         )
         return self.to_user(staff, user, "blocked")
 
-    @signed_in
+    @requires_session
     async def console_ask(self, request: Request, staff: Staff) -> Response:
         name = request.path_params["asked"]
         query = request.query_params
@@ -172,7 +178,7 @@ class UserForms:
             "ask", staff, days=days, asked=FORMS[name], name=name, user=user, token=token, device=device
         )
 
-    @signed_in
+    @requires_session
     async def console_answered(self, request: Request, staff: Staff) -> Response:
         name = request.path_params["asked"]
         form = await form_of(request)
@@ -224,6 +230,6 @@ async def _bypass_use(staff: Staff, user: str) -> dict[str, Any]:
     return {"use": found.bypass, "names": own | await names_of(staff)}
 
 
-def chosen(form: Mapping[str, str], times: Mapping[int, str]) -> int:
+def parse_duration_s(form: Mapping[str, str], times: Mapping[int, str]) -> int:
     """Return the selected duration in seconds, or the first choice if the selection is invalid."""
     return next((each for each in times if str(each) == form.get("seconds")), next(iter(times)))

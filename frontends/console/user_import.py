@@ -27,7 +27,7 @@ from connectors.imports.users.checkpoint import Checkpoint
 from connectors.imports.users.import_run import UserImport
 from connectors.imports.users.mapping import UserMapping, read_users
 from connectors.imports.users.rows import UserRow
-from frontends.console.pages import Console, Staff, signed_in
+from frontends.console.pages import Console, Staff, requires_session
 from frontends.console.reports import heading
 from frontends.console.user_list import USERS
 from frontends.web.forms import parts_of
@@ -74,7 +74,7 @@ class ImportPages:
     def routes(self) -> tuple[Route, ...]:
         return self.console.route(IMPORT, self.console_import, self.console_import_sent)
 
-    @signed_in
+    @requires_session
     async def console_import(self, _: Request, staff: Staff) -> Response:
         return self._page(staff)
 
@@ -83,7 +83,7 @@ class ImportPages:
             page, staff, **{"error": "", "users_max": USERS_MAX, "bytes_max": FILE_BYTES_MAX} | values
         )
 
-    @signed_in
+    @requires_session
     async def console_import_sent(self, request: Request, staff: Staff) -> Response:
         await staff.client.plan_people([])  # the cluster checks the session and the role before the file is read
         parts = await parts_of(request)
@@ -99,13 +99,13 @@ class ImportPages:
                 await asyncio.to_thread(path.write_bytes, data)
                 return await self._import(staff, path, form)
         except TooLarge:
-            return self._page(staff.noting("import_too_large"))
+            return self._page(staff.with_notice("import_too_large"))
         except FileRefused as error:
-            return self._page(staff.noting("import_refused"), error=error.wording)
+            return self._page(staff.with_notice("import_refused"), error=error.wording)
         except MailWaits:
-            return self._page(staff.noting("import_interrupted"))
+            return self._page(staff.with_notice("import_interrupted"))
         except binascii.Error:
-            return self._page(staff.noting("import_refused"))
+            return self._page(staff.with_notice("import_refused"))
 
     async def _import(self, staff: Staff, path: Path, form: Mapping[str, str]) -> Response:
         """Show the plan, or carry it out if the form confirms exactly this plan."""
@@ -129,11 +129,11 @@ class ImportPages:
                 repr((work.plan.summary, [(row.line, effect) for row, effect in found.rows])).encode()
             ).hexdigest()
             if form.get("plan") != plan:
-                staff = staff.noting("changed_meanwhile") if "plan" in form else staff
+                staff = staff.with_notice("changed_meanwhile") if "plan" in form else staff
                 values = {"found": found, "plan": work.plan, "counts": _counts(work.plan), "effects": EFFECTS}
                 return self._page(staff, "import-preview", kept=kept | {"plan": plan}, shown=SHOWN, **values)
             found.problems.clear()
-            outcome = await work.change(staff.client, Checkpoint.beside(path, plan), None)
+            outcome = await work.change(staff.client, Checkpoint.load_or_create(path, plan), None)
         return self._page(staff, "import-done", outcome=outcome, problems=found.problems[:SHOWN])
 
 

@@ -16,7 +16,7 @@ from starlette.routing import Route
 
 from cluster.state.users.fields import GROUP_BYTES_MAX
 from connectors.typed_values import typed_search
-from frontends.console.pages import Console, Staff, address, signed_in
+from frontends.console.pages import Console, Staff, address, requires_session
 from frontends.console.remedies import USER
 from frontends.console.user_page import CHANGES, is_explained, similar
 from frontends.console.words import STATES
@@ -96,7 +96,7 @@ class UserListPages:
             self.console.form(f"{USERS}/done", self.console_several_done),
         )
 
-    @signed_in
+    @requires_session
     async def console_people(self, request: Request, staff: Staff) -> Response:
         """Search for users. A single match or an exact name redirects to that user's page."""
         query = request.query_params
@@ -112,7 +112,11 @@ class UserListPages:
             problem = "not_found"
         given = {name for name, value in query.items() if value}
         # This page's own form also sends its empty fields, and redirects only if there is exactly one match.
-        if given == {"text"} and (query.keys() == given or found.total == 1) and (only := meant(wanted.text, found)):
+        if (
+            given == {"text"}
+            and (query.keys() == given or found.total == 1)
+            and (only := find_single_match(wanted.text, found))
+        ):
             others = found.total - 1
             return self.console.go(address(USER, user=only, others=others), staff.visit.but(next=""))
         if given == {"text"} and not found.total and await is_explained(staff.client, wanted.text):
@@ -127,7 +131,7 @@ class UserListPages:
             similar=await similar(staff.client, wanted.text) if wanted.text and not found.total else [],
         )
 
-    @signed_in
+    @requires_session
     async def console_several(self, request: Request, staff: Staff) -> Response:
         """Show the affected users for confirmation. Nothing is changed yet."""
         form = await form_of(request)
@@ -140,12 +144,12 @@ class UserListPages:
         ):
             return self.console.back(staff.visit, "group_name")
         if "all" in form:
-            users, total = await self._all(staff, form)
+            users, total = await self._list_matching_users(staff, form)
         else:
             users = [name.removeprefix(TICK) for name in form if name.startswith(TICK)]
             users += dict.fromkeys(filter(None, map(str.strip, form.get("users", "").splitlines())))
             total = len(users)
-            users = _fitting(users)
+            users = _limit_to_one_form(users)
         if not users:
             return self.console.back(staff.visit, "nobody_chosen")
         label, question = TOGETHER[action]
@@ -154,14 +158,14 @@ class UserListPages:
             "several", staff, users=users, total=total, label=label, question=question, chosen=sealed, group=group
         )
 
-    async def _all(self, staff: Staff, form: dict[str, str]) -> tuple[list[str], int]:
+    async def _list_matching_users(self, staff: Staff, form: dict[str, str]) -> tuple[list[str], int]:
         """Return as many matching users as fit in one form, and the total number of matches."""
         wanted = request_of(form.get("text", ""), form.get("group", ""), form.get("state", ""), form.get("source", ""))
         wanted.page_size = TOGETHER_MAX
         found = await staff.client.find_people(wanted)
-        return _fitting([each.user_id for each in found.people]), found.total
+        return _limit_to_one_form([each.user_id for each in found.people]), found.total
 
-    @signed_in
+    @requires_session
     async def console_several_done(self, request: Request, staff: Staff) -> Response:
         """Apply the action and show the result without a redirect. Resubmitting the form is idempotent."""
         form = await form_of(request)
@@ -194,7 +198,7 @@ class UserListPages:
         )
 
 
-def _fitting(users: list[str]) -> list[str]:
+def _limit_to_one_form(users: list[str]) -> list[str]:
     """Return as many of the users as fit in one form."""
     sizes = accumulate(len(each.encode()) + 3 for each in users[:TOGETHER_MAX])
     return users[: sum(size <= NAMES_CHARACTERS_MAX for size in sizes)]
@@ -224,7 +228,7 @@ def list_values(wanted: console.FindPeopleRequest, found: console.FindPeopleResp
     }
 
 
-def meant(text: str, found: console.FindPeopleResponse) -> str:
+def find_single_match(text: str, found: console.FindPeopleResponse) -> str:
     """Return the only match or the exact match, or an empty string if there is neither."""
     names = [each.user_id for each in found.people]
     if text and found.total == 1:

@@ -14,7 +14,7 @@ from frontends.console import attempts, remedies, sign_in_problems
 from frontends.console.application_names import names_of
 from frontends.console.devices import device_of
 from frontends.console.notices import REFUSED, WRONG
-from frontends.console.pages import Console, Staff, signed_in
+from frontends.console.pages import Console, Staff, requires_session
 from frontends.console.words import DISCONNECTS, FAILED_DISCONNECTS, REASONS, ROLES, STATES, disconnect_text
 from frontends.web.forms import form_of
 from frontends.web.languages import said, translated
@@ -82,7 +82,7 @@ class UserPage:
             self.console.form(f"{remedies.USER}/do", self.console_change),
         )
 
-    @signed_in
+    @requires_session
     async def console_person(self, request: Request, staff: Staff) -> Response:
         user = request.query_params.get("user", "")
         try:
@@ -121,16 +121,16 @@ class UserPage:
             further=remedies.further(offered, found.may, found.user),
             others=request.query_params.get("others", "")[:9],
             similar=[] if found.HasField("user") else await similar(staff.client, user),
-            device_buttons={token.token_id: remedies.for_device(token, found.may) for token in found.tokens},
-            bypass_buttons=remedies.for_bypass(found.may),
+            device_buttons={token.token_id: remedies.buttons_for_device(token, found.may) for token in found.tokens},
+            bypass_buttons=remedies.buttons_for_bypass(found.may),
             devices=devices,
             names=await names_of(staff) if found.web_sessions else {},
-            described=attempts.described,
+            described=attempts.describe_attempt,
             disconnect_text=disconnect_text,
             sending=DISCONNECT_RESULT_SENDING,
             sign_out=lambda session: remedies.Button(said("Sign out"), "end-session", token_id=session.browser_id),
             forget=lambda browser: remedies.Button(said("Forget"), "forget-browser", token_id=browser.browser_id),
-            deciding=remedies.for_former_group,
+            deciding=remedies.buttons_for_former_group,
             page_of=remedies.page_of,
             accepted=authentication.DECISION_ACCEPT,
             last=next((each for each in found.attempts if each.decision == authentication.DECISION_ACCEPT), None),
@@ -140,7 +140,7 @@ class UserPage:
             pending=administration.TOKEN_STATE_PENDING,
         )
 
-    @signed_in
+    @requires_session
     async def console_change(self, request: Request, staff: Staff) -> Response:
         """Perform an action that needs no further input."""
         form = await form_of(request)

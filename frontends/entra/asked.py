@@ -82,7 +82,9 @@ class EntraUser:
         return f"entra:{self.tenant_id}/{self.object_id}"
 
 
-def asked(form: Mapping[str, str], options: EntraOptions, cloud: Cloud) -> tuple[EntraRequest, frozenset[str]]:
+def validate_request(
+    form: Mapping[str, str], options: EntraOptions, cloud: Cloud
+) -> tuple[EntraRequest, frozenset[str]]:
     """Validate the request, except for the hint, and return it with the allowed methods. Raises NotAsked."""
     if form.get("client_id") != options.client_id:
         raise NotAsked("other_client", said("This request is for a different application."), ASK_HELPDESK)
@@ -102,7 +104,7 @@ def asked(form: Mapping[str, str], options: EntraOptions, cloud: Cloud) -> tuple
     state = form.get("state")
     if not 0 < len(nonce) <= NONCE_MAX or len(state or "") > STATE_MAX:
         raise NotAsked("no_nonce" if not nonce else "too_long", said("The request is incomplete."), BEGIN_AGAIN)
-    acr, wanted = _wanted(form.get("claims", ""))
+    acr, wanted = _parse_requested_claims(form.get("claims", ""))
     return EntraRequest(nonce=nonce, acr=acr, state=state), wanted & methods.methods_of(options.methods)
 
 
@@ -116,7 +118,7 @@ def other_tenant() -> NotAsked:
     return NotAsked("other_tenant", said("Your account belongs to a different organization."), ASK_HELPDESK)
 
 
-def _wanted(claims: str) -> tuple[str, frozenset[str]]:
+def _parse_requested_claims(claims: str) -> tuple[str, frozenset[str]]:
     """Return the first requested `acr` that possession satisfies, and the accepted methods. Raises NotAsked."""
     try:
         wanted = msgspec.json.decode(claims or "{}", type=_Claims).id_token

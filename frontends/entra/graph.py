@@ -99,7 +99,7 @@ class Graph:
                 return Method(configuration["id"], name, setting.get("clientId") or "", application, enabled)
         return None
 
-    async def registered(self, accounts: Iterable[Account], method: Method) -> dict[str, bool]:
+    async def check_registrations(self, accounts: Iterable[Account], method: Method) -> dict[str, bool]:
         """Whether each account has the method, by id. Accounts for which Microsoft gave an error are left out."""
         answers = self._batches([(each.id, "GET", _path(each.id), None) for each in accounts])
         return {
@@ -121,7 +121,7 @@ class Graph:
         for start in range(0, len(requests), BATCH):
             left = {each[0]: each for each in requests[start : start + BATCH]}
             for _ in range(TRIES):
-                asked = [_in_batch(*each) for each in left.values()]
+                asked = [_make_batch_request(*each) for each in left.values()]
                 answer = await self._call("POST", f"{self._root}/$batch", {"requests": asked})
                 wait_s = 0.0
                 has_expired = False
@@ -153,7 +153,7 @@ class Graph:
 
 
 @asynccontextmanager
-async def connected(
+async def connect_to_graph(
     options: EntraOptions,
     application_id: str,
     secret: str,
@@ -208,7 +208,7 @@ def _path(account: str) -> str:
     return f"/users/{account}/authentication/externalAuthenticationMethods"
 
 
-def _in_batch(name: str, method: str, url: str, body: Mapping[str, Any] | None) -> dict[str, Any]:
+def _make_batch_request(name: str, method: str, url: str, body: Mapping[str, Any] | None) -> dict[str, Any]:
     request: dict[str, Any] = {"id": name, "method": method, "url": url}
     return request if body is None else {**request, "headers": {"Content-Type": "application/json"}, "body": body}
 

@@ -107,7 +107,7 @@ class MicrosoftKeys:
             async with http_client(self._access, transport=self._transport) as client:
                 _, self._keys = await fetch_keys(client, self._discovery)
             self.problem = ""
-            self._server.answered(self._discovery)
+            self._server.record_answer(self._discovery)
         except ServerFailed as error:
             self.problem = str(error)
             self._server.failed(self._discovery, self.problem)

@@ -10,7 +10,16 @@ from starlette.responses import JSONResponse, Response
 from starlette.routing import Route
 
 from connectors.outgoing import http_access
-from frontends.entra.asked import AMR, EntraRequest, NotAsked, asked, claims_of, key_id, other_factor, user_of
+from frontends.entra.asked import (
+    AMR,
+    EntraRequest,
+    NotAsked,
+    claims_of,
+    key_id,
+    other_factor,
+    user_of,
+    validate_request,
+)
 from frontends.entra.clouds import Cloud, cloud_of
 from frontends.entra.hint_keys import FileKeys, HintKeys, MicrosoftKeys
 from frontends.entra.options import EntraOptions
@@ -106,7 +115,7 @@ class EntraPages:
         )
 
     async def entra_keys(self, _: Request) -> Response:
-        return JSONResponse(self.signing_keys.published())
+        return JSONResponse(self.signing_keys.public_key_set())
 
     async def entra_authorize(self, request: Request) -> Response:
         """Handle Microsoft's authorization request, which the user's browser posts."""
@@ -124,7 +133,7 @@ class EntraPages:
 
     async def _question(self, form: dict[str, str]) -> SignInQuestion:
         """Validate the request and identify the user. Raises NotAsked or WatchwordError."""
-        wanted, methods = asked(form, self.options, self.cloud)
+        wanted, methods = validate_request(form, self.options, self.cloud)
         hint = form.get("id_token_hint", "")
         key = await self.hint_keys.find(key_id(hint))
         if key is None and self.hint_keys.problem:

@@ -43,7 +43,7 @@ class BoundUsers:
     names: frozenset[str] = frozenset()
 
     @classmethod
-    def of(cls, users: Mapping[tuple[str, str], str]) -> "BoundUsers":
+    def from_bindings(cls, users: Mapping[tuple[str, str], str]) -> "BoundUsers":
         return cls(users, frozenset(map(normalised_name, users.values())))
 
     async def match(self, person: EntraUser, options: EntraOptions, sign_ins: WebSignIns) -> Match:
@@ -100,7 +100,7 @@ class UsersFile:
             seen = (status.st_mtime_ns, status.st_size)
             if seen != self._seen and (self._seen is None or time.time() - status.st_mtime >= QUIET_S):
                 self._seen = seen
-                self._people = BoundUsers.of(read_bindings(self._path))
+                self._people = BoundUsers.from_bindings(read_bindings(self._path))
         except OSError as error:
             raise ConfigurationError(
                 f"entra.people_file: {self._path} can't be read ({error.strerror}); put the file there"

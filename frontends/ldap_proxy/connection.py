@@ -20,7 +20,7 @@ from frontends.errors import BindUnanswered, NoDecision
 from frontends.ldap_proxy import frames, requests, responses
 from frontends.ldap_proxy.configuration import Application
 from frontends.ldap_proxy.frames import Malformed, Message, Operation
-from frontends.ldap_proxy.password_changes import BoundPassword, for_directory
+from frontends.ldap_proxy.password_changes import BoundPassword, rewrite_for_directory
 from frontends.ldap_proxy.requests import Action, Bind, Refusal
 from frontends.ldap_proxy.responses import BindResult
 from frontends.ldap_proxy.streams import ApplicationStream, Stream
@@ -29,7 +29,7 @@ from frontends.password.results import RefusedPassword
 from frontends.radius.errors import Discarded
 from frontends.radius.typed import Typed
 from frontends.sign_in import sign_in, steps
-from frontends.sign_in.admission import WAIT_S, Arrival, within
+from frontends.sign_in.admission import WAIT_S, Arrival, deadline_after
 from frontends.sign_in.binds import BindAttempt, BindDirectory, Binds, UnknownUser
 from watchword import errors
 from watchword.methods import APP, CALL, CODE, FALLBACKS, TEXT
@@ -113,7 +113,7 @@ class Connection:
         is_private = self._client.has_tls or self._context.application.options.allow_plain
         decided = requests.decide(request, is_private=is_private, is_bound=self._is_bound)
         if is_trial():
-            decided = requests.in_trial(request, decided)
+            decided = requests.restrict_for_rehearsal(request, decided)
         if request.tag == Operation.BIND:
             self._close_upstream()  # even a refused bind makes the connection anonymous (RFC 4511, section 4.2.1)
         try:
@@ -125,7 +125,7 @@ class Connection:
                 await self._start_tls(request)
             elif decided is Action.PASS_ON and (self._upstream or request.tag != Operation.ABANDON):
                 if self._bound_password is not None:
-                    frame = for_directory(request, self._bound_password).encode()
+                    frame = rewrite_for_directory(request, self._bound_password).encode()
                 await (self._upstream or self._use(await self._connect())).write(frame)
         except (NoDecision, errors.WatchwordError) as error:
             self._log.warning("no_decision", why=getattr(error, "reason", str(error)))
@@ -133,7 +133,7 @@ class Connection:
         return decided is not Action.CLOSE
 
     async def _pass_back(self, data: bytes) -> None:
-        await self._client.write(responses.filtered(data, referrals=self._context.application.options.referrals))
+        await self._client.write(responses.filter_frames(data, referrals=self._context.application.options.referrals))
 
     async def _refuse(self, request: Message, refusal: Refusal) -> None:
         self._log.info("ldap_request_refused", why=refusal.why)
@@ -157,7 +157,7 @@ class Connection:
         listed = self._context.application.service_account(bind.name)
         is_own = not bind.name or bool(listed) or self._context.application.is_checked_account(bind.name)
         # An application searches with its own account for known users, too, so that bind must not wait behind others.
-        arrival = Arrival(options.name, bind.name, within(WAIT_S), has_begun=is_own, has_left=self._has_left)
+        arrival = Arrival(options.name, bind.name, deadline_after(WAIT_S), has_begun=is_own, has_left=self._has_left)
         async with self._context.binds.admission.enter(arrival):
             return await self._bind_admitted(request, bind, listed)
 

@@ -24,7 +24,7 @@ class BoundPassword:
     password: bytes = field(repr=False)
 
 
-def for_directory(request: Message, bound: BoundPassword) -> Message:
+def rewrite_for_directory(request: Message, bound: BoundPassword) -> Message:
     """Return a request that `requests.decide` has passed, as the directory needs it. Raises Malformed."""
     if request.tag == Operation.MODIFY:
         name, changes = frames.exactly(request.body, STRING, SEQUENCE)
@@ -32,7 +32,7 @@ def for_directory(request: Message, bound: BoundPassword) -> Message:
         return replace(request, body=element(STRING, name) + element(SEQUENCE, changes))
     match frames.elements(request.body) if request.tag == Operation.EXTENDED else []:
         case [(_, name), (tag, value)] if name == PASSWORD_MODIFY and value:
-            value = element(SEQUENCE, _replaced(frames.exactly(value, SEQUENCE)[0], OLD_PASSWORD, bound))
+            value = element(SEQUENCE, _replace_typed_password(frames.exactly(value, SEQUENCE)[0], OLD_PASSWORD, bound))
             return replace(request, body=element(frames.OID, name) + element(tag, value))
     return request
 
@@ -44,16 +44,16 @@ def _change(change: bytes, bound: BoundPassword) -> bytes:
         return change
     name, values = frames.exactly(attribute, STRING, SET)
     if name.lower() == b"unicodepwd":
-        bound = BoundPassword(_for_windows(bound.typed), _for_windows(bound.password))
-    attribute = element(STRING, name) + element(SET, _replaced(values, STRING, bound))
+        bound = BoundPassword(_encode_for_windows(bound.typed), _encode_for_windows(bound.password))
+    attribute = element(STRING, name) + element(SET, _replace_typed_password(values, STRING, bound))
     return element(ENUMERATED, operation) + element(SEQUENCE, attribute)
 
 
-def _for_windows(password: bytes) -> bytes:
+def _encode_for_windows(password: bytes) -> bytes:
     return f'"{password.decode(errors="replace")}"'.encode("utf-16-le")
 
 
-def _replaced(values: bytes, wanted: int, bound: BoundPassword) -> bytes:
+def _replace_typed_password(values: bytes, wanted: int, bound: BoundPassword) -> bytes:
     return b"".join(
         element(tag, bound.password if tag == wanted and compare_digest(value, bound.typed) else value)
         for tag, value in frames.elements(values)

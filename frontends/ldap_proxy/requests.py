@@ -62,26 +62,30 @@ def decide(request: Message, *, is_private: bool, is_bound: bool) -> Action | Bi
         case Operation.COMPARE:
             attribute, _ = frames.exactly(frames.exactly(request.body, STRING, SEQUENCE)[1], STRING, STRING)
             text = "Watchword's LDAP proxy does not compare passwords; use a bind"
-            return Action.PASS_ON if _COMPARED.fullmatch(attribute) else _unwilling("compare_password", text)
+            return (
+                Action.PASS_ON if _COMPARED.fullmatch(attribute) else _make_unwilling_refusal("compare_password", text)
+            )
         case Operation.MODIFY:
             return _password_change(is_bound=is_bound) if _is_of_passwords(request.body) else WRITE
         case Operation.ADD | Operation.DELETE | Operation.RENAME:
             return WRITE
         case Operation.EXTENDED:
-            return _extended(request, is_bound=is_bound)
+            return _decide_extended_request(request, is_bound=is_bound)
     raise Malformed("a message is not a request")
 
 
-def in_trial(request: Message, decided: Action | Bind | Refusal) -> Action | Bind | Refusal:
+def restrict_for_rehearsal(request: Message, decided: Action | Bind | Refusal) -> Action | Bind | Refusal:
     """Narrow a decision for a rehearsal, which passes on only requests that are known to change nothing."""
     if decided is not Action.PASS_ON or request.tag in {Operation.SEARCH, Operation.ABANDON, Operation.COMPARE}:
         return decided
     if request.tag == Operation.EXTENDED and frames.elements(request.body)[0][1] in HARMLESS:
         return decided
-    return _unwilling("trial", "this Watchword site is a rehearsal, which changes nothing in the directory")
+    return _make_unwilling_refusal(
+        "trial", "this Watchword site is a rehearsal, which changes nothing in the directory"
+    )
 
 
-def _unwilling(why: str, text: str) -> Refusal:
+def _make_unwilling_refusal(why: str, text: str) -> Refusal:
     return Refusal(Code.UNWILLING_TO_PERFORM, why, text)
 
 
@@ -98,7 +102,7 @@ def _bind(body: bytes, *, is_private: bool) -> Bind | Refusal:
             Code.AUTH_METHOD_NOT_SUPPORTED, "not_simple", "SASL and NTLM are not supported; use a simple bind"
         )
     if bool(name) != bool(password):  # directories would accept this as anonymous (RFC 4513, section 5.1.2)
-        return _unwilling("empty_name_or_password", "a bind needs both a name and a password")
+        return _make_unwilling_refusal("empty_name_or_password", "a bind needs both a name and a password")
     if password and not is_private:
         return Refusal(Code.CONFIDENTIALITY_REQUIRED, "no_tls", "use LDAPS or StartTLS")
     text = name.decode(errors="surrogateescape")
@@ -126,7 +130,7 @@ def _password_change(*, is_bound: bool) -> Action | Refusal:
     return Action.PASS_ON if is_bound else refusal
 
 
-def _extended(request: Message, *, is_bound: bool) -> Action | Refusal:
+def _decide_extended_request(request: Message, *, is_bound: bool) -> Action | Refusal:
     """Unknown operations are refused, since some check passwords, such as OpenLDAP's Verify Credentials."""
     parts = frames.elements(request.body)
     if [tag for tag, _ in parts] not in ([frames.OID], [frames.OID, frames.OID + 1]):

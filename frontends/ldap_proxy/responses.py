@@ -67,19 +67,19 @@ def notice_of_disconnection(text: str) -> bytes:
     return frames.response_frame(Message(b"\0", Operation.EXTENDED, b""), Code.PROTOCOL_ERROR, text, DISCONNECTION)
 
 
-def filtered(data: bytes, *, referrals: bool) -> bytes:
+def filter_frames(data: bytes, *, referrals: bool) -> bytes:
     """Return these whole frames without the SASL mechanisms, which the proxy refuses, and optionally the referrals."""
     if referrals and MECHANISMS not in data.lower():
         return data
     kept = []
     at = 0
     while end := frames.frame_end(data, at, len(data)):
-        kept.append(_filtered(data[at:end], referrals=referrals))
+        kept.append(_filter_frame(data[at:end], referrals=referrals))
         at = end
     return b"".join(kept)
 
 
-def _filtered(frame: bytes, *, referrals: bool) -> bytes:
+def _filter_frame(frame: bytes, *, referrals: bool) -> bytes:
     response = frames.message_of(frame)
     if response.tag == ENTRY:
         name, attributes = frames.exactly(response.body, STRING, SEQUENCE)

@@ -13,7 +13,7 @@ from typing import Final
 from structlog.typing import FilteringBoundLogger
 
 from connectors.certificates import cluster_client
-from connectors.reporting import reporting
+from connectors.reporting import report_in_background
 from frontends.addresses import listen
 from frontends.ldap_proxy.configuration import Application, Configuration
 from frontends.ldap_proxy.connection import Context, serve
@@ -33,9 +33,9 @@ async def run(
     admission = FrontEndAdmission(log, configuration.options.ldap)
     async with (
         cluster_client(configuration.profile, prefer_leader=True) as client,
-        reporting(client, admission.load),
-        admission.asking(client),
-        serving(configuration, client, log, admission=admission),
+        report_in_background(client, admission.load),
+        admission.exchange_names_with(client),
+        serve_in_background(configuration, client, log, admission=admission),
     ):
         log.info("listening", addresses=list(configuration.options.listen), clients=len(configuration.applications))
         ready()
@@ -43,7 +43,7 @@ async def run(
 
 
 @asynccontextmanager
-async def serving(
+async def serve_in_background(
     configuration: Configuration,
     cluster: Client,
     log: FilteringBoundLogger,
@@ -95,7 +95,7 @@ class _Server:
             else:
                 self._open[application.options.name] += 1
                 self.connections.add(task := asyncio.create_task(self._serve(application, accepted, host)))
-                task.add_done_callback(partial(self._ended, application, accepted))
+                task.add_done_callback(partial(self._on_connection_ended, application, accepted))
             await asyncio.sleep(0)  # a flood of connections must not starve those that are open
 
     def _is_full(self, application: Application) -> bool:
@@ -123,7 +123,7 @@ class _Server:
         except Exception:  # a defect must end only this connection
             log.exception("ldap_connection_failed")
 
-    def _ended(self, application: Application, accepted: socket.socket, task: asyncio.Task[None]) -> None:
+    def _on_connection_ended(self, application: Application, accepted: socket.socket, task: asyncio.Task[None]) -> None:
         self._open[application.options.name] -= 1
         self.connections.discard(task)
         accepted.close()  # if no transport has taken it yet

@@ -184,7 +184,7 @@ def _check_flow(fields: Mapping[str, str], address: _ReturnAddress) -> None:
 def _wanted_claims(fields: Mapping[str, str], client: OidcClient) -> tuple[str, ...]:
     """Groups follow the configuration alone, since they have no standard scope, and a browser could remove one."""
     wanted = {name for scope in fields.get("scope", "").split() for name in user_claims.BY_SCOPE.get(scope, ())}
-    wanted |= {*_requested(fields, "id_token"), *_requested(fields, "userinfo")}
+    wanted |= {*_requested_claims(fields, "id_token"), *_requested_claims(fields, "userinfo")}
     names = wanted.intersection(user_claims.NAMES) - {"groups"} if client.options.first_factor else set()
     return tuple(sorted(names | {"groups"} if client.options.groups else names))
 
@@ -197,7 +197,7 @@ def _max_age(fields: Mapping[str, str]) -> int | None:
     return int(limit) if limit else None
 
 
-def _requested(fields: Mapping[str, str], place: str) -> dict[str, Any]:
+def _requested_claims(fields: Mapping[str, str], place: str) -> dict[str, Any]:
     """The claims that the `claims` parameter requests for `id_token` or `userinfo` (section 5.5)."""
     try:
         found = json.loads(fields.get("claims") or "{}")[place]
@@ -208,7 +208,7 @@ def _requested(fields: Mapping[str, str], place: str) -> dict[str, Any]:
 
 def _claim(fields: Mapping[str, str], name: str) -> dict[str, Any]:
     """What the request asks of a claim of the ID token; empty if nothing."""
-    claim = _requested(fields, "id_token").get(name)
+    claim = _requested_claims(fields, "id_token").get(name)
     return claim if isinstance(claim, dict) else {}
 
 

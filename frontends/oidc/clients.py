@@ -61,7 +61,7 @@ def load_clients(options: Iterable[OidcClientOptions], directory: Path) -> dict[
     return clients
 
 
-def authenticated(clients: Mapping[str, OidcClient], fields: Mapping[str, str], header: str) -> OidcClient | None:
+def authenticate_client(clients: Mapping[str, OidcClient], fields: Mapping[str, str], header: str) -> OidcClient | None:
     """Authenticate a token request's client by the secret in the header or form (RFC 6749, section 2.3.1).
 
     Returns None if authentication fails, or if the client uses both methods.
@@ -73,7 +73,7 @@ def authenticated(clients: Mapping[str, OidcClient], fields: Mapping[str, str], 
     return client
 
 
-def why_not_authenticated(fields: Mapping[str, str], header: str) -> str:
+def explain_failed_authentication(fields: Mapping[str, str], header: str) -> str:
     """The cause of a failed authentication. It depends only on the request, so the caller may be told."""
     if header and fields.get("client_secret"):
         return "the secret is in both the Authorization header and the form; send it only once"

@@ -12,7 +12,7 @@ from starlette.responses import JSONResponse, Response
 
 from frontends.oidc import asked
 from frontends.oidc.asked import OidcRefusal, OidcRequest, Unanswerable
-from frontends.oidc.clients import OidcClient, authenticated, credentials_in, why_not_authenticated
+from frontends.oidc.clients import OidcClient, authenticate_client, credentials_in, explain_failed_authentication
 from frontends.oidc.refusals import OidcRefusalLog
 from frontends.web.forms import FormError, form_of
 from frontends.web.languages import said
@@ -42,9 +42,9 @@ class PushedRequests:
                 credentials_in({}, header)[0], "invalid_request", "send a form with one value for each field"
             )
         claimed, _ = credentials_in(fields, header)
-        client = authenticated(self._clients, fields, header)
+        client = authenticate_client(self._clients, fields, header)
         if client is None or not client.secret:
-            return self._refusals.answer(claimed, "invalid_client", why_not_authenticated(fields, header), 401)
+            return self._refusals.answer(claimed, "invalid_client", explain_failed_authentication(fields, header), 401)
         try:
             wanted = asked.check({**fields, "client_id": client.options.id}, self._clients, self._acr_values)
         except Unanswerable as why:

@@ -32,7 +32,7 @@ from frontends.web.returning import back_to
 from frontends.web.sign_in_flow import NewSignIn, PageExchange, SignInFlow
 from frontends.web.sign_in_steps import SessionTerms
 from frontends.web.signing import SigningKeys
-from frontends.web.site import WebService, WebSite, expired
+from frontends.web.site import WebService, WebSite, expired_page
 from frontends.web_applications import has_own_scheme
 from watchword.errors import InvalidArgument
 from watchword.methods import CODE, FALLBACKS, methods_of
@@ -140,7 +140,7 @@ class OidcPages:
         )
 
     async def oidc_keys(self, _: Request) -> Response:
-        return JSONResponse(self._signing_keys.published())
+        return JSONResponse(self._signing_keys.public_key_set())
 
     async def oidc_authorize(self, request: Request) -> Response:
         """Handle the application's authorization request, which arrives through the user's browser."""
@@ -168,7 +168,7 @@ class OidcPages:
         form = await form_of(request)
         wanted = self._site.forms.open(NAME, form.get("page", ""), OidcRequest)
         if wanted is None or self._has_first_factor(wanted):
-            return expired(self._site)
+            return expired_page(self._site)
         name = form.get("user", "").strip()
         return (
             await self._ask(request, wanted, name)
@@ -262,11 +262,11 @@ class OidcPages:
         wanted = msgspec.msgpack.decode(question.context, type=OidcRequest)
         client = self._clients.get(wanted.client)
         if client is None or not client.may_redirect_to(wanted.redirect_uri):
-            return expired(self._site)
+            return expired_page(self._site)
         if not answered.accepted:
             return self._back(wanted, error="login_required" if wanted.is_passive else "access_denied")
         if self._has_first_factor(wanted) != (question.first is not None):
-            return expired(self._site)  # the application was changed during the sign-in
+            return expired_page(self._site)  # the application was changed during the sign-in
         if question.first is not None and client.options.subject == "permanent_id":
             wanted = msgspec.structs.replace(wanted, permanent_id=question.permanent_id)
         is_wanted_user = await self._is_wanted_user(wanted, question)
@@ -292,7 +292,7 @@ class OidcPages:
         claims: user_claims.UserClaims = {"amr": tuple(amr_of(answered))} if question.first else {}
         claims |= {"sid": found.session_index} if found.session_index else {}
         if wanted.claims:
-            claims |= user_claims.released(found, wanted.claims)
+            claims |= user_claims.select_claims(found, wanted.claims)
         contents = CodeContents(
             wanted.client,
             wanted.redirect_uri,
@@ -316,7 +316,7 @@ class OidcPages:
         except InvalidArgument as error:
             if error.field != "request_id":
                 raise
-            return expired(self._site)  # the form has had its code, with a session that it no longer gets
+            return expired_page(self._site)  # the form has had its code, with a session that it no longer gets
 
     async def _code(
         self, contents: CodeContents, wanted: OidcRequest, answered: SignInResult, once: str, found: Claims

@@ -32,12 +32,12 @@ class OidcSignOut:
         self._pages = SignOutPages(site, ANSWER, self._go_back)
 
     async def begin(self, request: Request, fields: Mapping[str, str]) -> Response:
-        return await self._pages.begin(request, self._asked(fields))
+        return await self._pages.begin(request, self._parse_request(fields))
 
     async def oidc_leave(self, request: Request) -> Response:
         return await self._pages.answer(request)
 
-    def _asked(self, fields: Mapping[str, str]) -> SignOutRequest:
+    def _parse_request(self, fields: Mapping[str, str]) -> SignOutRequest:
         client_id = fields.get("client_id", "")
         index = ""
         if hint := fields.get("id_token_hint"):

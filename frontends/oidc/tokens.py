@@ -9,11 +9,11 @@ from msgspec.structs import replace
 from starlette.requests import Request
 from starlette.responses import JSONResponse, Response
 
-from frontends.oidc.clients import OidcClient, authenticated, credentials_in, why_not_authenticated
+from frontends.oidc.clients import OidcClient, authenticate_client, credentials_in, explain_failed_authentication
 from frontends.oidc.codes import CodeContents, Codes
 from frontends.oidc.refusals import OidcRefusalLog, error_answer
 from frontends.oidc.user_claims import NAMES, UserClaims, scopes_of
-from frontends.sign_in.cluster import until_upgraded
+from frontends.sign_in.cluster import skip_if_not_upgraded
 from frontends.web.forms import FormError, form_of
 from frontends.web.signing import SigningKeys
 from frontends.web.site import WebSite
@@ -57,10 +57,12 @@ class Tokens:
                 credentials_in({}, header)[0], "invalid_request", "send a form with one value for each field"
             )
         claimed, _ = credentials_in(fields, header)
-        client = authenticated(self._clients, fields, header)
+        client = authenticate_client(self._clients, fields, header)
         if client is None:
             headers = {"www-authenticate": f'Basic realm="{self._issuer}"'}
-            return self._refusals.answer(claimed, "invalid_client", why_not_authenticated(fields, header), 401, headers)
+            return self._refusals.answer(
+                claimed, "invalid_client", explain_failed_authentication(fields, header), 401, headers
+            )
         if (grant := fields.get("grant_type", "")) != "authorization_code":
             return self._refusals.answer(
                 claimed, "unsupported_grant_type", "grant_type must be authorization_code", sent=grant
@@ -111,7 +113,7 @@ class Tokens:
         cluster = self._site.cluster
         named = (access.user, client.options.key, access.subject.encode())
         index = bytes.fromhex(str(answered.claims.get("sid", ""))) or secrets.token_bytes(INDEX_BYTES)
-        with until_upgraded():
+        with skip_if_not_upgraded():
             if "sid" not in answered.claims:
                 index = await cluster.record_without_session(*named, index)
             elif not await cluster.record_signed_in(*named, index):

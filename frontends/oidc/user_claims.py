@@ -16,7 +16,7 @@ BY_SCOPE: Final = {
 NAMES: Final = tuple(name for names in BY_SCOPE.values() for name in names)
 
 
-def released(claims: Claims, wanted: Collection[str]) -> UserClaims:
+def select_claims(claims: Claims, wanted: Collection[str]) -> UserClaims:
     """The wanted claims that have a value. An empty list of groups is a value: the user is in none of them."""
     known: UserClaims = {"name": claims.name, "preferred_username": claims.user, "groups": claims.groups}
     known |= {"given_name": claims.given_name, "family_name": claims.family_name}

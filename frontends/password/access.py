@@ -4,7 +4,7 @@ from collections import Counter
 from dataclasses import dataclass, field
 from pathlib import Path
 
-from connectors.configuration import read_secret, trusting
+from connectors.configuration import make_trust_context, read_secret
 from connectors.ldap import GLOBAL_CATALOG_PORTS, endpoint_of
 from frontends.errors import ConfigurationError
 from frontends.password.options import LdapOptions, LdapTables, tables_of
@@ -39,7 +39,7 @@ def ldap_access(options: LdapOptions, base: Path) -> LdapAccess:
     path = base / options.ca_file
     if options.ca_file and not path.is_file():
         raise ConfigurationError(f"ldap.ca_file: there is no file {path}; put the directory's CA certificate there")
-    trusting(options.ca_file, base, "ldap.ca_file")
+    make_trust_context(options.ca_file, base, "ldap.ca_file")
     if bool(options.bind_name) != (options.password is not None) or bool(options.bind_name) == bool(options.bind_as):
         raise ConfigurationError(f"ldap: set either bind_name and password, or bind_as; see {MANUAL}")
     try:

@@ -46,14 +46,16 @@ class Connections:
         self._first_bind: asyncio.Event | None = None
 
     @asynccontextmanager
-    async def bound(self, server: str) -> AsyncIterator[Session]:
+    async def borrow_session(self, server: str) -> AsyncIterator[Session]:
         """A session of the service account, which the block may bind to a user.
 
         Raises AccountRefused, ServerFailed or OSError.
         """
         self._check_pause()
         now = asyncio.get_running_loop().time
-        connection = await self._reused(server) or await self._bind(_Connection(await self._connect(server), now()))
+        connection = await self._reuse_idle_connection(server) or await self._bind(
+            _Connection(await self._connect(server), now())
+        )
         try:
             yield connection.session
         except BaseException:
@@ -64,7 +66,7 @@ class Connections:
         else:
             connection.session.close()
 
-    async def _reused(self, server: str) -> _Connection | None:
+    async def _reuse_idle_connection(self, server: str) -> _Connection | None:
         if not self._idle[server]:
             return None
         timer, connection = self._idle[server].popitem()

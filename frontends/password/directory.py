@@ -27,7 +27,7 @@ from connectors.ldap import (
     look_up_ahead,
     open_connection,
 )
-from connectors.ldap_entries import LdapEntry, domain_of, escaped, escaped_in_name
+from connectors.ldap_entries import LdapEntry, domain_of, escape_for_filter, escape_for_name
 from connectors.outgoing import Failover, NoServerAnswered, ServerFailed, problem_of
 from connectors.reporting import DIRECTORY
 from frontends.errors import AmbiguousName, BindNotChecked, BindUnanswered, NoDecision
@@ -130,7 +130,7 @@ class Directory:
                 found = {each.name: each for name in names for each in (await self._matches(session, name))[0]}
             if len(found) > 1:
                 raise AmbiguousName
-            return next(map(self._right, found.values()), RightPassword())
+            return next(map(self._build_right_password, found.values()), RightPassword())
 
         return await self._ask(find) if user.isprintable() and self._options.bind_name else RightPassword()
 
@@ -150,7 +150,8 @@ class Directory:
             namesakes = [each.name for each in matches if normalised_name(self._name_in(each)) == normalised_name(own)]
             if len(namesakes) > 1:
                 raise AmbiguousName
-            return (entry.name, self._right(entry)) if namesakes == [entry.name] else None  # None: outside of `base`
+            # None: outside of `base`.
+            return (entry.name, self._build_right_password(entry)) if namesakes == [entry.name] else None
 
         return await self._ask(find)
 
@@ -158,7 +159,7 @@ class Directory:
         """All names of the account in `bind_name`, which may be outside `base`. Raises NoDecision."""
         name = self._options.bind_name
         parts = filter(None, self._domain.split("."))
-        top = ",".join(f"DC={escaped_in_name(each)}" for each in parts) or self._options.base
+        top = ",".join(f"DC={escape_for_name(each)}" for each in parts) or self._options.base
 
         async def find(server: str) -> list[str]:
             async with self._service_session(server) as session:
@@ -225,7 +226,9 @@ class Directory:
                 name = entries[0].name
                 outcome = PasswordChange.UNKNOWN
                 try:
-                    await session.swap_value(name, "unicodePwd", _quoted(old), _quoted(new), timeout_s_min=BIND_S)
+                    await session.swap_value(
+                        name, "unicodePwd", _encode_for_windows(old), _encode_for_windows(new), timeout_s_min=BIND_S
+                    )
                     outcome = PasswordChange.CHANGED
                     await session.bind(name, new, timeout_s_min=BIND_S)
                 except LdapError as error:
@@ -278,8 +281,8 @@ class Directory:
             await asyncio.sleep(PROBE_S)
             if not self._servers.have_all_failed():
                 return
-            servers = self._servers.in_order()
-            problems = dict(zip(servers, await asyncio.gather(*map(self._why_silent, servers)), strict=True))
+            servers = self._servers.list_servers()
+            problems = dict(zip(servers, await asyncio.gather(*map(self._probe_server, servers)), strict=True))
             if not all(problems.values()):
                 break
             if self._servers.have_all_failed():  # a sign-in may have succeeded meanwhile
@@ -288,10 +291,10 @@ class Directory:
                     self._servers.failed(server, problem)
         for server, problem in problems.items():
             if has_failed and not problem:
-                self._servers.answered(server)
+                self._servers.record_answer(server)
         self._log_changes()
 
-    async def _why_silent(self, server: str) -> str:
+    async def _probe_server(self, server: str) -> str:
         """Why the server doesn't answer, or "". It reads the root entry without a bind, so it can lock no account."""
         try:
             with closing(await self._session(server)) as session:
@@ -302,7 +305,7 @@ class Directory:
 
     def _log_changes(self) -> None:
         before = self._logged
-        self._logged = self._servers.avoided()
+        self._logged = self._servers.list_avoided_servers()
         if self._log is None:
             return
         for server, problem in self._logged.items() - before.items():
@@ -319,7 +322,7 @@ class Directory:
         short, domain = split_domain(user)
         if domain not in self._listed or template == "{user}":
             short = user
-        name = template.replace("{user}", escaped_in_name(short) if "=" in template else short)
+        name = template.replace("{user}", escape_for_name(short) if "=" in template else short)
         with closing(await self._session(server)) as session, self._timing(server, session):
             if before_bind and (because := await before_bind(RightPassword())):
                 return RefusedPassword(because)
@@ -337,7 +340,7 @@ class Directory:
             entry = await self._find(session, _searchable(names))
             if entry is None:
                 return RefusedPassword("not_in_directory")
-            account = self._right(entry)
+            account = self._build_right_password(entry)
             if before_bind and (because := await before_bind(account)):
                 return RefusedPassword(because, account=account)
             if account.is_own and not before_bind and not await self._own.is_user(account.name or names[-1]):
@@ -360,7 +363,7 @@ class Directory:
         leaving = loop.call_later(self._options.timeout_s, self._servers.failed, server, "no answer within the timeout")
         try:
             await session.bind(name, password, timeout_s_min=BIND_S)
-            result = self._accepted(await find())
+            result = self._result_after_bind(await find())
         except (ServerFailed, OSError) as error:
             if (refusal := _refusal(error)) is None:
                 self._note_unanswered(server, problem_of(error))
@@ -381,18 +384,18 @@ class Directory:
         if self._unanswered >= UNANSWERED_MAX and self._servers.problems.keys() >= set(self._options.servers):
             self._paused_until_s = time.monotonic() + PAUSE_S
 
-    def _accepted(self, found: list[LdapEntry]) -> RightPassword | RefusedPassword:
+    def _result_after_bind(self, found: list[LdapEntry]) -> RightPassword | RefusedPassword:
         if len(found) != 1:
             return RightPassword()
         if account_marks.has_expired_password(found[0], time.time()):
-            return RefusedPassword("password_expired", account=self._right(found[0]))
-        return self._right(found[0])
+            return RefusedPassword("password_expired", account=self._build_right_password(found[0]))
+        return self._build_right_password(found[0])
 
     async def _find(self, session: Session, names: Sequence[str]) -> LdapEntry | None:
         """Return the entry for the first name that matches exactly one user, or None. Raises AmbiguousName."""
         has_matches = False
         for name in names:
-            entries = self._preferred(*await self._matches(session, name))
+            entries = self._choose_best_matches(*await self._matches(session, name))
             if len(entries) == 1:
                 return entries[0]
             has_matches = has_matches or bool(entries)
@@ -414,7 +417,7 @@ class Directory:
             spellings += _spellings(short)
         return [*{each.name: each for each in entries}.values()], spellings
 
-    def _preferred(self, entries: list[LdapEntry], spellings: list[str]) -> list[LdapEntry]:
+    def _choose_best_matches(self, entries: list[LdapEntry], spellings: list[str]) -> list[LdapEntry]:
         """Choose among matches by the order of spellings and attributes. An email address may also be a logon name."""
         for text in map(normalised_name, spellings if len(entries) > 1 else ()):
             for attribute in self._attributes:
@@ -429,7 +432,7 @@ class Directory:
         if "." in domain or not self._domain:
             return False
         own = ",".join(f"DC={part}" for part in self._domain.split("."))
-        condition = f"(&(nETBIOSName={escaped(domain)})(nCName={escaped(own)}))"
+        condition = f"(&(nETBIOSName={escape_for_filter(domain)})(nCName={escape_for_filter(own)}))"
         context = "configurationNamingContext"
         for root in await session.find("", Scope.BASE, "(objectClass=*)", [context]):
             for naming_context in _texts(root, context):  # none in other directories
@@ -437,7 +440,7 @@ class Directory:
                     return True
         return False
 
-    def _right(self, entry: LdapEntry) -> RightPassword:
+    def _build_right_password(self, entry: LdapEntry) -> RightPassword:
         """Build the result with all of the entry's names. A former UPN often survives as an alias or as name@domain."""
         names = [name.strip() for attribute in self._attributes for name in _texts(entry, attribute)]
         own = self._domain or domain_of(entry.name)
@@ -464,7 +467,7 @@ class Directory:
     ) -> list[LdapEntry]:
         """The accounts that have one of the values in one of the attributes."""
         conditions = "".join(
-            f"({name}={_PREFIXES.get(name.lower(), '')}{escaped(value)})"
+            f"({name}={_PREFIXES.get(name.lower(), '')}{escape_for_filter(value)})"
             for name in filter(None, attributes)
             for value in dict.fromkeys(values)
         )
@@ -476,11 +479,11 @@ class Directory:
     @asynccontextmanager
     async def _service_session(self, server: str) -> AsyncIterator[Session]:
         try:
-            async with self._connections.bound(server) as session:
+            async with self._connections.borrow_session(server) as session:
                 for refusing_server in [
                     server for server, why in self._servers.problems.items() if why == self._refusal
                 ]:
-                    self._servers.answered(refusing_server)
+                    self._servers.record_answer(refusing_server)
                 with self._timing(server, session):
                     yield session
         except AccountRefused:
@@ -492,7 +495,7 @@ class Directory:
         began_s = time.monotonic() - (earlier_s := session.take_waited_s())  # the bind of the service account
         yield
         if waited_s := earlier_s + session.take_waited_s():
-            self._servers.timed(server, began_s, waited_s)
+            self._servers.record_duration(server, began_s, waited_s)
 
     async def _session(self, server: str) -> Session:
         return Session(*await self._open(server), self._options.timeout_s)
@@ -525,7 +528,7 @@ def _bind_names(entry: LdapEntry) -> list[str]:
     return [entry.name, *(name for attribute in BIND_ATTRIBUTES for name in _texts(entry, attribute))]
 
 
-def _quoted(password: str) -> bytes:
+def _encode_for_windows(password: str) -> bytes:
     return f'"{password}"'.encode("utf-16-le")
 
 
@@ -533,7 +536,7 @@ def _with_id(directory_id: str) -> str:
     """The search filter for an entry's permanent ID."""
     if _IS_GUID.fullmatch(directory_id):
         return "({}={})".format(_GUID, re.sub("..", r"\\\g<0>", directory_id))
-    return f"({_UUID}={escaped(directory_id)})"
+    return f"({_UUID}={escape_for_filter(directory_id)})"
 
 
 def _searchable(names: Sequence[str]) -> list[str]:

@@ -25,14 +25,16 @@ class PasskeyOffer(NamedTuple):
     is_preferred: bool
 
 
-def accepted(message: str, token_id: str, offline: OfflineLogonKey | None = None, name: str = "") -> JSONResponse:
+def make_acceptance(
+    message: str, token_id: str, offline: OfflineLogonKey | None = None, name: str = ""
+) -> JSONResponse:
     """The credential provider stores an `offline` key under `name`, and later logs that name on."""
     detail = {"message": message, "serial": token_id, "type": "totp"}
     items = [] if offline is None else [_offline_item(offline) | {"username": name, "serial": token_id}]
     return _answer({"status": True, "value": True, "authentication": "ACCEPT"}, detail, offline=items)
 
 
-def refilled(found: OfflineLogonKey | NoOfflineKey) -> JSONResponse:
+def make_refill_answer(found: OfflineLogonKey | NoOfflineKey) -> JSONResponse:
     """Answer a refill. Only a refill token renews the PC's copy."""
     if isinstance(found, OfflineLogonKey):
         return _answer({"status": True, "value": True}, offline=[_offline_item(found)])
@@ -48,11 +50,11 @@ def _offline_item(key: OfflineLogonKey) -> dict[str, Any]:
     return {"refilltoken": key.refill_token.hex(), "response": stored}
 
 
-def rejected(message: str) -> JSONResponse:
+def make_rejection(message: str) -> JSONResponse:
     return _answer({"status": True, "value": False, "authentication": "REJECT"}, {"message": message})
 
 
-def challenged(
+def make_challenge(
     prompt: str, transaction_id: str, *, rings: bool = False, passkey: PasskeyOffer | None = None
 ) -> JSONResponse:
     """Ask for further input. The plug-in sends it as `pass`, with the transaction id.
@@ -80,7 +82,7 @@ def challenged(
     return _answer({"status": True, "value": False, "authentication": "CHALLENGE"}, detail)
 
 
-def polled(status: Literal["accept", "declined", "pending"]) -> JSONResponse:
+def make_poll_answer(status: Literal["accept", "declined", "pending"]) -> JSONResponse:
     """Report whether the user has confirmed on the phone, so that the plug-in can finish the transaction."""
     return _answer({"status": True, "value": status == "accept"}, {"challenge_status": status})
 
@@ -89,7 +91,7 @@ def service_token(token: str) -> JSONResponse:
     return _answer({"status": True, "value": {"token": token, "role": "admin"}})
 
 
-def failed(status: int, message: str) -> JSONResponse:
+def make_error_answer(status: int, message: str) -> JSONResponse:
     """An error, which plug-ins show or write into their log."""
     return _answer({"status": False, "error": {"code": status, "message": message}}, status=status)
 

@@ -44,7 +44,7 @@ async def fields_of(request: Request) -> dict[str, str]:
     return fields
 
 
-def decoded(value: str, decode_twice: bool | None, user_agent: str) -> str:
+def decode_field(value: str, decode_twice: bool | None, user_agent: str) -> str:
     """Apply the client's option `decode_twice` to a value. The Java plug-ins encode it once more than a form needs.
 
     A configuration without the option must keep working, so percent escapes are decoded then. A plus sign becomes a

@@ -35,7 +35,7 @@ class PluginPrompts(PinPrompts, frozen=True, forbid_unknown_fields=True):
     unavailable: Text = "Sign-in is temporarily unavailable. Try again in a minute."
     start_over: Text = "Press Enter to start over."  # follows the reason why a Windows logon can't continue
 
-    def for_challenge(self, challenge: Challenge) -> str:
+    def prompt_for_challenge(self, challenge: Challenge) -> str:
         """The prompt while a call or an approval request is open, or after a text message."""
         number = challenge.number
         where = challenge.where

@@ -14,7 +14,7 @@ from frontends.errors import AmbiguousDomain
 from frontends.names import Domains, spellings
 from frontends.plugins import answers
 from frontends.plugins.clients import PluginClient, find_client, load_clients
-from frontends.plugins.fields import WINDOWS_PASSKEY, address_of_user, decoded, fields_of, passkey_of, user_of
+from frontends.plugins.fields import WINDOWS_PASSKEY, address_of_user, decode_field, fields_of, passkey_of, user_of
 from frontends.plugins.options import RELATED_ORIGINS, PluginsOptions
 from frontends.plugins.sign_in import PluginAttempt, PluginRequests, refusal
 from frontends.sign_in.sign_in import SignInAddress
@@ -64,7 +64,7 @@ class Calls:
         try:
             fields = await self._fields(client, request)
         except HTTPException:
-            malformed = answers.failed(400, "the request is not a form with one value for each field")
+            malformed = answers.make_error_answer(400, "the request is not a form with one value for each field")
             return answers.unreadable_unless_accepted(malformed) if client.options.passkey_computers else malformed
         answer = await self._decide(client, request, fields, address)
         is_windows_passkey = client.options.has_passkeys and WINDOWS_PASSKEY in fields
@@ -77,7 +77,7 @@ class Calls:
             return await self._answer(client, request, fields, address)
         except errors.WatchwordError as error:
             self._log.warning("no_decision", why=error.reason)
-            return answers.failed(
+            return answers.make_error_answer(
                 503, "Signing in is not possible at the moment. Try again in a minute, with a new code."
             )
 
@@ -88,7 +88,7 @@ class Calls:
         if options.first_factor and not options.decode_twice:  # a password may look like an escape
             return sent
         user_agent = request.headers.get("user-agent", "")
-        fields = {name: decoded(value, options.decode_twice, user_agent) for name, value in sent.items()}
+        fields = {name: decode_field(value, options.decode_twice, user_agent) for name, value in sent.items()}
         if options.decode_twice is None and fields.get("user") != sent.get("user") and options.name not in self._warned:
             self._warned.add(options.name)
             self._log.warning("decode_twice_not_set", name=options.name)
@@ -121,15 +121,15 @@ class Calls:
             case "POST", "auth":
                 return answers.service_token(_token())
             case _, "token" | "token/init":
-                return answers.failed(403, NO_ENROLLMENT)
+                return answers.make_error_answer(403, NO_ENROLLMENT)
             case _:
-                return answers.failed(404, NOT_OFFERED)
+                return answers.make_error_answer(404, NOT_OFFERED)
 
     async def _check(self, attempt: PluginAttempt, fields: dict[str, str], address: str) -> JSONResponse:
         """Add the user's name to the attempt, and answer it."""
         try:
             if not (user := user_of(fields, self._domains)):
-                return answers.failed(400, "the field `user` is missing")
+                return answers.make_error_answer(400, "the field `user` is missing")
             others = tuple(sorted(spellings(user, self._domains.table)))
             return await self._sign_in.answer(replace(attempt, user=user, other_names=others))
         except AmbiguousDomain:

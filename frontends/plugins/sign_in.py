@@ -12,12 +12,20 @@ from starlette.responses import JSONResponse
 from frontends.errors import NoDecision
 from frontends.password.results import RightPassword
 from frontends.pins import may_be_passcode, without_separators
-from frontends.plugins.answers import PasskeyOffer, accepted, challenged, polled, refilled, rejected, start_over
+from frontends.plugins.answers import (
+    PasskeyOffer,
+    make_acceptance,
+    make_challenge,
+    make_poll_answer,
+    make_refill_answer,
+    make_rejection,
+    start_over,
+)
 from frontends.plugins.clients import PluginClient
 from frontends.plugins.options import PluginsOptions
 from frontends.plugins.transactions import REFUSED, VALID_S, Progress, Transactions
 from frontends.sign_in import steps
-from frontends.sign_in.admission import WAIT_S, Arrival, within
+from frontends.sign_in.admission import WAIT_S, Arrival, deadline_after
 from frontends.sign_in.dialog import PhoneOffer, SignInDialog
 from frontends.sign_in.logons import Logons, NoOfflineKey, OfflineLogonKey
 from frontends.sign_in.sign_in import (
@@ -68,8 +76,8 @@ def refusal(attempt: PluginAttempt, message: str) -> JSONResponse:
     sign-in, for which SimpleSAMLphp's module lets the browser name another user.
     """
     if attempt.is_first and attempt.passcode is None and not attempt.client.options.first_factor:
-        return challenged(message, REFUSED)
-    return rejected(message)
+        return make_challenge(message, REFUSED)
+    return make_rejection(message)
 
 
 class PluginRequests:
@@ -90,8 +98,8 @@ class PluginRequests:
         if attempt.is_first:
             if not attempt.client.may_start_with(attempt.typed):
                 self._shared.log.warning("no_static_password", name=options.name)
-                return rejected(self.prompts.again)
-            arrival = Arrival(options.name, attempt.user, within(WAIT_S), has_left=attempt.has_left)
+                return make_rejection(self.prompts.again)
+            arrival = Arrival(options.name, attempt.user, deadline_after(WAIT_S), has_left=attempt.has_left)
             if options.first_factor:
                 return await self._log_on(attempt, dialog, arrival)
             async with self._shared.admission.enter(arrival):
@@ -101,7 +109,7 @@ class PluginRequests:
         if options.first_factor and not await self._resume(dialog, progress):
             return start_over(self.prompts.again if progress and not progress.logon else self.prompts.expired)
         if progress is None:
-            return rejected(self.prompts.again if attempt.transaction_id == REFUSED else self.prompts.expired)
+            return make_rejection(self.prompts.again if attempt.transaction_id == REFUSED else self.prompts.expired)
         return await self._go_on(attempt, dialog, progress, method)
 
     async def _log_on(self, attempt: PluginAttempt, dialog: SignInDialog, arrival: Arrival) -> JSONResponse:
@@ -119,7 +127,7 @@ class PluginRequests:
                     if not isinstance(outcome.step, steps.Tell):
                         progress = Progress(Stage.CODE, logon=logon, logon_s=int(self._now_s()))
                         return await self._render(attempt, dialog, outcome, progress)
-                    problem = self.prompts.for_obstacle(outcome.step)
+                    problem = self.prompts.message_for_obstacle(outcome.step)
         except errors.InvalidArgument:
             pass  # the name is too long, or has control characters
         except NoDecision as error:
@@ -129,7 +137,7 @@ class PluginRequests:
             self._shared.log.warning("no_decision", why=error.reason)
             problem = self.prompts.unavailable
         failing = self._transactions.begin(attempt.client.options.name, attempt.user, Progress(Stage.CODE))
-        return challenged(f"{problem} {self.prompts.start_over}", failing)
+        return make_challenge(f"{problem} {self.prompts.start_over}", failing)
 
     async def _resume(self, dialog: SignInDialog, progress: Progress | None) -> bool:
         """Each prompt renews the transaction, but not the password's age."""
@@ -163,7 +171,7 @@ class PluginRequests:
                 await dialog.sign_in.cancel(progress.challenge_id)
             for used in [progress.challenge_id] * is_poll + [attempt.transaction_id]:
                 if not await self._transactions.finish(used, attempt.user):
-                    return rejected(self.prompts.expired)
+                    return make_rejection(self.prompts.expired)
         return await self._render(attempt, dialog, outcome, progress)
 
     async def _reject(self, attempt: PluginAttempt, dialog: SignInDialog, progress: Progress) -> JSONResponse:
@@ -171,10 +179,10 @@ class PluginRequests:
         if progress.logon and progress.challenge_id:
             outcome = await dialog.sign_in.poll(progress.challenge_id, 0)
             if outcome.challenge.is_open:
-                return await self._render(attempt, dialog, outcome, progress, self._why_rejected(attempt))
-        return rejected(self._why_rejected(attempt))
+                return await self._render(attempt, dialog, outcome, progress, self._rejection_message(attempt))
+        return make_rejection(self._rejection_message(attempt))
 
-    def _why_rejected(self, attempt: PluginAttempt) -> str:
+    def _rejection_message(self, attempt: PluginAttempt) -> str:
         return self.prompts.passkey_rejected if attempt.passkey else self.prompts.rejected
 
     async def poll(self, client: PluginClient, transaction_id: str) -> JSONResponse:
@@ -184,13 +192,13 @@ class PluginRequests:
         """
         progress = self._transactions.open(transaction_id, client.options.name, None)
         if progress is None or not progress.challenge_id:
-            return polled("pending")
+            return make_poll_answer("pending")
         match (await self._dialog(client, "", SignInAddress("", "")).sign_in.poll(progress.challenge_id, 0)).step:
             case steps.Accept():
-                return polled("accept")
+                return make_poll_answer("accept")
             case steps.Ask(Stage.CODE | Stage.RINGING):
-                return polled("pending")
-        return polled("declined")
+                return make_poll_answer("pending")
+        return make_poll_answer("declined")
 
     async def refill(
         self, client: PluginClient, address: SignInAddress, token_id: str, refill_token: str
@@ -200,8 +208,8 @@ class PluginRequests:
             if proof := bytes.fromhex(refill_token):
                 sign_in = self._dialog(client, "", address).sign_in
                 offered = client.options.offline
-                return refilled(await self._logons.offline_key(sign_in, token_id, proof, offered=offered))
-        return refilled(NoOfflineKey(is_lasting=False))
+                return make_refill_answer(await self._logons.offline_key(sign_in, token_id, proof, offered=offered))
+        return make_refill_answer(NoOfflineKey(is_lasting=False))
 
     async def _offline_key(self, attempt: PluginAttempt, dialog: SignInDialog, token_id: str) -> OfflineLogonKey | None:
         """The user is accepted already, so a failure here only leaves the PC without a new copy."""
@@ -234,11 +242,11 @@ class PluginRequests:
             case steps.Accept():
                 self._shared.admission.note_accepted(dialog.sign_in.user, attempt.user)
                 offline = await self._offline_key(attempt, dialog, step.result.token_id)
-                return accepted("accepted", step.result.token_id, offline, attempt.sent_name)
+                return make_acceptance("accepted", step.result.token_id, offline, attempt.sent_name)
             case steps.Reject():
-                return refusal(attempt, self._why_rejected(attempt))
+                return refusal(attempt, self._rejection_message(attempt))
             case steps.Tell():
-                return refusal(attempt, self.prompts.for_obstacle(step))
+                return refusal(attempt, self.prompts.message_for_obstacle(step))
             case steps.Ask():
                 progress = Progress(step.stage, step.passcode, step.new_pin, method=step.method)
                 if step.challenge is not None:
@@ -247,7 +255,7 @@ class PluginRequests:
                 passkey = await self._passkey_offer(dialog, step)
                 transaction_id = self._transactions.begin(attempt.client.options.name, attempt.user, progress)
                 prompt = f"{problem} {await self._prompt(dialog, step)}".strip()
-                return challenged(prompt, transaction_id, rings=step.stage is Stage.RINGING, passkey=passkey)
+                return make_challenge(prompt, transaction_id, rings=step.stage is Stage.RINGING, passkey=passkey)
             case _:
                 assert_never(step)
 
@@ -261,14 +269,14 @@ class PluginRequests:
         prompts = self.prompts
         challenge = step.challenge
         if challenge is not None and challenge.method in BY_PHONE:
-            return prompts.for_challenge(challenge)
+            return prompts.prompt_for_challenge(challenge)
         if step.stage is not Stage.CODE:
-            return prompts.pin if step.stage is Stage.PIN else prompts.for_pin_change(step)
+            return prompts.pin if step.stage is Stage.PIN else prompts.prompt_for_pin_change(step)
         others: Collection[str] = ()
         if dialog.sign_in.proved is Proved.PASSWORD:
             with suppress(errors.WatchwordError):  # a code may still work
                 others = BY_PHONE.intersection(await dialog.offers() if challenge is None else challenge.others)
-        prompt = prompts.for_code(others)
+        prompt = prompts.prompt_for_code(others)
         if dialog.choice and dialog.choice.is_without_codes and (others or PASSKEY in dialog.choice.methods):
-            prompt = prompts.for_choice(others) if others else prompts.passkey
+            prompt = prompts.prompt_for_choice(others) if others else prompts.passkey
         return f"{prompts.not_reached} {prompt}" if step.problem else prompt

@@ -11,7 +11,7 @@ from frontends.password.results import NO_ACCOUNT
 from frontends.pins import without_separators
 from frontends.portal.pages import APPLICATION, Portal
 from frontends.portal.visit import PortalVisit
-from frontends.sign_in.cluster import until_upgraded
+from frontends.sign_in.cluster import skip_if_not_upgraded
 from frontends.web.forms import form_of
 from frontends.web.site import origin_at
 from watchword import errors
@@ -50,9 +50,9 @@ class CallerProof:
         rejected = visit.but(notice="passkey_failed" if passkey else "try_again")
         account = NO_ACCOUNT
         if self.portal.passwords and not passkey:
-            async with self.portal.site.admitted(request, APPLICATION, user):
+            async with self.portal.site.wait_for_admission(request, APPLICATION, user):
                 account = await self.portal.passwords.account_of(user)
-        with until_upgraded():  # until then, no check can be open
+        with skip_if_not_upgraded():  # until then, no check can be open
             try:
                 proved = await self.portal.cluster.prove_caller(
                     user,

@@ -12,7 +12,7 @@ from starlette.routing import Route
 
 from frontends.pins import without_separators
 from frontends.portal.advice import needs_code_first
-from frontends.portal.pages import APPLICATION, Portal, signed_in
+from frontends.portal.pages import APPLICATION, Portal, requires_session
 from frontends.portal.sign_in import PortalSignIn
 from frontends.portal.visit import PortalVisit, browser_of, new_browser
 from frontends.web import languages
@@ -70,7 +70,7 @@ class Enrollment:
             found = await self.portal.cluster.get_link(link)
         if found is None or not found.user_id:
             return self.portal.show("link-over", visit, elsewhere=found is not None and found.in_other_browser)
-        own = languages.supported([found.language])
+        own = languages.first_supported_language([found.language])
         if own and languages.COOKIE not in request.cookies and own != languages.current():
             return language_set(self.portal.go("/enrol", visit), own)
         if found.for_pin:
@@ -100,7 +100,7 @@ class Enrollment:
         )
         return await self.sign_in.open(opened, from_link=visit) or self.portal.go("/enrol", visit)
 
-    @signed_in
+    @requires_session
     async def portal_add(self, _: Request, visit: PortalVisit) -> Response:
         own = await self.portal.cluster.get_self(visit.session)
         wanted = visit.methods if visit.methods and not visit.has_first else METHODS
@@ -108,7 +108,7 @@ class Enrollment:
             "add", visit, own=own, wanted=wanted, code_first="CODE" in wanted and needs_code_first(own)
         )
 
-    @signed_in
+    @requires_session
     async def portal_app(self, request: Request, visit: PortalVisit) -> Response:
         added = await self.portal.cluster.add_device(visit.session, self_service.DEVICE_TYPE_APP)
         picture = segno.make(added.uri, error="m", micro=False)
@@ -118,11 +118,11 @@ class Enrollment:
             token_id=added.token_id,
             uri=added.uri,
             on_phone=is_phone(request.headers.get("user-agent", "")),
-            secret=in_fours(added.secret, " "),
+            secret=group_in_fours(added.secret, " "),
             qr=picture.svg_data_uri(scale=6, border=4, light="#fff"),
         )
 
-    @signed_in
+    @requires_session
     async def portal_app_sent(self, request: Request, visit: PortalVisit) -> Response:
         form = await form_of(request)
         code = without_separators(form.get("code", ""))
@@ -140,15 +140,15 @@ class Enrollment:
         if confirmed.outcome != Confirmed.OUTCOME_CONFIRMED:
             used = confirmed.outcome == Confirmed.OUTCOME_USED
             return self.portal.go("/add/app", visit.but(notice="code_used" if used else "code_wrong"))
-        return await self.after_device(visit, "further_app_added" if name else "app_added")
+        return await self.redirect_after_device(visit, "further_app_added" if name else "app_added")
 
-    @signed_in
+    @requires_session
     async def portal_new_passkey_options(self, _: Request, visit: PortalVisit) -> Response:
         """Serve the WebAuthn creation options to the page's script."""
         added = await self.portal.cluster.add_device(visit.session, self_service.DEVICE_TYPE_PASSKEY)
         return Response(added.passkey_options, media_type="application/json")
 
-    @signed_in
+    @requires_session
     async def portal_new_passkey_sent(self, request: Request, visit: PortalVisit) -> Response:
         form = await form_of(request)
         answer = form.get("passkey", "")
@@ -160,9 +160,9 @@ class Enrollment:
         )
         if confirmed.outcome != Confirmed.OUTCOME_CONFIRMED:
             return self.portal.go("/add", visit.but(notice="passkey_not_added"))
-        return await self.after_device(visit, "passkey_added")
+        return await self.redirect_after_device(visit, "passkey_added")
 
-    async def after_device(self, visit: PortalVisit, notice: str) -> Response:
+    async def redirect_after_device(self, visit: PortalVisit, notice: str) -> Response:
         """Send a new user on to a PIN if one is required, and then to a backup method. Others return to `/me`."""
         if not visit.is_new:
             return self.portal.go("/me", visit.but(notice=notice))
@@ -170,28 +170,28 @@ class Enrollment:
         page = "/pin" if self.portal.needs_first_pin(own, visit) else "/add/second"
         return self.portal.go(page, visit.but(notice=notice, has_first=True))
 
-    @signed_in
+    @requires_session
     async def portal_second(self, _: Request, visit: PortalVisit) -> Response:
         own = await self.portal.cluster.get_self(visit.session)
         return self.portal.show("second", visit, own=own, advice=self.portal.advice(own, visit))
 
-    @signed_in
+    @requires_session
     async def portal_codes(self, _: Request, visit: PortalVisit) -> Response:
         """Ask for confirmation before the codes are replaced. Codes are shown only in response to the button."""
         if visit.is_new:
             return self.portal.go("/add/second", visit)
         return self.portal.show("sure", visit, device=None, field="", action="/recovery-codes")
 
-    @signed_in
+    @requires_session
     async def portal_codes_issued(self, request: Request, visit: PortalVisit) -> Response:
         """Issue recovery codes. There is no redirect, so no cookie or URL has them. Reloading shows the same codes."""
         form = await form_of(request)
         codes = await self.portal.cluster.issue_own_recovery_codes(
             visit.session, request_id=self.portal.request_id(form, "codes", visit.session.hex())
         )
-        return self.portal.show("recovery-codes", visit, codes=[in_fours(each, "-") for each in codes])
+        return self.portal.show("recovery-codes", visit, codes=[group_in_fours(each, "-") for each in codes])
 
-    @signed_in
+    @requires_session
     async def portal_done(self, _: Request, visit: PortalVisit) -> Response:
         if visit.is_new and self.portal.advice(await self.portal.cluster.get_self(visit.session), visit).cannot_return:
             return self.portal.go("/add/second", visit)
@@ -210,7 +210,7 @@ def name_of_further_app(own: self_service.Self, token_id: str) -> str:
     return next(each for each in names if each not in taken) if taken else ""
 
 
-def in_fours(text: str, between: str) -> str:
+def group_in_fours(text: str, between: str) -> str:
     """Split text into groups of four for legibility. Users may omit the separators when they type it."""
     return between.join(text[at : at + 4] for at in range(0, len(text), 4))
 

@@ -9,7 +9,7 @@ from starlette.routing import Route
 
 from frontends.pins import without_separators
 from frontends.portal.notices import PIN_NOTICES
-from frontends.portal.pages import Portal, signed_in
+from frontends.portal.pages import Portal, requires_session
 from frontends.portal.visit import PortalVisit
 from frontends.web import languages, method_labels
 from frontends.web.form_pages import language_set
@@ -41,10 +41,10 @@ class OwnPage:
             self.portal.form("/not-me", self.portal_not_me),
         )
 
-    @signed_in
+    @requires_session
     async def portal_me(self, request: Request, visit: PortalVisit) -> Response:
         own = await self.portal.cluster.get_self(visit.session)
-        known = languages.supported([own.language])
+        known = languages.first_supported_language([own.language])
         if known and known != languages.current() and languages.COOKIE not in request.cookies:
             return language_set(self.portal.go("/me", visit), known)
         return self.portal.show(
@@ -60,12 +60,12 @@ class OwnPage:
             defaults=[each for each in own.methods if each != people.METHOD_PASSKEY or each == own.method],
         )
 
-    @signed_in
+    @requires_session
     async def portal_rename(self, request: Request, visit: PortalVisit) -> Response:
         device = _device_in(request, await self.portal.cluster.get_self(visit.session))
         return self.portal.show("rename", visit, device=device) if device else self.portal.go("/me", visit)
 
-    @signed_in
+    @requires_session
     async def portal_remove(self, request: Request, visit: PortalVisit) -> Response:
         """Ask for confirmation before a device or a phone is removed."""
         own = await self.portal.cluster.get_self(visit.session)
@@ -78,7 +78,7 @@ class OwnPage:
             )
         return self.portal.go("/me", visit)
 
-    @signed_in
+    @requires_session
     async def portal_device(self, request: Request, visit: PortalVisit) -> Response:
         """Renames or removes a device."""
         form = await form_of(request)
@@ -95,11 +95,11 @@ class OwnPage:
             return self.portal.go("/me", visit.but(notice="name_refused"))
         return self.portal.go("/me", visit.but(notice="renamed"))
 
-    @signed_in
+    @requires_session
     async def portal_settings(self, request: Request, visit: PortalVisit) -> Response:
         """Changes the language or the preferred method, or removes a phone."""
         form = await form_of(request)
-        language = languages.supported([form.get("language", "")])
+        language = languages.first_supported_language([form.get("language", "")])
         method = form.get("method", "")
         without = PLACES.get(form.get("without_phone", ""), self_service.PHONE_PLACE_UNSPECIFIED)
         await self.portal.cluster.set_own_person(
@@ -114,7 +114,7 @@ class OwnPage:
         answer = self.portal.go("/me", visit.but(notice="removed" if without else "saved"))
         return language_set(answer, language) if language else answer
 
-    @signed_in
+    @requires_session
     async def portal_forget_browser(self, request: Request, visit: PortalVisit) -> Response:
         form = await form_of(request)
         browser_id = form.get("browser_id", "")
@@ -126,7 +126,7 @@ class OwnPage:
             return self.portal.go("/me", visit)
         return self.portal.go("/me", visit.but(notice="session_ended" if "is_session" in form else "browser_forgotten"))
 
-    @signed_in
+    @requires_session
     async def portal_not_me(self, request: Request, visit: PortalVisit) -> Response:
         form = await form_of(request)
         at_ms = form.get("at_ms", "")
@@ -136,12 +136,12 @@ class OwnPage:
             )
         return self.portal.go("/me", visit.but(notice="reported"))
 
-    @signed_in
+    @requires_session
     async def portal_pin(self, _: Request, visit: PortalVisit) -> Response:
         own = await self.portal.cluster.get_self(visit.session)
         return self.portal.show("pin", visit, own=own)
 
-    @signed_in
+    @requires_session
     async def portal_pin_sent(self, request: Request, visit: PortalVisit) -> Response:
         form = await form_of(request)
         old, new, again = (without_separators(form.get(name, "")) for name in ("old_pin", "new_pin", "new_pin_again"))

@@ -78,7 +78,7 @@ def kind_of(device: self_service.Device) -> tuple[str, str]:
     return ("APP", said("Watchword app")) if device.HasField("app") else KINDS.get(device.type, ("CODE", said("Code")))
 
 
-def signed_in(
+def requires_session(
     page: Callable[[Any, Request, PortalVisit], Awaitable[Response]],
 ) -> Callable[[Any, Request, PortalVisit], Any]:
     """Decorate a page that requires a session, and the password if one is due."""

@@ -9,7 +9,7 @@ from starlette.responses import Response
 from starlette.routing import Route
 
 from frontends.portal.enrollment import Enrollment
-from frontends.portal.pages import Portal, signed_in
+from frontends.portal.pages import Portal, requires_session
 from frontends.portal.visit import PortalVisit
 from frontends.web.browsers import is_phone
 from watchword.v1 import self_service_pb2 as self_service
@@ -30,7 +30,7 @@ class PhoneApp:
             *self.portal.route("/add/phone-app/done", self.portal_phone_app_done),
         )
 
-    @signed_in
+    @requires_session
     async def portal_phone_app(self, request: Request, visit: PortalVisit) -> Response:
         have = _apps(await self.portal.cluster.get_self(visit.session))
         # While the code is fresh, reloading the page shows the same one.
@@ -47,7 +47,7 @@ class PhoneApp:
             on_phone=is_phone(request.headers.get("user-agent", "")),
         )
 
-    @signed_in
+    @requires_session
     async def portal_phone_app_done(self, request: Request, visit: PortalVisit) -> Response:
         """Long-poll for the script, and redirect to the next page once the user has activated another phone."""
         have = request.query_params.get("have", "")
@@ -55,7 +55,7 @@ class PhoneApp:
             if look:
                 await asyncio.sleep(BETWEEN_S)
             if str(_apps(await self.portal.cluster.get_self(visit.session))) != have:
-                return await self.enrolment.after_device(visit, "phone_app_added")
+                return await self.enrolment.redirect_after_device(visit, "phone_app_added")
         return Response(status_code=SAME)
 
 

@@ -49,9 +49,9 @@ class PhoneSignIn:
     async def portal_by_phone(self, _: Request, visit: PortalVisit) -> Response:
         if not visit.user:
             return self.portal.go("/", visit)
-        return self.portal.show("phone-sign-in", visit, by_pin=self._by_pin(visit))
+        return self.portal.show("phone-sign-in", visit, by_pin=self._asks_for_pin(visit))
 
-    def _by_pin(self, visit: PortalVisit) -> bool:
+    def _asks_for_pin(self, visit: PortalVisit) -> bool:
         """Whether the PIN is asked for: there is no directory, or the PIN is required in addition to the password."""
         return self.portal.passwords is None or visit.pin_due
 
@@ -60,7 +60,7 @@ class PhoneSignIn:
         form = await form_of(request)
         if not visit.user:
             return self.portal.go("/phone", visit)
-        async with self.portal.site.admitted(request, APPLICATION, visit.user, has_begun=visit.pin_due):
+        async with self.portal.site.wait_for_admission(request, APPLICATION, visit.user, has_begun=visit.pin_due):
             began_s = asyncio.get_running_loop().time()
             if (called := await self._call(request, form, visit)) is not None:
                 return self.portal.go("/phone/answer" if called.call else "/phone", called)
@@ -76,7 +76,7 @@ class PhoneSignIn:
         method = APP if "app" in form else TEXT if "text" in form else CALL
         request_id = self.portal.request_id(form, "phone", visit.user, secret)
         has_password = visit.pin_due
-        by_pin = self._by_pin(visit)
+        by_pin = self._asks_for_pin(visit)
         if by_pin and not without_separators(secret):
             return None  # the cluster takes a request without a PIN to mean that a password was checked
         try:

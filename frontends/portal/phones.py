@@ -8,7 +8,7 @@ from starlette.routing import Route
 
 from frontends.pins import without_separators
 from frontends.portal.enrollment import Enrollment
-from frontends.portal.pages import Portal, signed_in
+from frontends.portal.pages import Portal, requires_session
 from frontends.portal.visit import PortalVisit
 from frontends.web import languages
 from frontends.web.forms import form_of
@@ -29,7 +29,7 @@ class Phones:
             *self.portal.route("/add/phone/test", self.portal_phone_test, self.portal_phone_tested),
         )
 
-    @signed_in
+    @requires_session
     async def portal_phone(self, request: Request, visit: PortalVisit) -> Response:
         own = await self.portal.cluster.get_self(visit.session)
         is_backup = request.query_params.get("place") == "backup"
@@ -40,7 +40,7 @@ class Phones:
         ]
         return self.portal.show("phone", visit, own=own, is_backup=is_backup, ways=ways)
 
-    @signed_in
+    @requires_session
     async def portal_phone_sent(self, request: Request, visit: PortalVisit) -> Response:
         form = await form_of(request)
         number = form.get("number", "").strip()
@@ -63,13 +63,13 @@ class Phones:
         tested = visit.but(call=begun.challenge_id, by_text=by_text, where=begun.where, number=begun.number)
         return self.portal.go("/add/phone/test", tested)
 
-    @signed_in
+    @requires_session
     async def portal_phone_test(self, _: Request, visit: PortalVisit) -> Response:
         if not visit.call:
             return self.portal.go("/add/phone", visit)
         return self.portal.show("phone-test", visit, action="/add/phone/test", back="/add/phone")
 
-    @signed_in
+    @requires_session
     async def portal_phone_tested(self, request: Request, visit: PortalVisit) -> Response:
         """Verify the number. For a call, a script submits this form immediately, and it waits for the user."""
         form = await form_of(request)
@@ -87,4 +87,4 @@ class Phones:
             if visit.by_text:
                 return self.portal.go("/add/phone/test", visit.but(notice="text_wrong"))
             return self.portal.go("/add/phone", ended.but(notice="no_answer"))
-        return await self.enrolment.after_device(ended, "phone_added")
+        return await self.enrolment.redirect_after_device(ended, "phone_added")

@@ -8,7 +8,7 @@ from starlette.responses import Response
 from starlette.routing import Route
 
 from frontends.pins import without_separators
-from frontends.portal.pages import Portal, signed_in
+from frontends.portal.pages import Portal, requires_session
 from frontends.portal.visit import PortalVisit
 from frontends.web.forms import form_of
 from watchword import errors
@@ -33,7 +33,7 @@ class SecondProof:
             self.portal.form("/confirm/email", self.portal_send_code),
         )
 
-    @signed_in
+    @requires_session
     async def portal_second_proof(self, _: Request, visit: PortalVisit) -> Response:
         own = await self.portal.cluster.get_self(visit.session)
         if own.confirmed:
@@ -41,14 +41,14 @@ class SecondProof:
         proofs = {name for proof, name in PROOFS.items() if proof in own.second_proofs}
         return self.portal.show("confirm", visit, proofs=proofs)
 
-    @signed_in
+    @requires_session
     async def portal_send_code(self, request: Request, visit: PortalVisit) -> Response:
         request_id = self.portal.request_id(await form_of(request), "email", visit.session.hex())
         if await self.portal.cluster.mail_confirmation(visit.session, request_id=request_id):
             return self.portal.go("/confirm", visit.but(is_mailed=True, notice="code_mailed"))
         return self.portal.go("/confirm", visit.but(notice="not_mailed"))
 
-    @signed_in
+    @requires_session
     async def portal_second_proof_sent(self, request: Request, visit: PortalVisit) -> Response:
         form = await form_of(request)
         pin, code = (without_separators(form.get(name, "")) for name in ("pin", "code"))

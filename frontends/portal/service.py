@@ -21,7 +21,11 @@ from frontends.web.visits import Visits
 def portal_service(options: PortalOptions, site: WebSite) -> WebService:
     """Build the portal's routes. Raises ConfigurationError."""
     cluster = site.sign_ins.cluster
-    passwords = None if options.ldap is None else Passwords.of(options.ldap, site.directory, site.sign_ins, APPLICATION)
+    passwords = (
+        None
+        if options.ldap is None
+        else Passwords.from_options(options.ldap, site.directory, site.sign_ins, APPLICATION)
+    )
     visits = Visits(site.forms, Portal.service, PortalVisit, VISIT_S)
     passkey_domain = PasskeyDomain(cluster.begin_passkey)
     portal = Portal(site, visits, cluster, passkey_domain, passwords, options.phones)

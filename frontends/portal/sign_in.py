@@ -61,7 +61,7 @@ class PortalSignIn:
         code = without_separators(form.get("code", "") or form.get("other", ""))
         if not code or not visit.user:
             return self.portal.go("/code", visit.but(notice="no_code"))
-        async with self.portal.site.admitted(request, APPLICATION, visit.user, has_begun=visit.by_text):
+        async with self.portal.site.wait_for_admission(request, APPLICATION, visit.user, has_begun=visit.by_text):
             account = await self.portal.passwords.account_of(visit.user) if self.portal.passwords else NO_ACCOUNT
             try:
                 opened = await self.portal.cluster.open_session(
@@ -153,7 +153,7 @@ class PortalSignIn:
         form = await form_of(request)
         if not (visit.session and visit.expired) or self.portal.passwords is None:
             return self.portal.go("/", visit)
-        entered = new_password.entered_in(form, partial(self.portal.request_id, form, visit.session.hex()))
+        entered = new_password.parse_new_password(form, partial(self.portal.request_id, form, visit.session.hex()))
         if entered is None:
             return self.portal.go("/password/new", visit.but(notice="passwords_differ"))
         proof = ChangeProof(visit.expired, session=visit.session)

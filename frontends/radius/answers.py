@@ -9,7 +9,13 @@ from dataclasses import dataclass, field
 
 from frontends.radius.attempt import RadiusAttempt
 from frontends.radius.configuration import RadiusClient
-from frontends.radius.merging import added_up, disputed, merged, replaced, with_upstream
+from frontends.radius.merging import (
+    added_up,
+    find_disputed_labels,
+    find_replaced_labels,
+    merge_attributes,
+    with_upstream,
+)
 from frontends.radius.packets import Attribute, Type, attribute_bytes, attributes_of
 from frontends.radius.state import Progress, Unusable
 from frontends.sign_in import steps
@@ -63,15 +69,15 @@ def accept(
     """
     client = attempt.client
     upstream = tuple(attributes_of(progress.attributes))
-    groups = _of_groups(client, progress.group)
-    ours = merged(groups[0] if len(groups) == 1 else added_up(groups), client.attributes)
+    groups = _attributes_of_groups(client, progress.group)
+    ours = merge_attributes(groups[0] if len(groups) == 1 else added_up(groups), client.attributes)
     attributes = with_upstream(ours, upstream)
-    unclear = disputed(groups) | disputed([ours, attributes[len(ours) :]])
+    unclear = find_disputed_labels(groups) | find_disputed_labels([ours, attributes[len(ours) :]])
     attributes += further
     if len(attribute_bytes(attributes)) > attempt.request.answer_bytes_max:
         return Rejected("too_many_attributes")
     user = (progress.user or attempt.user) if client.disconnect_servers and because != "unavailable" else ""
-    return Accepted(attributes, because, replaced(upstream, attributes), unclear, user)
+    return Accepted(attributes, because, find_replaced_labels(upstream, attributes), unclear, user)
 
 
 def groups_of(accepted: steps.Answer) -> str:
@@ -79,7 +85,7 @@ def groups_of(accepted: steps.Answer) -> str:
     return f"{GROUP_SEPARATOR} ".join(filter(None, (accepted.group, accepted.further_groups)))
 
 
-def _of_groups(client: RadiusClient, names: str) -> list[tuple[Attribute, ...]]:
+def _attributes_of_groups(client: RadiusClient, names: str) -> list[tuple[Attribute, ...]]:
     """The attributes of each group in a text such as `staff; administrators`."""
 
     def attributes_of_group(name: str) -> tuple[Attribute, ...] | None:

@@ -26,21 +26,21 @@ class Encryption(NamedTuple):
     tagged: bool = False
 
 
-def decrypted(
+def decrypt_attributes(
     attributes: Iterable[Attribute], encryptions: Mapping[bytes, Encryption], hop: Hop
 ) -> Iterator[Attribute]:
     """The attributes with readable values. The keys of `encryptions` are those of `packets.name_of`."""
-    return _converted(attributes, encryptions, hop, encrypt=False)
+    return _convert_attributes(attributes, encryptions, hop, encrypt=False)
 
 
-def encrypted(
+def encrypt_attributes(
     attributes: Iterable[Attribute], encryptions: Mapping[bytes, Encryption], hop: Hop
 ) -> Iterator[Attribute]:
-    """The reverse of `decrypted`."""
-    return _converted(attributes, encryptions, hop, encrypt=True)
+    """The reverse of `decrypt_attributes`."""
+    return _convert_attributes(attributes, encryptions, hop, encrypt=True)
 
 
-def _converted(
+def _convert_attributes(
     attributes: Iterable[Attribute], encryptions: Mapping[bytes, Encryption], hop: Hop, *, encrypt: bool
 ) -> Iterator[Attribute]:
     for kind, value in attributes:

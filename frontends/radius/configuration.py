@@ -117,10 +117,10 @@ def load_configuration(path: Path) -> Configuration:
     """Read and check a configuration file and the files that it names. Raises ConfigurationError."""
     options = load_options(path, Options, MANUAL)
     with errors_in(path):
-        return _resolved(options, path.absolute().parent)
+        return _resolve_options(options, path.absolute().parent)
 
 
-def _resolved(options: Options, base: Path) -> Configuration:
+def _resolve_options(options: Options, base: Path) -> Configuration:
     names = dictionary.load(base / file for file in options.dictionaries)
     clients = tuple(_client(each, names, base) for each in options.clients)
     _check_unique(clients)
@@ -142,12 +142,12 @@ def _resolved(options: Options, base: Path) -> Configuration:
         attribute_names=dictionary.names_of(names),
         ldap=ldap_accesses(ldap, base),
         upstream=None if upstream is None else _upstream(upstream, names, base),
-        accounting=None if options.accounting is None else _accounting(options.accounting, base),
+        accounting=None if options.accounting is None else _resolve_accounting(options.accounting, base),
         forward=None if options.forward is None else _upstream(options.forward, names, base, "forward"),
     )
 
 
-def _accounting(options: AccountingOptions, base: Path) -> UpstreamServers:
+def _resolve_accounting(options: AccountingOptions, base: Path) -> UpstreamServers:
     return UpstreamServers(
         servers=tuple(parse_address(each, "accounting.servers") for each in options.servers),
         secret=read_secret_bytes(options.secret, base, "accounting.secret"),
@@ -205,12 +205,12 @@ def _as_meant(group: str) -> str:
 
 def _client(options: ClientOptions, names: Any, base: Path) -> RadiusClient:
     with errors_in(f"client {options.name}"):
-        groups = {group: dictionary.encoded(names, each) for group, each in options.groups.items()}
+        groups = {group: dictionary.encode_attributes(names, each) for group, each in options.groups.items()}
         return RadiusClient(
             options=options,
             networks=tuple(parse_network(each) for each in options.addresses),
             secret=read_secret_bytes(options.secret, base, "secret"),
-            attributes=dictionary.encoded(names, options.attributes),
+            attributes=dictionary.encode_attributes(names, options.attributes),
             exemptions=GatewayExemptions(
                 tuple(parse_network(each) for each in options.exempt_networks),
                 options.require_token,

@@ -117,15 +117,15 @@ def _check_vendors(dictionary: Any, file: Path) -> None:
             )
 
 
-def encoded(dictionary: Any, attributes: Mapping[str, Values]) -> tuple[Attribute, ...]:
+def encode_attributes(dictionary: Any, attributes: Mapping[str, Values]) -> tuple[Attribute, ...]:
     """Attributes as in a packet. Raises ConfigurationError, which names an attribute that is unknown or invalid."""
     packet = AuthPacket(id=0, secret=b"-", authenticator=bytes(16), dict=dictionary)
     for name, values in attributes.items():
-        known = _known(dictionary, name)
+        known = _look_up_attribute(dictionary, name)
         if known.encrypt or (not known.vendor and known.code in NOT_CONFIGURABLE):
             raise ConfigurationError(f"{name}: this attribute can't be configured; remove it")
         try:
-            packet.AddAttribute(name, _as_sent(known, listed(values)))
+            packet.AddAttribute(name, _as_sent(known, as_tuple(values)))
         except (TypeError, ValueError) as error:
             raise ConfigurationError(
                 f"{name}: this is not of the type {known.type}, or is longer than 253 bytes; correct it"
@@ -150,7 +150,7 @@ def _as_sent(known: Any, values: Sequence[str | int]) -> Sequence[str | int | by
 
 def name_in_packets(dictionary: Any, name: str) -> bytes:
     """An attribute's key, as `packets.name_of` returns it. Raises ConfigurationError if the attribute is unknown."""
-    known = _known(dictionary, name)
+    known = _look_up_attribute(dictionary, name)
     vendor: int = dictionary.vendors.GetForward(known.vendor)
     code: int = known.code
     return bytes([Type.VENDOR_SPECIFIC, *vendor.to_bytes(4, "big"), code] if vendor else [code])
@@ -158,7 +158,7 @@ def name_in_packets(dictionary: Any, name: str) -> bytes:
 
 def address_attribute(dictionary: Any, name: str) -> AddressAttribute:
     """Raises ConfigurationError if the attribute is unknown, or can't hold an address."""
-    known = _known(dictionary, name)
+    known = _look_up_attribute(dictionary, name)
     if known.encrypt or known.code > CODE_MAX or known.type not in {"string", "ipaddr", "ipv6addr"}:
         raise ConfigurationError(f"address_attribute: {name} can't hold an IP address; name another attribute")
     return AddressAttribute(name_in_packets(dictionary, name), known.type != "string", bool(known.has_tag))
@@ -185,7 +185,7 @@ def names_of(dictionary: Any) -> dict[str, str]:
     }
 
 
-def _known(dictionary: Any, name: str) -> Any:
+def _look_up_attribute(dictionary: Any, name: str) -> Any:
     known = dictionary.attributes.get(name.partition(":")[0])
     if known is None or known.is_sub_attribute:
         raise ConfigurationError(
@@ -194,7 +194,7 @@ def _known(dictionary: Any, name: str) -> Any:
     return known
 
 
-def listed(values: Values) -> tuple[str | int, ...]:
+def as_tuple(values: Values) -> tuple[str | int, ...]:
     return values if isinstance(values, tuple) else (values,)
 
 

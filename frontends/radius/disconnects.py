@@ -29,7 +29,7 @@ from frontends.radius.eap import with_failure
 from frontends.radius.packets import HEADER_BYTES, NO_AUTHENTICATOR, Code, Hop, Request, Type
 from frontends.radius.relay import hides_name
 from frontends.radius.upstream_servers import exchange
-from frontends.sign_in.cluster import await_until, until_upgraded
+from frontends.sign_in.cluster import await_until, skip_if_not_upgraded
 from watchword.v1.disconnects_pb2 import Disconnect
 
 SESSION_NOT_FOUND: Final = 503
@@ -37,7 +37,9 @@ RECORD_S: Final = 1.0  # at least, even if a phone has used up the request's tim
 _WORST_FIRST: Final = (NO_ANSWER, REFUSED, ENDED, NOT_FOUND)
 
 
-async def recorded(cluster: DisconnectQueue, accepted: Accepted, request: Request, client: RadiusClient) -> Answer:
+async def record_before_accepting(
+    cluster: DisconnectQueue, accepted: Accepted, request: Request, client: RadiusClient
+) -> Answer:
     """Tell the cluster the name and the gateway before the user is let in. Raises NoDecision."""
     options = client.options
     now_s = asyncio.get_running_loop().time()
@@ -45,7 +47,7 @@ async def recorded(cluster: DisconnectQueue, accepted: Accepted, request: Reques
     if options.on_unavailable != "accept":
         deadline = max(deadline, (request.arrived or now_s) + options.timeout_s)
     try:
-        with until_upgraded():
+        with skip_if_not_upgraded():
             for name in _names_of(accepted, request):
                 recording = cluster.record_signed_in(accepted.user, options.name, name, request.source)
                 if not await await_until(deadline, recording):

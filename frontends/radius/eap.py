@@ -111,7 +111,7 @@ class EapSignIn:
             return False
         if self._sign_in.has_begun(request, client):
             return True
-        step = self._opened(state, _bound_to(request, client))
+        step = self._unseal_step(state, _state_binding(request, client))
         return isinstance(step, _Step) and bool(step.request_id)
 
     async def answer(self, request: Request, client: RadiusClient, request_id: str) -> Answer:
@@ -123,7 +123,7 @@ class EapSignIn:
             return _with_user_name(await self._answer(request, client, request_id, message), request)
         answer = await self._sign_in.answer(request, client, request_id)
         if not any(kind == Type.EAP_MESSAGE for kind, _ in answer.attributes):
-            answer = _wrapped(answer, message.ident, message.ident)
+            answer = _wrap_in_eap(answer, message.ident, message.ident)
         return _with_user_name(answer, request)
 
     async def _answer(self, request: Request, client: RadiusClient, request_id: str, message: Message) -> Answer:
@@ -133,11 +133,11 @@ class EapSignIn:
         following = (message.ident + 1) % 256
         if not message.kind:
             return Challenged(Message(REQUEST, following, IDENTITY).attributes(), BEFORE_IDENTITY, "eap")
-        bound_to = _bound_to(request, client)
+        bound_to = _state_binding(request, client)
         if message.kind == IDENTITY:
             method = MS_CHAP if client.options.password == "passcode" else GTC  # noqa: S105  # the option's value
             return self._begin(method, following, bound_to)
-        step = self._opened(request.value(Type.STATE) or b"", bound_to)
+        step = self._unseal_step(request.value(Type.STATE) or b"", bound_to)
         if step is Unusable.TOO_LATE or (isinstance(step, Unusable) and message.kind in {NAK, MS_CHAP}):
             return with_failure(state_refused(step), request)
         match message.kind:
@@ -145,8 +145,10 @@ class EapSignIn:
                 return self._begin(GTC, following, bound_to)
             case 6:  # GTC
                 keeps_state = isinstance(step, Unusable)  # then the State belongs to a prompt of the sign-in
-                typed = _with(request, (_hidden(request, message.data),), keeps_state=keeps_state)
-                return _wrapped(await self._sign_in.answer(typed, client, request_id), following, message.ident)
+                typed = _replace_eap_messages(
+                    request, (_make_password_attribute(request, message.data),), keeps_state=keeps_state
+                )
+                return _wrap_in_eap(await self._sign_in.answer(typed, client, request_id), following, message.ident)
             case 26 if isinstance(step, _Step) and step.kind == MS_CHAP:
                 return await self._ms_chap(request, client, request_id, message, step, bound_to)
             case _:
@@ -159,7 +161,7 @@ class EapSignIn:
         else:
             body = bytes([len(challenge)]) + challenge + SERVER_NAME
             data = bytes([CHALLENGE, ident]) + (HEADER_BYTES + len(body)).to_bytes(2, "big") + body
-        state = self._sealed(_Step(0, method, challenge), bound_to)
+        state = self._seal_step(_Step(0, method, challenge), bound_to)
         return Challenged(Message(REQUEST, ident, method, data).attributes(), state, "eap")
 
     async def _ms_chap(  # needs the whole context of a round
@@ -167,22 +169,22 @@ class EapSignIn:
     ) -> Answer:
         confirms = message.data[:1] == bytes([PROOF]) and step.request_id
         response = step.response if confirms else _response_in(message.data)
-        hidden = _with(request, ms_chap.request_attributes(step.challenge, response), keeps_state=False)
+        hidden = _replace_eap_messages(request, ms_chap.request_attributes(step.challenge, response), keeps_state=False)
         answer = await self._sign_in.answer(hidden, client, step.request_id if confirms else request_id)
         if confirms or not isinstance(answer, Accepted):
-            return _wrapped(answer, message.ident, message.ident)
+            return _wrap_in_eap(answer, message.ident, message.ident)
         proof = dict(vendor_attributes(answer.attributes, ms_chap.MICROSOFT))[ms_chap.SUCCESS]
         ident = (message.ident + 1) % 256
         body = proof[1:] + b" M=OK"
         data = bytes([PROOF, message.data[1]]) + (HEADER_BYTES + len(body)).to_bytes(2, "big") + body
-        state = self._sealed(_Step(0, MS_CHAP, step.challenge, response, request_id), bound_to)
+        state = self._seal_step(_Step(0, MS_CHAP, step.challenge, response, request_id), bound_to)
         return Challenged(Message(REQUEST, ident, MS_CHAP, data).attributes(), state, "eap")
 
-    def _sealed(self, step: _Step, bound_to: bytes) -> bytes:
+    def _seal_step(self, step: _Step, bound_to: bytes) -> bytes:
         text = msgspec.msgpack.encode(msgspec.structs.replace(step, until_s=int(time.time()) + self._valid_s))
         return sealed_state(self._state_key, PURPOSE, text, bound_to)
 
-    def _opened(self, state: bytes, bound_to: bytes) -> _Step | Unusable:
+    def _unseal_step(self, state: bytes, bound_to: bytes) -> _Step | Unusable:
         text = unseal(self._state_key, PURPOSE, state, bound_to)
         if text is None:
             return Unusable.UNRECOGNIZED
@@ -193,10 +195,10 @@ class EapSignIn:
 def with_failure(rejected: Rejected, request: Request) -> Answer:
     """Add an EAP-Failure to a rejection, if the request has an EAP message."""
     message = message_of(request)
-    return rejected if message is None else _wrapped(rejected, message.ident, message.ident)
+    return rejected if message is None else _wrap_in_eap(rejected, message.ident, message.ident)
 
 
-def _bound_to(request: Request, client: RadiusClient) -> bytes:
+def _state_binding(request: Request, client: RadiusClient) -> bytes:
     return client.options.name.encode() + b"\0" + (request.value(Type.USER_NAME) or b"")
 
 
@@ -207,11 +209,11 @@ def _response_in(data: bytes) -> bytes:
     return data[1:2] + b"\0" + data[5:53]
 
 
-def _hidden(request: Request, typed: bytes) -> Attribute:
+def _make_password_attribute(request: Request, typed: bytes) -> Attribute:
     return int(Type.USER_PASSWORD), request.hidden(typed)
 
 
-def _with(request: Request, attributes: tuple[Attribute, ...], *, keeps_state: bool) -> Request:
+def _replace_eap_messages(request: Request, attributes: tuple[Attribute, ...], *, keeps_state: bool) -> Request:
     """Replace the request's EAP messages with these attributes."""
     left_out = {Type.EAP_MESSAGE, Type.USER_PASSWORD} | (set() if keeps_state else {Type.STATE})
     kept = tuple(each for each in request.attributes if each[0] not in left_out)
@@ -226,7 +228,7 @@ def _with_user_name(answer: Answer, request: Request) -> Answer:
     return replace(answer, attributes=(*answer.attributes, (int(Type.USER_NAME), name)))
 
 
-def _wrapped(answer: Answer, following: int, ident: int) -> Answer:
+def _wrap_in_eap(answer: Answer, following: int, ident: int) -> Answer:
     """Wrap the answer of a sign-in in an EAP message. A prompt becomes another EAP-GTC request."""
     match answer:
         case Accepted():

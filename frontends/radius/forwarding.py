@@ -86,14 +86,14 @@ class Forwarding:
             if isinstance(opened, Unusable):
                 return with_failure(state_refused(opened), request)
             progress = opened
-        if granted := await self._forwarded(attempt, attempt.name, "forward"):
+        if granted := await self._find_forwarded_user(attempt, attempt.name, "forward"):
             return await self._relay_once(attempt, granted, progress)
         if progress is not None:
             return Rejected("no_longer_forwarded")
         return await self._handler.answer(request, client, request_id)
 
-    async def _forwarded(self, attempt: RadiusAttempt, name: str, purpose: Purpose) -> ForwardedUser | None:
-        return await self._sign_in.dialog(attempt).forwarded(name, purpose, unknown_names=self._unknown_names)
+    async def _find_forwarded_user(self, attempt: RadiusAttempt, name: str, purpose: Purpose) -> ForwardedUser | None:
+        return await self._sign_in.dialog(attempt).find_forwarded_user(name, purpose, unknown_names=self._unknown_names)
 
     async def _relay_once(self, attempt: RadiusAttempt, granted: ForwardedUser, progress: Progress | None) -> Answer:
         """Relay the request, or wait for the answer of another server that has received it too."""
@@ -132,7 +132,9 @@ class Forwarding:
             case Authenticated() as account:
                 # The previous server may have taken the name for another user's, who has enrolled here.
                 is_other = account.name and account.name.casefold() != attempt.name.casefold()
-                checked = await self._forwarded(attempt, account.name, "forwarded as") if is_other else granted
+                checked = (
+                    await self._find_forwarded_user(attempt, account.name, "forwarded as") if is_other else granted
+                )
                 if checked is None:
                     return Rejected("forwarded_as_other_user")
                 attributes = attribute_bytes(account.attributes)

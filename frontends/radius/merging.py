@@ -4,7 +4,7 @@ import re
 from collections import defaultdict
 from collections.abc import Iterable, Sequence
 
-from frontends.radius.packets import Attribute, Type, name_of, parts_of, selected
+from frontends.radius.packets import Attribute, Type, name_of, parts_of, select_attributes
 
 # Vendors' attributes that hold a pair of a name and a value (`AVPair`): the vendor type by the vendor's number.
 PAIRS = {
@@ -53,29 +53,29 @@ def setting_of(attribute: Attribute) -> bytes:
     return name + (pair[0].strip().lower().replace(b"shell:priv-lvl", b"priv-lvl") if pair else b"")
 
 
-def merged(*sources: Iterable[Attribute]) -> tuple[Attribute, ...]:
+def merge_attributes(*sources: Iterable[Attribute]) -> tuple[Attribute, ...]:
     """The attributes of all sources. If several set the same, the earliest one wins."""
     found: list[Attribute] = []
     named: set[bytes] = set()
     for source in sources:
-        fresh = [*selected(source, lambda part: setting_of(part) not in named)]
+        fresh = [*select_attributes(source, lambda part: setting_of(part) not in named)]
         found += fresh
         named.update(setting_of(part) for each in fresh for part in parts_of(each))
     return tuple(found)
 
 
 def with_upstream(ours: Sequence[Attribute], theirs: Sequence[Attribute]) -> tuple[Attribute, ...]:
-    """Merge as `merged` does, but keep the upstream server's routes too, because they lead to this user's networks."""
-    found = merged(ours, theirs)
+    """Merge as `merge_attributes` does, but also keep the upstream server's routes to this user's networks."""
+    found = merge_attributes(ours, theirs)
     return found + tuple(each for each in theirs if each[0] in ROUTES and each not in found)
 
 
-def replaced(given: Iterable[Attribute], sent: Iterable[Attribute]) -> frozenset[str]:
+def find_replaced_labels(given: Iterable[Attribute], sent: Iterable[Attribute]) -> frozenset[str]:
     """The labels of attributes that were given, and aren't sent."""
     return frozenset(map(_label, _parts(given) - _parts(sent)))
 
 
-def disputed(groups: Sequence[Iterable[Attribute]]) -> frozenset[str]:
+def find_disputed_labels(groups: Sequence[Iterable[Attribute]]) -> frozenset[str]:
     """The labels of attributes that several groups set differently, although a gateway may take only one value."""
     values: defaultdict[str, set[frozenset[Attribute]]] = defaultdict(set)
     for group in groups if sum(map(bool, groups)) > 1 else ():

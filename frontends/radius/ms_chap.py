@@ -62,8 +62,8 @@ def acceptance(response: Response, verified: MsChapVerification) -> tuple[Attrib
     salts = os.urandom(2)
     return (
         _attribute(SUCCESS, response.ident + proof),
-        _attribute(SEND_KEY, _salted(_key(verified.master_key, _SERVER_SENDS), salts, 0)),
-        _attribute(RECEIVE_KEY, _salted(_key(verified.master_key, _SERVER_RECEIVES), salts, 1)),
+        _attribute(SEND_KEY, _format_salted_key(_key(verified.master_key, _SERVER_SENDS), salts, 0)),
+        _attribute(RECEIVE_KEY, _format_salted_key(_key(verified.master_key, _SERVER_RECEIVES), salts, 1)),
         _attribute(ENCRYPTION_POLICY, (1).to_bytes(4, "big")),  # allowed, and not required
         _attribute(ENCRYPTION_TYPES, (6).to_bytes(4, "big")),  # 40 or 128 bits
     )
@@ -84,7 +84,7 @@ def _key(master_key: bytes, purpose: bytes) -> bytes:
     return hashlib.sha1(padded).digest()[:KEY_BYTES]  # noqa: S324  # the RFC's hash
 
 
-def _salted(key: bytes, salts: bytes, number: int) -> bytes:
+def _format_salted_key(key: bytes, salts: bytes, number: int) -> bytes:
     """A key in the form of RFC 2548, section 2.4.2: a salt that is unique in the packet, the length, the key, zeros."""
     salt = bytes([salts[0] | 0x80, salts[1] & 0xFE | number])
     text = bytes([len(key)]) + key

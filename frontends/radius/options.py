@@ -102,7 +102,7 @@ class Prompts(PinPrompts, frozen=True, forbid_unknown_fields=True):
     change_failed: Text = "Your password was not changed. Sign in again, or contact your helpdesk."
     change_unconfirmed: Text = "We couldn't sign you in. Try your new password first, or contact your helpdesk."
 
-    def for_challenge(self, challenge: Challenge, *, again: bool) -> str:
+    def prompt_for_challenge(self, challenge: Challenge, *, again: bool) -> str:
         """The prompt while a challenge is open. `again`: the user has already answered this prompt, too early."""
         if challenge.decision != "PENDING":
             return (self.texted if challenge.method == TEXT else self.code).replace("{where}", challenge.where).strip()

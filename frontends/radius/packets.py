@@ -147,7 +147,7 @@ def request_id(packet_hash: bytes, port: int) -> str:
     return hashlib.sha256(packet_hash + port.to_bytes(2, "big")).hexdigest()
 
 
-def framed(datagram: bytes) -> bytes:
+def extract_packet(datagram: bytes) -> bytes:
     """The packet in a datagram, without padding. Raises Discarded if its lengths don't add up.
 
     Padding is not authenticated, and is ignored (RFC 2865, section 3): with other padding it is the same packet.
@@ -165,7 +165,7 @@ def framed(datagram: bytes) -> bytes:
 
 
 def read(data: bytes, secret: bytes, *, required: bool = True) -> Request:
-    """Read a packet that `framed` returned. Raises Discarded if its sender doesn't have the secret.
+    """Read a packet that `extract_packet` returned. Raises Discarded if its sender doesn't have the secret.
 
     Even if a Message-Authenticator is not `required`, some packets need one: Status-Server (RFC 5997, section 3), those
     with EAP (RFC 3579, section 3.2), and those with a Proxy-State, since BlastRADIUS has to add this attribute.
@@ -195,7 +195,7 @@ def read(data: bytes, secret: bytes, *, required: bool = True) -> Request:
 
 
 def nas_identifier(data: bytes) -> str | None:
-    """The NAS-Identifier of a packet that `framed` returned; None unless it has exactly one."""
+    """The NAS-Identifier of a packet that `extract_packet` returned; None unless it has exactly one."""
     found = [value for kind, value in attributes_of(data[HEADER_BYTES:]) if kind == Type.NAS_IDENTIFIER]
     return found[0].rstrip(b"\0").decode(errors="surrogateescape") if len(found) == 1 else None
 
@@ -255,7 +255,7 @@ def name_of(attribute: Attribute) -> bytes:
     return bytes([kind]) + (value[:5] if kind == Type.VENDOR_SPECIFIC else b"")
 
 
-def selected(attributes: Iterable[Attribute], is_wanted: Callable[[Attribute], bool]) -> Iterator[Attribute]:
+def select_attributes(attributes: Iterable[Attribute], is_wanted: Callable[[Attribute], bool]) -> Iterator[Attribute]:
     """Filter attributes. If a Vendor-Specific attribute holds several, each is tested separately."""
     for kind, value in attributes:
         wanted = [part[1] for part in parts_of((kind, value)) if is_wanted(part)]

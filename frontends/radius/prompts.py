@@ -54,7 +54,7 @@ class Prompter:
         self._prompts = prompts
         self.held = 0
 
-    def chosen(self, attempt: RadiusAttempt) -> steps.BeginByPhone | None:
+    def parse_chosen_method(self, attempt: RadiusAttempt) -> steps.BeginByPhone | None:
         """Parse a method that the user typed, such as `phone`, and the PIN before it. None for any other input."""
         if attempt.client.options.phones == "none":
             return None
@@ -69,7 +69,7 @@ class Prompter:
         """Continue with the user's answer to a prompt."""
         stage = progress.stage
         passcode = attempt.typed.passcode
-        chosen = self.chosen(attempt)
+        chosen = self.parse_chosen_method(attempt)
         if stage is Stage.NEXT_CODE:
             passcode = _without_pin(without_separators(passcode), progress.new_pin)
         method = progress.method or (TEXT if stage is Stage.PIN else CALL)  # States of older releases have none
@@ -109,14 +109,14 @@ class Prompter:
         if outcome is PasswordChange.AGAINST_POLICY:
             return await self._ask_password(attempt, progress, again, prompts.change_refused)
         is_unchanged = outcome in {PasswordChange.NO_TRIES_LEFT, PasswordChange.REFUSED, PasswordChange.NOT_SENT}
-        return _told(
+        return _reject_with_message(
             f"password_change_{outcome.name.lower()}",
             prompts.change_failed if is_unchanged else prompts.change_unconfirmed,
         )
 
     def to_portal(self, because: str) -> Rejected:
         """Reject a user whose expired password can't be changed at this gateway."""
-        return _told(because, self._prompts.expired)
+        return _reject_with_message(because, self._prompts.expired)
 
     async def render(
         self,
@@ -138,7 +138,9 @@ class Prompter:
             case steps.Reject():
                 return Rejected(outcome.because) if outcome.answer is None else Rejected("decided", why=outcome.because)
             case steps.Tell():
-                return _told(OBSTACLES.get(step.obstacle, "no_factor"), self._prompts.for_obstacle(step))
+                return _reject_with_message(
+                    OBSTACLES.get(step.obstacle, "no_factor"), self._prompts.message_for_obstacle(step)
+                )
             case steps.Ask():
                 try:
                     return await self._ask(attempt, dialog, progress, step, again=again)
@@ -190,7 +192,7 @@ class Prompter:
 
     async def _ask_password(self, attempt: RadiusAttempt, progress: Progress, expired: Expired, prompt: str) -> Answer:
         if expired.rounds >= CHOICES_MAX:
-            return _told("new_password_refused", self._prompts.change_failed)
+            return _reject_with_message("new_password_refused", self._prompts.change_failed)
         progress = replace(progress, stage=Stage.NEW_PASSWORD, challenge=b"", expired=expired)
         return ask(prompt, await self.state(attempt, progress), "new_password", is_secret=True)
 
@@ -205,7 +207,7 @@ class Prompter:
     ) -> Challenged:
         progress = replace(progress, stage=step.stage, challenge=b"", passcode=step.passcode, new_pin=step.new_pin)
         if step.challenge is not None:
-            prompt = self._prompts.for_challenge(step.challenge, again=again)
+            prompt = self._prompts.prompt_for_challenge(step.challenge, again=again)
             if step.stage is Stage.RINGING:
                 progress = replace(progress, challenge=bytes.fromhex(step.challenge.challenge_id), method=step.method)
         elif step.stage is Stage.PIN:
@@ -213,15 +215,17 @@ class Prompter:
             progress = replace(progress, method=step.method)
         elif step.stage is Stage.CODE:
             methods = await _offers(dialog)
-            offer = self._prompts.for_choice if progress.without_codes and methods else self._prompts.for_code
+            offer = (
+                self._prompts.prompt_for_choice if progress.without_codes and methods else self._prompts.prompt_for_code
+            )
             prompt = f"{self._prompts.not_reached if step.problem else ''} {offer(methods)}".strip()
         else:
-            prompt = self._prompts.for_pin_change(step)
+            prompt = self._prompts.prompt_for_pin_change(step)
         is_secret = step.stage is not Stage.NEXT_CODE  # every other answer may contain a PIN
         return ask(prompt, await self.state(attempt, progress), step.stage.name.lower(), is_secret=is_secret)
 
 
-def _told(because: str, message: str) -> Rejected:
+def _reject_with_message(because: str, message: str) -> Rejected:
     return Rejected(because, ((int(Type.REPLY_MESSAGE), message.encode()[:VALUE_BYTES_MAX]),))
 
 

@@ -7,8 +7,8 @@ from functools import partial
 from structlog.typing import FilteringBoundLogger
 
 from connectors.certificates import cluster_client
-from connectors.reporting import reporting
-from frontends.disconnects import delivering
+from connectors.reporting import report_in_background
+from frontends.disconnects import deliver_in_background
 from frontends.names import Domains
 from frontends.password.options import tables_of
 from frontends.radius import disconnects
@@ -38,9 +38,9 @@ async def run(
     """
     async with cluster_client(configuration.profile, timeout_s=TIMEOUT_S_MAX, prefer_leader=True) as client:
         sign_in = sign_in_of(configuration, WatchwordCluster(client, client.stream()), log)
-        server = Server(configuration, sign_in, log, partial(disconnects.recorded, client))
-        sending = delivering(client, disconnects.senders_of(configuration.clients), log)
-        async with reporting(client, server.load), sign_in.admission.asking(client), sending:
+        server = Server(configuration, sign_in, log, partial(disconnects.record_before_accepting, client))
+        sending = deliver_in_background(client, disconnects.senders_of(configuration.clients), log)
+        async with report_in_background(client, server.load), sign_in.admission.exchange_names_with(client), sending:
             sockets = listen_on_all(server.receive, configuration.listen)
             log.info("listening", addresses=list(configuration.options.listen), clients=len(configuration.clients))
             for warning in warnings_about(configuration):
@@ -59,7 +59,9 @@ def sign_in_of(
     options = configuration.options
     state_key = configuration.state_key
     domains = Domains(options.domains, options.domain_aliases)
-    shared = Gateways.of(cluster, domains, tables_of(options.ldap), configuration.ldap, log, options.bind_names)
+    shared = Gateways.from_options(
+        cluster, domains, tables_of(options.ldap), configuration.ldap, log, options.bind_names
+    )
     sign_in = AccessRequests(shared, state_key, options, first_factors_of(configuration, log))
     handler = EapSignIn(sign_in, state_key, options.challenge_s, options.prompts.password)
     if options.forward is None or configuration.forward is None:

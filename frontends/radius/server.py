@@ -19,7 +19,7 @@ from frontends.radius import packets
 from frontends.radius.accounting import Accounting
 from frontends.radius.answered import Answered
 from frontends.radius.answers import Accepted, Answer, Challenged, Rejected
-from frontends.radius.attribute_encryption import Encryption, encrypted
+from frontends.radius.attribute_encryption import Encryption, encrypt_attributes
 from frontends.radius.configuration import ClientTable, Configuration, RadiusClient
 from frontends.radius.discards import DiscardLog
 from frontends.radius.errors import Discarded, StateTooLarge
@@ -104,7 +104,7 @@ class Server:
         try:
             if not clients:
                 raise Discarded("no client has this address")  # noqa: TRY301  # logged in one place
-            data = packets.framed(data)
+            data = packets.extract_packet(data)
             identifier = packets.nas_identifier(data)
             if listed := [each for each in clients if each.has_identifier(identifier)]:
                 clients = listed
@@ -209,7 +209,7 @@ class Server:
                 log.warning("upstream_attribute_replaced", attribute=attribute, name=name)
             for attribute, name in self._not_named(client, "disputed", answer.disputed):
                 log.warning("attributes_disagree", attribute=attribute, name=name)
-        return packed(request, answer, self._encryptions)
+        return pack_answer(request, answer, self._encryptions)
 
     def _check_address(self, request: Request, client: RadiusClient, log: FilteringBoundLogger) -> None:
         """Log an unreadable address once for each client, but not its text, which may be a phone number."""
@@ -284,13 +284,15 @@ def _read_by_any(data: bytes, clients: Sequence[RadiusClient]) -> tuple[RadiusCl
     return read(clients[-1])
 
 
-def packed(request: Request, answer: Answer, encryptions: Mapping[bytes, Encryption]) -> bytes:
+def pack_answer(request: Request, answer: Answer, encryptions: Mapping[bytes, Encryption]) -> bytes:
     """The packet of an answer."""
     match answer:
         case Accepted():
-            return packets.reply(request, Code.ACCESS_ACCEPT, encrypted(answer.attributes, encryptions, request.hop))
+            return packets.reply(
+                request, Code.ACCESS_ACCEPT, encrypt_attributes(answer.attributes, encryptions, request.hop)
+            )
         case Challenged():
-            attributes = (*encrypted(answer.attributes, encryptions, request.hop), (Type.STATE, answer.state))
+            attributes = (*encrypt_attributes(answer.attributes, encryptions, request.hop), (Type.STATE, answer.state))
             return packets.reply(request, Code.ACCESS_CHALLENGE, attributes)
         case Rejected():
             return packets.reply(request, Code.ACCESS_REJECT, answer.attributes)

@@ -151,7 +151,7 @@ class SharedAnswers:
 
     async def _end(self, turn: Turn, answer: Answer | None) -> None:
         """Store the result of a turn. None: there was no answer, and another server may ask."""
-        text = b"" if answer is None else msgspec.msgpack.encode(_packed(answer))
+        text = b"" if answer is None else msgspec.msgpack.encode(_pack_answer(answer))
         sealed = seal(self._state_key, PURPOSE, text, turn.ending.encode())
         await self._cluster.put_continuation(turn.packet_id, sealed, seconds=KEPT_S, request_id=turn.ending)
 
@@ -164,14 +164,14 @@ class SharedAnswers:
         text = unseal(self._state_key, PURPOSE, sealed, turn.ending.encode())
         if text is None:
             raise NoDecision("another server with this certificate has another state_key")
-        return _unpacked(msgspec.msgpack.decode(text, type=_StoredAnswer)) if text else None
+        return _unpack_answer(msgspec.msgpack.decode(text, type=_StoredAnswer)) if text else None
 
 
 def _now() -> float:
     return asyncio.get_running_loop().time()
 
 
-def _packed(answer: Answer) -> _StoredAnswer:
+def _pack_answer(answer: Answer) -> _StoredAnswer:
     match answer:
         case Accepted():
             return _StoredAnswer("accepted", answer.because, attribute_bytes(answer.attributes), user=answer.user)
@@ -181,7 +181,7 @@ def _packed(answer: Answer) -> _StoredAnswer:
             return _StoredAnswer("rejected", answer.because, attribute_bytes(answer.attributes))
 
 
-def _unpacked(packed: _StoredAnswer) -> Answer:
+def _unpack_answer(packed: _StoredAnswer) -> Answer:
     attributes = tuple(attributes_of(packed.attributes))
     match packed.kind:
         case "accepted":

@@ -82,14 +82,14 @@ class AccessRequests:
             if hidden is not None:
                 return await self._verify_hidden(attempt, hidden)
             if state is None:
-                return await self._held(attempt, await self._begin(attempt))
+                return await self._hold_if_ringing(attempt, await self._begin(attempt))
             progress = await await_until(
                 attempt.deadline, self._states.open(state, attempt.client.options.name, attempt.name)
             )
             if isinstance(progress, Unusable):
                 return state_refused(progress)
             attempt = replace(attempt, user=progress.user or attempt.user, expired=progress.expired)
-            return await self._held(attempt, await self._go_on(attempt, progress))
+            return await self._hold_if_ringing(attempt, await self._go_on(attempt, progress))
         except (AmbiguousDomain, AmbiguousName) as error:
             why = "ambiguous_domain" if isinstance(error, AmbiguousDomain) else error.because
             return Rejected(self.dialog(attempt).sign_in.refuse(why).because)
@@ -151,27 +151,33 @@ class AccessRequests:
             if (fields := static_challenge(typed.raw)) is not None:  # the first answer is the PIN
                 attempt = replace(attempt, typed=replace(typed, raw=fields.password + (fields.code or b"")))
             await (dialog := self.dialog(attempt)).resolve(attempt.name)
-            outcome = await dialog.without_password(attempt.typed.passcode, self._prompter.chosen(attempt))
+            outcome = await dialog.without_password(attempt.typed.passcode, self._prompter.parse_chosen_method(attempt))
             return await self._prompter.render(attempt, dialog, self._first_progress(attempt, dialog), outcome)
         fields = _fields_of(typed.raw, options)
         code = None if fields.code is None else replace(typed, raw=fields.code)
         attempt = replace(attempt, typed=replace(typed, raw=fields.password), code=code, method=fields.method)
         if options.password == "ignored":  # noqa: S105  # the option's value
-            return await self._after_password(attempt, NO_ACCOUNT, CheckedBy.GATEWAY)
+            return await self._continue_after_password(attempt, NO_ACCOUNT, CheckedBy.GATEWAY)
         if options.password != "ldap":  # noqa: S105  # the option's value
             return await self._check_once(attempt)
         # Unlike an upstream server, a directory can be asked twice. That costs less than sharing each answer.
         found = await self.dialog(attempt).ask_directory(attempt.name, attempt.typed.text)
         if isinstance(found, RefusedPassword):
-            return await self._after_expired(attempt, found) if found.is_changeable else Rejected(found.because)
-        return await self._after_password(attempt, found, CheckedBy.DIRECTORY)
+            return (
+                await self._continue_after_expired_password(attempt, found)
+                if found.is_changeable
+                else Rejected(found.because)
+            )
+        return await self._continue_after_password(attempt, found, CheckedBy.DIRECTORY)
 
-    async def _after_expired(self, attempt: RadiusAttempt, refusal: RefusedPassword) -> Answer:
+    async def _continue_after_expired_password(self, attempt: RadiusAttempt, refusal: RefusedPassword) -> Answer:
         options = attempt.client.options
         if options.phones == "hold" or not options.change_pin:  # the gateway can't show prompts
             return self._prompter.to_portal(refusal.because)
         expired = Expired(attempt.typed.text, ChangeProof(refusal.account.directory_id))
-        return await self._after_password(replace(attempt, expired=expired), refusal.account, CheckedBy.DIRECTORY)
+        return await self._continue_after_password(
+            replace(attempt, expired=expired), refusal.account, CheckedBy.DIRECTORY
+        )
 
     async def _verify_hidden(self, attempt: RadiusAttempt, response: ms_chap.Response) -> Answer:
         await (dialog := self.dialog(attempt)).resolve(attempt.name)
@@ -214,13 +220,13 @@ class AccessRequests:
             case Authenticated(name, attributes):
                 named = RightPassword(name)
                 added = attribute_bytes(attributes)
-                return await self._after_password(attempt, named, CheckedBy.UPSTREAM, added)
+                return await self._continue_after_password(attempt, named, CheckedBy.UPSTREAM, added)
             case UpstreamChallenge() as further:  # its State is stored in this server's State
                 upstream_state = attribute_bytes(each for each in further.attributes if each[0] == Type.STATE)
                 progress = Progress(Stage.UPSTREAM, upstream_state, server=further.server)
                 return pass_on(further.attributes, await self._prompter.state(attempt, progress))
 
-    async def _after_password(
+    async def _continue_after_password(
         self, attempt: RadiusAttempt, checked: RightPassword, by: CheckedBy, attributes: bytes = b""
     ) -> Answer:
         dialog = self.dialog(attempt)
@@ -249,7 +255,7 @@ class AccessRequests:
             attempt, UpstreamChallenge(progress.server, tuple(attributes_of(progress.attributes)))
         )
 
-    async def _held(self, attempt: RadiusAttempt, answer: Answer) -> Answer:
+    async def _hold_if_ringing(self, attempt: RadiusAttempt, answer: Answer) -> Answer:
         """In hold mode, wait instead of prompting. Servers share only the prompt, and each one waits."""
         if attempt.client.options.phones != "hold" or not isinstance(answer, Challenged) or answer.because != "ringing":
             return answer

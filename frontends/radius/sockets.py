@@ -72,7 +72,7 @@ class Socket:
                 data, info, _flags, address = self._socket.recvmsg(DATAGRAM_BYTES_MAX, _INFO_BYTES)
             except OSError:  # nothing is left to read, or an earlier answer could not be delivered
                 return
-            self._receive(data, Sender(self._socket, address, answered_from(info), _waited_s(info)))
+            self._receive(data, Sender(self._socket, address, ancillary_for_reply(info), _waited_s(info)))
 
 
 def _waited_s(info: list[tuple[int, int, bytes]]) -> float:
@@ -83,7 +83,7 @@ def _waited_s(info: list[tuple[int, int, bytes]]) -> float:
     return 0.0
 
 
-def answered_from(info: list[tuple[int, int, bytes]]) -> Ancillary:
+def ancillary_for_reply(info: list[tuple[int, int, bytes]]) -> Ancillary:
     """Build the ancillary data that sets a response's source IP address. Routing selects the interface."""
     for level, kind, value in info:
         if (level, kind) == (socket.IPPROTO_IP, IP_PKTINFO):

@@ -104,10 +104,10 @@ class StateSealer:
     def seal(self, progress: Progress | SplitProgress, client: str, user: str) -> bytes:
         """Return the State. Raises StateTooLarge if it does not fit into one attribute."""
         text = msgspec.msgpack.encode(_Sealed(int(self._now_s()) + self._valid_s, progress))
-        return sealed_state(self._state_key, PURPOSE, text, _bound_to(client, user))
+        return sealed_state(self._state_key, PURPOSE, text, _state_binding(client, user))
 
     def open(self, state: bytes, client: str, user: str) -> Progress | SplitProgress | Unusable:
-        text = unseal(self._state_key, PURPOSE, state, _bound_to(client, user))
+        text = unseal(self._state_key, PURPOSE, state, _state_binding(client, user))
         if text is None:
             return Unusable.UNRECOGNIZED
         try:
@@ -130,5 +130,5 @@ def sealed_state(state_key: bytes, purpose: bytes, text: bytes, bound_to: bytes)
             return state
 
 
-def _bound_to(client: str, user: str) -> bytes:
+def _state_binding(client: str, user: str) -> bytes:
     return client.encode() + b"\0" + user.encode()

@@ -41,7 +41,7 @@ class Typed:
     @property
     def text(self) -> str:
         """The decoded text. Raises Discarded if it has control characters: the shared secrets probably differ."""
-        text = decoded(self.raw, self.encoding).rstrip("\r\n")
+        text = decode_text(self.raw, self.encoding).rstrip("\r\n")
         if any(character < " " and character != "\t" for character in text):
             raise Discarded("control characters in a text")
         return text
@@ -65,7 +65,7 @@ def is_encoding(name: str) -> bool:
         return False
 
 
-def decoded(raw: bytes, encoding: str) -> str:
+def decode_text(raw: bytes, encoding: str) -> str:
     """UTF-8 if it is valid, otherwise `encoding`. Raises Discarded if it is neither."""
     for candidate in ("utf-8", encoding):
         try:
@@ -77,7 +77,7 @@ def decoded(raw: bytes, encoding: str) -> str:
 
 def name_of(raw: bytes, encoding: str) -> str:
     """A user name without invisible characters, outer blanks and NULs, and with single blanks."""
-    text = decoded(raw.rstrip(b"\0"), encoding)
+    text = decode_text(raw.rstrip(b"\0"), encoding)
     return " ".join("".join(each for each in text if not _is_invisible(each)).split())
 
 

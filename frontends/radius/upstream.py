@@ -10,7 +10,7 @@ from connectors.trial import is_trial
 from frontends.addresses import Address
 from frontends.names import spelt
 from frontends.radius import packets
-from frontends.radius.attribute_encryption import decrypted
+from frontends.radius.attribute_encryption import decrypt_attributes
 from frontends.radius.configuration import UpstreamServers
 from frontends.radius.first_factor import Authenticated, Refused, UpstreamChallenge
 from frontends.radius.ms_chap import MICROSOFT
@@ -81,7 +81,7 @@ class Upstream:
             others = tuple(each for each in attributes if each[0] not in OF_ONE_HOP)
             return Refused(attributes=others if self.as_it_is else ())
         name = next((value for kind, value in attributes if kind == Type.USER_NAME), b"")
-        return Authenticated(spelt(name), tuple(packets.selected(attributes, self._is_taken_over)))
+        return Authenticated(spelt(name), tuple(packets.select_attributes(attributes, self._is_taken_over)))
 
     def _is_taken_over(self, attribute: Attribute) -> bool:
         name = packets.name_of(attribute)
@@ -105,4 +105,8 @@ class Upstream:
         is_authentic = partial(is_reply_to, asked, needs_signature=self._options.require_message_authenticator)
         data = await exchange(server, asked.RequestPacket(), is_authentic, self._options.timeout_s, until)
         attributes = packets.attributes_of(data[packets.HEADER_BYTES :])
-        return server, data[0], tuple(decrypted(attributes, self._encryptions, Hop(self._secret, asked.authenticator)))
+        return (
+            server,
+            data[0],
+            tuple(decrypt_attributes(attributes, self._encryptions, Hop(self._secret, asked.authenticator))),
+        )

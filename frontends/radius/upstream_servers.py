@@ -25,11 +25,11 @@ class ServerGroup:
         self._failover = Failover(servers, kind)
         self._log = log
         self._logged: dict[Address, str] = {}
-        self._silent = {each: set[str]() for each in self._failover.in_order()}  # in the order of `ask_once`
+        self._silent = {each: set[str]() for each in self._failover.list_servers()}  # in the order of `ask_once`
 
     async def ask(self, question: Callable[[Address], Awaitable[T]], only: str = "") -> T:
         """Return the first answer of a server, or ask `only` that one. Raises NoDecision if there is no answer."""
-        among = [each for each in self._failover.in_order() if only in {"", str(each)}]
+        among = [each for each in self._failover.list_servers() if only in {"", str(each)}]
         try:
             return await self._failover.ask(question, None, among)
         except NoServerAnswered as error:
@@ -55,7 +55,7 @@ class ServerGroup:
                         break
                 else:
                     self._silent[server].clear()
-                    self._failover.answered(server)
+                    self._failover.record_answer(server)
                     return answer
         finally:
             self._log_changes()
@@ -92,7 +92,7 @@ class _ReplyReceiver(asyncio.DatagramProtocol):
 
     def datagram_received(self, data: bytes, addr: tuple[str, int]) -> None:  # noqa: ARG002  # asyncio's signature
         try:
-            reply = packets.framed(data)
+            reply = packets.extract_packet(data)
         except Discarded:
             return
         if not self._is_authentic(reply):

@@ -71,7 +71,7 @@ def proofs_of(answered: SignInResult) -> list[str]:
     return [*proofs, "multipleauthn"] if MULTIPLE in proofs else proofs  # Microsoft's name, which Salesforce reads
 
 
-def earned(classes: Sequence[str], proofs: Collection[str]) -> str | None:
+def find_earned_class(classes: Sequence[str], proofs: Collection[str]) -> str | None:
     return next((each for each in classes if CLASSES[each] in {NOTHING, *proofs}), None)
 
 

@@ -39,7 +39,9 @@ class ImportedMetadata(NamedTuple):
     slo_url: str = ""
 
 
-def imported(providers: Sequence[ServiceProvider], name_id: str = "", *, has_groups: bool = False) -> ImportedMetadata:
+def import_metadata(
+    providers: Sequence[ServiceProvider], name_id: str = "", *, has_groups: bool = False
+) -> ImportedMetadata:
     """`name_id` overrides the metadata. If no URL can be used, all stay, so that the validation names the first."""
     listed = [*dict.fromkeys(pair for each in providers for pair in zip(each.acs_urls, each.acs_indexes, strict=True))]
     unusable = {url for url, _ in listed if not is_return_url(url, is_posted=True)}
@@ -65,12 +67,12 @@ def imported(providers: Sequence[ServiceProvider], name_id: str = "", *, has_gro
         indexes if is_indexed else () if len(distinct) > 1 else None,
         name_id,
         {option: name for option, name in sorted(names.items()) if name != option},
-        {demand: _shown(values) for demand, values in unmet.items() if values},
+        {demand: _format_values(values) for demand, values in unmet.items() if values},
         slo_url if _is_usable(slo_url) and not others else "",
     )
 
 
-def typed(entity_ids: Sequence[str], acs_urls: Sequence[str]) -> ImportedMetadata:
+def metadata_from_entries(entity_ids: Sequence[str], acs_urls: Sequence[str]) -> ImportedMetadata:
     """The options for values that an administrator has entered instead of metadata."""
     urls = tuple(dict.fromkeys(acs_urls))
     return ImportedMetadata(tuple(dict.fromkeys(entity_ids)), urls, () if len(urls) > 1 else None, "name", {}, {})
@@ -99,6 +101,6 @@ def allows(name_id_format: str, name_id: str) -> bool:
     return name_id_format in {"", NAME_ID_FORMATS[name_id]} or name_id_format.endswith(":unspecified")
 
 
-def _shown(values: Sequence[str]) -> str:
+def _format_values(values: Sequence[str]) -> str:
     text = ", ".join(dict.fromkeys(values)).encode("unicode_escape").decode()
     return text[:_SHOWN_CHARACTERS_MAX] + "…" * (len(text) > _SHOWN_CHARACTERS_MAX)

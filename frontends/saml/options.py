@@ -33,7 +33,7 @@ class AttributeNames(Struct, frozen=True, forbid_unknown_fields=True):
         if len(set(names)) < len(names):
             raise ValueError("each attribute needs a name of its own")
 
-    def sent(self) -> dict[str, str]:
+    def names_to_send(self) -> dict[str, str]:
         """The names by option. Unless they are set, the parts of a name go with the full one, and displace nothing."""
         names = asdict(self)
         for option, name in names.items():

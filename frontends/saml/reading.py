@@ -71,7 +71,7 @@ def request_in(parameter: str, *, is_redirect: bool) -> AuthnRequest | LogoutReq
         data = base64.b64decode("".join(parameter.split()), validate=True)
     except ValueError:
         raise Unreadable("it is not Base64") from None
-    root = _parsed(_inflated(data, is_required=is_redirect), REQUEST_BYTES_MAX)
+    root = _parse_xml(_inflate(data, is_required=is_redirect), REQUEST_BYTES_MAX)
     is_logout = root.tag == f"{{{PROTOCOL}}}LogoutRequest"
     if not (is_logout or root.tag == f"{{{PROTOCOL}}}AuthnRequest") or root.get("Version") != "2.0":
         raise Unreadable("it is not an AuthnRequest or LogoutRequest of SAML 2.0")
@@ -102,7 +102,7 @@ def request_in(parameter: str, *, is_redirect: bool) -> AuthnRequest | LogoutReq
 
 def provider_in(metadata: bytes) -> ServiceProvider:
     """Read the metadata of one service provider. The caller validates the values. Raises Unreadable."""
-    entities = _parsed(metadata.lstrip(), METADATA_BYTES_MAX).iter(f"{{{METADATA}}}EntityDescriptor")
+    entities = _parse_xml(metadata.lstrip(), METADATA_BYTES_MAX).iter(f"{{{METADATA}}}EntityDescriptor")
     providers = [each for each in entities if each.find("md:SPSSODescriptor", _PREFIXES) is not None]
     if len(providers) != 1:
         raise Unreadable(f"it describes {len(providers)} service providers instead of one")
@@ -130,7 +130,7 @@ def _index(text: str) -> int | None:
     return int(text) if re.fullmatch(r" *[0-9]{1,5} *", text) and int(text) <= _INDEX_MAX else None
 
 
-def _inflated(data: bytes, *, is_required: bool) -> bytes:
+def _inflate(data: bytes, *, is_required: bool) -> bytes:
     """Inflate at most one byte more than the limit. Some libraries compress with the POST binding too."""
     inflater = zlib.decompressobj(-zlib.MAX_WBITS)
     try:
@@ -144,7 +144,7 @@ def _inflated(data: bytes, *, is_required: bool) -> bytes:
     return data
 
 
-def _parsed(data: bytes, bytes_max: int) -> Element:
+def _parse_xml(data: bytes, bytes_max: int) -> Element:
     if len(data) > bytes_max:
         raise _too_large(bytes_max)
     builder = TreeBuilder()

@@ -25,12 +25,12 @@ from frontends.sign_in.questions import SignInQuestion, SignInResult
 from frontends.web.claims import Claims, Unmet
 from frontends.web.forms import FormError, fields_of, form_of
 from frontends.web.languages import said
-from frontends.web.returning import back_to, log_refusal, quoted
+from frontends.web.returning import back_to, escape_for_log, log_refusal
 from frontends.web.sign_in_flow import NewSignIn, PageExchange, SignInFlow
 from frontends.web.sign_in_steps import SessionTerms
 from frontends.web.sign_out import SignOutPages, SignOutRequest
 from frontends.web.signing import read_key_file
-from frontends.web.site import WebService, WebSite, expired
+from frontends.web.site import WebService, WebSite, expired_page
 from frontends.web_applications import STATE_CHARACTERS_MAX
 from watchword.methods import methods_of
 from watchword.v1.browsers_pb2 import WantedClaims
@@ -166,7 +166,7 @@ class SamlPages:
             index = wanted.session_index.removeprefix(writing.INDEX_PREFIX)
             if len(relay_state) <= STATE_CHARACTERS_MAX:
                 context = msgspec.msgpack.encode((wanted.id, relay_state))
-        if wanted is not None and (cause := _why_unanswered(options, wanted, relay_state)):
+        if wanted is not None and (cause := _explain_missing_logout_response(options, wanted, relay_state)):
             self._note(provider, "sign_out_unanswered", cause, wanted.issuer)
         return await self._sign_out.begin(
             request, SignOutRequest(options.application_key, options.name, index, context)
@@ -248,7 +248,7 @@ class SamlPages:
         asked = msgspec.msgpack.decode(answered.question.context, type=SamlRequest)
         provider = self._providers.get(answered.question.key)
         if provider is None or not asked.is_registered(provider.options):  # it has changed during the sign-in
-            return expired(self._site)
+            return expired_page(self._site)
         if not answered.accepted and asked.is_passive:
             return self._without_session(provider, asked)
         if not answered.accepted and not asked.request_id:
@@ -263,7 +263,7 @@ class SamlPages:
         options = provider.options
         proofs = contexts.proofs_of(answered)
         question = answered.question
-        context_class = contexts.earned(asked.classes, proofs)
+        context_class = contexts.find_earned_class(asked.classes, proofs)
         name_id = {"name": question.user, "permanent_id": question.permanent_id}.get(options.name_id)
         wanted = WantedClaims(groups=options.groups)
         if name_id is None:  # only the cluster knows the email address
@@ -313,7 +313,7 @@ class SamlPages:
 
     def _note(self, provider: SamlProvider, why: str, cause: str, sent: str) -> None:
         key = provider.options.application_key
-        self._site.log.warning("request_not_followed", why=why, application=key, cause=cause, sent=quoted(sent))
+        self._site.log.warning("request_not_followed", why=why, application=key, cause=cause, sent=escape_for_log(sent))
 
     def _post(self, asked: SamlRequest, response: bytes) -> Response:
         fields = {"SAMLResponse": base64.b64encode(response).decode()}
@@ -321,7 +321,9 @@ class SamlPages:
         return back_to(self._site.pages, asked.acs_url, fields, is_posted=True)
 
 
-def _why_unanswered(options: SamlClientOptions, wanted: AuthnRequest | LogoutRequest, relay_state: str) -> str:
+def _explain_missing_logout_response(
+    options: SamlClientOptions, wanted: AuthnRequest | LogoutRequest, relay_state: str
+) -> str:
     """Why a request at the sign-out URL gets no LogoutResponse; empty if it gets one."""
     causes = {
         "it is not a LogoutRequest": not isinstance(wanted, LogoutRequest),
@@ -349,7 +351,7 @@ def _attributes(options: SamlClientOptions, claims: Claims, proofs: list[str]) -
         "groups": [*claims.groups],
         "amr": proofs,
     }
-    return {name: [*filter(None, values[option])] for option, name in options.attributes.sent().items()}
+    return {name: [*filter(None, values[option])] for option, name in options.attributes.names_to_send().items()}
 
 
 def _download(content: bytes, media_type: str, name: str) -> Response:

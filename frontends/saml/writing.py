@@ -83,9 +83,11 @@ def success(signer: Signer, envelope: ResponseEnvelope, statement: Statement) ->
     parts = [subject, conditions, authentication]
     if attributes := [_attribute(name, values) for name, values in statement.attributes.items() if values]:
         parts.append(_element("saml:AttributeStatement", *attributes))
-    assertion = _issued(signer.urls, _element("saml:Assertion", *parts, ID=f"_a{envelope.id}"), envelope.now_s)
-    response = _response(signer.urls, envelope, _status_code("Success"), _signed(signer, assertion))
-    return etree.tostring(_signed(signer, response), encoding="UTF-8")
+    assertion = _add_issuer_and_time(
+        signer.urls, _element("saml:Assertion", *parts, ID=f"_a{envelope.id}"), envelope.now_s
+    )
+    response = _response(signer.urls, envelope, _status_code("Success"), _sign_element(signer, assertion))
+    return etree.tostring(_sign_element(signer, response), encoding="UTF-8")
 
 
 def failure(urls: Urls, envelope: ResponseEnvelope, status: str) -> bytes:
@@ -103,7 +105,9 @@ def logout_query(signer: Signer, envelope: ResponseEnvelope, relay_state: str) -
     """
     status = _element("samlp:Status", _status_code("Success"))
     names = {"ID": f"_l{envelope.id}", "Destination": envelope.acs_url, "InResponseTo": envelope.request_id}
-    response = _issued(signer.urls, _element("samlp:LogoutResponse", status, text=None, **names), envelope.now_s)
+    response = _add_issuer_and_time(
+        signer.urls, _element("samlp:LogoutResponse", status, text=None, **names), envelope.now_s
+    )
     packed = zlib.compress(etree.tostring(response, encoding="UTF-8"), wbits=-zlib.MAX_WBITS)
     fields = {"SAMLResponse": base64.b64encode(packed).decode()} | ({"RelayState": relay_state} if relay_state else {})
     fields["SigAlg"] = SignatureMethod.RSA_SHA256.value
@@ -156,10 +160,10 @@ def _response(urls: Urls, envelope: ResponseEnvelope, code: Element, *assertions
         Destination=envelope.acs_url,
         InResponseTo=envelope.request_id,
     )
-    return _issued(urls, response, envelope.now_s)
+    return _add_issuer_and_time(urls, response, envelope.now_s)
 
 
-def _issued(urls: Urls, element: Element, now_s: int) -> Element:
+def _add_issuer_and_time(urls: Urls, element: Element, now_s: int) -> Element:
     """Add what assertions and responses share."""
     element.set("Version", "2.0")
     element.set("IssueInstant", _time(now_s))
@@ -167,7 +171,7 @@ def _issued(urls: Urls, element: Element, now_s: int) -> Element:
     return element
 
 
-def _signed(signer: Signer, element: Element) -> Element:
+def _sign_element(signer: Signer, element: Element) -> Element:
     """The schema wants the signature directly after the issuer."""
     element.insert(1, _element("ds:Signature", Id="placeholder"))
     return XMLSigner(

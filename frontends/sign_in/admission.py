@@ -202,7 +202,7 @@ class FrontEndAdmission:
             self._unrecorded[entry.name] = user
 
     @asynccontextmanager
-    async def asking(self, cluster: Client) -> AsyncIterator[None]:
+    async def exchange_names_with(self, cluster: Client) -> AsyncIterator[None]:
         """While the block runs, ask the cluster about waiting names that are new here, and tell it logon names."""
         tasks = [asyncio.create_task(each(cluster)) for each in (self._keep_asking, self._keep_recording)]
         try:
@@ -344,6 +344,6 @@ def _can_be_sent(name: str) -> bool:
     return name.isprintable() and 0 < len(name.encode()) <= NAME_BYTES_MAX
 
 
-def within(seconds: float) -> float:
+def deadline_after(seconds: float) -> float:
     """`Arrival.until` for a request that has just been read from its connection."""
     return asyncio.get_running_loop().time() + seconds

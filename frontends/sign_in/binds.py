@@ -134,7 +134,7 @@ class Binds:
 
         Raises UnknownUser, NoDecision, and WatchwordError if the cluster gives no decision.
         """
-        sign_in = self._of(attempt.application, attempt.name, Proved.NOTHING)
+        sign_in = self._make_sign_in(attempt.application, attempt.name, Proved.NOTHING)
         try:
             entry, account = await sign_in.from_directory(directory.account_of(attempt.name))
         except UnknownUser as unknown:
@@ -151,14 +151,14 @@ class Binds:
         except errors.InvalidArgument:
             return sign_in.refuse("unusable_name_or_code", account)
 
-    def _of(self, application: SignInApplication, user: str, proved: Proved) -> SignIn:
+    def _make_sign_in(self, application: SignInApplication, user: str, proved: Proved) -> SignIn:
         """A bind has no address, since the application's is not the user's."""
         return SignIn(self._shared, user, application, SignInAddress("", ""), proved, ProtocolTurn())
 
     async def _check(self, attempt: BindAttempt) -> StepOutcome:
         account = replace(attempt.account, others=attempt.account.others[:OTHER_NAMES_MAX])
         dialog = SignInDialog(
-            self._of(attempt.application, account.name, Proved.PASSWORD), PhoneOffer.HOLD, change_pin=False
+            self._make_sign_in(attempt.application, account.name, Proved.PASSWORD), PhoneOffer.HOLD, change_pin=False
         )
         if decided := dialog.apply(required := await dialog.sign_in.assess(account)):
             return decided._replace(because="rule") if required.accepted else decided
@@ -188,8 +188,8 @@ class Binds:
         return ""
 
     def _turn(self, sign_in: str) -> ProtocolTurn:
-        ids = {purpose: self._derived(sign_in, word).hex() for purpose, word in _PURPOSES.items()}
-        return ProtocolTurn(ids.get, self._derived(sign_in, "session")[:SESSION_BYTES])
+        ids = {purpose: self._derive_key(sign_in, word).hex() for purpose, word in _PURPOSES.items()}
+        return ProtocolTurn(ids.get, self._derive_key(sign_in, "session")[:SESSION_BYTES])
 
     async def _wait(self, attempt: BindAttempt, sign_in: SignIn, outcome: StepOutcome) -> StepOutcome:
         """Wait for the user. An abandoned challenge is canceled, or it would compete with the user's next one."""
@@ -221,7 +221,7 @@ class Binds:
         seconds = attempt.remember_s
         now_s = self._now_s()
         for period in [int(now_s) // seconds + offset for offset in (-1, 0, 1)] if seconds else ():
-            sign_in = self._derived(self._memory_id(attempt, period), "sign-in").hex()
+            sign_in = self._derive_key(self._memory_id(attempt, period), "sign-in").hex()
             began_s = await self._first_time(sign_in, now_s, 2 * seconds)
             if began_s is not None and began_s < (period + 1) * seconds and abs(now_s - began_s) < seconds:
                 return sign_in
@@ -236,7 +236,7 @@ class Binds:
             return None if found is None else float(found)
         return now_s
 
-    def _derived(self, source: str, purpose: str) -> bytes:
+    def _derive_key(self, source: str, purpose: str) -> bytes:
         return hmac.digest(self._key, f"watchword ldap {purpose} 1\0{source}".encode(), "sha256")
 
     # A remembered bind is a continuation with the time of the bind, since the cluster may keep it a minute longer.

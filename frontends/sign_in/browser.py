@@ -7,7 +7,7 @@ from typing import Final
 from structlog.typing import FilteringBoundLogger
 
 from frontends.password.results import NO_ACCOUNT
-from frontends.sign_in.cluster import until_upgraded
+from frontends.sign_in.cluster import skip_if_not_upgraded
 from frontends.sign_in.questions import SignInQuestion
 from frontends.sign_in.sign_in import (
     ProtocolTurn,
@@ -34,7 +34,7 @@ class WebSignIns(SharedSignIns):
     log: FilteringBoundLogger
     is_upgraded = True  # false while the cluster reports that a machine may still run release 0.4.0
 
-    def of(
+    def make_sign_in(
         self,
         question: SignInQuestion,
         address: SignInAddress,
@@ -58,19 +58,19 @@ class WebSignIns(SharedSignIns):
 
     async def is_active(self, user: str, permanent_id: str, generation: int) -> bool:
         """Whether a user who has signed in earlier still may. A node of release 0.4.0 can't say that they may not."""
-        with until_upgraded():
+        with skip_if_not_upgraded():
             return await self.cluster.is_user_active(user, permanent_id, generation)
         return True
 
     async def acr_any_method(self) -> bool:
         """The setting of this name. It is on in a cluster whose nodes don't know it yet."""
-        with until_upgraded():
+        with skip_if_not_upgraded():
             return (await self.cluster.get_acr_rules()).any_method
         return True
 
     async def user_of_account(self, account: str, name: str) -> tuple[str, bool]:
         """Return the user for an Entra ID account (empty if there is none), and whether the account is bound."""
-        with until_upgraded():
+        with skip_if_not_upgraded():
             found = await self.cluster.find_account(account, name)
             return found.user_id, found.bound
         return name, False
@@ -78,7 +78,7 @@ class WebSignIns(SharedSignIns):
     async def bind_account(self, account: str, user: str) -> bool:
         """Bind an Entra ID account to a user. Returns False if the user is already bound to another account."""
         try:
-            with until_upgraded():
+            with skip_if_not_upgraded():
                 await self.cluster.bind_account(account, user)
         except errors.FailedPrecondition:
             return False
@@ -95,7 +95,7 @@ class BrowserSignIn(SignIn):
         has_password = self.proved is Proved.PASSWORD
         return AccessContext(self.application.key, self.address.trusted, has_password, self.question.methods)
 
-    async def required(self, *, after_failure: bool) -> Accept | Tell | Choose:
+    async def assess_requirement(self, *, after_failure: bool) -> Accept | Tell | Choose:
         """Without an answer from the cluster, any method is offered. The rules are enforced when it is used."""
         required = Requirement()
         if self.proved is Proved.PASSWORD:
@@ -111,8 +111,11 @@ class BrowserSignIn(SignIn):
         return self.decide(required)
 
     async def start(self) -> Accept | Tell | Choose:
-        """Like `required`. For a barred user it sends a passcode that is never valid, so that staff see the attempt."""
-        step = await self.required(after_failure=False)
+        """Like `assess_requirement`.
+
+        For a barred user it sends a passcode that is never valid, so that staff see the attempt.
+        """
+        step = await self.assess_requirement(after_failure=False)
         if isinstance(step, Tell) and step.obstacle in {Obstacle.DISABLED, Obstacle.BLOCKED}:
             with suppress(errors.WatchwordError):
                 await self.take(VerifyFactor("-"))

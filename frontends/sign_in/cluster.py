@@ -79,7 +79,7 @@ class WatchwordCluster:
         self.finish_password_change = client.finish_password_change
         self._client = client
 
-    async def standing(self, user: str) -> EnrollmentStatus:
+    async def get_enrollment_status(self, user: str) -> EnrollmentStatus:
         """Raises NotAllowed if the certificate may not read a user's enrollment status."""
         try:
             return _STANDINGS.get(await self._client.get_enrollment(user), EnrollmentStatus.USER)
@@ -125,7 +125,7 @@ async def await_until(deadline: float, answer: Awaitable[T]) -> T:
 
 
 @contextmanager
-def until_upgraded() -> Iterator[None]:
+def skip_if_not_upgraded() -> Iterator[None]:
     """Skip the rest of the block if the cluster can't answer one of its calls because a node is not upgraded yet."""
     try:
         yield

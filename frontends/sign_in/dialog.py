@@ -8,7 +8,7 @@ from typing import Final, assert_never
 
 from frontends.errors import NoDecision
 from frontends.password.results import RightPassword
-from frontends.sign_in.sign_in import Proved, SignIn, StepOutcome, exempted
+from frontends.sign_in.sign_in import Proved, SignIn, StepOutcome, exemption_outcome
 from frontends.sign_in.steps import (
     Accept,
     Ask,
@@ -66,10 +66,10 @@ class SignInDialog:
 
     def apply(self, required: Requirement) -> StepOutcome | None:
         """Return the outcome if the access rules decide the sign-in without a second factor."""
-        self.sign_in = self.sign_in.named(required.user_id)  # a rename may not be synchronized yet
+        self.sign_in = self.sign_in.with_user(required.user_id)  # a rename may not be synchronized yet
         match step := self.sign_in.decide(required):
             case Accept():
-                return exempted(step)
+                return exemption_outcome(step)
             case Tell():
                 return StepOutcome(step, step.obstacle.name.lower())
             case Choose():
@@ -79,15 +79,15 @@ class SignInDialog:
     async def second_factor(self, passcode: str | None, method: str) -> StepOutcome:
         """Verify the passcode, or start the named method and never another one, or else ask."""
         if passcode is not None:
-            return await self._explained(await self._verify(VerifyFactor(passcode, self.change_pin)))
+            return await self._explain_lockout(await self._verify(VerifyFactor(passcode, self.change_pin)))
         if self.choice and not self.choice.requirement.disputed and (accepted := await self._exempt()):
             return accepted
         if self.phones is PhoneOffer.HOLD:
-            return await self._explained(await self._ring(method))
+            return await self._explain_lockout(await self._ring(method))
         if self.phones is PhoneOffer.START or (
             self.phones is PhoneOffer.ASK and method and method in await self.offers()
         ):
-            return await self._explained(await self._begin(BeginByPhone(method)))
+            return await self._explain_lockout(await self._begin(BeginByPhone(method)))
         return StepOutcome(Ask(Stage.CODE, RepeatReason.UNANSWERED)) if method else ASK_FOR_CODE
 
     async def go_on(
@@ -96,10 +96,10 @@ class SignInDialog:
         """Take the step that follows the user's answer to a prompt. `challenge_id` is that of the open challenge."""
         match step:
             case VerifyFactor():
-                return await self._explained(await self._verify(step))
+                return await self._explain_lockout(await self._verify(step))
             case BeginByPhone():
                 await self.sign_in.cancel(challenge_id)
-                return await self._explained(await self._begin(step))
+                return await self._explain_lockout(await self._begin(step))
             case Poll():
                 return await self.sign_in.poll(challenge_id, wait_s)
             case SendNewPin():
@@ -117,7 +117,7 @@ class SignInDialog:
         listed = self.choice.requirement.others if self.choice else None
         return await self.sign_in.phone_methods() if listed is None else listed
 
-    async def _explained(self, outcome: StepOutcome) -> StepOutcome:
+    async def _explain_lockout(self, outcome: StepOutcome) -> StepOutcome:
         """Tell a rejected user who has proved the password of a lock. Until then, a recovery code may still work."""
         if not isinstance(outcome.step, Reject) or self.sign_in.proved is not Proved.PASSWORD:
             return outcome

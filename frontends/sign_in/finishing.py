@@ -11,7 +11,7 @@ from frontends.password.account_state import AccountStatus
 from frontends.password.directories import Directories
 from frontends.sign_in import web_sessions
 from frontends.sign_in.browser import BrowserSignIn, WebSignIns
-from frontends.sign_in.cluster import until_upgraded
+from frontends.sign_in.cluster import skip_if_not_upgraded
 from frontends.sign_in.questions import FirstFactorKind, SignInQuestion, SignInResult
 from frontends.sign_in.sign_in import SignInAddress
 from watchword.methods import CODE, FALLBACKS
@@ -60,7 +60,7 @@ async def finish(
     A local user must get in while the directory is down, so a name is looked up only if the cluster asks for that.
     """
     methods = terms.methods.intersection(answered.question.methods) or terms.methods
-    sign_in = shared.of(msgspec.structs.replace(answered.question, methods=tuple(sorted(methods))), address)
+    sign_in = shared.make_sign_in(msgspec.structs.replace(answered.question, methods=tuple(sorted(methods))), address)
     request = _request(answered, terms, single_sign_on)
     first = answered.question.first
     lacks_time = first is not None and first.password_ms is None and bool(request.single_sign_on.new_secret)
@@ -75,7 +75,7 @@ async def finish(
             request.single_sign_on.password_ms = account.password_ms
         elif lacks_time:
             request.single_sign_on.new_secret = b""
-    with until_upgraded():
+    with skip_if_not_upgraded():
         found = await shared.cluster.finish_sign_in(sign_in.described, request)
         if found.cause != _ASK_DIRECTORY:
             return found
@@ -146,14 +146,16 @@ async def first_factor_stands(shared: WebSignIns, question: SignInQuestion) -> b
 
 async def recheck(sign_in: BrowserSignIn, method: str, proved_ms: int) -> int | None:
     """The cluster's time if the second factor still stands, or else None. It is 0 until all nodes are upgraded."""
-    with until_upgraded():
+    with skip_if_not_upgraded():
         return await sign_in.shared.cluster.recheck_sign_in(sign_in.described, method, proved_ms)
     return 0
 
 
 async def bind(shared: WebSignIns, address: SignInAddress, answered: SignInResult, account: str) -> bool:
     """Bind an Entra ID account before its first sign-in is finished. A revoked sign-in binds none."""
-    stands = await recheck(shared.of(answered.question, address), answered.method, answered.proved_ms) is not None
+    stands = (
+        await recheck(shared.make_sign_in(answered.question, address), answered.method, answered.proved_ms) is not None
+    )
     return stands and await shared.bind_account(account, answered.question.user)
 
 

@@ -136,7 +136,7 @@ class Gateways(SharedSignIns):
         self._directory = directory
 
     @classmethod
-    def of(
+    def from_options(
         cls,
         cluster: WatchwordCluster,
         domains: Domains,
@@ -210,7 +210,7 @@ class GatewayDialog(SignInDialog):
         """Have another RADIUS server check the user. The protocol's `exchange` may return a RefusedPassword."""
         try:
             with self.sign_in.shared.admission.stepping_aside(UPSTREAM_S):
-                found = await self.sign_in.in_time(exchange())
+                found = await self.sign_in.await_before_deadline(exchange())
         except NoDecision:
             self.sign_in.refuse("no_previous_server" if is_forwarded else "no_upstream_server")
             raise
@@ -221,11 +221,11 @@ class GatewayDialog(SignInDialog):
     async def resolve(self, typed: str) -> None:
         """Take the user's name in the cluster, if a directory knows it. This is for sign-ins without a password."""
         found = await self.sign_in.from_directory(self.accounts.look_up(typed))
-        self.sign_in = self.sign_in.named(found.name)
+        self.sign_in = self.sign_in.with_user(found.name)
         if found.directory_id:
             origin = self.sign_in.origin("resolve")
             call = self.cluster.assess(self.sign_in.user, directory_id=found.directory_id, **origin)
-            self.sign_in = self.sign_in.named((await self.sign_in.in_time(call)).user_id)
+            self.sign_in = self.sign_in.with_user((await self.sign_in.await_before_deadline(call)).user_id)
 
     async def without_password(self, passcode: str, chosen: BeginByPhone | None) -> StepOutcome:
         """Begin with a passcode, a PIN alone, or a PIN and a method. The cluster checks the PIN before it calls."""
@@ -241,20 +241,20 @@ class GatewayDialog(SignInDialog):
         """Have the cluster verify a code that is hidden in an MS-CHAPv2 response. None: a PIN is needed too."""
         call = self.cluster.verify_ms_chap(self.sign_in.user, challenge, nt_response, **self.sign_in.origin("verify"))
         try:
-            return await self.sign_in.in_time(call)
+            return await self.sign_in.await_before_deadline(call)
         except errors.FailedPrecondition as error:
             if error.reason != "PIN_REQUIRED":
                 raise
             self.sign_in.refuse("pin_needs_pap")
             return None
 
-    async def forwarded(self, name: str, purpose: Purpose, *, unknown_names: bool) -> ForwardedUser | None:
+    async def find_forwarded_user(self, name: str, purpose: Purpose, *, unknown_names: bool) -> ForwardedUser | None:
         """The user whom the previous server may accept, if a rule forwards this name there."""
         sign_in = replace(self.sign_in, proved=Proved.NOTHING)
         if self.gateway.fails_open:  # time must be left for the password check
             sign_in = sign_in.until(asyncio.get_running_loop().time() + self.gateway.timeout_s / 4)
         try:
-            found = await sign_in.in_time(self.accounts.look_up(name)) if name else RightPassword()
+            found = await sign_in.await_before_deadline(self.accounts.look_up(name)) if name else RightPassword()
             user = found.name or self.accounts.domains.full_name(name)
             call = self.cluster.assess(
                 user,
@@ -265,7 +265,7 @@ class GatewayDialog(SignInDialog):
                 forward_unknown=unknown_names,
                 **sign_in.origin(purpose),
             )
-            required = await sign_in.in_time(call)
+            required = await sign_in.await_before_deadline(call)
         except (AmbiguousDomain, AmbiguousName, errors.InvalidArgument):
             return None
         except NoDecision:
@@ -288,10 +288,10 @@ class GatewayDialog(SignInDialog):
         if self.gateway.fails_open and self.outage.is_likely:  # the calls will only wait for their timeouts
             self.sign_in.shared.admission.step_aside()
         self.has_time = self._left_s() >= self.gateway.timeout_s / 4
-        self.sign_in = self.sign_in.named(account.name)
+        self.sign_in = self.sign_in.with_user(account.name)
         self.sign_in.shared.admission.note_user(account.name)
         because = await self._exception(account, account.name) if by is not CheckedBy.GATEWAY else ""
-        required = await self._required(account, by, is_excepted=bool(because))
+        required = await self._assess_requirement(account, by, is_excepted=bool(because))
         if required is None:  # exemptions are looked up by name, which may belong to another account
             return self.apply(Requirement(disputed=bool(account.directory_id)))
         if because and required.user_id:
@@ -312,7 +312,9 @@ class GatewayDialog(SignInDialog):
         assert self.sign_in.turn.deadline is not None
         return self.sign_in.turn.deadline - asyncio.get_running_loop().time()
 
-    async def _required(self, account: RightPassword, by: CheckedBy, *, is_excepted: bool) -> Requirement | None:
+    async def _assess_requirement(
+        self, account: RightPassword, by: CheckedBy, *, is_excepted: bool
+    ) -> Requirement | None:
         """None if the cluster doesn't answer in half the time. It enforces the rules with the second factor, too.
 
         After a directory's check this is the first call. A server that is cut off then leaves the user to another one.
@@ -340,11 +342,11 @@ class GatewayDialog(SignInDialog):
         if not name or not exemptions.depends_on_status:
             return ""
         try:
-            standing = await self.sign_in.in_time(self.cluster.standing(name))
+            standing = await self.sign_in.await_before_deadline(self.cluster.get_enrollment_status(name))
             if not exemptions.option_for(standing):
                 return ""
             for other in sorted({*self.accounts.spellings(name), *account.others} - {name}):
-                found = await self.sign_in.in_time(self.cluster.standing(other))
+                found = await self.sign_in.await_before_deadline(self.cluster.get_enrollment_status(other))
                 if found is not EnrollmentStatus.UNKNOWN and not exemptions.option_for(found):
                     return ""
         except NoDecision:

@@ -33,7 +33,9 @@ class NewPassword:
 async def proof_after(sign_in: SignIn, directory_id: str, method: str, proved_ms: int = 0) -> ChangeProof | None:
     """The proof for a change after this second factor, or None if it doesn't stand."""
     cluster = sign_in.shared.cluster
-    if method and (checked_ms := await sign_in.in_time(cluster.recheck_sign_in(sign_in.described, method, proved_ms))):
+    if method and (
+        checked_ms := await sign_in.await_before_deadline(cluster.recheck_sign_in(sign_in.described, method, proved_ms))
+    ):
         return ChangeProof(directory_id, method, checked_ms)
     sign_in.refuse(ENDED)
     return None
@@ -50,7 +52,7 @@ async def change(sign_in: SignIn, directory: PasswordCheck, proof: ChangeProof, 
         return PasswordChange.AGAINST_POLICY
     _running.add(task := asyncio.create_task(_change(sign_in, directory, proof, entered)))
     task.add_done_callback(_running.discard)
-    return await sign_in.in_time(asyncio.shield(task))
+    return await sign_in.await_before_deadline(asyncio.shield(task))
 
 
 async def _change(

@@ -111,4 +111,4 @@ class _Allowance:
         await self._cluster.get_permanent_id(self._name)
 
     def refuse(self, why: str, account: RightPassword) -> None:
-        self._sign_in.named(self._name).refuse(why, account)
+        self._sign_in.with_user(self._name).refuse(why, account)

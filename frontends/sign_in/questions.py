@@ -79,13 +79,13 @@ class SignInQuestion(msgspec.Struct, frozen=True, array_like=True):
     permanent_id: str = ""
     tab: str = ""
 
-    def dated(self, now_s: float) -> "SignInQuestion":
+    def with_arrival_time(self, now_s: float) -> "SignInQuestion":
         """The question with the time of its arrival, which never changes once it is set."""
         return msgspec.structs.replace(self, asked_s=self.asked_s or int(now_s))
 
     def left_s(self, now_s: float) -> int:
         """The longest time for which a page or a cookie with this question may be sealed."""
-        return self.dated(now_s).asked_s + ASKED_S - int(now_s)
+        return self.with_arrival_time(now_s).asked_s + ASKED_S - int(now_s)
 
     @property
     def has_expired_password(self) -> bool:

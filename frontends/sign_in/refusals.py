@@ -56,7 +56,9 @@ class Refusals:
 
         Call it on the event loop, and only for a refusal that the cluster has not recorded itself.
         """
-        refusal = _Refusal(_cut(why), _whole(user), _whole(directory_id), _cut(application), _cut(address))
+        refusal = _Refusal(
+            _cut(why), _whole_name_or_empty(user), _whole_name_or_empty(directory_id), _cut(application), _cut(address)
+        )
         if refusal in self._waiting or len(self._waiting) < WAITING_MAX:
             self._waiting[refusal] += 1
         else:
@@ -95,6 +97,6 @@ def _cut(text: str, bytes_max: int = _TEXT_BYTES_MAX) -> str:
     return text[:bytes_max].encode(errors="replace")[:bytes_max].decode(errors="ignore")
 
 
-def _whole(name: str) -> str:
+def _whole_name_or_empty(name: str) -> str:
     """The name, or nothing if it can't be sent as it is: a part of it may be another user's name."""
     return name if _cut(name, _NAME_BYTES_MAX) == name else ""

@@ -148,7 +148,7 @@ class SignIn:
             "request_id": self.turn.id_for(purpose),
         }
 
-    def named(self, user: str) -> "SignIn":
+    def with_user(self, user: str) -> "SignIn":
         """The sign-in under the name that a directory or the cluster has given, unless that is empty."""
         return replace(self, user=user) if user and user != self.user else self
 
@@ -159,7 +159,7 @@ class SignIn:
         """The sign-in with an earlier deadline."""
         return replace(self, turn=self.turn._replace(deadline=min(deadline, self.turn.deadline or deadline)))
 
-    async def in_time(self, answer: Awaitable[T]) -> T:
+    async def await_before_deadline(self, answer: Awaitable[T]) -> T:
         return await (answer if self.turn.deadline is None else await_until(self.turn.deadline, answer))
 
     def refuse(self, why: str, account: RightPassword = NO_ACCOUNT) -> StepOutcome:
@@ -176,7 +176,7 @@ class SignIn:
     async def from_directory(self, answer: Awaitable[T], account: RightPassword = NO_ACCOUNT) -> T:
         """Await a directory's answer about this user. An outage is recorded in the user's history, and raised."""
         try:
-            return await self.in_time(answer)
+            return await self.await_before_deadline(answer)
         except NoDecision as error:
             self.refuse(outage_of(error), account)
             raise
@@ -196,7 +196,7 @@ class SignIn:
             after_failure=after_failure,
             **self.origin("assess"),
         )
-        return await self.in_time(call)
+        return await self.await_before_deadline(call)
 
     def decide(self, required: Requirement) -> Accept | Tell | Choose:
         """Compare a requirement with the methods that the application can offer."""
@@ -211,8 +211,8 @@ class SignIn:
         call = self.shared.cluster.exempt(
             self.user, network=network, remembered_s=remembered_s, bypass=bypass, **self.origin("exempt")
         )
-        found = await self.in_time(call)
-        return exempted(Accept(found)) if found.accepted else None
+        found = await self.await_before_deadline(call)
+        return exemption_outcome(Accept(found)) if found.accepted else None
 
     async def take(self, step: VerifyFactor | BeginByPhone | SendNewPin) -> StepOutcome:
         """Have the cluster decide a step."""
@@ -229,13 +229,15 @@ class SignIn:
     async def poll(self, challenge_id: str, seconds: float, attempt: int = 0) -> StepOutcome:
         """Wait for the end of a challenge, or until the call after `attempt` begins."""
         self.shared.admission.step_aside()
-        challenge = await self.in_time(self.shared.cluster.await_(challenge_id, timeout_s=seconds, attempt=attempt))
+        challenge = await self.await_before_deadline(
+            self.shared.cluster.await_(challenge_id, timeout_s=seconds, attempt=attempt)
+        )
         return _outcome(Poll(), challenge, "decided", "phone_not_confirmed")
 
     async def cancel(self, challenge_id: str) -> None:
         """Cancel a challenge, if there is one, so that the user's next one isn't taken for a competing sign-in."""
         if challenge_id:
-            await self.in_time(self.shared.cluster.cancel(challenge_id))
+            await self.await_before_deadline(self.shared.cluster.cancel(challenge_id))
 
     async def phone_methods(self) -> tuple[str, ...]:
         """List the user's methods other than codes, the preferred one first. This starts and writes nothing."""
@@ -244,7 +246,7 @@ class SignIn:
     async def _verify(self, step: VerifyFactor) -> Verification:
         details = self.origin("verify") | ({"passkey": step.passkey} if step.passkey else {})
         apart = self.proved is Proved.NOTHING
-        return await self.in_time(
+        return await self.await_before_deadline(
             self.shared.cluster.verify(self.user, step.passcode, without_password=apart, **details)
         )
 
@@ -258,12 +260,12 @@ class SignIn:
             passkeys=PASSKEY in self.application.methods,
             **self.origin("begin app" if step.method == APP else "begin"),  # one turn may try the app and a call
         )
-        return await self.in_time(call)
+        return await self.await_before_deadline(call)
 
     async def _change_pin(self, step: SendNewPin) -> Verification | RepeatReason:
         call = self.shared.cluster.change_pin(self.user, step.old_pin, step.code, step.new_pin, **self.origin("pin"))
         try:
-            return await self.in_time(call)
+            return await self.await_before_deadline(call)
         except errors.InvalidArgument as error:
             if error.field != "new_pin":
                 raise
@@ -278,7 +280,7 @@ def outage_of(error: NoDecision) -> str:
     return "bind_not_answered" if isinstance(error, BindUnanswered) else "no_directory"
 
 
-def exempted(step: Accept) -> StepOutcome:
+def exemption_outcome(step: Accept) -> StepOutcome:
     """An acceptance without a second factor. The cluster gives the reason in place of a token ID."""
     return StepOutcome(step, step.result.token_id.replace("-", "_"), step.result)
 

@@ -9,8 +9,8 @@ from frontends.site import reading, texts
 def clean_site_file(file: bytes) -> bytes:
     """A site file without backup recipients, whose off-site storage and syslog server are unconfirmed."""
     try:
-        before = reading.parsed(file)
-        tables = reading.parsed(file)
+        before = reading.parse_site_file(file)
+        tables = reading.parse_site_file(file)
     except reading.SiteError:
         return file  # no machine runs it, and `site revert` refuses it
     if isinstance(backups := tables.get("backups"), dict):
@@ -22,4 +22,4 @@ def clean_site_file(file: bytes) -> bytes:
     with suppress(reading.SiteError, UnicodeDecodeError):  # only the text of a valid file keeps its comments
         reading.tables_in(file)
         return texts.with_tables(file.decode(), tables).encode()
-    return texts.dumped(tables).encode()
+    return texts.dump_toml(tables).encode()

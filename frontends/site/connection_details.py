@@ -35,7 +35,7 @@ def connection_details(
             "discovery": f"{base}/oidc/{well_known}",
             "client_id": options.get("id", name),
         },
-        "saml": _of_saml(base, name, options, certificates) if options["kind"] == "saml" else {},
+        "saml": _saml_details(base, name, options, certificates) if options["kind"] == "saml" else {},
         "plugin": {"url": f"{base}/v/{secret or 'SECRET'}"},
         "entra": {"discovery": f"{base}/entra/{well_known}", "client_id": options.get("client_id")},
         "program": {},
@@ -43,7 +43,9 @@ def connection_details(
     return {"name": name, "kind": options["kind"], **of_kind[options["kind"]], "secret": secret}
 
 
-def _of_saml(base: str, name: str, options: dict[str, Any], certificates: Sequence[SamlCertificate]) -> dict[str, Any]:
+def _saml_details(
+    base: str, name: str, options: dict[str, Any], certificates: Sequence[SamlCertificate]
+) -> dict[str, Any]:
     urls = urls_of(base, name, options.get("idp_entity_id"))
     attributes = AttributeNames(**options.get("attributes", {}))
     details = urls._asdict() | {

@@ -32,8 +32,8 @@ from cluster.state.site.records import (
 )
 from frontends.addresses import parse_network
 from frontends.site import services
-from frontends.site.reading import PREFIX, SiteError, Tables, parsed, uses_in
-from frontends.site.texts import dumped
+from frontends.site.reading import PREFIX, SiteError, Tables, parse_site_file, uses_in
+from frontends.site.texts import dump_toml
 
 _NEW: Final = "+"  # stands for an application that the console may add; no real one has this name
 _KEPT: Final = "method_in_password"  # the cluster keeps this option if it is written as METHOD_LINE
@@ -88,7 +88,7 @@ def index_of(file: bytes, tables: Tables, *, extended: bool = True, keeps: bool 
 
     `extended`: all nodes know an IndexExtension. `keeps`: all nodes copy the lines of `kept_options`.
     """
-    written = parsed(file)
+    written = parse_site_file(file)
     applications = written.get("applications", {})
     editable = {
         name: Editable(application, *places)
@@ -127,7 +127,7 @@ def index_of(file: bytes, tables: Tables, *, extended: bool = True, keeps: bool 
 def _are_kept(options: Tables, table: bytes) -> bool:
     """Whether the lines that the cluster would copy from this table mean exactly the options that it must keep."""
     try:
-        copied = parsed(kept_options.lines_in(table))
+        copied = parse_site_file(kept_options.lines_in(table))
     except SiteError:
         return False
     return copied == {name: options[name] for name in kept_options.NAMES if name in options}
@@ -147,7 +147,7 @@ def _organization(file: bytes, written: Tables, tables: Tables) -> Organization 
     if any(tuple(uses.get(each, LOGO_USES)) != LOGO_USES for each in (logo, LOGO)):
         return None
     try:
-        is_apart = parsed(file[:start] + file[end:] + b"\n[organization]\n") == written | {"organization": {}}
+        is_apart = parse_site_file(file[:start] + file[end:] + b"\n[organization]\n") == written | {"organization": {}}
     except SiteError:
         return None
     return Organization(start, end, logo, table.get("help_url", "")) if is_apart else None
@@ -183,7 +183,9 @@ def _can_be_edited(file: bytes, written: Tables, editable: dict[str, Editable]) 
     rest = b"".join(file[end:start] for end, start in zip(ends, starts, strict=True))
     others = {name: each for name, each in written.get("applications", {}).items() if name not in editable}
     try:
-        return parsed(rest + f'\n[applications."{_NEW}"]\n'.encode()) == written | {"applications": others | {_NEW: {}}}
+        return parse_site_file(rest + f'\n[applications."{_NEW}"]\n'.encode()) == written | {
+            "applications": others | {_NEW: {}}
+        }
     except SiteError:
         return False
 
@@ -217,7 +219,7 @@ def _takes(written: Tables, kind: str, *, checks_passwords: bool = False) -> boo
     sample = Application(kind, (_SAMPLE_PEERS.get(kind, "192.0.2.1"),), checks_passwords)
     options = options_of(_SAMPLE, sample, Details(sample.peers if kind == "saml" else ()))
     try:
-        services.validated(dumped(written | {"applications": {_SAMPLE: options}}).encode())
+        services.validate_site_file(dump_toml(written | {"applications": {_SAMPLE: options}}).encode())
     except SiteError:
         return False
     return True

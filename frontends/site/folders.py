@@ -14,7 +14,7 @@ FILES_MAX: Final = 1_000
 _PATH: Final = re.compile(r"(?:[A-Za-z0-9_][A-Za-z0-9._-]{0,63}/){0,3}[A-Za-z0-9_][A-Za-z0-9._-]{0,63}")
 
 
-def packed(folder: Path) -> bytes:
+def pack_folder(folder: Path) -> bytes:
     """The files below `folder`, except hidden ones. Raises SiteError or OSError."""
     files: dict[str, bytes] = {}
     size = 0
@@ -26,11 +26,11 @@ def packed(folder: Path) -> bytes:
                 raise SiteError(f"{folder} has more than 1 MiB or {FILES_MAX:,} files", advice="remove some")
             files[relative.as_posix()] = path.read_bytes()
     value = msgspec.msgpack.encode(files, order="sorted")
-    unpacked(str(folder), value)
+    unpack_folder(str(folder), value)
     return value
 
 
-def unpacked(name: str, value: bytes) -> dict[str, bytes]:
+def unpack_folder(name: str, value: bytes) -> dict[str, bytes]:
     """The files in the secret `name`, by their paths. Raises SiteError."""
     try:
         files = msgspec.msgpack.decode(value, type=dict[str, bytes])

@@ -88,11 +88,11 @@ def configuration_of(
         for address in parse_listen(host.listen):
             hosts_at.setdefault(address, []).append(host)
     lines = [_TEMPLATE]
-    limits = _indented(_limits(options, only_from))
+    limits = _indent(_limits(options, only_from))
     for number, (address, hosts) in enumerate(hosts_at.items()):
-        lines += [f"frontend pages-{number}", *limits, *_indented(_pages(address, hosts))]
+        lines += [f"frontend pages-{number}", *limits, *_indent(_pages(address, hosts))]
     if options.http_listen:
-        lines += ["frontend http", *limits, *_indented(_http(options, thumbprints))]
+        lines += ["frontend http", *limits, *_indent(_http(options, thumbprints))]
     for service in (each for host in options.hosts for each in host.services):
         server = f"    server {service} unix@{socket_of(service)}"
         # The check has a backend of its own, so that it never keeps a request from a program.
@@ -101,7 +101,7 @@ def configuration_of(
     return "\n".join((*lines, ""))
 
 
-def _indented(lines: Iterator[str]) -> list[str]:
+def _indent(lines: Iterator[str]) -> list[str]:
     return [f"    {each}" for each in lines]
 
 

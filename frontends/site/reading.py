@@ -62,7 +62,7 @@ class _Route(NamedTuple):
     options: tuple[str, ...] = ()
 
 
-def parsed(data: bytes) -> Tables:
+def parse_site_file(data: bytes) -> Tables:
     """The TOML of a site file, unchecked. Raises SiteError."""
     if len(data) > CONTENT_BYTES_MAX:
         raise SiteError("the site file is larger than 1 MiB", advice="store large values as secrets")
@@ -74,15 +74,19 @@ def parsed(data: bytes) -> Tables:
 
 def tables_in(data: bytes) -> Tables:
     """The checked and confirmed tables, with a Reference for each secret and the proxy filled in. Raises SiteError."""
-    found = parsed(data)
+    found = parse_site_file(data)
     permitted_in(found)
-    proxy = _checked(found["proxy"], schema.TABLES["proxy"], "proxy", "")["address"] if "proxy" in found else ""
+    proxy = (
+        _resolve_and_check(found["proxy"], schema.TABLES["proxy"], "proxy", "")["address"] if "proxy" in found else ""
+    )
     tables: Tables = {name: {} for name in _NAMED}
     for name, table in found.items():
         if name in schema.TABLES:
-            tables[name] = _checked(table, schema.TABLES[name], name, proxy)
+            tables[name] = _resolve_and_check(table, schema.TABLES[name], name, proxy)
         elif name in _NAMED:
-            tables[name] = {key: _entry(name, key, each, proxy) for key, each in _named(name, table).items()}
+            tables[name] = {
+                key: _entry(name, key, each, proxy) for key, each in _check_named_tables(name, table).items()
+            }
         else:
             like = get_close_matches(name[:64], [*schema.TABLES, *_NAMED], 1)
             advice = f"did you mean [{like[0]}]?" if like else f"{MANUAL} lists the tables"
@@ -100,7 +104,7 @@ def permitted_in(written: Tables) -> permitted_option.Groups:
         raise SiteError(wrong.problem[:300], advice=wrong.advice) from None
 
 
-def _named(name: str, table: object) -> Mapping[str, Any]:
+def _check_named_tables(name: str, table: object) -> Mapping[str, Any]:
     if not isinstance(table, dict) or not all(isinstance(each, dict) for each in table.values()):
         raise SiteError(f"{name}: each one needs a table with its name", advice=f"write [{name}.NAME]")
     if len(table) > _NAMED[name]:
@@ -115,17 +119,17 @@ def _named(name: str, table: object) -> Mapping[str, Any]:
 def _entry(group: str, name: str, table: Tables, proxy: str) -> Tables:
     place = f"{group}.{name}"
     if group == "directories":
-        return _checked(table, schema.DIRECTORY, place, proxy)
+        return _resolve_and_check(table, schema.DIRECTORY, place, proxy)
     kind = table.get("kind")
     if not isinstance(kind, str) or kind not in schema.APPLICATIONS:
         kinds = ", ".join(f'"{each}"' for each in schema.APPLICATIONS)
         raise SiteError(f"{place}.kind: missing or unknown", advice=f"write one of {kinds}")
     options = {key: value for key, value in table.items() if key != "kind"}
-    return {"kind": kind, **_checked(options, schema.APPLICATIONS[kind], place, proxy)}
+    return {"kind": kind, **_resolve_and_check(options, schema.APPLICATIONS[kind], place, proxy)}
 
 
-def _checked(table: object, kind: type[Struct], place: str, proxy: str) -> Tables:
-    resolved: Tables = _resolved(table, _info(kind), place, _Route(), proxy)
+def _resolve_and_check(table: object, kind: type[Struct], place: str, proxy: str) -> Tables:
+    resolved: Tables = _resolve_references(table, _info(kind), place, _Route(), proxy)
     check_as(resolved, kind, place)
     return resolved
 
@@ -144,7 +148,7 @@ def _info(kind: type[Struct]) -> inspect.Type:
     return inspect.type_info(kind)
 
 
-def _resolved(value: Any, kind: inspect.Type, place: str, route: _Route, proxy: str) -> Any:
+def _resolve_references(value: Any, kind: inspect.Type, place: str, route: _Route, proxy: str) -> Any:
     """The value with a Reference wherever a program would read a file. Wrong types stay, for `check_as`."""
     for choice in choices_of(kind):
         if isinstance(choice, inspect.StructType) and isinstance(value, dict):
@@ -152,13 +156,16 @@ def _resolved(value: Any, kind: inspect.Type, place: str, route: _Route, proxy: 
             given = {"proxy": proxy, **value} if proxy and "proxy" in types else value
             inner = _route_in({key: item for key, item in given.items() if key in types}, route)
             return {
-                key: _resolved(item, types[key], f"{place}.{key}", inner, proxy) if key in types else item
+                key: _resolve_references(item, types[key], f"{place}.{key}", inner, proxy) if key in types else item
                 for key, item in given.items()
             }
         if isinstance(choice, inspect.VarTupleType | inspect.ListType) and isinstance(value, list):
-            return [_resolved(item, choice.item_type, place, route, proxy) for item in value]
+            return [_resolve_references(item, choice.item_type, place, route, proxy) for item in value]
         if isinstance(choice, inspect.DictType) and isinstance(value, dict):
-            return {key: _resolved(item, choice.value_type, f"{place}.*", route, proxy) for key, item in value.items()}
+            return {
+                key: _resolve_references(item, choice.value_type, f"{place}.*", route, proxy)
+                for key, item in value.items()
+            }
         if isinstance(choice, inspect.StrType) and isinstance(value, str) and value:
             if choice.pattern and value.endswith("\n"):  # a pattern's `$` accepts that
                 raise SiteError(f"{place}: this text ends in a line break", advice="write it on one line")

@@ -77,7 +77,7 @@ class SiteOffsiteOptions(OffsiteOptions, frozen=True, kw_only=True):
     confirmed: bool = True
 
 
-def _of(
+def _fields_of(
     options: type[Struct], *, only: Collection[str] = (), but: Collection[str] = (), optional: Collection[str] = ()
 ) -> list[Field]:
     """The fields of an option type. `optional`: required ones that the site can fill in, or may not need."""
@@ -106,12 +106,15 @@ def options_of(service: Service) -> type[Struct]:
 
 def _service_table(name: str) -> type[Struct]:
     own = [_CONFIRMED] if name in declarations.CONFIRMABLE else []
-    return _table(name, *_of(options_of(SERVICES[name]), but=SERVICES[name].supplied), *own)
+    return _table(name, *_fields_of(options_of(SERVICES[name]), but=SERVICES[name].supplied), *own)
 
 
-_ADDRESS: Final[Field] = ("address", *_of(WebOptions, only={"base"})[0][1:])
+_ADDRESS: Final[Field] = ("address", *_fields_of(WebOptions, only={"base"})[0][1:])
 _CONSOLE_URL: Final[Field] = ("console_url", _ADDRESS[1] | None, None)
-_TLS: Final[list[Field]] = [*_of(WebOptions, only={"certificate_file", "key"}), ("acme", AcmeOptions | None, None)]
+_TLS: Final[list[Field]] = [
+    *_fields_of(WebOptions, only={"certificate_file", "key"}),
+    ("acme", AcmeOptions | None, None),
+]
 _NETWORKS: Final[Field] = ("networks", Annotated[tuple[str, ...], Meta(min_length=1, max_length=256)], PRIVATE)
 _CONFIRMED: Final[Field] = (declarations.CONFIRMED, bool, True)  # `reading.tables_in` acts on it, and removes it
 _NODE_NAMES: Final = Annotated[tuple[str, ...], Meta(max_length=certificate_names.NAMES_MAX)]
@@ -120,15 +123,15 @@ _PERMITTED: Final[Field] = ("permitted_groups", tuple[str, ...], ())  # the clus
 
 DIRECTORY: Final = _table(
     "directory",
-    *_of(directory.DirectoryOptions, optional={"kind", "bind_name", "password"}),
-    *_of(directory.Options, but={"directory"}, optional={"items"}),
-    *_of(LdapOptions, only=OF_PASSWORDS),
+    *_fields_of(directory.DirectoryOptions, optional={"kind", "bind_name", "password"}),
+    *_fields_of(directory.Options, but={"directory"}, optional={"items"}),
+    *_fields_of(LdapOptions, only=OF_PASSWORDS),
     ("password_timeout_s", Seconds, 3.0),
     ("check_passwords", bool, True),
 )
 
 TABLES: Final[dict[str, type[Struct]]] = {
-    "organization": _table("organization", ("name", Text, ""), *_of(WebOptions, only=LOOK)),
+    "organization": _table("organization", ("name", Text, ""), *_fields_of(WebOptions, only=LOOK)),
     "proxy": _table("proxy", ("address", Annotated[Proxy, Meta(min_length=1)], NODEFAULT)),
     certificate_names.TABLE: _table(certificate_names.TABLE, (certificate_names.OPTION, _NODE_NAMES, ())),
     "directory": DIRECTORY,
@@ -138,38 +141,40 @@ TABLES: Final[dict[str, type[Struct]]] = {
         _CONSOLE_URL,
         ("floating_addresses", Annotated[tuple[str, ...], Meta(max_length=FLOATING_ADDRESSES_MAX)], ()),
         *_TLS,
-        *_of(
+        *_fields_of(
             WebOptions, only={"proxies", "posts_per_second", "pins", "session_lifetime_s", "log_level", "translations"}
         ),
     ),
-    "portal": _table("portal", *_of(PortalOptions, but={"ldap"}), _ASKS_PASSWORD, _PERMITTED),
+    "portal": _table("portal", *_fields_of(PortalOptions, but={"ldap"}), _ASKS_PASSWORD, _PERMITTED),
     "console": _table(
         "console",
-        *_of(ConsoleOptions, but={"ldap", "networks", "own_host_name", "cookie_keys"}),
+        *_fields_of(ConsoleOptions, but={"ldap", "networks", "own_host_name", "cookie_keys"}),
         _NETWORKS,
         _ASKS_PASSWORD,
         *_TLS,
     ),
-    "api": _table("api", *_of(ApiOptions, optional={"networks"})),
-    "app": _table("app", _ADDRESS, *_TLS, *_of(AppOptions)),
+    "api": _table("api", *_fields_of(ApiOptions, optional={"networks"})),
+    "app": _table("app", _ADDRESS, *_TLS, *_fields_of(AppOptions)),
     "radius": _service_table("radius"),
     "ldap": _service_table("ldap"),
-    "oidc": _table("oidc", *_of(OidcOptions, but={"signing_keys", "clients", "ldap"})),
-    "saml": _table("saml", *_of(SamlOptions, but={"clients", "ldap"})),
-    "plugins": _table("plugins", *_of(PluginsOptions, but={"clients", "ldap"})),
+    "oidc": _table("oidc", *_fields_of(OidcOptions, but={"signing_keys", "clients", "ldap"})),
+    "saml": _table("saml", *_fields_of(SamlOptions, but={"clients", "ldap"})),
+    "plugins": _table("plugins", *_fields_of(PluginsOptions, but={"clients", "ldap"})),
     **{name: _service_table(name) for name in CONNECTORS if name != "directory"},
-    "backups": _table("backups", *_of(BackupOptions), ("offsite", SiteOffsiteOptions | None, None)),
+    "backups": _table("backups", *_fields_of(BackupOptions), ("offsite", SiteOffsiteOptions | None, None)),
 }
 
 # `[applications.NAME]`, by its option `kind`.
 APPLICATIONS: Final[dict[str, type[Struct]]] = {
-    "radius": _table("radius", *_of(radius.ClientOptions, but={"name"}), _PERMITTED),
-    "ldap": _table("ldap", *_of(ldap.ClientOptions, but={"name"}), _PERMITTED),
-    "oidc": _table("oidc", *_of(OidcClientOptions, optional={"id", "name"}, but={"application_key"}), _PERMITTED),
-    "saml": _table(
-        "saml", *_of(SamlClientOptions, optional={"name"}, but={"application_key", "signing_key"}), _PERMITTED
+    "radius": _table("radius", *_fields_of(radius.ClientOptions, but={"name"}), _PERMITTED),
+    "ldap": _table("ldap", *_fields_of(ldap.ClientOptions, but={"name"}), _PERMITTED),
+    "oidc": _table(
+        "oidc", *_fields_of(OidcClientOptions, optional={"id", "name"}, but={"application_key"}), _PERMITTED
     ),
-    "plugin": _table("plugin", *_of(PluginClientOptions, but={"name"}), _PERMITTED),
-    "entra": _table("entra", *_of(EntraOptions, but={"signing_keys", "application_key"}), _PERMITTED),
+    "saml": _table(
+        "saml", *_fields_of(SamlClientOptions, optional={"name"}, but={"application_key", "signing_key"}), _PERMITTED
+    ),
+    "plugin": _table("plugin", *_fields_of(PluginClientOptions, but={"name"}), _PERMITTED),
+    "entra": _table("entra", *_fields_of(EntraOptions, but={"signing_keys", "application_key"}), _PERMITTED),
     "program": _table("program", ("password_checked", bool, False), _PERMITTED),
 }

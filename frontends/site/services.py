@@ -57,7 +57,7 @@ class Program:
     options: Tables
 
 
-def validated(data: bytes) -> Tables:
+def validate_site_file(data: bytes) -> Tables:
     """The tables of a site file that gives every service valid options. Raises SiteError.
 
     What needs the secrets' values or a machine is checked by each agent, before it stops a running program.
@@ -280,7 +280,7 @@ def programs_of(tables: Tables, allowed: Collection[str], machine: MachineOption
         if name == "directory":
             programs += _synchronizations(tables)
         else:
-            options = _supplied(name, tables, machine, kept) | tables[name]
+            options = _supplied_options(name, tables, machine, kept) | tables[name]
             programs.append(Program(name, CONNECTORS[name].command, (name,), options))
     if (name := offsite.SERVICE) in services:
         programs.append(Program(name, name, (name,), tables["backups"][name]))
@@ -291,7 +291,7 @@ def programs_of(tables: Tables, allowed: Collection[str], machine: MachineOption
     ]
 
 
-def _supplied(connector: str, tables: Tables, machine: MachineOptions, kept: PurePath) -> Tables:
+def _supplied_options(connector: str, tables: Tables, machine: MachineOptions, kept: PurePath) -> Tables:
     """The options that a connector gets from the machine and from other tables. Its own table takes precedence."""
     match connector:
         case "mail":

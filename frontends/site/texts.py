@@ -11,7 +11,7 @@ from typing import Any, Final, NamedTuple
 import msgspec
 import tomli_w
 
-from frontends.site.reading import SiteError, Tables, parsed
+from frontends.site.reading import SiteError, Tables, parse_site_file
 from watchword.text_files import UnusableFile
 from watchword.toml_files import as_typed, check_repaired, escaped, settings_in
 
@@ -39,42 +39,44 @@ def digest_of(settings: Mapping[str, Any]) -> str:
     return sha256(msgspec.json.encode(settings, order="sorted")).hexdigest()[:8]
 
 
-def shown(text: str, revision: int, settings: Mapping[str, Any], rules: str = "", rules_revision: int = 0) -> str:
+def format_site_file(
+    text: str, revision: int, settings: Mapping[str, Any], rules: str = "", rules_revision: int = 0
+) -> str:
     """The stored text, with its revision, and the cluster's settings and access rules."""
     head = "# Keep this line: it protects changes that others make meanwhile.\n"
     stamp = f'revision = "{revision}-{digest_of(settings)}{f"-r{rules_revision}" if rules_revision else ""}"\n'
-    listed = parsed(rules.encode()).get("rules")
+    listed = parse_site_file(rules.encode()).get("rules")
     site = {}
     with suppress(SiteError):  # an operator must be able to see and correct an invalid file
-        site = parsed(text.encode())
-    meant = parsed(stamp.encode()) | site | {"settings": settings} | ({"rules": listed} if listed else {})
+        site = parse_site_file(text.encode())
+    meant = parse_site_file(stamp.encode()) | site | {"settings": settings} | ({"rules": listed} if listed else {})
     exact_rules = "\n".join(f"[[rules]]\n{escaped(tomli_w.dumps(each))}" for each in listed or ())
     # The parts keep their comments unless that changes the whole. Rules that were written inline would belong to the
     # settings, and whether letters count as garbled depends on all of the text.
-    first = repaired(text)
-    last = repaired(rules) if listed else ""
+    first = repair_text(text)
+    last = repair_text(rules) if listed else ""
     is_plain = all(as_typed(line) == line for line in last.split("\n"))
     for ending in (last, exact_rules) if is_plain else (exact_rules,):
-        whole = "\n".join(filter(None, (head + stamp, first, dumped({"settings": settings}), ending)))
+        whole = "\n".join(filter(None, (head + stamp, first, dump_toml({"settings": settings}), ending)))
         if _means(whole, meant):
             return whole
     first = escaped(tomli_w.dumps(site)) or text
     return "\n".join((head + stamp, first, escaped(tomli_w.dumps({"settings": settings})), exact_rules))
 
 
-def repaired(text: str) -> str:
+def repair_text(text: str) -> str:
     """The text to store for one that a person has written, or that a release up to 0.3.0 has stored."""
     try:
-        tables = parsed(text.encode())
+        tables = parse_site_file(text.encode())
     except SiteError:
         return text  # its validation names the mistake
     return text if _means(text, tables) else _as_text(tables, text)
 
 
-def written(data: bytes) -> Written:
+def split_operator_file(data: bytes) -> Written:
     """Split an operator's file. Raises SiteError."""
-    tables = parsed(data)
-    text = repaired(settings_in(data))
+    tables = parse_site_file(data)
+    text = repair_text(settings_in(data))
     settings = tables.pop("settings", {})
     revision = tables.pop("revision", None)
     stamp = _STAMP.fullmatch(str(revision))
@@ -91,22 +93,22 @@ def written(data: bytes) -> Written:
 
 
 def have_same_rules(one: str, other: str) -> bool:
-    return bool(parsed(one.encode()).get("rules", []) == parsed(other.encode()).get("rules", []))
+    return bool(parse_site_file(one.encode()).get("rules", []) == parse_site_file(other.encode()).get("rules", []))
 
 
 def with_table(text: str, name: str, table: Tables) -> str:
-    return _as_text(parsed(text.encode()) | {name: table}, f"{text}\n{tomli_w.dumps({name: table})}")
+    return _as_text(parse_site_file(text.encode()) | {name: table}, f"{text}\n{tomli_w.dumps({name: table})}")
 
 
 def with_application(text: str, name: str, options: Tables) -> str:
-    tables = parsed(text.encode())
+    tables = parse_site_file(text.encode())
     tables.setdefault("applications", {})[name] = options
-    return _as_text(tables, f"{text}\n{dumped({'applications': {name: options}})}")
+    return _as_text(tables, f"{text}\n{dump_toml({'applications': {name: options}})}")
 
 
 def with_tables(text: str, tables: Tables) -> str:
     """The text with the tables that are new or changed written at its end. No table may be removed."""
-    before = parsed(text.encode())
+    before = parse_site_file(text.encode())
     added = []
     for name, table in tables.items():
         is_named = name in {"applications", "directories"}
@@ -114,13 +116,13 @@ def with_tables(text: str, tables: Tables) -> str:
             old = before.get(name, {}).get(key) if is_named else before.get(name)
             if old != contents:
                 text = text if old is None else _cut(text, (name, key) if is_named else (name,))
-                added.append(dumped({name: {key: contents} if is_named else contents}))
+                added.append(dump_toml({name: {key: contents} if is_named else contents}))
     return _as_text(tables, "\n".join([text, *added])) if added else text
 
 
 def with_option(text: str, option: str, values: Mapping[str, str]) -> str:
     """The text with a further option directly below the headers of applications. `values` are by application."""
-    tables = parsed(text.encode())
+    tables = parse_site_file(text.encode())
     lines = []
     for name, value in values.items():
         tables["applications"][name][option] = value
@@ -128,12 +130,12 @@ def with_option(text: str, option: str, values: Mapping[str, str]) -> str:
         lines.append(line)
         if _HEADER.fullmatch(line) and _is_header_in(line, ("applications",)):
             named = (name for name, below in dict(tomllib.loads(line)["applications"]).items() if not below)
-            lines += [dumped({option: values[name]}).rstrip() for name in named if name in values]
+            lines += [dump_toml({option: values[name]}).rstrip() for name in named if name in values]
     return _as_text(tables, "\n".join(lines)) if values else text
 
 
 def without_application(text: str, name: str) -> str:
-    tables = parsed(text.encode())
+    tables = parse_site_file(text.encode())
     del tables["applications"][name]
     if not tables["applications"]:
         del tables["applications"]
@@ -175,11 +177,11 @@ def _is_header_in(line: str, table: tuple[str, ...]) -> bool:
 
 def _as_text(tables: Tables, edited: str) -> str:
     """`edited`, if it means exactly `tables`. Otherwise the tables are written anew, without comments."""
-    text = next((each for each in (edited, as_typed(edited)) if _means(each, tables)), None) or dumped(tables)
+    text = next((each for each in (edited, as_typed(edited)) if _means(each, tables)), None) or dump_toml(tables)
     return f"{text.strip()}\n".lstrip()
 
 
-def dumped(tables: Tables) -> str:
+def dump_toml(tables: Tables) -> str:
     """TOML that is read back exactly. Without escapes, the repair of pasted text could turn a value into options."""
     text = tomli_w.dumps(tables)
     return text if _means(text, tables) else escaped(text)
@@ -189,7 +191,7 @@ def _means(text: str, tables: Tables) -> bool:
     """Whether the text means these tables, both as it is written and after a repair."""
     try:
         check_repaired(text.encode())
-        return parsed(text.encode()) == tables
+        return parse_site_file(text.encode()) == tables
     except (SiteError, UnusableFile):
         return False
 

@@ -31,7 +31,7 @@ from frontends.web.sign_in_steps import (
     StartFactor,
     TellObstacle,
 )
-from frontends.web.site import address_of, expired
+from frontends.web.site import address_of, expired_page
 from frontends.web.visits import put
 from watchword.methods import ALL, CODE, FALLBACKS, PASSKEY
 from watchword.v1.authentication_pb2 import Proof
@@ -43,13 +43,15 @@ NO_LINK = said("We can’t give you a setup link right now. Try again in 15 minu
 def start(context: PageContext, question: SignInQuestion, notice: str = "") -> CheckRules:
     now_s = context.now_s()
     has_cookies = context.request.method == "GET"
-    return CheckRules(question.dated(now_s), now_s + VALID_S, os.urandom(cookies.SECRET_BYTES), has_cookies, notice)
+    return CheckRules(
+        question.with_arrival_time(now_s), now_s + VALID_S, os.urandom(cookies.SECRET_BYTES), has_cookies, notice
+    )
 
 
 async def check_rules(context: PageContext, step: CheckRules) -> NextStep:
     question = step.question
     request = context.request
-    sign_in = await _offering(context, question)
+    sign_in = await _make_sign_in_with_offers(context, question)
     decided = await sign_in.start()
     if isinstance(decided, steps.Accept):
         return SignInResult(True, question, context.now_s(), method="", visit=step.secret)
@@ -82,7 +84,7 @@ async def _set_up(context: PageContext, step: RulesStep, *, by_email: bool) -> S
     site = context.site
     question = step.question
     if not await finishing.first_factor_stands(site.sign_ins, question):
-        return expired(site)
+        return expired_page(site)
     request_id = site.forms.request_id("setup", step.secret.hex(), str(by_email))
     link = await context.sign_in(question).setup_link(request_id, by_email=by_email)
     if not link.granted:
@@ -100,7 +102,7 @@ def after_enrollment(context: PageContext) -> CheckRules | Response:
     """Continue when the portal sends the user back."""
     paused = cookies.PausedQuestions(context.site.forms, context.purpose)
     if (question := paused.find(context.request)) is None:
-        return expired(context.site)
+        return expired_page(context.site)
     paused.forget(context.cookies)
     return start(context, question, SET_UP)
 
@@ -108,8 +110,8 @@ def after_enrollment(context: PageContext) -> CheckRules | Response:
 async def after_failure(context: PageContext, failed: FactorFailed) -> ShowStep:
     """Say why another attempt can't succeed, such as a lockout, or else ask again."""
     question = failed.again.step.question
-    sign_in = await _offering(context, question)
-    if isinstance(told := await sign_in.required(after_failure=True), steps.Tell):
+    sign_in = await _make_sign_in_with_offers(context, question)
+    if isinstance(told := await sign_in.assess_requirement(after_failure=True), steps.Tell):
         return _tell(start(context, question), told.obstacle.name, told.locked_until_ms)
     return failed.again
 
@@ -131,7 +133,7 @@ async def after_acceptance(context: PageContext, accepted: FactorAccepted) -> Ne
     if accepted.remember_s and result.method in ALL - FALLBACKS:
         proved_ms = await finishing.recheck(context.sign_in(question), result.method, result.proved_ms)
         if proved_ms is None:
-            return _ended(context, question)
+            return _refuse_as_ended(context, question)
         own = result.method, result.at_s, proved_ms, accepted.remember_s
         return ShowStep(OfferToRemember(question, result.at_s + VALID_S, os.urandom(cookies.SECRET_BYTES), *own))
     if question.without_password and result.method in {CODE, PASSKEY}:
@@ -145,14 +147,14 @@ async def _remember(context: PageContext, step: OfferToRemember, *, wanted: bool
     sign_in = context.sign_in(step.question)
     if wanted:
         if await finishing.recheck(sign_in, step.method, step.proved_ms) is None:
-            return _ended(context, question)
+            return _refuse_as_ended(context, question)
         name = browser_name(context.request.headers.get("user-agent", ""))
         if until_ms := await sign_in.remember_browser(step.secret, step.method, name):
             cookies.remember(context.cookies, question, step.secret, until_ms // 1000 - context.now_s())
     return SignInResult(True, question, step.at_s, step.method, proved_ms=step.proved_ms)
 
 
-async def _offering(context: PageContext, question: SignInQuestion) -> BrowserSignIn:
+async def _make_sign_in_with_offers(context: PageContext, question: SignInQuestion) -> BrowserSignIn:
     return context.sign_in(question, offered=await second_factor.possible(context.passkey_domain, question))
 
 
@@ -160,6 +162,6 @@ def _tell(step: RulesStep, obstacle: str, locked_until_ms: int = 0) -> ShowStep:
     return ShowStep(TellObstacle(step.question, step.until_s, step.secret, obstacle, locked_until_ms))
 
 
-def _ended(context: PageContext, question: SignInQuestion) -> Response:
+def _refuse_as_ended(context: PageContext, question: SignInQuestion) -> Response:
     context.sign_in(question).refuse(finishing.ENDED)
     return no_longer_valid(context.site, question)

@@ -7,7 +7,7 @@ from frontends.sign_in import finishing
 from frontends.sign_in.questions import SignInQuestion, SignInResult
 from frontends.web.languages import said
 from frontends.web.returning import log_refusal
-from frontends.web.site import WebSite, expired
+from frontends.web.site import WebSite, expired_page
 from frontends.web_applications import group_name
 from watchword.methods import AMR, APP, BYPASS, PASSKEY
 from watchword.v1.browsers_pb2 import FinishSignInResponse
@@ -36,7 +36,7 @@ class Unmet(Struct, frozen=True):
 
 def no_longer_valid(site: WebSite, question: SignInQuestion) -> Response:
     site.log.warning("sign_in_refused", why="no_longer_valid", application=question.key)
-    return expired(site)
+    return expired_page(site)
 
 
 def outcome_of(site: WebSite, question: SignInQuestion, finished: FinishSignInResponse) -> Claims | Unmet | Response:

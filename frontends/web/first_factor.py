@@ -30,7 +30,7 @@ from frontends.web.sign_in_steps import (
     NextStep,
     ShowStep,
 )
-from frontends.web.site import expired
+from frontends.web.site import expired_page
 from watchword.methods import PASSKEY
 from watchword.names import is_visible, normalised_name
 from watchword.password_change import PasswordChange
@@ -61,7 +61,7 @@ def start(context: PageContext, question: SignInQuestion, *, passwordless: bool)
 def _first_page(context: PageContext, question: SignInQuestion, first: FirstFactorRecord) -> AskName:
     now_s = context.now_s()
     unproved = replace(question, user="", without_password=True, phones=False, passkeys=False, first=None)
-    return AskName(unproved.dated(now_s), FirstFactorRecord(first.nonce, first.passwordless), now_s)
+    return AskName(unproved.with_arrival_time(now_s), FirstFactorRecord(first.nonce, first.passwordless), now_s)
 
 
 def with_typed_name(step: FirstFactorStep, form: Mapping[str, str]) -> FirstFactorStep:
@@ -81,20 +81,22 @@ async def take(context: PageContext, step: FirstFactorStep, form: Mapping[str, s
     if isinstance(step, AskNewPassword):
         return await _change_password(context, step, form)
     if passkey := form.get("passkey"):
-        return await _by_passkey(context, step, passkey)
+        return await _check_passkey(context, step, passkey)
     name = question.user or context.domains.full_name(question.shown)
     user = normalised_name(name)
     is_name = user and is_visible(user) and len(user.encode()) <= NAME_BYTES_MAX
     if not is_name or button == "password":
         return ShowStep(step, "" if is_name else NO_NAME)
     if button == "pin":
-        return around_factor.start(context, await _proved(context, step, user, FirstFactorKind.PIN, ""))
+        return around_factor.start(context, await _with_first_factor(context, step, user, FirstFactorKind.PIN, ""))
     if button == "code" and isinstance(step, AskName):
-        return await _by_code(context, step, name, without_separators(form.get("code") or form.get("other", "")))
-    return await _by_password(context, step, name, form.get("password", ""))
+        return await _check_code_first(
+            context, step, name, without_separators(form.get("code") or form.get("other", ""))
+        )
+    return await _check_password(context, step, name, form.get("password", ""))
 
 
-async def _by_password(context: PageContext, step: FirstFactorStep, name: str, password: str) -> NextStep:
+async def _check_password(context: PageContext, step: FirstFactorStep, name: str, password: str) -> NextStep:
     sign_in = context.sign_in(step.question)
     by_code = isinstance(step, AskPassword) and step.by_code
     found = await context.passwords.check(sign_in, name, password, step.question.shown, familiar=by_code)
@@ -105,14 +107,14 @@ async def _by_password(context: PageContext, step: FirstFactorStep, name: str, p
         return _refuse(context, step, found.expiry.because, PASSWORD_EXPIRED)
     proof = FirstFactorKind.EXPIRED_PASSWORD if found.expiry else FirstFactorKind.PASSWORD
     step = replace(step, first=replace(step.first, password_ms=None if found.expiry else found.password_ms))
-    question = await _proved(context, step, found.user, proof, found.directory_id, found.permanent_id)
+    question = await _with_first_factor(context, step, found.user, proof, found.directory_id, found.permanent_id)
     question = replace(question, without_password=False, phones=True, passkeys=True, asked_s=0)
     if isinstance(step, AskPassword) and step.method:
         return _accept(step, question)
     return around_factor.start(context, question)
 
 
-async def _by_code(context: PageContext, step: AskName, name: str, passcode: str) -> ShowStep:
+async def _check_code_first(context: PageContext, step: AskName, name: str, passcode: str) -> ShowStep:
     """Ask for a code before the password, or verify it."""
     again = AskCodeFirst(step.question, step.first, context.now_s())
     if not passcode:
@@ -124,7 +126,7 @@ async def _by_code(context: PageContext, step: AskName, name: str, passcode: str
     return ShowStep(AskPassword(named, step.first, again.shown_s, True, found.method, found.proved_ms))
 
 
-async def _by_passkey(context: PageContext, step: FirstFactorStep, passkey: str) -> NextStep:
+async def _check_passkey(context: PageContext, step: FirstFactorStep, passkey: str) -> NextStep:
     request_id = context.site.forms.request_id("identify", step.first.nonce.hex(), str(step.shown_s), passkey)
     sign_in = context.sign_in(step.question, request_id)
     now_s = context.now_s()
@@ -137,11 +139,13 @@ async def _by_passkey(context: PageContext, step: FirstFactorStep, passkey: str)
     first = replace(step.first, passkey_id=found.token_id, session=None)
     known = AskPassword(named, first, step.shown_s, False, PASSKEY if found.proved_ms else "", found.proved_ms)
     if found.is_enough:
-        return _accept(known, await _proved(context, known, found.user, FirstFactorKind.PASSKEY, found.directory_id))
+        return _accept(
+            known, await _with_first_factor(context, known, found.user, FirstFactorKind.PASSKEY, found.directory_id)
+        )
     return ShowStep(replace(known, shown_s=now_s))
 
 
-async def _proved(
+async def _with_first_factor(
     context: PageContext, step: FirstFactorStep, user: str, proof: FirstFactorKind, account: str, permanent_id: str = ""
 ) -> SignInQuestion:
     first = replace(step.first, proof=proof, directory_id=account)
@@ -167,14 +171,16 @@ async def ask_new_password(context: PageContext, result: SignInResult) -> ShowSt
     sign_in = context.sign_in(question)
     proof = await password_changes.proof_after(sign_in, first.directory_id, result.method, result.proved_ms)
     if proof is None:
-        return expired(context.site)
-    return ShowStep(AskNewPassword(question.dated(now_s), first, now_s, proof, os.urandom(_NONCE_BYTES)))
+        return expired_page(context.site)
+    return ShowStep(AskNewPassword(question.with_arrival_time(now_s), first, now_s, proof, os.urandom(_NONCE_BYTES)))
 
 
 async def _change_password(context: PageContext, step: AskNewPassword, form: Mapping[str, str]) -> NextStep:
     again = replace(step, shown_s=context.now_s(), attempt=os.urandom(_NONCE_BYTES))
     proof = step.proof
-    entered = new_password.entered_in(form, partial(context.site.forms.request_id, "change", step.attempt.hex()))
+    entered = new_password.parse_new_password(
+        form, partial(context.site.forms.request_id, "change", step.attempt.hex())
+    )
     if entered is None:
         return ShowStep(again, new_password.DIFFERENT)
     sign_in = context.sign_in(step.question)

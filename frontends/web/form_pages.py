@@ -58,9 +58,11 @@ class FormPages(ABC, Generic[AVisit]):
         async def endpoint(request: Request) -> Response:
             if (elsewhere := to_base(request, self.site.base)) is not None:
                 return elsewhere
-            if (tag := languages.supported([request.query_params.get("language", "")])) and request.method == "GET":
+            if (
+                tag := languages.first_supported_language([request.query_params.get("language", "")])
+            ) and request.method == "GET":
                 return language_set(RedirectResponse(request.scope["path"], 303), tag)
-            visit = self.visits.of(request)
+            visit = self.visits.read_visit(request)
             try:
                 return await page(request, visit)
             except errors.WatchwordError as error:

@@ -26,7 +26,7 @@ from frontends.sign_in.questions import ASKED_S
 from frontends.web.languages import said
 from frontends.web.page_context import PageContext
 from frontends.web.pages import RenderedPage, View
-from frontends.web.site import expired
+from frontends.web.site import expired_page
 from frontends.web.visits import forget, put
 
 PREFIX: Final = "__Host-sign-in-"
@@ -88,18 +88,18 @@ class BrowserHistory:
         if is_view:
             self._tab = query["view"][:64]
             self._page = b""
-        cookie = self._cookie = self._opened(PREFIX + self._tab) or self._opened(FIRST)
+        cookie = self._cookie = self._unseal_cookie(PREFIX + self._tab) or self._unseal_cookie(FIRST)
         if is_view and "shown" in query:
             style = Response(media_type="text/css")
             if cookie and cookie.last:
-                put(style, PREFIX + self._tab, self._sealed(_TabCookie(ended_s=cookie.ended_s)), ASKED_S)
+                put(style, PREFIX + self._tab, self._seal_cookie(_TabCookie(ended_s=cookie.ended_s)), ASKED_S)
             return style
         if cookie and cookie.ended_s and not self._is_second_click(cookie):
             advice = said("To sign in again, start from the application.")
             return self._site.pages.problem(410, said("This sign-in has ended"), advice)
         if is_view:
             view = msgspec.msgpack.decode(zlib.decompress(cookie.view), type=View) if cookie and cookie.view else None
-            return expired(self._site) if view is None else self._site.pages.show(view)
+            return expired_page(self._site) if view is None else self._site.pages.show(view)
         return None
 
     def record(self, answer: Response) -> Response:
@@ -136,17 +136,17 @@ class BrowserHistory:
         """The cookie that holds this page. None if it is no page, has the application's result, or doesn't fit."""
         if not isinstance(answer, RenderedPage) or self._leaves(answer):
             return None
-        sealed = self._sealed(_TabCookie(zlib.compress(msgspec.msgpack.encode(answer.view), 1)))
+        sealed = self._seal_cookie(_TabCookie(zlib.compress(msgspec.msgpack.encode(answer.view), 1)))
         return sealed if len(sealed) <= CHARACTERS_MAX else None
 
     def _without_view(self, answer: Response) -> str:
         ended = _TabCookie(ended_s=int(self._site.now_s()), last=self._page)
-        return self._sealed(ended if self._leaves(answer) else _TabCookie())
+        return self._seal_cookie(ended if self._leaves(answer) else _TabCookie())
 
-    def _sealed(self, cookie: _TabCookie) -> str:
+    def _seal_cookie(self, cookie: _TabCookie) -> str:
         return self._site.forms.seal(f"{self._purpose} view {self._tab}", cookie, ASKED_S)
 
-    def _opened(self, name: str) -> _TabCookie | None:
+    def _unseal_cookie(self, name: str) -> _TabCookie | None:
         sealed = self._request.cookies.get(name)
         return self._site.forms.open(f"{self._purpose} view {self._tab}", sealed, _TabCookie) if sealed else None
 
@@ -156,7 +156,7 @@ class BrowserHistory:
         room = CHARACTERS_MAX - len(sealed)
         for name, value in reversed(self._request.cookies.items()):
             if _NAME.fullmatch(name) and name != PREFIX + self._tab:
-                if len(name) + len(value) > room or (name == FIRST and self._opened(FIRST)):
+                if len(name) + len(value) > room or (name == FIRST and self._unseal_cookie(FIRST)):
                     forget(answer, name)
                 else:
                     room -= len(name) + len(value)

@@ -112,10 +112,10 @@ def current() -> str:
 
 def choose(cookie: str, accepted: str) -> None:
     """Set the language for the rest of this request. `accepted`: the header Accept-Language."""
-    _current.set(supported((cookie, *_preferred(accepted[:HEADER_MAX]))) or ENGLISH)
+    _current.set(first_supported_language((cookie, *_parse_accept_language(accepted[:HEADER_MAX]))) or ENGLISH)
 
 
-def supported(wanted: Iterable[str]) -> str:
+def first_supported_language(wanted: Iterable[str]) -> str:
     """The first of these languages that pages have, such as `de` for `de-AT`; empty if there is none."""
     have = tags()
     return next((short for each in wanted if (short := each.partition("-")[0].lower()) in have), "")
@@ -130,7 +130,7 @@ def translated(text: str) -> str:
     return _added.get(tag, {}).get(text) or catalogues().get(tag, {}).get(text) or text
 
 
-def _preferred(accepted: str) -> list[str]:
+def _parse_accept_language(accepted: str) -> list[str]:
     """Parse Accept-Language into language tags, the most preferred first."""
     weighed = []
     for language in accepted.split(","):

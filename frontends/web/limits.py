@@ -47,13 +47,13 @@ class ConnectionLimit:
         self._open: Counter[str] = Counter()
         self._total = 0
 
-    def opened(self, address: str) -> bool:
-        """Count a new connection until it is `closed`, and return whether it may stay open."""
+    def count_opened(self, address: str) -> bool:
+        """Count a new connection until it is `count_closed`, and return whether it may stay open."""
         self._open[_network_of(address)] += 1
         self._total += 1
         return self._total <= CROWDED or self._is_within(address, SHARE)
 
-    def closed(self, address: str) -> None:
+    def count_closed(self, address: str) -> None:
         key = _network_of(address)
         self._open[key] -= 1
         self._total -= 1

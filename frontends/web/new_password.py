@@ -40,7 +40,7 @@ FINAL: Final = {
 }
 
 
-def entered_in(form: Mapping[str, str], form_id: Callable[[str, str], str]) -> NewPassword | None:
+def parse_new_password(form: Mapping[str, str], form_id: Callable[[str, str], str]) -> NewPassword | None:
     """None if the new password and its confirmation differ. `form_id` derives the form's ID from both passwords."""
     old = form.get("old_password", "")
     new = form.get("new_password", "")

@@ -38,4 +38,4 @@ class PageContext:
         offered: frozenset[str] | None = None,
     ) -> BrowserSignIn:
         turn = ProtocolTurn(lambda _: request_id, session)
-        return self.site.sign_ins.of(question, sign_in_address(self.request), turn, offered)
+        return self.site.sign_ins.make_sign_in(question, sign_in_address(self.request), turn, offered)

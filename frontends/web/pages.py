@@ -19,7 +19,7 @@ POLICY = (
 )
 
 
-def leading_to(url: str) -> Literal["self", "anywhere"]:
+def form_action_for(url: str) -> Literal["self", "anywhere"]:
     """The `form_action` of a page whose forms may end at this application, if there is one.
 
     Chromium applies the policy to all redirects that follow, and an application may redirect to any site, to a port of

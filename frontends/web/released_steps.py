@@ -109,7 +109,7 @@ def step_of(field: str, parts: list[Any], now_s: int) -> new.PageStep | None:
     old = convert(parts, _ReleasedStep)
     if old.until_s > now_s + ASKED_S + VALID_S:  # release 0.3.0 extended pages without limit
         return None
-    shared = old.question.dated(now_s), old.until_s, old.secret
+    shared = old.question.with_arrival_time(now_s), old.until_s, old.secret
     if old.method:
         return new.OfferToRemember(*shared, old.method, old.at_s, old.proved_ms, remember_s=0)
     return new.TellObstacle(*shared, obstacle="")

@@ -7,7 +7,7 @@ from urllib.parse import urlencode
 from starlette.responses import RedirectResponse, Response
 from structlog.typing import FilteringBoundLogger
 
-from frontends.web.pages import Pages, leading_to
+from frontends.web.pages import Pages, form_action_for
 
 SENT_CHARACTERS_MAX: Final = 512
 
@@ -18,16 +18,16 @@ def back_to(pages: Pages, url: str, fields: Mapping[str, str], *, is_posted: boo
     `has_link`: a page with a link replaces the redirect. A phone's browser may open an app only after a tap.
     """
     if is_posted:
-        return pages.answer("web/pages/onward.html", form_action=leading_to(url), action=url, fields=fields)
+        return pages.answer("web/pages/onward.html", form_action=form_action_for(url), action=url, fields=fields)
     target = f"{url}{'&' if '?' in url else '?'}{urlencode(fields)}" if fields else url
     return pages.answer("web/pages/onward.html", action=target) if has_link else RedirectResponse(target, 303)
 
 
-def quoted(sent: str) -> str:
+def escape_for_log(sent: str) -> str:
     """A request's value for the log. Escapes show the characters that only look like the registered ones."""
     return sent[:SENT_CHARACTERS_MAX].encode("unicode_escape").decode()[:SENT_CHARACTERS_MAX]
 
 
 def log_refusal(log: FilteringBoundLogger, application: str, why: str, cause: str, sent: str = "") -> None:
     """`sent` is the value that was refused. It must be none that can hold a secret or a user's name."""
-    log.warning("sign_in_refused", why=why, application=application, cause=cause, sent=quoted(sent))
+    log.warning("sign_in_refused", why=why, application=application, cause=cause, sent=escape_for_log(sent))

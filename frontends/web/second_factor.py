@@ -42,7 +42,7 @@ from frontends.web.sign_in_steps import (
     ShowStep,
     StartFactor,
 )
-from frontends.web.site import WebSite, expired
+from frontends.web.site import WebSite, expired_page
 from watchword import errors
 from watchword.challenge import Challenge
 from watchword.challenge_calls import SESSION_BYTES
@@ -155,7 +155,7 @@ async def answer_script(context: PageContext, step: PageStep | None) -> NextStep
         with suppress(errors.WatchwordError):  # also if the cluster has no domain
             options = await context.site.sign_ins.passkey_options()
         return Response(options or "{}", media_type="application/json")
-    return await _wait(context, step, WAIT_S) if isinstance(step, PromptStep) else expired(context.site)
+    return await _wait(context, step, WAIT_S) if isinstance(step, PromptStep) else expired_page(context.site)
 
 
 async def take(context: PageContext, step: PromptStep, form: Mapping[str, str]) -> NextStep:
@@ -167,7 +167,7 @@ async def take(context: PageContext, step: PromptStep, form: Mapping[str, str]) 
     try:
         return await _answer(context, step, form)
     except errors.InvalidArgument:
-        return _again(context, step, TRY_AGAIN)  # too long, or with control characters
+        return _show_new_attempt(context, step, TRY_AGAIN)  # too long, or with control characters
     except errors.WatchwordError as error:
         # With the same attempt: if the code was accepted after all, it is accepted again.
         context.site.log.warning("no_decision", why=error.reason)
@@ -183,9 +183,9 @@ async def _answer(context: PageContext, step: PromptStep, form: Mapping[str, str
         return await _verify(context, step, passkey=passkey)
     code = without_separators(form.get("other") or form.get("code", ""))
     if not code:
-        return _again(context, step, said("Enter your code."))
+        return _show_new_attempt(context, step, said("Enter your code."))
     if FALLBACKS.isdisjoint(step.question.methods) and any(map(str.isalpha, code)):
-        return _again(context, step, NOT_ALLOWED)  # the cluster would use up the recovery code or bypass
+        return _show_new_attempt(context, step, NOT_ALLOWED)  # the cluster would use up the recovery code or bypass
     return await _verify(context, step, code=code)
 
 
@@ -204,7 +204,9 @@ async def _verify(context: PageContext, step: PromptStep, *, code: str = "", pas
         )
         assert isinstance(verification, Verification)
         if isinstance(decided, steps.Reject):
-            return FactorFailed(_again(context, step, NOT_BY_PASSKEY if passkey else _advice_for_wrong_code(step)))
+            return FactorFailed(
+                _show_new_attempt(context, step, NOT_BY_PASSKEY if passkey else _advice_for_wrong_code(step))
+            )
         method = verification.method or BY_TOKEN_ID.get(verification.token_id, expected)
         name = METHODS[method].name if method in METHODS else method
         outcome = f"{ACCEPTED if isinstance(decided, steps.Accept) else PIN_DUE}{BY}{name}".encode()
@@ -215,7 +217,7 @@ async def _verify(context: PageContext, step: PromptStep, *, code: str = "", pas
     state, _, name = outcome.decode().partition(BY)
     method = next((each for each, row in METHODS.items() if row.name == name), name or expected)
     if code and state == PIN_DUE and method in question.methods:
-        return _again(context, AskNewPin(question, prompt, code, method))
+        return _show_new_attempt(context, AskNewPin(question, prompt, code, method))
     return _accept(context, step, method, proved_ms)
 
 
@@ -233,7 +235,7 @@ def _accept(context: PageContext, step: PromptStep, method: str, proved_ms: int 
         application = question.key or question.application
         context.site.log.warning("method_refused", application=application, method=method.lower())
         listing = step.without_phone(ways=question.phone_methods, turn=prompt.turn + 1, view=LIST)
-        return _again(context, listing, NOT_ALLOWED)
+        return _show_new_attempt(context, listing, NOT_ALLOWED)
     return FactorAccepted(SignInResult(True, question, prompt.shown_s, method, proved_ms=proved_ms), prompt.remember_s)
 
 
@@ -241,14 +243,14 @@ async def _choose(context: PageContext, step: PromptStep, way: str, pin: str) ->
     """Process a button: the user chose another method, or says that the challenge is confirmed."""
     if way in BY_PHONE:
         if way not in step.question.phone_methods:
-            return _again(context, step, NOT_ALLOWED)
+            return _show_new_attempt(context, step, NOT_ALLOWED)
         return await _reach(context, step, way, without_separators(pin))
     if way not in OPTIONS and isinstance(step, AwaitPhone):
         return await _wait(context, step, 0)
     await _stop(context, step, CALL)  # an approval request stays open: a correct code ends it, not counted as ignored
     ways = (step.method, *step.prompt.ways) if isinstance(step, AskPhonePin) else step.prompt.ways
     view = way if way in options_of(step) else step.prompt.view
-    return _again(context, step.without_phone(ways=ways, view=view))._replace(is_chosen=view == way)
+    return _show_new_attempt(context, step.without_phone(ways=ways, view=view))._replace(is_chosen=view == way)
 
 
 async def _reach(context: PageContext, step: PromptStep, method: str, pin: str = "", notice: str = "") -> NextStep:
@@ -264,7 +266,7 @@ async def _reach(context: PageContext, step: PromptStep, method: str, pin: str =
     challenge = outcome.challenge
     if challenge.is_open and challenge.method not in BY_PHONE:  # the default method needs no phone
         view = PASSKEY if challenge.method == PASSKEY else step.prompt.view
-        return ShowStep(step.without_phone(ways=_by_phone(*challenge.others), view=view), notice=notice)
+        return ShowStep(step.without_phone(ways=_select_phone_methods(*challenge.others), view=view), notice=notice)
     return _go_on(context, step, outcome, CHECK_ENTRY if pin and method != CALL else NOT_REACHED)
 
 
@@ -287,8 +289,8 @@ def _go_on(context: PageContext, step: PromptStep, outcome: StepOutcome, problem
     """Continue according to the challenge's state. `problem` is shown if it ended without acceptance."""
     challenge = outcome.challenge
     method = challenge.method if challenge.method in BY_PHONE else ""
-    others = _by_phone(*challenge.others)
-    ways = _by_phone(method, *others)
+    others = _select_phone_methods(*challenge.others)
+    ways = _select_phone_methods(method, *others)
     match decided := outcome.step:
         case steps.Accept():
             return _accept(context, step, challenge.method)
@@ -296,12 +298,14 @@ def _go_on(context: PageContext, step: PromptStep, outcome: StepOutcome, problem
             own = challenge.challenge_id, challenge.where, challenge.number, challenge.attempt, challenge.reply
             return ShowStep(AwaitPhone(step.question, replace(step.prompt, ways=ways), method, *own))
         case steps.Ask(Stage.PIN):
-            return _again(context, AskPhonePin(step.question, replace(step.prompt, ways=others), decided.method))
+            return _show_new_attempt(
+                context, AskPhonePin(step.question, replace(step.prompt, ways=others), decided.method)
+            )
         case steps.Ask() | steps.Tell() | steps.Reject():
             ended = step.without_phone(ways=ways, turn=step.prompt.turn + 1, view=LIST)
             if challenge.advice == "OTHER_METHOD" and options_of(without := ended.but(ways=others)):
                 ended = without  # the method that has failed stays only if there is no other
-            return FactorFailed(_again(context, ended, problem))
+            return FactorFailed(_show_new_attempt(context, ended, problem))
         case _:
             assert_never(decided)
 
@@ -320,19 +324,19 @@ async def _change_pin(context: PageContext, step: AskNewPin, form: Mapping[str, 
     repeated = steps.UserAnswer(form.get("new_pin_again", ""))
     compared = next_step(steps.Ask(Stage.NEW_PIN_AGAIN, None, step.passcode, new_pin), repeated)
     if isinstance(compared, steps.Ask) and compared.problem is not None:
-        return _again(context, step, PINS_DIFFER)
+        return _show_new_attempt(context, step, PINS_DIFFER)
     if not new_pin or not code:
-        return _again(context, step, said("Enter your new PIN twice, and the next code."))
+        return _show_new_attempt(context, step, said("Enter your new PIN twice, and the next code."))
     request_id = context.site.forms.request_id("pin", step.prompt.attempt.hex(), code, new_pin)
     if await _earlier_outcome(context.site, step.prompt, request_id) is None:
         decided = (await _sign_in(context, step, request_id).take(steps.SendNewPin(step.passcode, code, new_pin))).step
         if not isinstance(decided, steps.Accept):
-            return _again(context, step, PIN_REFUSED if isinstance(decided, steps.Ask) else TRY_AGAIN)
+            return _show_new_attempt(context, step, PIN_REFUSED if isinstance(decided, steps.Ask) else TRY_AGAIN)
         _keep_outcome(context.site, ACCEPTED.encode(), request_id)
     return _accept(context, step, step.method)
 
 
-def _again(context: PageContext, step: PromptStep, problem: str = "") -> ShowStep:
+def _show_new_attempt(context: PageContext, step: PromptStep, problem: str = "") -> ShowStep:
     """Show a step as a new attempt."""
     is_wrong_code = problem in {TRY_AGAIN, USE_NEWEST_TEXT}
     rejected = step.prompt.rejected + is_wrong_code
@@ -347,7 +351,7 @@ def _sign_in(
     return context.sign_in(step.question, request_id, session, frozenset(step.prompt.offered))
 
 
-def _by_phone(*methods: str) -> tuple[str, ...]:
+def _select_phone_methods(*methods: str) -> tuple[str, ...]:
     return tuple(each for each in methods if each in BY_PHONE)
 
 

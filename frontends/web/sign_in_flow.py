@@ -46,7 +46,7 @@ from frontends.web.sign_in_steps import (
     ShowStep,
     StartFactor,
 )
-from frontends.web.site import WebSite, expired, sign_in_address
+from frontends.web.site import WebSite, expired_page, sign_in_address
 from watchword import errors
 
 
@@ -159,9 +159,9 @@ class PageExchange:
         site = self._context.site
         address = sign_in_address(context.request)
         directories = context.passwords.directories
-        session = await single_sign_on.for_finish(context, result, terms) if terms.session_lifetime_s else None
+        session = await single_sign_on.prepare_session(context, result, terms) if terms.session_lifetime_s else None
         if session is None and result.question.first and result.question.first.session:
-            return expired(site)  # the option was turned off during the sign-in
+            return expired_page(site)  # the option was turned off during the sign-in
         finished = await finishing.finish(site.sign_ins, address, result, terms, directories, site.now_s(), session)
         if finished.sessions_refused:
             site.log.warning("session_refused", client=result.question.application)
@@ -187,7 +187,7 @@ class PageExchange:
         context = self._context
         request = self._context.request
         form = await form_of(request) if request.method == "POST" else request.query_params
-        step, sealed = step_pages.opened(context, form)
+        step, sealed = step_pages.unseal_step(context, form)
         history = BrowserHistory(context, step.question.tab if step else "", sealed)
         if (response := history.intercept()) is not None:
             return response
@@ -211,8 +211,8 @@ class PageExchange:
             case PromptStep():
                 return await second_factor.take(self._context, step, form)
             case None:
-                return expired(self._context.site)
+                return expired_page(self._context.site)
 
     async def _admit(self, application: str, name: str, *, has_begun: bool = False) -> None:
-        admitted = self._context.site.admitted(self._context.request, application, name, has_begun=has_begun)
+        admitted = self._context.site.wait_for_admission(self._context.request, application, name, has_begun=has_begun)
         await self._admission.enter_async_context(admitted)

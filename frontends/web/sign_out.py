@@ -12,8 +12,8 @@ from frontends.sign_in.questions import VALID_S, SignInQuestion
 from frontends.web import sign_in_cookies as cookies
 from frontends.web.forms import form_of
 from frontends.web.languages import said
-from frontends.web.pages import leading_to
-from frontends.web.site import WebSite, expired, sign_in_address
+from frontends.web.pages import form_action_for
+from frontends.web.site import WebSite, expired_page, sign_in_address
 
 INDEX_CHARACTERS_MAX: Final = 64
 
@@ -58,7 +58,7 @@ class SignOutPages:
         """Take the form of one of these pages. Raises WatchwordError, and the session then stays."""
         form = await form_of(request)
         if (asked := self._site.forms.open(self._action, form.get("asked", ""), SignOutRequest)) is None:
-            return expired(self._site)
+            return expired_page(self._site)
         if form.get("do") == "stay":
             return self._site.pages.problem(200, said("You’re still signed in"), said("You can close this page."))
         return await self._end(request, asked, is_confirmed=form.get("do") == "sign-out")
@@ -68,7 +68,7 @@ class SignOutPages:
         if cookie := cookies.session_in(request):
             question = SignInQuestion(cookie.user, cookie.user, asked.application, without_password=True, key=asked.key)
             index = asked.index if asked.index.isascii() and len(asked.index) <= INDEX_CHARACTERS_MAX else ""
-            sign_in = site.sign_ins.of(question, sign_in_address(request))
+            sign_in = site.sign_ins.make_sign_in(question, sign_in_address(request))
             if not await web_sessions.sign_out(sign_in, cookie.secret, None if is_confirmed else index):
                 return self._page("sign-out", asked, cookie.user)
         response = self._go_back(asked) if asked.context else None
@@ -84,7 +84,7 @@ class SignOutPages:
     def _page(self, template: str, asked: SignOutRequest, shown: str = "") -> Response:
         return self._site.pages.answer(
             f"web/pages/{template}.html",
-            form_action=leading_to(asked.context.hex()),
+            form_action=form_action_for(asked.context.hex()),
             action=self._action,
             fields={"asked": self._site.forms.seal(self._action, asked, VALID_S)},
             shown=shown,

@@ -67,14 +67,14 @@ class SigningKeys:
         advice = f"add a key from `watchword web signing-key` to {option}, and remove the old one two days later"
         warn_before_expiry(self, option, datetime.fromtimestamp(min(each.until_s for each in keys), UTC), advice)
 
-    def signing(self) -> SigningKey:
+    def current_key(self) -> SigningKey:
         """Return the newest key that has been published for two days, or else the oldest key."""
         known = (each for each in self._keys if self._now_s() >= each.since_s + PUBLISHED_FIRST_S)
         return next(known, self._keys[-1])
 
     def sign(self, claims: Mapping[str, Any], kind: str = "JWT") -> str:
         """Sign a JWT. The same claims give the same token."""
-        key = self.signing().key
+        key = self.current_key().key
         return jwt.encode({"typ": kind, "alg": ALGORITHM, "kid": key.kid}, dict(claims), key, algorithms=[ALGORITHM])
 
     def verified(self, token: str) -> dict[str, Any] | None:
@@ -84,7 +84,7 @@ class SigningKeys:
         except (JoseError, ValueError, TypeError, RecursionError):
             return None
 
-    def published(self) -> dict[str, Any]:
+    def public_key_set(self) -> dict[str, Any]:
         """The public keys with their certificates, as a JSON Web Key Set (RFC 7517)."""
         return {"keys": [each.key.as_dict(private=False) for each in self._keys]}
 

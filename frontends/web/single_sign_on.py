@@ -67,7 +67,9 @@ async def _with_session(
     return ShowStep(AskPassword(named, replace(step.first, session=session), now_s, False, method, 0))
 
 
-async def for_finish(context: PageContext, result: SignInResult, terms: finishing.ApplicationTerms) -> SingleSignOn:
+async def prepare_session(
+    context: PageContext, result: SignInResult, terms: finishing.ApplicationTerms
+) -> SingleSignOn:
     """Say on which session a sign-in rests, or else which one it would open. Raises WatchwordError.
 
     Another user's session in this browser ends. Only our own page opens one: otherwise another site could post its

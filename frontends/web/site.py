@@ -19,7 +19,7 @@ from structlog.typing import FilteringBoundLogger
 
 from frontends.addresses import Network
 from frontends.disconnects import DisconnectQueue
-from frontends.sign_in.admission import PAGE_WAIT_S, Arrival, within
+from frontends.sign_in.admission import PAGE_WAIT_S, Arrival, deadline_after
 from frontends.sign_in.browser import WebSignIns
 from frontends.sign_in.cluster import Storage
 from frontends.sign_in.sign_in import SignInAddress
@@ -63,11 +63,11 @@ class WebSite:
         """The age up to which a session counts at an application with these options."""
         return min(self.session_lifetime_s, application_s or self.session_lifetime_s) if has_sessions else 0
 
-    def admitted(
+    def wait_for_admission(
         self, request: Request, application: str, name: str, *, has_begun: bool = False
     ) -> AbstractAsyncContextManager[None]:
         """Wait for the turn of a page that starts a sign-in. Raises TurnedAway. Read the request's form first."""
-        arrival = Arrival(application, name, within(PAGE_WAIT_S), has_begun, request.is_disconnected)
+        arrival = Arrival(application, name, deadline_after(PAGE_WAIT_S), has_begun, request.is_disconnected)
         return self.sign_ins.admission.enter(arrival)
 
 
@@ -100,7 +100,7 @@ class WebService:
     networks: tuple[Network, ...] | None = None
 
 
-def expired(site: WebSite) -> Response:
+def expired_page(site: WebSite) -> Response:
     return site.pages.problem(410, said("This page has expired"), said("Go back to the application and sign in again."))
 
 

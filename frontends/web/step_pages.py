@@ -11,7 +11,7 @@ from frontends.web import released_steps
 from frontends.web.first_factor import WRONG
 from frontends.web.form_pages import shown_time
 from frontends.web.page_context import PageContext
-from frontends.web.pages import leading_to
+from frontends.web.pages import form_action_for
 from frontends.web.second_factor import options_of
 from frontends.web.sign_in_steps import (
     AskCodeFirst,
@@ -36,7 +36,7 @@ RELOAD_CHARACTERS_MAX: Final = 12_000  # for the URL; with a longer one, the use
 _PURPOSES: Final = {"first": "{} first factor", "step": "{} step", "page": "{}"}  # by the name of the sealed field
 
 
-def opened(context: PageContext, form: Mapping[str, str]) -> tuple[PageStep | None, str]:
+def unseal_step(context: PageContext, form: Mapping[str, str]) -> tuple[PageStep | None, str]:
     """A form's step and its sealed text. There is no step if the page has expired, or is none of ours."""
     field = next((each for each in _PURPOSES if each in form), "page")
     sealed = form.get(field, "")
@@ -52,7 +52,7 @@ def opened(context: PageContext, form: Mapping[str, str]) -> tuple[PageStep | No
     return None, ""
 
 
-def _sealed(
+def _seal_step(
     context: PageContext, field: str, step: FirstFactorStep | FindSession | RulesStep | PromptStep, seconds: int
 ) -> str:
     question, *own = msgspec.structs.astuple(step)
@@ -68,13 +68,13 @@ async def page_of(context: PageContext, show: ShowStep) -> Response:
         template, values = await _first_factor(context, step, show)
     elif isinstance(step, FindSession):
         template = "onward"
-        values = {"fields": {"step": _sealed(context, "step", step, VALID_S)}}
+        values = {"fields": {"step": _seal_step(context, "step", step, VALID_S)}}
     else:
         template, values = _rules(context, step) if isinstance(step, RulesStep) else _prompt(context, step, show)
     return context.site.pages.answer(
         f"web/pages/{template}.html",
         show.status,
-        form_action=leading_to(question.leads_to),
+        form_action=form_action_for(question.leads_to),
         action=context.action,
         application=question.application,
         shown=question.shown,
@@ -87,7 +87,7 @@ async def _first_factor(context: PageContext, step: FirstFactorStep, show: ShowS
     question = step.question
     now_s = context.now_s()
     seconds = step.shown_s + VALID_S - now_s if question.user else question.left_s(now_s)
-    first = _sealed(context, "first", step, seconds)
+    first = _seal_step(context, "first", step, seconds)
     if isinstance(step, AskCodeFirst | AskNewPassword):
         return "code-first" if isinstance(step, AskCodeFirst) else "new-password", {"first": first}
     has_passkeys = isinstance(step, AskName) and await context.passkey_domain.is_known_to_be_set()
@@ -104,7 +104,7 @@ async def _first_factor(context: PageContext, step: FirstFactorStep, show: ShowS
 
 
 def _rules(context: PageContext, step: RulesStep) -> tuple[str, dict[str, Any]]:
-    values = {"step": _sealed(context, "step", step, max(1, step.until_s - context.now_s()))}
+    values = {"step": _seal_step(context, "step", step, max(1, step.until_s - context.now_s()))}
     if isinstance(step, TellObstacle):
         until = shown_time(step.locked_until_ms + 59_999)  # rounded up to the minute
         return "obstacle", {**values, "obstacle": step.obstacle, "until": until}
@@ -114,7 +114,7 @@ def _rules(context: PageContext, step: RulesStep) -> tuple[str, dict[str, Any]]:
 
 
 def _prompt(context: PageContext, step: PromptStep, show: ShowStep) -> tuple[str, dict[str, Any]]:
-    page = _sealed(context, "page", step, max(1, step.prompt.until_s - context.now_s()))
+    page = _seal_step(context, "page", step, max(1, step.prompt.until_s - context.now_s()))
     template = "code"
     view = step.prompt.view
     phone = dict[str, object](reply=False)

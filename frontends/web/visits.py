@@ -36,7 +36,7 @@ class Visits(Generic[AVisit]):
         self._seconds = seconds
         self._path = path
 
-    def of(self, request: Request) -> AVisit:
+    def read_visit(self, request: Request) -> AVisit:
         return self._forms.open(self._service, request.cookies.get(self._cookie, ""), self._kind) or self._kind()
 
     def keep(self, answer: Response, visit: AVisit) -> None:

@@ -35,10 +35,10 @@ def load_configuration(path: Path) -> Configuration:
     """Read and check a configuration file and the files that it names. Raises ConfigurationError."""
     options = load_options(path, WebOptions, MANUAL)
     with errors_in(path):
-        return _resolved(options, path.absolute().parent)
+        return _resolve_options(options, path.absolute().parent)
 
 
-def _resolved(options: WebOptions, base: Path) -> Configuration:
+def _resolve_options(options: WebOptions, base: Path) -> Configuration:
     is_behind_proxy = len(options.listen) == 1 and options.listen[0].startswith(UNIX)
     listen = () if is_behind_proxy else parse_listen(options.listen)
     certificate, key = _certificate(options, base)

@@ -35,7 +35,7 @@ class Connection(HttpToolsProtocol):
         super().connection_made(cast("asyncio.Transport", _PairedWrites(transport, self.loop)))
         self._start_deadline()
         self._address = self.client[0] if self.client else ""
-        if not self.limit.opened(self._address):
+        if not self.limit.count_opened(self._address):
             transport.abort()
 
     def data_received(self, data: bytes) -> None:
@@ -50,7 +50,7 @@ class Connection(HttpToolsProtocol):
 
     def connection_lost(self, exc: Exception | None) -> None:
         self._end_deadline()
-        self.limit.closed(self._address)
+        self.limit.count_closed(self._address)
         super().connection_lost(exc)
 
     def on_message_begin(self) -> None:

@@ -135,7 +135,7 @@ class Guard:
                 self._check_rate(scope, self._posts, "too_many_posts")
                 self._check_sender(scope, headers)
                 bytes_max = UPLOAD_BYTES_MAX if scope["path"] in self._uploads else BODY_BYTES_MAX
-                receive = _again(await _body(receive, headers, bytes_max), receive)
+                receive = _replay_body(await _body(receive, headers, bytes_max), receive)
         except Refused as why:
             name = service.name if (service := self._service_of(scope)) else ""
             self._log.warning("page_refused", why=why.reason, service=name, address=scope["client"][0])
@@ -258,7 +258,7 @@ async def _body(receive: Receive, headers: Headers, bytes_max: int) -> bytes:
         raise Refused(408, "body_too_slow", said("Request timed out"), text) from None
 
 
-def _again(body: bytes, receive: Receive) -> Receive:
+def _replay_body(body: bytes, receive: Receive) -> Receive:
     """Replay the body that was read to the application, then pass on later messages."""
     given = False
 

@@ -12,7 +12,7 @@ from structlog.typing import FilteringBoundLogger
 
 from cluster.state.core import features
 from connectors.certificates import cluster_client
-from connectors.reporting import reporting
+from connectors.reporting import report_in_background
 from frontends.addresses import listen
 from frontends.connection_limits import CONNECTIONS_MAX
 from frontends.errors import ConfigurationError
@@ -49,9 +49,9 @@ async def run(
     async with cluster_client(configuration.profile, prefer_leader=True) as client, AsyncExitStack() as stack:
         site = site_of(configuration, client, log)
         options = configuration.options
-        await stack.enter_async_context(reporting(client, site.sign_ins.admission.load))
+        await stack.enter_async_context(report_in_background(client, site.sign_ins.admission.load))
         if any((options.entra, options.oidc, options.plugins, options.saml)):  # no other role may ask about names
-            await stack.enter_async_context(site.sign_ins.admission.asking(client))
+            await stack.enter_async_context(site.sign_ins.admission.exchange_names_with(client))
         services = services_of(configuration, site)
         app = application(configuration, site, services, Health(client).serves)
         sockets = [listen(address) for address in configuration.listen]

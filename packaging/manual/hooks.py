@@ -87,10 +87,10 @@ def on_page_markdown(markdown: str, page: Page, config: MkDocsConfig, **_: objec
     def relink(link: re.Match[str]) -> str:
         return posixpath.relpath(address(target(source, link[0])), posixpath.dirname(name) or ".")
 
-    return RELATIVE_LINK.sub(relink, "\n".join(converted(with_includes(markdown, source.parent))))
+    return RELATIVE_LINK.sub(relink, "\n".join(convert_markdown(with_includes(markdown, source.parent))))
 
 
-def converted(markdown: str) -> Iterator[str]:
+def convert_markdown(markdown: str) -> Iterator[str]:
     """Convert GitHub's Markdown to lines of Python-Markdown, which needs blank lines and four spaces in lists."""
     source = markdown.splitlines()
     tokens = PARSER.parse(markdown)

@@ -47,7 +47,7 @@ async def test_a_wrong_key_gets_401(scripts):
     for other in (api_keys.new_key("script"), api_keys.new_key("other")):
         assert await scripts.outcome(other, USERS) == (401, "API_KEY_UNKNOWN"), "a wrong key worked"
     secret = key.rpartition("_")[2]
-    stored = scripts.node.state.packed(API_KEYS, b"script")
+    stored = scripts.node.state.read_packed(API_KEYS, b"script")
     assert secret.encode() not in stored
     assert bytes.fromhex(secret) not in stored
     assert secret not in scripts.web.log.getvalue()

@@ -9,7 +9,16 @@ from unittest import mock
 import pytest
 
 from cluster.node.certificates import x509
-from cluster.node.certificates.replacement import DONE, RETIRE, SWITCH, TRUST, Held, due, leaf_of, report
+from cluster.node.certificates.replacement import (
+    DONE,
+    RETIRE,
+    SWITCH,
+    TRUST,
+    HeldCertificates,
+    leaf_of,
+    make_holder_report,
+    plan_certificate_files,
+)
 from cluster.state.clients.records import IssuingKey
 from cluster.state.core.names import CertificateIdentity
 from tools.authority import replacing
@@ -44,7 +53,7 @@ def request_of(path, *chains):
 
 
 def status_of(step, holder, key=NEW):
-    holder.chains[:] = replacing.signed(key, holder)
+    holder.chains[:] = replacing.sign_certificates(key, holder)
     return GetAuthorityResponse(
         step=step, root_certificate=NEW.root_certificate, replaced_roots=[OLD.root_certificate], own=holder
     )
@@ -53,38 +62,42 @@ def status_of(step, holder, key=NEW):
 @pytest.mark.parametrize(("path", "switches_at"), [(NODE, SWITCH), ("client/vpn", TRUST)])
 def test_a_holder_switches_in_its_step_and_then_drops_the_old_root(path, switches_at):
     chain = old_chain(path)
-    held, status = Held(OLD.root_certificate, (chain,)), status_of(TRUST, request_of(path, chain))
+    held, status = HeldCertificates(OLD.root_certificate, (chain,)), status_of(TRUST, request_of(path, chain))
     for status.step in (TRUST, SWITCH, RETIRE):
-        held = due(status, held, now_ms())
+        held = plan_certificate_files(status, held, now_ms())
         assert (held.chains == (chain,)) == (status.step < switches_at), "it switches in the wrong step"
         assert held.roots == (BOTH if status.step < RETIRE else NEW.root_certificate), "it trusts the wrong roots"
-        if told := report(status, held, now_ms()):
+        if told := make_holder_report(status, held, now_ms()):
             status.own.step = told.step
         assert status.own.step == (max(status.step, SWITCH) if status.step >= switches_at else TRUST)
 
 
 def test_an_outdated_status_brings_no_root_back():
     chain = old_chain(NODE)
-    held = Held(LATER.root_certificate, (chain,))
-    assert due(status_of(TRUST, request_of(NODE, chain)), held, now_ms()) == held, "a replaced root is trusted again"
+    held = HeldCertificates(LATER.root_certificate, (chain,))
+    assert plan_certificate_files(status_of(TRUST, request_of(NODE, chain)), held, now_ms()) == held, (
+        "a replaced root is trusted again"
+    )
 
 
 def test_a_certificate_for_another_key_or_of_another_root_is_not_installed():
     chain = old_chain("client/vpn")
-    held = Held(OLD.root_certificate, (chain,))
+    held = HeldCertificates(OLD.root_certificate, (chain,))
     for status in (
         status_of(TRUST, request_of("client/vpn", old_chain("client/vpn"))),
         status_of(TRUST, request_of("client/vpn", chain), LATER),
     ):
-        assert due(status, held, now_ms()) == held, "an unusable certificate was installed"
+        assert plan_certificate_files(status, held, now_ms()) == held, "an unusable certificate was installed"
 
 
 def test_a_request_gets_only_certificates_of_its_own_identity():
     own = [old_chain(each) for each in ("machine/vpn-1/5", "machine/vpn-1/5/radius")]
-    assert len(replacing.signed(NEW, request_of("machine/vpn-1/5", *own))) == 2
+    assert len(replacing.sign_certificates(NEW, request_of("machine/vpn-1/5", *own))) == 2
     for holder, other in (("machine/vpn-1/5", "machine/vpn-1/55"), ("client/vpn", "client/vpn/2"), ("client/a", NODE)):
-        assert replacing.signed(NEW, request_of(holder, old_chain(other))) is None, "another identity was signed"
-    assert replacing.signed(NEW, CertificateHolder(holder="client/vpn", certificates=[b"junk"])) is None
+        assert replacing.sign_certificates(NEW, request_of(holder, old_chain(other))) is None, (
+            "another identity was signed"
+        )
+    assert replacing.sign_certificates(NEW, CertificateHolder(holder="client/vpn", certificates=[b"junk"])) is None
 
 
 def run_of(client, **asked):

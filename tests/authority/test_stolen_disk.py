@@ -19,7 +19,7 @@ from tests.support.datastore.folder_reader import FolderReader
 from tests.support.end_to_end.running import wait_for
 from tests.support.setup.gateway import with_gateway
 from tools.install import kit_file
-from tools.restore.keys import of_kit
+from tools.restore.keys import keys_from_kit
 
 
 class Operator:
@@ -38,7 +38,7 @@ class Operator:
         kit, self.passphrase = shutil.copy(self.host.kit, self.folder / name), made["passphrase"]
         self.stored = ("--kit", kit)
         self.run("kit", "verify", kit)
-        return of_kit(kit_file.opened(name, kit_file.body_of(name, kit.read_bytes()), self.passphrase)).opening
+        return keys_from_kit(kit_file.open_kit(name, kit_file.body_of(name, kit.read_bytes()), self.passphrase)).opening
 
     def dry_run(self):
         """A restore must reach a token that is added now. Returns that token's secret."""

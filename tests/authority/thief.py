@@ -14,7 +14,7 @@ from agent.machine.host import AGENT, NODE
 from cluster.node.certificates import x509
 from cluster.node.certificates.replacement import TRUST, leaf_of, request_fingerprint
 from cluster.node.configuration.options import load_configuration
-from cluster.node.restore.source import from_node
+from cluster.node.restore.source import recover_from_node
 from cluster.raft.framing import encode_frame
 from cluster.raft.handshake import Introduction, encode_introduction
 from cluster.state.clients import reads as client_reads
@@ -35,7 +35,7 @@ class Thief:
     def __init__(self, host, directory):
         self._host, self._directory, self._node = host, directory, load_configuration(host.config)
         shutil.copytree(host.node, directory)
-        state = from_node(BackupFiles(), directory, OpeningKeys((load_kek(f"file:{host.etc}/kek.key"),))).state
+        state = recover_from_node(BackupFiles(), directory, OpeningKeys((load_kek(f"file:{host.etc}/kek.key"),))).state
         key, self._identity = client_reads.issuing_key(state), state.identity
         self._issuing = x509.Credential(key.certificate, key.private_key)
         node = x509.node_identity(state.identity.cluster_id, STRANGER)

@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from connectors.configuration import ConnectorOptions, load_options, read_secret, trusting
+from connectors.configuration import ConnectorOptions, load_options, make_trust_context, read_secret
 from connectors.directory.options import Options
 from connectors.errors import ConfigurationError
 
@@ -117,4 +117,4 @@ def test_an_empty_file_of_certificates_is_refused(tmp_path: Path) -> None:
     """Otherwise OpenSSL would trust those of the system."""
     (tmp_path / "ca.pem").write_text("")
     with pytest.raises(ConfigurationError, match="put the CA certificates there"):
-        trusting("ca.pem", tmp_path, "server.ca_file")
+        make_trust_context("ca.pem", tmp_path, "server.ca_file")

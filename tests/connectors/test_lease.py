@@ -10,7 +10,7 @@ import pytest
 import structlog
 
 from connectors.errors import LeaseLost
-from connectors.lease import TTL_S, always_under_lease, under_lease
+from connectors.lease import TTL_S, always_under_lease, run_under_lease
 from watchword.errors import FailedPrecondition, NoQuorum, Unexpected
 from watchword.v1.leases_pb2 import Lease
 from watchword.v1.people_pb2 import HeldLease
@@ -53,7 +53,7 @@ class Cluster:
         self.calls.append("release")
 
     async def under(self, work: Callable[[HeldLease], Awaitable[Any]]) -> Any:
-        return await under_lease(self, "directory", work, monotonic=lambda: self.now_s, sleep=self.sleep)
+        return await run_under_lease(self, "directory", work, monotonic=lambda: self.now_s, sleep=self.sleep)
 
 
 async def test_the_lease_is_renewed_during_the_work_and_then_released() -> None:

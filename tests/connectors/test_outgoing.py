@@ -100,18 +100,18 @@ async def only_b_answers(server: str) -> str:
 async def test_a_failed_server_goes_last() -> None:
     servers = Failover("abc")
     assert await servers.ask(only_b_answers, 0.01) == "b"
-    assert (servers.in_order(), [*servers.problems]) == (["b", "c", "a"], ["a"])
+    assert (servers.list_servers(), [*servers.problems]) == (["b", "c", "a"], ["a"])
     with pytest.raises(NoServerAnswered, match=r"^c: no answer within the timeout; a: no answer"):
         await servers.ask(only_b_answers, 0.01, among="ac")
-    servers.answered("a")
-    assert (servers.in_order(), [*servers.problems]) == (["b", "a", "c"], ["c"])
+    servers.record_answer("a")
+    assert (servers.list_servers(), [*servers.problems]) == (["b", "a", "c"], ["c"])
 
 
 async def test_a_request_that_runs_out_of_time_moves_the_silent_server_back() -> None:
     servers = Failover("ab")
     with pytest.raises(TimeoutError):
         await asyncio.wait_for(servers.ask(only_b_answers, 60), 0.01)
-    assert servers.in_order() == ["b", "a"]
+    assert servers.list_servers() == ["b", "a"]
 
 
 def test_a_failure_is_reported_for_an_hour_or_while_no_server_works() -> None:
@@ -128,7 +128,7 @@ def test_a_failure_is_reported_for_an_hour_or_while_no_server_works() -> None:
     servers.failed("second", "connection refused")
     now_s *= 3
     assert list(reported()) == ["ldaps://first", "second"]
-    servers.answered("second")
+    servers.record_answer("second")
     assert reported() == {}
 
 
@@ -140,11 +140,11 @@ class Timed:
         self.servers = Failover("ab", slow_s=1, monotonic=lambda: self.now_s)
 
     def ask(self, together: int = 1, **takes_s: float) -> str:
-        server, began_s = self.servers.in_order()[0], self.now_s
+        server, began_s = self.servers.list_servers()[0], self.now_s
         self.now_s += takes_s[server]
         for _ in range(together):
-            self.servers.timed(server, began_s, takes_s[server])
-            self.servers.answered(server)
+            self.servers.record_duration(server, began_s, takes_s[server])
+            self.servers.record_answer(server)
         return server
 
 

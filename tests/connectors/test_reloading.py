@@ -11,7 +11,7 @@ from weakref import WeakKeyDictionary
 import pytest
 
 from connectors.certificates import cluster_client
-from connectors.configuration import trusting
+from connectors.configuration import make_trust_context
 from connectors.syslog.configuration import load_configuration
 from tests.support.services.certificates import Authority
 from watchword import reloading
@@ -50,7 +50,7 @@ async def test_a_client_certificate_is_reported_daily_from_30_days_before_it_exp
 
 async def test_a_reload_adds_the_new_certificates_of_a_ca_file(tmp_path: Path) -> None:
     write_certificate(tmp_path, days=1)
-    context = trusting("ca.pem", tmp_path, "ca_file")
+    context = make_trust_context("ca.pem", tmp_path, "ca_file")
     write_certificate(tmp_path, days=1)
     assert await reload_all() == []
     assert ssl.PEM_cert_to_DER_cert((tmp_path / "ca.pem").read_text()) in context.get_ca_certs(binary_form=True)

@@ -7,7 +7,7 @@ import pytest
 from cluster.services.site.offsite import OffsiteCopies
 from frontends.console.notices import DONE, WRONG
 from frontends.console.user_import import FILE_BYTES_MAX
-from frontends.site.reading import parsed
+from frontends.site.reading import parse_site_file
 from tests.support.console.desk import RULES, SITE, Desk, desk, fields_in, text_of
 from tests.support.console.fake import MARKUP
 from tests.support.portal.visitor import alert, title
@@ -95,7 +95,7 @@ async def test_rules_are_edited_moved_and_explained_and_keep_their_comments(desk
         RULES.replace("Administrators", "Admins").replace("administrators", "admins").replace("oath-token", "code")
     )
     file = (await desk.operator.get_rules()).file
-    assert parsed(file) == parsed(expected.encode())
+    assert parse_site_file(file) == parse_site_file(expected.encode())
     assert re.findall("#.*", file.decode()) == re.findall("#.*", RULES)
 
 
@@ -107,7 +107,7 @@ async def test_the_form_for_a_rule_keeps_its_hours(desk: Desk) -> None:
     shown += re.findall(r'<input id="(\w+)"[^>]* value="([^"]*)', form.text)
     assert "Asia/Tokyo" in text_of(await desk.send(await desk.send(form, "/rules/edit", **dict(shown)), "/rules/save"))
     found = await desk.operator.get_rules()
-    assert (found.revision, parsed(found.file)) == (2, parsed(text.encode()))
+    assert (found.revision, parse_site_file(found.file)) == (2, parse_site_file(text.encode()))
     assert "sun 08:00-18:00 Asia/Tokyo" in text_of(await desk.get("/rules/explain?user=anna&application=campus"))
 
 

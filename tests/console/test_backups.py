@@ -87,7 +87,7 @@ def test_the_other_pages_have_the_same_figures_and_the_lag(said, cluster, monkey
 @given(st.lists(st.integers(1, 10**11), min_size=4, max_size=4, unique=True).map(sorted), st.integers(1, 10**8))
 def test_every_gap_is_visible_and_no_time_in_it_is_offered(edges, at_s):
     period = Period("", edges[0], edges[3], ((edges[1], edges[2]),), None)
-    gap, x, width = Axis.of(period, 0, edges[3]).boxes(stretches_of(period))[-1]
+    gap, x, width = Axis.from_period(period, 0, edges[3]).boxes(stretches_of(period))[-1]
     assert (gap.kind, width >= WIDTH_MIN, 0 <= x <= 100 - width) == ("gap", True, True)
     found = nearest_ms(period, 1000 * at_s)
     assert found is None or any(first <= found <= last for first, last in period.parts)

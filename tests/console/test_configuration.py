@@ -2,14 +2,14 @@
 
 import pytest
 
-from cluster.state.invariants import violations
+from cluster.state.invariants import find_violations
 from cluster.state.settings.declarations import DECLARATIONS, Group
 from cluster.state.site.contents import content_of
 from cluster.state.site.records import LOGO, SECRETS
 from connectors.look import LOGO_BYTES_MAX
 from frontends.console.notices import DONE, WRONG
 from frontends.console.setting_hints import HINTS
-from frontends.site.reading import parsed
+from frontends.site.reading import parse_site_file
 from tests.support.console.desk import SITE, desk, fields_in, text_of
 from tests.support.console.fake import MARKUP
 from tests.support.portal.visitor import alert
@@ -109,7 +109,7 @@ async def test_branding_is_previewed_and_names_the_issuer(desk):
     for _ in range(2):
         assert alert(await upload(desk, "/branding", preview, save="1", **typed)) == DONE["branding_saved"]
     site, state = await desk.operator.get_site(), desk.cluster.node.state
-    assert parsed(site.file)["organization"] == typed | {"logo": f"secret:{LOGO}", "logo_has_name": True}
+    assert parse_site_file(site.file)["organization"] == typed | {"logo": f"secret:{LOGO}", "logo_has_name": True}
     assert content_of(state, state.read(SECRETS, LOGO.encode()).parts) == logo
     assert (site.revision, state.settings.issuer) == (2, "Müller Bau")
 
@@ -146,7 +146,7 @@ async def test_the_last_revision_of_a_certificate_is_restored_after_every_kind_o
     assert await desk.cluster.command("site", "revert", "2") == 0, "it can't be undone"
     assert (await desk.operator.get_site()).file == file
     assert before.items() <= values().items(), "it can't be undone"
-    assert list(violations(reloaded(state))) == []
+    assert list(find_violations(reloaded(state))) == []
 
 
 async def test_refusals_of_the_cluster_are_shown_at_their_fields(desk):
@@ -209,7 +209,7 @@ async def test_rules_show_the_typed_name_and_store_the_id(desk):
             await desk.get(path), "/rules/edit", name=path, applications=applications, action="deny"
         )
         assert "Applications: Wiki, Team" in text_of(await desk.send(preview, "/rules/save"))
-        return parsed((await desk.operator.get_rules()).file)["rules"][-1]["applications"]
+        return parse_site_file((await desk.operator.get_rules()).file)["rules"][-1]["applications"]
 
     await add(desk, "oidc", name="Wiki, Team", peers=URL)
     assert await saved("/rules/edit", "wiki, team\nOther") == ["wiki-team", "Other"]

@@ -27,7 +27,9 @@ def test_no_other_service_receives_the_consoles_cookie(tmp_path, cluster, option
 
 def test_staff_stay_signed_in_when_the_only_web_program_gets_another_service():
     def sealer(applications, *, is_upgraded=True):
-        tables = services.validated(f'[web]\naddress = "https://mfa.example.org"\n[console]\n{applications}'.encode())
+        tables = services.validate_site_file(
+            f'[web]\naddress = "https://mfa.example.org"\n[console]\n{applications}'.encode()
+        )
         (program,) = services.programs_of(tables, services.PAGES, MachineOptions(), PurePath())
         forms, own = FormSealer([program.options["state_keys"].name.encode()]), program.options["console"]
         site = Mock(forms=forms, now_s=time.time, sign_ins=Mock(is_upgraded=is_upgraded))

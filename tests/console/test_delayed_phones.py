@@ -99,7 +99,7 @@ async def test_a_script_must_name_the_numbers_that_it_confirms(desk, capsys):
 @pytest.mark.parametrize("agrees", [False, True])
 async def test_a_terminal_shows_the_numbers_and_asks(desk, capsys, monkeypatch, agrees):
     monkeypatch.setattr(enrollment, "is_interactive", lambda: True)
-    monkeypatch.setattr(enrollment, "confirmed", lambda *_, **__: agrees)
+    monkeypatch.setattr(enrollment, "ask_to_confirm", lambda *_, **__: agrees)
     assert await desk.cluster.command("user", "confirm-phones", "ben") == int(not agrees)
     assert f"{OLD}\nafter the change: {NEW}" in capsys.readouterr().err
     assert await former_numbers(desk) == ([] if agrees else [OLD])

@@ -5,7 +5,7 @@ import re
 
 import httpx
 
-from frontends.site.reading import parsed
+from frontends.site.reading import parse_site_file
 from tests.console.trail import rows_of, sheet_of, trail
 from tests.support.console.desk import Desk, desk, text_of
 from tests.support.rules.examples import rule
@@ -27,7 +27,7 @@ async def saved(desk: Desk, path: str, **changes: str | None) -> list[dict]:
     form = await desk.get(path)
     preview = await desk.send(form, "/rules/edit", **shown(form) | changes)
     await desk.send(preview, "/rules/save", confirmed="on")
-    return parsed((await desk.operator.get_rules()).file)["rules"]
+    return parse_site_file((await desk.operator.get_rules()).file)["rules"]
 
 
 async def test_a_new_rule_continues_and_leaves_its_other_results_to_later_rules(desk: Desk) -> None:
@@ -58,14 +58,14 @@ async def test_the_form_saves_each_rule_as_it_was(desk: Desk) -> None:
     text = "".join(rule(*lines, name=f"Rule {number}") for number, lines in enumerate(results))
     await desk.cluster.apply(text)
     for number in range(len(results)):
-        assert await saved(desk, f"/rules/edit?rule={number + 1}") == parsed(text.encode())["rules"]
+        assert await saved(desk, f"/rules/edit?rule={number + 1}") == parse_site_file(text.encode())["rules"]
     assert (await desk.operator.get_rules()).revision == 1 + len(results)
 
 
 async def test_the_form_keeps_names_with_spaces(desk: Desk) -> None:
     names = ('applications = ["Outlook Web App", "Mail, Calendar; Tasks"]', 'users = ["anna", "van der berg"]')
     await desk.cluster.apply(text := rule(*names, 'action = "deny"'))
-    assert await saved(desk, "/rules/edit?rule=1") == parsed(text.encode())["rules"]
+    assert await saved(desk, "/rules/edit?rule=1") == parse_site_file(text.encode())["rules"]
     assert (await desk.operator.get_rules()).revision == 2
     assert await desk.cluster.verify("anna", "Outlook Web App") == "RULE_DENIED"
 

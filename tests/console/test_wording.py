@@ -10,9 +10,9 @@ import pytest
 from cluster.state.challenges.jobs import BACKUP_MARK
 from cluster.state.rules.records import ALLOWED, SKIPPED
 from cluster.state.users.fraud_reports import REPORTED
-from frontends.console.attempts import described
+from frontends.console.attempts import describe_attempt
 from frontends.console.clock import Clock
-from frontends.console.problems import PROBLEMS, shown
+from frontends.console.problems import PROBLEMS, format_problem
 from frontends.web import languages
 from tests.support.console.desk import desk, text_of  # noqa: F401 - a fixture
 from tests.support.rules import organization
@@ -71,7 +71,7 @@ async def test_a_lost_phone_asks_where_a_passkey_is(desk, monkeypatch):
     ],
 )
 def test_a_sign_in_is_described_without_raw_details(token_id, note, expected):
-    assert described(Attempt(token_id=token_id, note=note), {}) == expected
+    assert describe_attempt(Attempt(token_id=token_id, note=note), {}) == expected
 
 
 def test_every_problem_of_the_site_has_its_wording():
@@ -98,4 +98,4 @@ def test_problems_are_translated(name, subject, expected):
     request = Context()
     request.run(languages.choose, "de", "")
     problem = OverviewProblem(name=name, subject=subject, text="<b>")
-    assert expected in request.run(shown, problem, Clock(UTC, datetime.now(UTC))).text
+    assert expected in request.run(format_problem, problem, Clock(UTC, datetime.now(UTC))).text

@@ -30,13 +30,18 @@ from tests.support.services.running_server import NoEvents
 @pytest.fixture
 def trail(desk: Desk, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Trail]:
     """From now on, the node writes and reads an audit trail, and the pages use the node's clock."""
-    node, apply, clock_of = desk.cluster.node, State.apply, Clock.of
+    node, apply, clock_of = desk.cluster.node, State.apply, Clock.from_request
     wanted_events = events.wanted_events
     trail = open_trail(RealFiles(), str(tmp_path / "events"))
     trail._wall_ms = lambda: node.now_ms
     prefix = client_prefix(node.state.identity.cluster_id)
     writer = EventWriter(
-        lambda _: trail, 1, pseudonym=node.state.pseudonyms.of, prefix=prefix, log=MagicMock(), on_defect=print
+        lambda _: trail,
+        1,
+        pseudonym=node.state.pseudonyms.pseudonym_of,
+        prefix=prefix,
+        log=MagicMock(),
+        on_defect=print,
     )
     observation, reader = (
         Observation(writer, MagicMock(), MagicMock()),
@@ -45,7 +50,7 @@ def trail(desk: Desk, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterat
 
     def recording(state: State, index: int, term: int, stamp_ms: int, groups: Any) -> Any:
         results = apply(state, index, term, stamp_ms, groups)
-        observation.applied(index, stamp_ms, results, state)
+        observation.on_entry_applied(index, stamp_ms, results, state)
         assert writer.write_out(sync=False)
         return results
 
@@ -58,7 +63,7 @@ def trail(desk: Desk, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterat
     monkeypatch.setattr(NoEvents, "read", reader.read)
     monkeypatch.setattr(NoEvents, "names", reader.names)
     monkeypatch.setattr(events, "wanted_events", lambda request, _: wanted_events(request, reader.pseudonym_of))
-    monkeypatch.setattr(Clock, "of", lambda request, _: clock_of(request, node.now_ms / 1000))
+    monkeypatch.setattr(Clock, "from_request", lambda request, _: clock_of(request, node.now_ms / 1000))
     monkeypatch.setattr(console_reads, "SEARCH_S", 60)
     monkeypatch.setattr(console, "HISTORY_S", 60)
     monkeypatch.setattr(console_reads, "COUNTED_WITHIN_S", 60)

@@ -33,10 +33,10 @@ def written(seed: int = 5) -> History:
     history.set_term(2, True)
     history.begin()
     history.run_and_end()
-    assert len(history.journal.on_disk().segments) > 3
+    assert len(history.journal.expected_segments().segments) > 3
     return history
 
 
 def paths(history: History) -> list[str]:
-    names = (segment_name(segment.sequence) for segment in history.journal.on_disk().segments)
+    names = (segment_name(segment.sequence) for segment in history.journal.expected_segments().segments)
     return [os.path.join(DIRECTORY, name) for name in names]

@@ -9,7 +9,7 @@ from hypothesis import strategies as st
 from datastore.backups.listing import (
     BackupFile,
     Gap,
-    bridged_at,
+    find_bridging_index,
     find_gaps,
     list_archives,
     list_directory,
@@ -44,7 +44,7 @@ async def test_files_are_listed_by_incarnation(files: MemoryFiles, keys: KeyRing
     files.overwrite(path_of(31, 40) + ".tmp", b"unfinished")
     listing = list_directory(files, DIRECTORY, IDENTITY.cluster_id)
     assert [(one.incarnation_counter, one.prefix) for one in listing.holdings] == [(1, "2d2d2d2d"), (2, "5a5a5a5a")]
-    own = listing.of(IDENTITY)
+    own = listing.files_of(IDENTITY)
     assert [(one.first_index, one.last_index, one.path) for one in own.archives] == [
         (1, 10, path_of(1, 10)),
         (11, 20, path_of(11, 20)),
@@ -52,10 +52,10 @@ async def test_files_are_listed_by_incarnation(files: MemoryFiles, keys: KeyRing
     assert own.archives == list_archives(files, DIRECTORY, IDENTITY)
     assert own.backups == (BackupFile(14, f"{DIRECTORY}/b.backup"),)
     assert [path for path, _ in listing.unreadable] == [f"{DIRECTORY}/e.backup"]
-    assert own.reach(0) == 20
-    assert own.reach(25) == 25
-    assert listing.of(OTHER_INCARNATION).reach(0) == 0
-    assert list_directory(files, DIRECTORY).of(IDENTITY).backups[0].index == 9, "of all clusters"
+    assert own.last_reachable_index(0) == 20
+    assert own.last_reachable_index(25) == 25
+    assert listing.files_of(OTHER_INCARNATION).last_reachable_index(0) == 0
+    assert list_directory(files, DIRECTORY).files_of(IDENTITY).backups[0].index == 9, "of all clusters"
 
 
 async def test_gaps_are_found(files: MemoryFiles, keys: KeyRing, randbytes: Random) -> None:
@@ -67,7 +67,7 @@ async def test_gaps_are_found(files: MemoryFiles, keys: KeyRing, randbytes: Rand
     assert find_gaps((), 6, 8) == [Gap(7, 8)]
     assert find_gaps(()) == []
     backups = [BackupFile(15, "a"), BackupFile(22, "b"), BackupFile(35, "c")]
-    assert [bridged_at(gap, backups) for gap in find_gaps(archives)] == [22, None]
+    assert [find_bridging_index(gap, backups) for gap in find_gaps(archives)] == [22, None]
 
 
 async def test_overlapping_files_give_each_entry_once(files: MemoryFiles, keys: KeyRing, randbytes: Random) -> None:
@@ -159,4 +159,4 @@ async def test_any_files_are_read_to_their_end_or_to_the_first_gap(
             next(reading)
         assert gap.value.first_index == beyond
         assert gap.value.last_index + 1 == min(index for index in held if index > beyond)
-    assert list_directory(files, DIRECTORY).of(IDENTITY).reach(after) == beyond - 1
+    assert list_directory(files, DIRECTORY).files_of(IDENTITY).last_reachable_index(after) == beyond - 1

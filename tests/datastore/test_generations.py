@@ -20,7 +20,7 @@ def publish(files: MemoryFiles, keys: KeyRing, randbytes: Random, index: int, cr
 
 
 def kept(files: MemoryFiles) -> list[tuple[str, int]]:
-    return [(generation.path, generation.index) for generation in Generations(files, "/node").kept()]
+    return [(generation.path, generation.index) for generation in Generations(files, "/node").list_all()]
 
 
 async def test_the_newest_is_current_and_three_are_kept(files: MemoryFiles, keys: KeyRing, randbytes: Random) -> None:
@@ -76,7 +76,7 @@ async def test_hazard_18_after_a_power_cut_at_any_step_a_good_file_is_current(ke
             generations = Generations(files, "/node")
             generations.recover()
             files.crash()
-            found = generations.kept()
+            found = generations.list_all()
             assert found[0].path == "/node/mfa.data"
             assert found[0].index == 8 or (found[0].index == 7 and not published)
             assert {6, 7} <= {generation.index for generation in found}

@@ -20,12 +20,12 @@ from datastore.journal import JournalEntry
 from datastore.keys import KeyRing, new_kek
 from datastore.segment import (
     HardState,
-    Place,
+    SegmentPlace,
     SegmentSealer,
+    is_zero_filled,
     pack_entry,
     pack_hard_state,
     segment_header,
-    zeroed,
 )
 from tests.support.datastore.memory_files import MemoryFiles
 from tests.support.datastore.sample import (
@@ -175,7 +175,7 @@ async def test_zeros_within_a_sector_or_before_data_are_damage(
     ],
 )
 async def test_the_rule_of_zeros(offset: int, end: int, zeros_from: int, torn: bool) -> None:
-    assert zeroed(offset, end, zeros_from) is torn
+    assert is_zero_filled(offset, end, zeros_from) is torn
 
 
 async def test_records_in_another_order_are_damage(two_segments: MemoryFiles, keys: KeyRing, randbytes: Random) -> None:
@@ -217,11 +217,11 @@ async def test_a_renamed_segment_is_damage(two_segments: MemoryFiles, keys: KeyR
 async def test_a_segment_that_follows_another_log_is_damage(
     index: int, term: int, two_segments: MemoryFiles, keys: KeyRing, randbytes: Random
 ) -> None:
-    two_segments.overwrite(LAST, segment_of(Place(MEMBER, 2, False, index, term), keys, randbytes, [STATE]))
+    two_segments.overwrite(LAST, segment_of(SegmentPlace(MEMBER, 2, False, index, term), keys, randbytes, [STATE]))
     assert isinstance(refused(two_segments, keys, randbytes), Damaged)
 
 
-def segment_of(place: Place, keys: KeyRing, randbytes: Random, plains: list[bytes]) -> bytes:
+def segment_of(place: SegmentPlace, keys: KeyRing, randbytes: Random, plains: list[bytes]) -> bytes:
     """A correctly sealed segment with any records."""
     stored = segment_header(IDENTITY, place, keys, randbytes)
     sealer = SegmentSealer(stored, keys.active)
@@ -251,14 +251,14 @@ STATE = pack_hard_state(HardState(3, MEMBER))
 async def test_other_records_are_damage(
     plains: list[bytes], two_segments: MemoryFiles, keys: KeyRing, randbytes: Random
 ) -> None:
-    two_segments.overwrite(LAST, segment_of(Place(MEMBER, 2, False, 13, 3), keys, randbytes, plains))
+    two_segments.overwrite(LAST, segment_of(SegmentPlace(MEMBER, 2, False, 13, 3), keys, randbytes, plains))
     assert isinstance(refused(two_segments, keys, randbytes), Damaged)
 
 
 async def test_a_handmade_segment_is_read(two_segments: MemoryFiles, keys: KeyRing, randbytes: Random) -> None:
     """So the cases above fail because of their records, and not because of `segment_of`."""
     plains = [STATE, pack_entry(JournalEntry(b"new", 14, 3))]
-    two_segments.overwrite(LAST, segment_of(Place(MEMBER, 2, False, 13, 3), keys, randbytes, plains))
+    two_segments.overwrite(LAST, segment_of(SegmentPlace(MEMBER, 2, False, 13, 3), keys, randbytes, plains))
     assert open_journal(two_segments, keys, randbytes).entries(14, 100) == [JournalEntry(b"new", 14, 3)]
 
 
@@ -273,7 +273,7 @@ async def test_another_clusters_journal(
 
 
 async def test_a_segment_of_another_member(two_segments: MemoryFiles, keys: KeyRing, randbytes: Random) -> None:
-    two_segments.overwrite(LAST, segment_of(Place(OTHER_MEMBER, 2, False, 13, 3), keys, randbytes, [STATE]))
+    two_segments.overwrite(LAST, segment_of(SegmentPlace(OTHER_MEMBER, 2, False, 13, 3), keys, randbytes, [STATE]))
     assert isinstance(refused(two_segments, keys, randbytes), ForeignFile)
 
 

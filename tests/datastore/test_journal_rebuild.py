@@ -86,7 +86,7 @@ def test_damaged_segments_are_set_aside_and_the_log_continues() -> None:
     names = history.files.list(DIRECTORY)
     assert [name for name in names if name.endswith(ASIDE)] == [os.path.basename(path) + ASIDE for path in before]
     assert history.files.contents(damaged + ASIDE) == contents
-    (segment,) = history.journal.on_disk().segments
+    (segment,) = history.journal.expected_segments().segments
     assert (segment.index, segment.records) == (38, 1 + 4)
     expected = history.journal.entries(39, 1 << 30)
     history.files.crash()
@@ -100,7 +100,7 @@ def test_a_log_longer_than_a_segment_is_rebuilt_in_one() -> None:
     history = written()
     history.journal.rebuild(10, ASIDE)
     history.journal.sync()
-    (segment,) = history.journal.on_disk().segments
+    (segment,) = history.journal.expected_segments().segments
     assert segment.records == 31
     assert len(history.files.contents(os.path.join(DIRECTORY, segment_name(segment.sequence)))) > 2_000
 
@@ -118,7 +118,7 @@ def test_old_segments_are_removed_although_one_is_missing() -> None:
     delete(history, paths(history)[0])
     history.journal.compact(35)
     history.journal.remove_segments(35)
-    assert len(history.journal.on_disk().segments) < 4
+    assert len(history.journal.expected_segments().segments) < 4
     history.journal.append(JournalEntry(b"goes on", 41, 3))
     history.journal.sync()
     history.files.kill()

@@ -125,7 +125,7 @@ async def test_a_passphrase(tmp_path: Path, randbytes: Random) -> None:
 def test_keys_that_openssl_derived_are_derived_again_by_several_threads_at_once() -> None:
     """Releases up to 0.2.0 used OpenSSL's Argon2id, which hangs if threads use several lanes at once."""
     key = Argon2id(salt=bytes(16), length=32, iterations=3, lanes=4, memory_cost=8193).derive("horse ä".encode())
-    kek = KeyEncryptionKey.of(key)
+    kek = KeyEncryptionKey.from_key(key)
     text, found = f"watchword-kek 1 id {kek.id} argon2id {'00' * 16} 8193 3 4".encode(), []
     threads = [
         Thread(target=lambda: found.append(parse_kek("kek", text, lambda: "horse ä")), daemon=True) for _ in range(8)
@@ -175,7 +175,7 @@ async def test_other_texts_are_refused_in_one_line(text: bytes) -> None:
 
 
 async def test_the_id_depends_on_the_key_alone() -> None:
-    one, same, other = (KeyEncryptionKey.of(bytes([n]) * 32) for n in (1, 1, 2))
+    one, same, other = (KeyEncryptionKey.from_key(bytes([n]) * 32) for n in (1, 1, 2))
     assert one.id == same.id != other.id
     assert len(one.id) == 16
 

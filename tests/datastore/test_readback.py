@@ -26,7 +26,7 @@ def nothing(_bytes: int) -> None:
 
 
 def read_back(history: History, which: int) -> None:
-    disk = history.journal.on_disk()
+    disk = history.journal.expected_segments()
     read_back_segment(history.files, disk, disk.segments[which], IDENTITY, history.keys, nothing)
 
 

@@ -140,7 +140,7 @@ def test_a_recipient_whose_key_is_of_low_order_is_refused() -> None:
     from datastore.recipients import Recipient
 
     with pytest.raises(UnusableKey, match="not a usable public key"):
-        parse_recipient("it", recipient_text(Recipient.of(bytes(32))))
+        parse_recipient("it", recipient_text(Recipient.from_key(bytes(32))))
 
 
 @given(st.binary(max_size=300) | st.text(max_size=200).map(str.encode))

@@ -188,7 +188,7 @@ async def test_a_restored_cluster_archives_its_own_incarnation(start: Start, tmp
     holdings = list_directory(BackupFiles(), str(directory)).holdings
     assert [holding.incarnation_counter for holding in holdings] == [1, 2]
     assert before <= set(directory.iterdir()), "the files of the old incarnation are kept"
-    assert holdings[1].backups[0].index >= holdings[0].reach(0) - 1
+    assert holdings[1].backups[0].index >= holdings[0].last_reachable_index(0) - 1
     assert again.stop() == 0
     verifying = Process("archive", "verify", str(directory), "--kek", kek)
     assert verifying.wait() == 0, verifying.output

@@ -10,7 +10,7 @@ import pytest
 from connectors.directory.connection import Connection
 from connectors.directory.options import Options
 from connectors.directory.reading import reader_of
-from connectors.ldap import Code, LdapError, Scope, connected
+from connectors.ldap import Code, LdapError, Scope, open_session
 from demo.company import DevelopmentCompany
 from demo.directory.entries import BASE, PASSWORD, SERVICE_ACCOUNT, entries_of
 from demo.directory.server import LdapServer
@@ -39,16 +39,16 @@ async def port():
 
 @pytest.fixture
 async def session(port):
-    async with connected(f"ldap://127.0.0.1:{port}", ca_file=None, allow_plain=True, timeout_s=30) as opened:
+    async with open_session(f"ldap://127.0.0.1:{port}", ca_file=None, allow_plain=True, timeout_s=30) as opened:
         await opened.bind(SERVICE_ACCOUNT, PASSWORD)
         yield opened
 
 
 def completed(tables, *, is_demo=True, had_users=False):
     place = DevelopmentDirectory(Path("/demo"), Layout(3, 7400))
-    return DevelopmentCompany(place.path / "company", place=place, is_demo=is_demo, had_users=had_users).completed(
-        tables
-    )
+    return DevelopmentCompany(
+        place.path / "company", place=place, is_demo=is_demo, had_users=had_users
+    ).add_missing_tables(tables)
 
 
 @pytest.mark.parametrize(
@@ -107,7 +107,7 @@ async def test_entries_can_be_compared_but_not_changed(port):
 
 
 async def test_the_connector_finds_all_users_through_nested_groups(session):
-    tables = services.validated(texts.with_tables("", completed(PAGES)).encode())
+    tables = services.validate_site_file(texts.with_tables("", completed(PAGES)).encode())
     assert {"directory", "backups", "alerts"} <= set(services.services_in(tables))
     options = msgspec.convert(reading.plain(services.all_options_of("directory", tables)[0]), Options)
     found = await reader_of(Connection(session, options.directory, "ldap://demo"), options).members(

@@ -12,7 +12,7 @@ from cluster.node.events.lines import address_of
 from cluster.state.clients.records import ROLES
 from cluster.state.core.commands import VERSION
 from cluster.state.genesis import FIRST_SETTINGS
-from cluster.state.invariants import violations
+from cluster.state.invariants import find_violations
 from cluster.state.mail.records import MAILS
 from cluster.state.sign_in.records import TALLIES
 from cluster.state.users.records import USERS
@@ -38,7 +38,7 @@ def test_the_sample_month_is_a_consistent_history() -> None:
     first = new_state(FIRST_SETTINGS, command_version=VERSION)
     past = record_month(first, NOW_MS, "localhost", "https://localhost:7418", os.urandom)
     state, sign_ins = past.final_state(), [each for each in past.lines if each.kind == "verify"]
-    assert list(violations(state)) == []
+    assert list(find_violations(state)) == []
     assert (state.count(USERS), state.count(MAILS), state.count(ROLES)) == (240, 0, first.count(ROLES))
     assert state.settings.self_notices == first.settings.self_notices
     assert state.position.stamp_ms < NOW_MS
@@ -47,10 +47,10 @@ def test_the_sample_month_is_a_consistent_history() -> None:
     assert {each.method for each in sign_ins} == {"", "CODE", "PASSKEY"}
     assert len({each.application for each in sign_ins}) > 4
     assert len({address_of(each, key_of(state)) for each in sign_ins}) > 50
-    own = [each for each in sign_ins if each.pseudonym == state.pseudonyms.of(LOCKED_YESTERDAY)]
+    own = [each for each in sign_ins if each.pseudonym == state.pseudonyms.pseudonym_of(LOCKED_YESTERDAY)]
     assert (Counter(each.reason for each in own), own[0].at_ms) == ({"WRONG": 5, "ACCEPTED": 1}, NOW_MS - DAY_MS)
     (changed,) = (each for each in past.lines if each.kind == "rule_changed")
-    assert changed.client == f"person/{state.pseudonyms.of(ADMINISTRATOR)}"
+    assert changed.client == f"person/{state.pseudonyms.pseudonym_of(ADMINISTRATOR)}"
 
 
 def test_no_existing_cluster_gets_sample_data(tmp_path: Path) -> None:
@@ -69,7 +69,7 @@ def test_no_existing_cluster_gets_sample_data(tmp_path: Path) -> None:
 
 def test_the_demo_sign_in_cannot_be_switched_on_in_production(tmp_path: Path) -> None:
     with pytest.raises(WatchwordError, match="mailbox"):
-        services.validated(MAILBOX.encode())
+        services.validate_site_file(MAILBOX.encode())
     with pytest.raises(ConfigurationError, match="is not this machine"):
         web(tmp_path, f"[console]\n{MAILBOX}", FakeConsoleCluster())
     site = web(tmp_path, "[console]\n", FakeConsoleCluster())

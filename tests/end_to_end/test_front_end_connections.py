@@ -51,7 +51,7 @@ async def test_a_renewed_certificate_is_a_problem_while_the_old_one_is_presented
         memory = presented.PresentedCertificates(iter([*[now_ms] * len(shown), now_ms + after_ms]).__next__)
         for each in shown:
             memory.note(identity.uri, each)
-        assert len([*memory.outdated(state)]) == is_reported
+        assert len([*memory.list_outdated(state)]) == is_reported
 
 
 async def test_a_stopping_node_ends_a_health_watch_itself(start) -> None:

@@ -89,13 +89,13 @@ def test_a_loop_that_does_not_turn_gives_no_sign_of_life(manager: socket.socket,
     ],
 )
 def test_what_the_environment_asks_for(environment: dict[str, str], watchdog_s: float) -> None:
-    assert ServiceManager.of(environment, 7).watchdog_s == watchdog_s
+    assert ServiceManager.from_environment(environment, 7).watchdog_s == watchdog_s
 
 
 async def test_without_a_manager_nothing_is_sent_and_one_that_is_gone_stops_nobody(tmp_path: Path) -> None:
-    alone = ServiceManager.of({"WATCHDOG_USEC": "1000"}, os.getpid())
+    alone = ServiceManager.from_environment({"WATCHDOG_USEC": "1000"}, os.getpid())
     assert not alone.tell("READY=1")
-    await alone.feed()
+    await alone.feed_watchdog()
     assert not ServiceManager(str(tmp_path / "gone")).tell("READY=1")
     with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as listening:
         listening.bind("\0watchword-test-" + os.urandom(8).hex())

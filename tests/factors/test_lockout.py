@@ -6,7 +6,7 @@ from factors.lockout import (
     CLEAR,
     Lockout,
     LockoutPolicy,
-    decayed,
+    drop_expired,
     is_locked,
     is_repeated,
     record_failure,
@@ -18,7 +18,7 @@ POLICY = LockoutPolicy(window_ms=5 * MINUTE)
 
 def failures_at(lockout: Lockout, now_ms: int, policy: LockoutPolicy) -> int:
     """The number of failures that count at that time."""
-    return len(decayed(lockout, now_ms, policy).failures_ms)
+    return len(drop_expired(lockout, now_ms, policy).failures_ms)
 
 
 def after(*times_ms: int) -> Lockout:
@@ -61,7 +61,7 @@ def test_each_failure_fades_by_itself() -> None:
 
 
 def test_nothing_is_left_of_old_failures_and_locks() -> None:
-    assert decayed(after(0, 0, 0, 0, 0), 15 * MINUTE, POLICY) == CLEAR
+    assert drop_expired(after(0, 0, 0, 0, 0), 15 * MINUTE, POLICY) == CLEAR
 
 
 def test_a_passcode_is_known_as_long_as_its_failure_counts() -> None:

@@ -25,7 +25,7 @@ from tests.support.state.accounts import Accounts
 from tests.support.state.fixtures import FRONTEND
 from tests.support.state.phones import PHONE
 from tests.support.state.restored import restore
-from tools.restore.differences import DROPPED_TABLES, IRRELEVANT_FIELDS, IRRELEVANT_TABLES, differences
+from tools.restore.differences import DROPPED_TABLES, IRRELEVANT_FIELDS, IRRELEVANT_TABLES, list_differences
 
 
 class Sides:
@@ -47,7 +47,7 @@ class Sides:
         self.new = restore(old.state, old.now_ms, Options(failover=failover)).driver
 
     def listed(self):
-        return [each.text for each in differences(self.old.state, self.new.state, self.old.now_ms)]
+        return [each.text for each in list_differences(self.old.state, self.new.state, self.old.now_ms)]
 
 
 @pytest.fixture(params=[True, False], ids=["failover", "restore"])
@@ -112,12 +112,12 @@ def test_a_deleted_token_is_erased_if_the_old_side_has_revoked_it(sides, on_old_
     changes = {"deleted": DeleteToken(token_id), "disabled": DisableToken(token_id), "lost": ReportLost("anna")}
     if on_old_side in changes:
         sides.old.ok(changes[on_old_side])
-    found = differences(sides.old.state, sides.new.state, sides.old.now_ms)
+    found = list_differences(sides.old.state, sides.new.state, sides.old.now_ms)
     repeated = [change.repeat.keywords for change in found if change.kind == "token_deleted"]
     assert repeated == ([{"token_id": token_id, "final": True}] if on_old_side in {"disabled", "lost"} else [])
 
 
 def test_a_deletion_is_repeated_for_good(sides):
     sides.old.ok(DeleteToken(sides.token_id))
-    (change,) = differences(sides.old.state, sides.new.state, sides.old.now_ms)
+    (change,) = list_differences(sides.old.state, sides.new.state, sides.old.now_ms)
     assert change.repeat.keywords == {"token_id": sides.token_id, "final": True}

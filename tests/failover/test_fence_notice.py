@@ -5,7 +5,7 @@ import itertools
 import msgspec
 import pytest
 
-from cluster.raft.fence_notice import Notice, Standing, decode_notice, encode_notice, fences
+from cluster.raft.fence_notice import IncarnationRank, Notice, decode_notice, encode_notice, fences
 
 
 def notice(counter, at_ms, incarnation_id):
@@ -15,7 +15,7 @@ def notice(counter, at_ms, incarnation_id):
 def test_of_any_two_failovers_exactly_one_stops():
     failovers = [(*each, f"{n:x}") for n, each in enumerate(itertools.product((2, 3), (5, 5, 9)))]
     for one, other in itertools.product(failovers, repeat=2):
-        stops = [fences(notice(*one), Standing(*other)), fences(notice(*other), Standing(*one))]
+        stops = [fences(notice(*one), IncarnationRank(*other)), fences(notice(*other), IncarnationRank(*one))]
         assert sum(stops) == (one != other)
 
 
@@ -23,8 +23,8 @@ def test_of_any_two_failovers_exactly_one_stops():
     ("own", "stops"), [((1, 0), True), ((2, 0), True), ((2, 4), True), ((2, 6), False), ((3, 0), False)]
 )
 def test_only_a_later_failover_fences(own, stops):
-    assert fences(notice(2, 5, "aa"), Standing(*own, "ff")) is stops
-    assert not fences(notice(2, 5, "aa"), Standing(*own, "ff"), lifted={"aa"})
+    assert fences(notice(2, 5, "aa"), IncarnationRank(*own, "ff")) is stops
+    assert not fences(notice(2, 5, "aa"), IncarnationRank(*own, "ff"), lifted={"aa"})
 
 
 def test_a_notice_with_unusable_fields_is_no_notice():

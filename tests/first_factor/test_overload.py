@@ -137,7 +137,7 @@ async def test_the_cluster_learns_a_logon_name_for_after_a_restart(
         ) as proxy:
             assert await proxy.bind(typed, f"{PASSWORD},{org.code('schulz')}") == 0
     assert await org.frontend.find_known_names([typed]) == [False]
-    async with used.pop().asking(org.frontend):
+    async with used.pop().exchange_names_with(org.frontend):
         await until(lambda: org.node.state.read(LOGON_NAMES, b"schulz"))
     assert await org.frontend.find_known_names([typed, "CORP\\Thomas", "meier"]) == [True, True, False]
 
@@ -179,7 +179,7 @@ async def test_lasting_overload_is_a_problem_until_it_ends(org, monkeypatch):
 
     monkeypatch.setattr(reporting, "CHECK_S", 0.01)
     load = FrontEndLoad(overloaded=["vpn"], used_ratios={"waiting": 0.5})
-    async with reporting.reporting(org.frontend, lambda: load):
+    async with reporting.report_in_background(org.frontend, lambda: load):
         (problem,) = await problems_once(is_listed=True)
         assert (problem.subject, problem.cause, needs_attention(problem)) == ("frontend", "vpn", True)
         assert (await org.operator.get_status()).loads[0].used_ratios == {"waiting": 0.5}

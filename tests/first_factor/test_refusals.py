@@ -86,7 +86,7 @@ async def test_a_flood_displaces_nothing_and_is_still_counted(org):
     assert [each[0] for each in found[REFUSALS_KEPT - 1 :]] == ["PASSWORD_EXPIRED", "ACCEPTED"], LOST
     assert [found[0], found[-3]] == [("WRONG_PASSWORD", 1, "192.0.2.59", ""), ("WRONG_PASSWORD", 52, "", "")]
     assert len(events(org)) == 1 + refusals.USER_EVENTS_MAX, FLOODED
-    counts = {each.reason: each.number for each in tallies.of_hour(org.node.state, org.node.now_ms)}
+    counts = {each.reason: each.number for each in tallies.list_for_hour(org.node.state, org.node.now_ms)}
     assert counts[Reason.WRONG_PASSWORD] == 60
     org.node.now_ms += HOUR_MS
     await refuse(org, "anna")

@@ -46,7 +46,10 @@ async def test_new_applications_get_the_permanent_id_unless_the_cluster_keeps_na
     ):
         await org.operator.set_settings(Settings(subject_by_name=by_name))
         assert await org.command("application", "add", name, *ADD[3:], *options) == 0
-        assert reading.parsed((await org.operator.get_site()).file)["applications"][name].get("subject") == subject
+        assert (
+            reading.parse_site_file((await org.operator.get_site()).file)["applications"][name].get("subject")
+            == subject
+        )
 
 
 async def test_new_options_wait_for_every_machine(org, capsys):
@@ -122,13 +125,13 @@ async def test_new_options_wait_for_the_command_version(org, monkeypatch):
     ],
 )
 def test_what_the_previous_release_does_not_know_is_found(text, found):
-    assert list(new_options(reading.parsed(text.encode()), "0.3")) == found
+    assert list(new_options(reading.parse_site_file(text.encode()), "0.3")) == found
 
 
 @pytest.mark.parametrize("text", [f"{WIKI}passwordless = true", f"{COMPLETE}password_checked = true"])
 def test_contradictory_options_are_refused(text):
     with pytest.raises(reading.SiteError, match="needs first_factor"):
-        services.validated(text.encode())
+        services.validate_site_file(text.encode())
 
 
 def test_only_the_complete_sign_in_gets_the_service_account_even_with_bind_as():
@@ -137,5 +140,5 @@ def test_only_the_complete_sign_in_gets_the_service_account_even_with_bind_as():
         'bind_name = "cn=reader"\npassword = "secret:reader"\nitems = [{name = "all", base = "dc=example"}]'
     )
     for text in (WIKI, COMPLETE):
-        needs = services.needs_of(services.validated((text + directory).encode()))
+        needs = services.needs_of(services.validate_site_file((text + directory).encode()))
         assert ("reader" in needs["secrets"]["oidc"]) == (text == COMPLETE)

@@ -9,7 +9,7 @@ import pytest
 from connectors.ldap import Code
 from frontends.ldap_proxy import frames, requests, responses
 from frontends.ldap_proxy.frames import element
-from frontends.ldap_proxy.password_changes import BoundPassword, for_directory
+from frontends.ldap_proxy.password_changes import BoundPassword, rewrite_for_directory
 from frontends.sign_in.binds import Binds
 from tests.ldap_proxy.fixtures import (
     ALICE,
@@ -138,7 +138,7 @@ def test_only_the_deleted_password_loses_its_code(name, form, encoding):
         return frames.message_of(messages.request(0x66, body))
 
     bound = BoundPassword("süß,123456".encode(), "süß".encode())
-    assert for_directory(modify("süß,123456", "süß,123456"), bound) == modify("süß", "süß,123456")
+    assert rewrite_for_directory(modify("süß,123456", "süß,123456"), bound) == modify("süß", "süß,123456")
 
 
 @pytest.mark.parametrize("referrals", [True, False])
@@ -156,7 +156,7 @@ def test_the_root_entry_lists_no_sasl_mechanisms():
         return messages.request(0x64, messages.text(name) + element(0x30, b"".join(listed)))
 
     others, user = ["namingContexts"] * 100, entry(ALICE, "supportedSASLMechanisms")
-    found = responses.filtered(user + entry("", "supportedSASLMechanisms", *others), referrals=True)
+    found = responses.filter_frames(user + entry("", "supportedSASLMechanisms", *others), referrals=True)
     assert found == user + entry("", *others)
 
 

@@ -3,7 +3,7 @@
 import pytest
 
 from cluster.node.configuration.options import load_configuration, parse_configuration
-from cluster.node.consensus.versions import location_due
+from cluster.node.consensus.versions import find_due_location
 from cluster.node.errors import ConfigurationError
 from cluster.state.core.results import Code
 from cluster.state.members import locations
@@ -40,10 +40,16 @@ def test_a_loss_is_survived_if_a_majority_is_online_elsewhere(places, offline, n
 
 def test_the_location_of_the_majority_is_preferred_unless_the_setting_names_one():
     layouts = ("aab", "aabb", "abc", "a  ", "   ")
-    assert [locations.preferred(located(*map(str.strip, each)).state) for each in layouts] == ["a", "", "", "", ""]
+    assert [locations.preferred_location(located(*map(str.strip, each)).state) for each in layouts] == [
+        "a",
+        "",
+        "",
+        "",
+        "",
+    ]
     site = located(*"aab")
     assert site.run(SetSettings((("preferred_location", "b"),))).code is Code.OK
-    assert locations.preferred(site.state) == "b"
+    assert locations.preferred_location(site.state) == "b"
 
 
 def test_a_node_or_a_machine_without_one_sets_only_its_own_location():
@@ -61,13 +67,13 @@ def test_a_node_or_a_machine_without_one_sets_only_its_own_location():
 
 def test_a_node_reports_its_configured_location_once_and_so_does_not_undo_an_operator():
     site, node = located(""), f"{PREFIX}node/{member(1)}"
-    assert location_due(site.state, member(1), "") is None
-    assert location_due(new_state(command_version=6), "0a" * 16, "a") is None, "older nodes would stop"
-    site.run(location_due(site.state, member(1), "a"), client=node)
+    assert find_due_location(site.state, member(1), "") is None
+    assert find_due_location(new_state(command_version=6), "0a" * 16, "a") is None, "older nodes would stop"
+    site.run(find_due_location(site.state, member(1), "a"), client=node)
     site.run(SetLocation("node-1", "b"))
-    assert location_due(site.state, member(1), "a") is None, "the operator is overruled"
-    site.run(location_due(site.state, member(1), "c"), client=node)
-    assert locations.of_voters(site.state) == {member(1): "c"}
+    assert find_due_location(site.state, member(1), "a") is None, "the operator is overruled"
+    site.run(find_due_location(site.state, member(1), "c"), client=node)
+    assert locations.locations_of_voters(site.state) == {member(1): "c"}
 
 
 def test_the_locations_of_removed_machines_do_not_pile_up():
@@ -77,7 +83,7 @@ def test_the_locations_of_removed_machines_do_not_pile_up():
         site.run(SetLocation(f"m{number}", "b"))
         site.run(RemoveMachine(f"m{number}"))
     assert site.state.count(LOCATIONS) < LOCATIONS_KEPT
-    assert locations.of_voters(site.state) == {member(1): "a"}
+    assert locations.locations_of_voters(site.state) == {member(1): "a"}
 
 
 def test_init_writes_the_location_and_a_wrong_one_is_refused(tmp_path):

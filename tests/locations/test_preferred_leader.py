@@ -41,7 +41,7 @@ class Leader:
     def is_slow(self, _member_id):
         return False
 
-    def is_filled(self, member_id):
+    def has_caught_up(self, member_id):
         return member_id not in self.behind
 
     def transfer_leadership(self, member_id=None):

@@ -78,11 +78,11 @@ MUTANTS = (
     *_of(
         RETURNING,
         "tests/rules/test_returning_users.py",
-        ("former_groups_forgotten", editing(former_ties.at_deletion, ", *groups))", ",))"), _RULES, LIFTED),
+        ("former_groups_forgotten", editing(former_ties.ties_at_deletion, ", *groups))", ",))"), _RULES, LIFTED),
         ("former_rules_forgotten", editing(named_users.with_groups, "users | possible", "users"), _RULES, LIFTED),
         (
             "former_groups_grant",
-            editing(KnownGroups._in, "Membership.POSSIBLY if is_former", "Membership.YES if is_former"),
+            editing(KnownGroups._membership_in, "Membership.POSSIBLY if is_former", "Membership.YES if is_former"),
             _RULES,
             "has gained something",
         ),

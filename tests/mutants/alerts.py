@@ -22,8 +22,9 @@ _BUNDLE = "tools/test_support_bundle.py::test_without_a_cluster_it_has_the_agent
 MUTANTS = tuple(
     Mutant(f"alerts-{name}", GUARDS, editing(function, old, new), Test(f"tests/{test}"), complaint)
     for name, function, old, new, test, complaint in (
-        ("no-cap", Collector.due, "used[each] < share", "True", _FLOOD, "more than the cap"),
-        ("one-share", Collector.due, "used[each] < share", "used.total() < 8", _FLOOD, "lockouts delayed a problem"),
+        ("no-cap", Collector.find_due_batch, "used[each] < share", "True", _FLOOD, "more than the cap"),
+        ("one-share", Collector.find_due_batch, "used[each] < share", "used.total() < 8", _FLOOD,
+         "lockouts delayed a problem"),
         ("incomplete", Collector.see_problems, "problems.is_complete", "True", _UNKNOWN, "a false all-clear"),
         ("quorum", Alerter.check, "has_quorum and lease is None", "lease is None",
          f"{_ALERTER}without_a_quorum_the_last_machine_sends_and_later_gives_the_all_clear", "silence"),
@@ -37,6 +38,6 @@ MUTANTS = tuple(
         ("daily", lockouts.notify_of_lock, " + PAUSE_MS", "", _NOTICE, "told twice in a day"),
         ("order", outbox.next_in_line, "(*_URGENT, MAILS)", "(MAILS,)",
          f"{_MAIL}codes_and_then_notices_go_before_a_rollout", "urgent email waited"),
-        ("bundle", redaction.redacted, "in secrets for", "in () for", _BUNDLE, "a secret is in the bundle"),
+        ("bundle", redaction.redact, "in secrets for", "in () for", _BUNDLE, "a secret is in the bundle"),
     )
 )

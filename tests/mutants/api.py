@@ -51,7 +51,7 @@ API = (
           "a_wrong_key_gets_401", "a wrong key worked"),
     _call("idle", _identity_of, "self._wall_ms()", "0",
           "an_expired_key_gets_401_while_the_cluster_is_idle", "an expired key was not named"),
-    _call("lagging", ApiKeysService.catch_up, "await self._gateway.barrier(context)", "pass",
+    _call("lagging", ApiKeysService.catch_up, "await self._gateway.wait_until_current(context)", "pass",
           "a_node_that_lags_behind_does_not_answer_a_revoked_key", "a revoked key read a report"),
     _call("key-networks", _identity_of, "if found.networks and", "if False and", _NETWORKS, "worked elsewhere"),
     _call("networks", api_service, ", networks=networks", "", _NETWORKS, "answered the internet"),

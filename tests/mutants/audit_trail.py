@@ -56,13 +56,17 @@ AUDIT_TRAIL: tuple[Mutant, ...] = (
     ),
     _row(
         "forget_the_old_side",
-        replacing(earlier.History, "_old_sides", lambda *_: ()),
+        replacing(earlier.TrailHistory, "_old_sides", lambda *_: ()),
         "node/test_earlier_trails.py::test_the_time_in_which_the_old_side_may_have_run_is_named",
         "the old side is not named",
     ),
     _row(
         "replay_without_naming_what_is_missing",
-        editing(period_replay.PeriodReplay._run, "*result.missing, *_uncovered(result.covered)", ""),
+        editing(
+            period_replay.PeriodReplay._replay_all_histories,
+            "*result.missing, *_find_uncovered_periods(result.covered)",
+            "",
+        ),
         f"{_REPLAYED}the_off_site_copies_answer_across_a_gap_and_a_failover",
         "missing without notice",
     ),
@@ -80,7 +84,7 @@ AUDIT_TRAIL: tuple[Mutant, ...] = (
     ),
     _row(
         "replay_names_that_no_user_has",
-        editing(from_backups._Observer.applied, "user_id in ended", "True"),
+        editing(from_backups._Observer.on_entry_applied, "user_id in ended", "True"),
         f"{_REPLAYED}users_have_the_names_of_that_time",
         "a typed text is shown",
     ),
@@ -110,7 +114,9 @@ AUDIT_TRAIL: tuple[Mutant, ...] = (
     ),
     _row(
         "record_changes_without_their_fields",
-        replacing(event_details, "user_changed", lambda user, _a, _b, context: context.event("user_changed", user)),
+        replacing(
+            event_details, "user_changed_event", lambda user, _a, _b, context: context.event("user_changed", user)
+        ),
         "state/test_event_details.py::test_a_change_names_its_fields_and_not_their_values",
         r"\[\(\)\] == \[\('mail', 'phone'\)\]",
     ),

@@ -31,11 +31,23 @@ _ROWS = (
         (_STEPS, "that a node would refuse"),
     ),
     (
-        ("switch_nodes_before_clients", SERVES, replacement.due, "status.step >= SWITCH or not is_node", "True"),
+        (
+            "switch_nodes_before_clients",
+            SERVES,
+            replacement.plan_certificate_files,
+            "status.step >= SWITCH or not is_node",
+            "True",
+        ),
         (_SWITCHES, "in the wrong step"),
     ),
     (
-        ("install_another_keys_certificate", SERVES, replacement._new_chain, "== parsed(chain).public_key()", ""),
+        (
+            "install_another_keys_certificate",
+            SERVES,
+            replacement._find_new_chain,
+            "== parse_certificate(chain).public_key()",
+            "",
+        ),
         (f"{_HOLDER}a_certificate_for_another_key_or_of_another_root_is_not_installed", "an unusable certificate"),
     ),
     (
@@ -43,15 +55,21 @@ _ROWS = (
         (_LAST, "a thief's join code"),
     ),
     (
-        ("keep_the_old_root", OUT, replacement.due, "return Held(root, chains)", "pass"),
+        ("keep_the_old_root", OUT, replacement.plan_certificate_files, "return HeldCertificates(root, chains)", "pass"),
         (_SWITCHES, "the wrong roots"),
     ),
     (
-        ("follow_an_outdated_replacement", OUT, replacement.due, "not _trusts_replaced(status, held)", "False"),
+        (
+            "follow_an_outdated_replacement",
+            OUT,
+            replacement.plan_certificate_files,
+            "not _trusts_replaced(status, held)",
+            "False",
+        ),
         (f"{_HOLDER}an_outdated_status_brings_no_root_back", "trusted again"),
     ),
     (
-        ("sign_any_identity", OUT, replacing.signed, "path != holder.holder and", "False and"),
+        ("sign_any_identity", OUT, replacing.sign_certificates, "path != holder.holder and", "False and"),
         (f"{_HOLDER}a_request_gets_only_certificates_of_its_own_identity", "another identity"),
     ),
     (

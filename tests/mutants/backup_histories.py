@@ -1,9 +1,9 @@
 """Mutants for the histories in a backup folder."""
 
 from cluster.node.backup.archiver import Archiver
-from cluster.node.backup.continuity import Continuity
+from cluster.node.backup.continuity import OwnHistoryCheck
 from cluster.node.backup.folder import BackupDirectory
-from cluster.node.backup.log_positions import Point
+from cluster.node.backup.log_positions import LogPoint
 from cluster.node.restore import histories
 from tests.mutants.credentials import editing
 from tests.mutants.mutant import Mutant, Test
@@ -20,7 +20,7 @@ _ROWS = (
     (
         "history_by_numbers_alone",
         OWN,
-        Continuity._compare,
+        OwnHistoryCheck._compare_with_log,
         "self.foreign is None",
         "False",
         _CAUGHT_UP,
@@ -40,7 +40,7 @@ _ROWS = (
     (
         "history_takes_a_remount_for_a_copy",
         OWN,
-        BackupDirectory._other_writers,
+        BackupDirectory._find_other_writers,
         "if has_grown and ",
         "if ",
         "a_share_that_is_mounted_again_after_a_restore_shows_no_second_copy",
@@ -49,7 +49,7 @@ _ROWS = (
     (
         "history_ignores_the_order_of_stamps",
         LIVE,
-        Point.contradicts,
+        LogPoint.contradicts,
         " or gap_ms < 0",
         "",
         "both_histories_of_one_incarnation_can_be_chosen",
@@ -58,7 +58,7 @@ _ROWS = (
     (
         "history_takes_the_newest",
         LIVE,
-        histories._newest,
+        histories._choose_newest,
         "is_rival(other, newest)",
         "False",
         "a_copy_that_wrote_beside_the_live_site_needs_a_choice",

@@ -1,7 +1,7 @@
 """Mutants for what is said about backups. Most bring back a fault of release 0.6.0."""
 
 from cluster.node.backup import periods
-from cluster.node.backup.file_cache import Readings
+from cluster.node.backup.file_cache import FileCache
 from cluster.node.backup.schedule import BackupSchedule
 from cluster.node.restore import damage
 from datastore.backups import listing, retention
@@ -14,9 +14,23 @@ _MONTHS = "months.py::test_months[2]"
 _LOSS = "losses.py::test_a_loss_outlasts_restarts_and_a_failover_until_the_files_return"
 
 _ROWS = (
-    ("period_trusts_a_read_file", Readings.of, " or known[0] != version", "", _MONTHS, "ends too early"),
-    ("period_shrinks_unnoticed", periods.lost, "each.backup_ms > pruned_until_ms", "False", _LOSS, "not reported"),
-    ("pruning_is_a_loss", periods.lost, "each.backup_ms > pruned_until_ms", "True", _MONTHS, "without damage"),
+    ("period_trusts_a_read_file", FileCache.get_or_read, " or known[0] != version", "", _MONTHS, "ends too early"),
+    (
+        "period_shrinks_unnoticed",
+        periods.find_lost_spans,
+        "each.backup_ms > pruned_until_ms",
+        "False",
+        _LOSS,
+        "not reported",
+    ),
+    (
+        "pruning_is_a_loss",
+        periods.find_lost_spans,
+        "each.backup_ms > pruned_until_ms",
+        "True",
+        _MONTHS,
+        "without damage",
+    ),
     (
         "foreign_file_is_ours",
         listing.list_directory,
@@ -29,7 +43,7 @@ _ROWS = (
         "drill_ignores_the_root",
         drill_stored.read_for_drill,
         "prepare(request,",
-        "prepare(Request(request.source, type(request.keys)(request.keys.opening), request.wanted),",
+        "prepare(RestoreRequest(request.source, type(request.keys)(request.keys.opening), request.wanted),",
         "months.py::test_a_kit_from_before_a_new_authority_passes_no_drill",
         "the restore refuses",
     ),

@@ -33,7 +33,7 @@ MUTANTS = tuple(
         ("prepared-saml-key", state._replace_secrets, "elif name", "elif False and name", *_KEYS),
         ("same-request-key", state._replace_request_key, "draft.write(REQUEST_KEY", "(REQUEST_KEY", *_KEYS),
         ("same-push-key", state._end_push_subscriptions, "draft.delete(", "(", *_KEYS),
-        ("api-keys", state._revoke, "(ROLES, API_KEYS)", "(ROLES,)", *_ACCESS),
+        ("api-keys", state._revoke_clients_and_keys, "(ROLES, API_KEYS)", "(ROLES,)", *_ACCESS),
         ("other-ids", state._replace_request_key, "state.keys(USERS)", "()", *_USERS),
         ("other-ids-of-deleted", state._replace_request_key, " | kept", "", *_USERS),
         ("earlier-revisions", cleaning.clean_site, "(REVISIONS)", "(REVISIONS)[-1:]", _SITE, "recipient back"),
@@ -63,12 +63,13 @@ MUTANTS += tuple(
         ("no-review", replacing.check_ready, "set(REVIEWED_AS_A_WHOLE)", "set()", *_WAITS),
         ("mail-password", replacing.check_ready, "if site_secrets", "if False and site_secrets", *_WAITS),
         ("exposed-code", sessions.begin, "if for_pin or", "if True or", _PROOF, "DID NOT RAISE"),
-        ("exposed-link", links.usable, "exposure.is_exposed(reads, link)", "False", _PROOF, _IN),
+        ("exposed-link", links.find_usable, "exposure.is_exposed(reads, link)", "False", _PROOF, _IN),
         ("exposed-bypass", new_keys._note_new_keys, ", BYPASSES", "", _PROOF, _IN),
         ("exposed-staff", following.follow, "callers.check", "", _PROOF, _IN),
         ("unenrolled", replacing.retire, "working_factors.mark_enrolled", "", _ALONE, _IN),
         ("imported-again", deleted_tokens.date_for, "if break_in and", "if False and", _ALONE, _IN),
-        ("staff-unasked", replacing._of_user, "Also.STAFF not in command.also", "False", _ALONE, "not left alone"),
+        ("staff-unasked", replacing._replace_for_user, "Also.STAFF not in command.also", "False", _ALONE,
+         "not left alone"),
     )
 )
 _SEEDED = "tests/recovery/test_break_ins.py::test_nothing_that_was_stolen_works_once_the_problem_has_ended"
@@ -77,7 +78,7 @@ MUTANTS += tuple(
     Mutant(f"stolen-{name}", "nothing that was stolen works", editing(function, old, new),
            Test(f"{_SEEDED}[{_CASES.get(name, 'disk-accepted-0')}]"), complaint)
     for name, function, old, new, complaint in (
-        ("data-key", KeyRing.for_new_file, "if self.recipients", "if False", "the issuing key"),
+        ("data-key", KeyRing.keys_for_new_file, "if self.recipients", "if False", "the issuing key"),
         ("own-configuration", permitted_recipients, " if each in named", "", "a later secret"),
         ("key-again", new_keys.follow, "if site_secrets.is_noted", "if False and site_secrets.is_noted", "issuing key"),
         ("after-target", state.rekey, "later is not None", "False", "a seed"),

@@ -47,14 +47,14 @@ MUTANTS = (
     _browser(
         "decided_by_one_node",
         BrowserCalls.UseBrowser,
-        "await self._gateway.change(command, request.request_id, context, ",
-        "self._gateway.trial(command, ",
+        "await self._gateway.propose_or_raise(\n        command, request.request_id, context, ",
+        "self._gateway.dry_run(command, ",
         "a_node_that_is_cut_off_accepts_no_browser",
     ),
     _browser("any_application", remembering._find, "each.key == application", "True", ELSEWHERE),
     _browser(
         "never_expires",
-        forgetting.remembered,
+        forgetting.list_remembered,
         "now_ms < each.until_ms",
         "True",
         "a_browser_reports_the_original_sign_in_until_its_fixed_expiry",
@@ -84,7 +84,7 @@ MUTANTS = (
     _browser("after_revocation", forgetting.forget_all, "spent_ms=context.now_ms", "", REVOKED, REMEMBERED),
     _browser(
         "outlasts_a_restore",
-        restored_state._Work._choose_conversions,
+        restored_state._StateConverter._choose_conversions,
         "in LINKS_AND_SESSIONS",
         "in LINKS_AND_SESSIONS if table.name != 'browsers'",
         "a_restore_ends_browsers",
@@ -111,7 +111,7 @@ MUTANTS = (
     _row(
         "self_enrolled_devices_are_trusted",
         LINKS,
-        device_trust.added_by,
+        device_trust.origin_of_device,
         "session.confirmed or session.proof",
         "session.proof",
         "all_devices_that_rest_on_a_password_need_approval_for_the_console",
@@ -130,8 +130,8 @@ MUTANTS = (
         "page_tells_without_a_password",
         PAGE,
         both(
-            editing(BrowserSignIn.required, "if self.proved is Proved.PASSWORD", "if True"),
-            editing(WebSignIns.of, "question.without_password", "False"),
+            editing(BrowserSignIn.assess_requirement, "if self.proved is Proved.PASSWORD", "if True"),
+            editing(WebSignIns.make_sign_in, "question.without_password", "False"),
         ),
         "",
         "",

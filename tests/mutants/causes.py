@@ -17,7 +17,7 @@ MUTANTS = (
     *_of(KNOWN, f"{_TEST}a_name_of_two_accounts_is_called_ambiguous",
          ("ambiguous-not-found", Directory._find, "if has_matches:", "if False:", _LOST)),
     *_of(KNOWN, f"{_TEST}a_clock_that_was_ahead_is_named_with_the_time_at_which_codes_work_again",
-         ("ahead-other-device", problems._recent, " and not is_explained", "", _LOST),
+         ("ahead-other-device", problems._find_recent_problems, " and not is_explained", "", _LOST),
          ("ahead-not-consecutive", AdministrationService.ResyncToken, "if token and", "if False and", _LOST)),
     *_of("only a password that the directory has counted uses a try",
          "first_factor/test_flow.py::test_a_password_that_no_domain_controller_has_checked_uses_no_try",

@@ -1,9 +1,9 @@
 """Mutants for the comparison of records: between running nodes, and with earlier releases."""
 
 from cluster.node.consensus.comparisons import Comparisons, hash_of
-from cluster.services.problems.comparisons import of_records
+from cluster.services.problems.comparisons import find_record_problems
 from cluster.state.mail import lockouts
-from cluster.state.members.comparisons import _judged, begin_comparison, report_records
+from cluster.state.members.comparisons import _judge_answers, begin_comparison, report_records
 from tests.mutants.credentials import editing
 from tests.mutants.mutant import Mutant, Test
 
@@ -21,17 +21,23 @@ _PACKED = "a_record_as_the_first_release_packed_it_is_equal_and_an_unreadable_on
 _PACED = "hashing_pauses_for_the_event_loop", "too few pauses"
 
 _ROWS = (
-    ("records_outvoted_by_half", _judged, "> len(found)", ">= len(found)", _TIE),
-    ("records_judged_by_answers", _judged, "len(found)", "len(answers)", _ALONE),
-    ("records_disputed_at_once", of_records, " + DECIDED_WITHIN_MS", "", _SLOW),
-    ("records_doubted_by_outvoted", _judged, " if not each.is_outvoted", "", _NAMED),
+    ("records_outvoted_by_half", _judge_answers, "> len(found)", ">= len(found)", _TIE),
+    ("records_judged_by_answers", _judge_answers, "len(found)", "len(answers)", _ALONE),
+    ("records_disputed_at_once", find_record_problems, " + DECIDED_WITHIN_MS", "", _SLOW),
+    ("records_doubted_by_outvoted", _judge_answers, " if not each.is_outvoted", "", _NAMED),
     ("records_equal_without_answer", begin_comparison, " + waited_ms", "", _SILENT),
     ("records_missed_while_off", begin_comparison, "INTERVAL_MS", "2**60", _OFF),
     ("records_of_earlier_comparison", report_records, "command.begun_ms ==", "", _LATE),
-    ("records_of_later_index", Comparisons.state_replaced, "comparisons.begun_ms(self._state())", "0", _MISSED),
+    ("records_of_later_index", Comparisons.on_state_replaced, "comparisons.begun_ms(self._state())", "0", _MISSED),
     ("records_compared_in_upgrade", Comparisons.tick, "BeginComparison.SINCE", "0", _OLDER),
     ("records_compared_as_packed", hash_of, "comparisons.comparable", "iter", _PACKED),
-    ("records_hashed_without_pauses", hash_of, "paced(snapshot.records(pause), pause)", "snapshot.records()", _PACED),
+    (
+        "records_hashed_without_pauses",
+        hash_of,
+        "iterate_with_pauses(snapshot.records(pause), pause)",
+        "snapshot.records()",
+        _PACED,
+    ),
 )
 MUTANTS = (
     *(

@@ -48,7 +48,7 @@ _FURTHER = {
     ("branding_takes_only_text_colors_and_raster_images", "it was stored", _STATE): {
         "take_any_image": _always(branding._replace_logo, "image.startswith(_RASTER_IMAGES)"),
         "take_a_large_image": _never(branding._replace_logo, "len(image) > LOGO_BYTES_MAX"),
-        "publish_a_secret": _never(branding._replace_logo, "transaction.packed(UPLOADS, each) is None"),
+        "publish_a_secret": _never(branding._replace_logo, "transaction.read_packed(UPLOADS, each) is None"),
         "store_a_logo_over_a_secret": _never(branding._replace_logo, "stored.uses != LOGO_USES"),
         "take_any_color": _always(branding._check, "COLOR.fullmatch(branding.accent_color)"),
     },
@@ -60,7 +60,7 @@ _FURTHER = {
     },
     ("a_console_takes_over_no_name_account_or_address", "it was taken", _STATE): {
         "take_a_display_name": _never(_detailed, "details.display_name != former.display_name"),
-        "list_a_user": _never(_detailed, "resolver.may_be_user(transaction, folded(each))"),
+        "list_a_user": _never(_detailed, "resolver.may_be_user(transaction, fold_name(each))"),
         "take_an_ldap_address": editing(applications._check_peers, "index.extended.ldap_addresses", "()"),
     },
     ("a_checked_service_account_is_exempt_only_while_it_is_no_user", "a user was exempt", "ldap_proxy/test_proxy"): {
@@ -71,7 +71,7 @@ _FURTHER = {
         "swap_a_groups_source": _never(console_changes.details_in, "certified.get(name, own) != own"),
     },
     ("the_last_revision_of_a_certificate_is_restored_after_every_kind_of_change", "be undone", _PAGES): {
-        "lose_the_logo": _never(branding._replace_logo, "kept.before_secret_changes(transaction, LOGO, context)"),
+        "lose_the_logo": _never(branding._replace_logo, "kept.on_secret_change(transaction, LOGO, context)"),
     },
 }
 CONSOLE = (
@@ -203,7 +203,7 @@ CONSOLE = (
     _row(
         "replace_a_secret",
         SECRETS,
-        _never(applications._check_name, "reads.packed(SECRETS, secret.encode()) is not None"),
+        _never(applications._check_name, "reads.read_packed(SECRETS, secret.encode()) is not None"),
         _SECRET,
         "a stored secret was replaced",
     ),

@@ -116,7 +116,7 @@ CREDENTIALS = (
     _row(
         "trust_what_an_earlier_passkey_adds",
         STRENGTH,
-        editing(device_trust.added_by, "session.by_earlier_passkey", "False"),
+        editing(device_trust.origin_of_device, "session.by_earlier_passkey", "False"),
         "second_proof.py::test_staff_of_an_earlier_release_keep_their_devices_and_later_staff_need_approval",
         "stronger than the one",
     ),
@@ -300,7 +300,7 @@ CREDENTIALS = (
     _row(
         "let_a_portal_fill_the_challenges",
         PORTAL,
-        editing(challenges._started, "is_minor=wanted.apart", "is_minor=False"),
+        editing(challenges._store_new_challenge, "is_minor=wanted.apart", "is_minor=False"),
         "portal_limits.py::test_a_portal_cannot_fill_the_table_of_challenges",
         "took the last place",
     ),
@@ -314,7 +314,7 @@ CREDENTIALS = (
     _row(
         "give_each_name_of_a_portal_a_budget",
         BUDGET,
-        editing(failure_budget._key, "context.roles.isdisjoint({Role.FRONTEND, Role.PROGRAM})", "False"),
+        editing(failure_budget._budget_key, "context.roles.isdisjoint({Role.FRONTEND, Role.PROGRAM})", "False"),
         "portal_limits.py::test_guessing_across_users_ends_with_the_budget",
         "failure_budget_exhausted",
     ),

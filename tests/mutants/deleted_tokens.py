@@ -90,7 +90,7 @@ MUTANTS = (
     ),
     _row(
         "keep_deleted_tokens_in_a_restore",
-        editing(restored_state._Work._choose_conversions, "RESTORABLE_TOKENS.name: _gone,", ""),
+        editing(restored_state._StateConverter._choose_conversions, "RESTORABLE_TOKENS.name: _drop_record,", ""),
         "a_restore_of_the_cluster_or_a_failover_erases_deleted_tokens",
         WAS_KEPT,
     ),

@@ -23,7 +23,7 @@ MUTANTS = (
     Mutant(
         "reuse_codes_after_both_kinds_of_restore",
         PROMISE,
-        editing(restored_state._Work._deleted_user, "devices=devices, ", ""),
+        editing(restored_state._StateConverter._convert_deleted_user, "devices=devices, ", ""),
         Simulation(severity=0.3, emphasis={"mistaken_deletion": 0.05}, source="copy", first=3),
         "accepted a code that was spent|a right code of .* was rejected",
     ),
@@ -53,7 +53,7 @@ MUTANTS = (
     ),
     _row(
         "leave_the_codes_of_deleted_users_open",
-        editing(restored_state._Work._deleted_user, "devices=devices, ", ""),
+        editing(restored_state._StateConverter._convert_deleted_user, "devices=devices, ", ""),
         "a_cluster_restore_closes_the_codes_of_deleted_users",
         "ACCEPTED",
     ),

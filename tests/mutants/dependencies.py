@@ -3,7 +3,7 @@
 from cluster.node.clock import NodeClock
 from cluster.node.consensus.members import Members
 from cluster.raft.disk_pace import DiskPace
-from cluster.raft.transfer import Transfer
+from cluster.raft.transfer import LeadershipTransfer
 from cluster.state.site.expired_profiles import renew_expired
 from connectors.ldap import open_connection
 from tests.mutants.credentials import editing
@@ -19,7 +19,7 @@ _ROWS = (
         "DID NOT RAISE",
     ),
     (
-        ("transfer_outruns_the_disk", Transfer.tick, "self._awaits_disk and", "False and"),
+        ("transfer_outruns_the_disk", LeadershipTransfer.tick, "self._awaits_disk and", "False and"),
         f"{_DISKS}a_slow_leader_hands_over_once",
         "not exactly one handover",
     ),
@@ -34,7 +34,7 @@ _ROWS = (
         "not exactly one handover",
     ),
     (
-        ("one_clock_confirms", NodeClock.confirmed_ms, "if is_agreed", "if self.trusted()"),
+        ("one_clock_confirms", NodeClock.confirmed_ms, "if is_agreed", "if self.is_trusted()"),
         "node/test_certificate_renewal.py::test_a_clock_that_never_jumped_still_needs_a_majority",
         "the wrong clock decides",
     ),

@@ -35,13 +35,13 @@ def _row(name, guards, edit, complaint, first=0):
     return Mutant(name, guards, editing(*edit) if isinstance(edit, tuple) else edit, Failovers(first=first), complaint)
 
 
-_records, _may_announce = restored_state._Work.records, fence_notice.may_announce
+_records, _may_announce = restored_state._StateConverter.records, fence_notice.may_announce
 
 MUTANTS = (
     Mutant(
         "list_only_known_revocations",
         "nothing that was revoked comes back unannounced",
-        replacing(differences, "_unequal", lambda *_: ()),
+        replacing(differences, "_find_unequal_records", lambda *_: ()),
         Test("tests/failover/test_differences.py::test_each_change_is_listed_once"),
         "not listed",
     ),
@@ -73,9 +73,9 @@ MUTANTS = (
         "fence_by_a_drill_of_a_failover",
         ONLY,
         (
-            restored_state._Work._choose_conversions,
-            "FAILOVER.name: _gone",
-            "FAILOVER.name * self._options.failover: _gone",
+            restored_state._StateConverter._choose_conversions,
+            "FAILOVER.name: _drop_record",
+            "FAILOVER.name * self._options.failover: _drop_record",
         ),
         _BY_TRIAL,
     ),
@@ -93,7 +93,7 @@ MUTANTS = (
     _row(
         "undo_with_a_low_number",
         UNDONE,
-        (fence_rules.takeover, "fence.notice.counter if fence else 0", "0"),
+        (fence_rules.plan_takeover, "fence.notice.counter if fence else 0", "0"),
         f"{_NOT_FENCED}|accepts no sign-in",
     ),
 )

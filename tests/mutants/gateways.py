@@ -163,7 +163,7 @@ GATEWAYS: tuple[Mutant, ...] = (
     _row(
         "decode_each_name_twice",
         ONE_USER,
-        replacing(service, "decoded", lambda value, *_: unquote_plus(value)),
+        replacing(service, "decode_field", lambda value, *_: unquote_plus(value)),
         "plugins/test_plugins.py::test_names_are_decoded_twice_only_for_plugins_that_encode_twice",
         "tom ops",
     ),

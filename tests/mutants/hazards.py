@@ -131,7 +131,7 @@ HAZARDS: tuple[Remedy, ...] = (
     Remedy(
         7,
         durable.test_hazard_07_a_segment_has_a_limit,
-        replacing(ChangeSealer, "_full", lambda *_: False),
+        replacing(ChangeSealer, "_would_overflow", lambda *_: False),
         "assert all(len(contents) <= limits.segment_bytes_max for contents in files.values())",
     ),
     Remedy(
@@ -149,7 +149,7 @@ HAZARDS: tuple[Remedy, ...] = (
     Remedy(
         9,
         engines.test_hazard_09_what_is_larger_than_an_entry_is_refused_at_the_door,
-        replacing(EntryBuilder, "_objection", nothing),
+        replacing(EntryBuilder, "_find_objection", nothing),
         "assert a.refused == [large.group_id]",
     ),
     Remedy(
@@ -261,7 +261,7 @@ HAZARDS: tuple[Remedy, ...] = (
     Remedy(
         20,
         snaps.test_hazard_20_a_late_snapshot_takes_nothing_back,
-        replacing(SnapshotReceiver, "_has", lambda *_: False),
+        replacing(SnapshotReceiver, "_log_includes", lambda *_: False),
         "assert (a.machine.payloads, a.log) == before",
     ),
     Remedy(

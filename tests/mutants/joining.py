@@ -44,7 +44,13 @@ _ROWS = (
         (_STATE, "a_machine_that_has_started_cannot_be_replaced_with_its_code", "a running machine was replaced"),
     ),
     (
-        ("restore_join_codes", CODE, restored_state._Work._choose_conversions, "JOIN_CODES.name: _gone,", ""),
+        (
+            "restore_join_codes",
+            CODE,
+            restored_state._StateConverter._choose_conversions,
+            "JOIN_CODES.name: _drop_record,",
+            "",
+        ),
         (_STATE, "after_a_restore_a_machine_inherits_the_services_of_its_name", "a code outlived a restore"),
     ),
     (
@@ -52,7 +58,7 @@ _ROWS = (
         (_STATE, "a_nodes_operator_is_revoked_when_the_node_is_removed", "outlived its node"),
     ),
     (
-        ("cache_a_removed_nodes_operator", ROOT, apply.State.configure, "self._refresh()", "pass"),
+        ("cache_a_removed_nodes_operator", ROOT, apply.State.configure, "self._refresh_caches()", "pass"),
         (_STATE, "a_nodes_operator_is_revoked_when_the_node_is_removed", "outlived its node"),
     ),
     (

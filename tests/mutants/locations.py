@@ -24,19 +24,19 @@ _ROWS = (
     (("locate_a_node_as_an_agent", OWN, locations.set_location, " and command.name not in nodes", ""), _OWN),
     (("locate_another_machine", OWN, locations.set_location, "short) == command.name", "short)"), _OWN),
     (
-        ("locate_during_an_upgrade", OWN, versions.location_due, "< SetLocation.SINCE", "< 0"),
+        ("locate_during_an_upgrade", OWN, versions.find_due_location, "< SetLocation.SINCE", "< 0"),
         (*_ONCE, "older nodes would stop"),
     ),
     (("survive_by_offline_nodes", TRUE, locations.losses, "left.intersection(online)", "left"), _LOSS),
     (("survive_by_nodes_without_a_location", TRUE, locations.losses, '{location, ""}', "{location}"), _LOSS),
     (("return_to_a_wrong_clock", CALM, Members.preferred_successors, "< LEAD_MS_MAX", ">= 0"), _FIT),
-    (("return_to_an_unsteady_node", CALM, ReturnOfLeadership.target, "= {each:", "|= {each:"), _FIT),
+    (("return_to_an_unsteady_node", CALM, ReturnOfLeadership.choose_target, "= {each:", "|= {each:"), _FIT),
     (
-        ("return_without_backoff", CALM, ReturnOfLeadership.target, "+= 1", "+= 0"),
+        ("return_without_backoff", CALM, ReturnOfLeadership.choose_target, "+= 1", "+= 0"),
         ("preferred_leader", "leadership_that_keeps_coming_back_is_handed_on_less_and_less_often", "leadership flaps"),
     ),
     (
-        ("return_against_the_operator", CALM, Members._hand_back, " or self._was_asked_to_lead()", ""),
+        ("return_against_the_operator", CALM, Members._return_leadership, " or self._was_asked_to_lead()", ""),
         (
             "preferred_leader",
             "a_leader_that_an_operator_asked_for_stays_for_a_while_but_not_after_an_election",

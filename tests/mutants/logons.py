@@ -26,7 +26,7 @@ _ROWS = {
         ("next_user", Logons.resume, "return False", "pass"),
     ],
     "an_assertion_for_one_plugin_is_good_nowhere_else": [
-        ("any_application", passkeys._at_plugin, "application, user_id))", "user_id))"),
+        ("any_application", passkeys._plugin_purpose, "application, user_id))", "user_id))"),
         ("any_computer", passkeys._is_of_plugin, "each.upper()", "'*'"),
         ("readable_refusal", answers.unreadable_unless_accepted, "content.pop", "content.get"),
     ],
@@ -65,7 +65,7 @@ MUTANTS = (
          ("offline_by_schedule", _denied, " and rule.schedule is None", "", _LOCKED_OUT),
          ("offline_by_possible_group", _denied, "bit & facts.groups and ", "", _LOCKED_OUT),
          ("offline_after_allowing", _denied, "DENY:\n            return False", "DENY: continue", _LOCKED_OUT),
-         ("offline_always_renewed", offline_keys._passing_cause, "if refusal :=", "if False and", "was renewed")),
+         ("offline_always_renewed", offline_keys._temporary_cause, "if refusal :=", "if False and", "was renewed")),
     *_of("an offline key needs a proof", f"{_KEYS}a_key_is_given_only_for_its_own_logon_or_refill_token",
          ("offline_any_token", offline_keys._is_proven, "return compare_digest", "return True or ", "a stranger got"),
          ("offline_any_logon", offline_keys._is_proven, "return logon in", "return True or", "a stranger got"),

@@ -9,7 +9,7 @@ from frontends.site.offsite import OffsiteOptions
 from tests.mutants.credentials import editing
 from tests.mutants.mutant import Mutant, Test
 from tools.restore import fetching
-from tools.restore.fetching import Fetching
+from tools.restore.fetching import OffsiteFetcher
 
 TRUST = "a restore uses only what the cluster has written"
 AGE = "an off-site copy never counts as newer than it is"
@@ -25,22 +25,34 @@ _ROWS = (
         ("offsite_trust_the_recovery_key", TRUST, fetching.trusted_keys, "OpeningKeys(keys.keks)", "keys"),
         ("copies", "files_that_only_the_recovery_key_opens_need_a_decision", _RAISES),
     ),
-    (("offsite_trust_a_name", TRUST, Fetching._downloaded_backup, "== copy.said", ""), _RENAMED),
-    (("offsite_take_another_cluster", TRUST, Fetching._downloaded_backup, "== self._cluster_id", ""), _RENAMED),
+    (("offsite_trust_a_name", TRUST, OffsiteFetcher._download_backup, "== copy.said", ""), _RENAMED),
+    (("offsite_take_another_cluster", TRUST, OffsiteFetcher._download_backup, "== self._cluster_id", ""), _RENAMED),
     (
-        ("offsite_ignore_the_time_of_a_theft", TRUST, Fetching._list, "before_ms is None", "True"),
+        ("offsite_ignore_the_time_of_a_theft", TRUST, OffsiteFetcher._list_stored_files, "before_ms is None", "True"),
         ("copies", "what_was_stored_after_a_theft_of_the_key_can_be_left_out", "a later file was used"),
     ),
     (
-        ("offsite_take_a_replaced_file", TRUST, Fetching._download, "int(path.stat().st_mtime)", "stored.stored_s"),
+        (
+            "offsite_take_a_replaced_file",
+            TRUST,
+            OffsiteFetcher._download,
+            "int(path.stat().st_mtime)",
+            "stored.stored_s",
+        ),
         ("copies", "a_file_that_is_replaced_during_the_restore_stops_it", _RAISES),
     ),
     (
-        ("offsite_prefer_a_trial_restore", TRUST, histories._newest, "is_rival(other, newest)", "False"),
+        ("offsite_prefer_a_trial_restore", TRUST, histories._choose_newest, "is_rival(other, newest)", "False"),
         ("copies", "a_trial_restore_does_not_replace_the_cluster_that_went_on", _RAISES),
     ),
     (
-        ("offsite_count_across_a_gap", AGE, Copier.progress, "reach(sent.archives, backup.last)", "sent.after"),
+        (
+            "offsite_count_across_a_gap",
+            AGE,
+            Copier.progress,
+            "last_reachable_index(sent.archives, backup.last)",
+            "sent.after",
+        ),
         ("copies", "entries_count_only_when_a_backup_and_all_before_them_are_uploaded", "after a gap"),
     ),
     (

@@ -31,7 +31,7 @@ _PASSKEY = "a_phished_code_adds_no_passkey_for_a_rule_without_codes"
 _APP = "an_app_counts_only_if_its_activation_did"
 _PHONE = "a_phone_number_counts_like_a_device"
 _CODES = "recovery_codes_and_what_they_add_count_like_their_session"
-_OF_SESSION = "provenance.of_session(transaction, session)"
+_OF_SESSION = "provenance.proofs_of_session(transaction, session)"
 _BODY = "the_body_is_parsed_only_for_a_valid_key"
 
 # fmt: off
@@ -48,20 +48,20 @@ MUTANTS = (
     _row("revived_form", SEALED, second_factor._verify, "prompt.shown_s * 1000", "0", _REVIVED),
     _row("revived_by_guesses", SEALED, rechecking.is_on_record, "and revoked_ms <", "and 0 <",
          "wrong_codes_neither_end_nor_revive_a_sign_in"),
-    _row("password_never_expires", SEALED, SignInQuestion.dated, "self.asked_s or ", "",
+    _row("password_never_expires", SEALED, SignInQuestion.with_arrival_time, "self.asked_s or ", "",
          "no_button_extends_the_proof_of_the_password"),
     _row("extended_page", SEALED, released_steps.step_of, "old.until_s > now_s + ASKED_S + VALID_S", "False",
          "a_page_that_the_previous_release_has_extended_is_refused"),
-    _row("unconfirmed_short_name", NAMES, short_names._chosen, ", False)", ", True)",
+    _row("unconfirmed_short_name", NAMES, short_names._choose_user, ", False)", ", True)",
          "a_change_takes_a_short_name_only_after_a_confirmation"),
     _row("any_token", DEVICES, enforcement.counts_for, "token.added_with", "()", _PASSKEY),
-    _row("second_device", DEVICES, provenance.of_session, ", *session.added_with", "", _PASSKEY),
+    _row("second_device", DEVICES, provenance.proofs_of_session, ", *session.added_with", "", _PASSKEY),
     _row("any_activation", DEVICES, app_devices.issue_own_activation, _OF_SESSION, "()", _APP),
     _row("any_store_app", DEVICES, store_app.enroll, "activation.added_with", "()",
          "a_store_app_counts_only_if_its_activation_did"),
     _row("any_app_answers", DEVICES, approvals.take, "device=given.token_id", 'device=""', _APP),
     _row("any_number", DEVICES, own_details.confirm_own_phone, _OF_SESSION, "()", _PHONE),
-    _row("any_phone_rings", DEVICES, challenges._begun, "raise Rejected(Reason.RULE_METHOD)", "pass", _PHONE),
+    _row("any_phone_rings", DEVICES, challenges._begin_or_reject, "raise Rejected(Reason.RULE_METHOD)", "pass", _PHONE),
     _row("any_typed_code", DEVICES, authentication._decide_by_rule, "transaction, rule,", "transaction, None,", _PHONE),
     _row("any_recovery_code", DEVICES, own_devices.issue_own_recovery_codes, _OF_SESSION, "()", _CODES),
     _row("any_authenticator", DEVICES, own_devices.add_own_app, _OF_SESSION, "()",

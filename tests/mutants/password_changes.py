@@ -23,7 +23,7 @@ _ROWS = {
         ("own_link", deciding._second_factor, "session.self_enrolled", "False"),
     ],
     "an_expired_password_earns_no_exemption_browser_or_enrollment": [
-        ("remembered", BrowserSignIn.required, ", remember_ms=0", ""),
+        ("remembered", BrowserSignIn.assess_requirement, ", remember_ms=0", ""),
         ("enrolls", around_factor.take, "step.question.has_expired_password", "False"),
     ],
     "the_new_password_must_bind": [

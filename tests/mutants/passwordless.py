@@ -57,7 +57,7 @@ _ROWS = {
     "an_application_for_passkeys_refuses_a_new_one_that_a_code_has_added": [
         ("phished_passkey", enforcement.counts_for, "token.phishable", "False"),
         ("chained_passkey", passkeys._is_phishable, "passkey.phishable", "False"),
-        ("no_common_method", enforcement._narrowed, " or (Proof.LINK,)", ""),
+        ("no_common_method", enforcement._narrow_rule, " or (Proof.LINK,)", ""),
     ],
     "the_released_calls_decide_until_the_version_has_risen_and_obey_tightening": [
         ("released_pin", deciding.stands, "== directory_id", "is not None"),

@@ -5,18 +5,18 @@ from cluster.node import repair_at_start
 from cluster.node.backup.idle_entries import IdleEntries
 from cluster.node.backup.mounts import Mounts
 from cluster.node.backup.sharing import has_mark
-from cluster.node.clock_wait import for_time_service
+from cluster.node.clock_wait import plan_wait_for_time_service
 from cluster.node.storage.disk_forecast import daily_growth
 from cluster.node.time_service import confirms
 from cluster.node.view import surviving_point_ms
 from cluster.services.problems import calls
 from cluster.services.problems.front_ends import FrontEnds
 from cluster.state import apply
-from cluster.state.site.acknowledgments import in_effect
+from cluster.state.site.acknowledgments import list_in_effect
 from connectors.outgoing import Failover
 from tests.mutants.credentials import editing
 from tests.mutants.mutant import Mutant, Test
-from tools.restore.drill_stored import read_for_drill, stored_in
+from tools.restore.drill_stored import find_stored_copies, read_for_drill
 from tools.restore.memory import check_fits
 from watchword.causes import mark_consequences
 from watchword.problems import listed, outage_of_nodes
@@ -40,14 +40,17 @@ _ROWS = (
         ("tools/test_drill_memory", "a_file_is_not_loaded", "NOT_ENOUGH_MEMORY"),
     ),
     (
-        ("repair_with_an_older_journal", repair_at_start._lossless_copy, " <= examined.last_index", ""),
+        ("repair_with_an_older_journal", repair_at_start._find_lossless_copy, " <= examined.last_index", ""),
         ("node/test_last_known_good", "an_older_journal_proves_nothing", "an entry is lost"),
     ),
     (
         ("hide_behind_an_acknowledgment", mark_consequences, " and not problem.acknowledged", ""),
         ("site/test_causes", "whatever_needs_attention_is_shown_or_has_a_cause_that_is", "is hidden for good"),
     ),
-    (("hide_for_good", in_effect, "now_ms < found.until_ms", "found.until_ms"), (_LIST, _EXPIRES, "lasts for good")),
+    (
+        ("hide_for_good", list_in_effect, "now_ms < found.until_ms", "found.until_ms"),
+        (_LIST, _EXPIRES, "lasts for good"),
+    ),
     (
         ("hide_a_later_one", listed, "problem.since_ms <= at_ms[key]", "True"),
         (_LIST, _EXPIRES, "later failure is hidden"),
@@ -57,7 +60,7 @@ _ROWS = (
         (_LIST, "an_acknowledgment_hides_neither_a_critical_problem_nor_another_machine", "too much is hidden"),
     ),
     (
-        ("of_another_machine", calls._checked, "machine=machine", "machine=given.machine"),
+        ("of_another_machine", calls._check_reported_problem, "machine=machine", "machine=given.machine"),
         (_LIST, "an_agent_reports_only_warnings_about_its_own_machine", "speaks for another"),
     ),
     (
@@ -65,13 +68,13 @@ _ROWS = (
         (_SHARING, "only_a_recent_mark_of_another_member_proves_a_shared_folder", "an old mark counts"),
     ),
     (
-        ("count_a_local_copy", surviving_point_ms, "folder is Folder.SHARED", "True"),
+        ("count_a_local_copy", surviving_point_ms, "folder is FolderKind.SHARED", "True"),
         (_SHARING, "the_recovery_point_counts_only_copies_that_survive", "on the machine counts"),
     ),
-    (("archive_each_renewal", IdleEntries.note, "+ WAIT_MS", ""), (_SHARING, _IDLE, "keeps writing")),
+    (("archive_each_renewal", IdleEntries.note_archived_index, "+ WAIT_MS", ""), (_SHARING, _IDLE, "keeps writing")),
     (("delay_a_change", apply._changes_data, "return ", "return False  # "), (_SHARING, _IDLE, "a change waits")),
     (
-        ("take_a_mount_point", Mounts.missing_for, "self.expected", "()"),
+        ("take_a_mount_point", Mounts.find_missing_mount, "self.expected", "()"),
         ("setup/test_problems", "a_mount_point_that_is_not_mounted_is_left_alone", _RAISES),
     ),
     (
@@ -79,11 +82,17 @@ _ROWS = (
         (_DRILL, "damaged_incomplete_and_foreign_copies_fail", _RAISES),
     ),
     (
-        ("drill_a_local_copy", stored_in, "not is_shared", "False"),
+        ("drill_a_local_copy", find_stored_copies, "not is_shared", "False"),
         (_DRILL, "a_local_folder_does_not_stand_in_for_the_share", _RAISES),
     ),
-    (("wait_for_good", for_time_service, " or uptime_s >= BOOT_S", ""), (_CLOCK, _BOOT, "the wrong node waits")),
-    (("never_wait", for_time_service, "if is_confirmed()", "if True"), (_CLOCK, _BOOT, "the wrong node waits")),
+    (
+        ("wait_for_good", plan_wait_for_time_service, " or uptime_s >= BOOT_S", ""),
+        (_CLOCK, _BOOT, "the wrong node waits"),
+    ),
+    (
+        ("never_wait", plan_wait_for_time_service, "if is_confirmed()", "if True"),
+        (_CLOCK, _BOOT, "the wrong node waits"),
+    ),
     (
         ("any_node_confirms", confirms, "serves(status.node) and ", ""),
         (_CLOCK, "only_a_serving_node_with_the_same_time_confirms_a_clock", "just as wrong confirms"),

@@ -19,12 +19,13 @@ _RECORDED, _TRUSTED = "another application was recorded", "apply has trusted it"
 MUTANTS = (
     *_of(OWN, f"{_TEST}no_request_passes_a_deny_rule_or_the_permitted_groups",
          ("program-names-itself", requests.confine, "request.client.CopyFrom(confined)", "pass", "has escaped"),
-         ("program-on-stream", AuthenticationService._begin, "confine(self._gateway.state, identity, request)", "pass",
+         ("program-on-stream", AuthenticationService._begin_streamed_request,
+          "confine(self._gateway.state, identity, request)", "pass",
           _RECORDED)),
     *_of(OWN, f"{_TEST}apply_does_not_rely_on_the_node_that_got_the_request",
-         ("program-unconfined", State._run, "if Role.PROGRAM in roles", "if False", _TRUSTED),
+         ("program-unconfined", State._run_handler, "if Role.PROGRAM in roles", "if False", _TRUSTED),
          ("program-claims-password", programs.access_of, " and program.password_checked", "", _TRUSTED),
-         ("program-rings-in-apply", challenges._begun, "if lacks_password(context)", "if False", _TRUSTED)),
+         ("program-rings-in-apply", challenges._begin_or_reject, "if lacks_password(context)", "if False", _TRUSTED)),
     *_of(OWN, f"{_TEST}after_a_password_rules_exempt_and_phones_ring",
          ("program-forwards", requirements.front_end_of, " or service == OWN_PROGRAMS", "", "has forwarded")),
     *_of(OWN, f"{_TEST}credentials_end_with_their_program",
@@ -32,6 +33,7 @@ MUTANTS = (
     *_of(NO_PASSWORD, f"{_TEST}without_a_password_no_phone_rings_and_no_rule_exempts",
          ("program-lists-methods", ChallengesService.Begin, "if lacks_password", "if False", "depends on the user")),
     *_of(NO_PASSWORD, f"{_TEST}without_a_password_failures_count_apart",
-         ("program-locks-everywhere", authentication._attempt, " or lacks_password(context)", "", "a stranger can")),
+         ("program-locks-everywhere", authentication._decide_and_record, " or lacks_password(context)", "",
+          "a stranger can")),
 )
 # fmt: on

@@ -13,7 +13,7 @@ from msgspec.structs import replace
 
 from cluster.node.restore import folder_check
 from cluster.node.scrub.detection import DamageDetector
-from cluster.raft.agreement import Agreement, Verdict
+from cluster.raft.agreement import Agreement, DigestVerdict
 from cluster.raft.dispatch import Dispatcher
 from cluster.raft.elections import Elections
 from cluster.raft.status import StatusReader
@@ -46,7 +46,7 @@ def answer_whatever_is_asked_under_a_known_id(patch: pytest.MonkeyPatch) -> None
     def find(self: RequestMemory, key: bytes, *contents: bytes) -> Any:
         for generation in reversed(self._generations.values()):
             if key in generation.requests:
-                return requests._answer(generation.requests[key])
+                return requests._decode_result(generation.requests[key])
         return None
 
     patch.setattr(RequestMemory, "find", find)
@@ -138,7 +138,7 @@ def pick_one_of_several_accounts(patch: pytest.MonkeyPatch) -> None:
 
     async def preferred(self: Directory, *arguments: Any) -> Any:
         entries, spellings = await matches(self, *arguments)
-        return self._preferred(entries, spellings), spellings
+        return self._choose_best_matches(entries, spellings), spellings
 
     patch.setattr(Directory, "_matches", preferred)
 
@@ -165,7 +165,7 @@ PROMISES: tuple[Mutant, ...] = (
     _row(
         "let_everybody_in",
         "a flood's bound",
-        replacing(Admission, "refuses", lambda _: False),
+        replacing(Admission, "is_full", lambda _: False),
         "services/test_admission.py::test_in_a_flood_the_rest_is_refused_and_those_let_in_are_answered_soon",
         r"assert node\.refused > 0",
     ),
@@ -179,7 +179,7 @@ PROMISES: tuple[Mutant, ...] = (
     _row(
         "believe_that_digests_agree",
         "digest comparison",
-        replacing(Agreement, "_judge", lambda *_: Verdict.EQUAL),
+        replacing(Agreement, "_compare_digests", lambda *_: DigestVerdict.EQUAL),
         "raft/test_behaviour.py::test_the_minority_leaves_when_two_of_three_agree",
         "DID NOT RAISE .*Diverged",
     ),
@@ -235,7 +235,7 @@ PROMISES: tuple[Mutant, ...] = (
     _row(
         "rotate_before_all_have_followed",
         "key rotation waits for all",
-        replacing(key_rotation, "behind", lambda _: ()),
+        replacing(key_rotation, "list_members_behind", lambda _: ()),
         "state/test_key_rotation.py::test_a_second_rotation_is_refused_until_the_first_is_done",
         "rotation_pending",
     ),
@@ -298,7 +298,7 @@ PROMISES: tuple[Mutant, ...] = (
     _row(
         "accept_every_guess",
         "a guess never sets a phone",
-        replacing(column_map, "accepted", lambda proposals, _answers: [*proposals]),
+        replacing(column_map, "select_accepted", lambda proposals, _answers: [*proposals]),
         "tools/test_user_import.py::test_a_guess_never_sets_a_phone_for_a_script",
         "a guess has set a phone",
     ),
@@ -333,7 +333,7 @@ PROMISES: tuple[Mutant, ...] = (
     _row(
         "accept_whoever_was_disabled_meanwhile",
         "acceptance looks again",
-        replacing(challenges, "barred", lambda *_, **__: Reason.NONE),
+        replacing(challenges, "find_barring_reason", lambda *_, **__: Reason.NONE),
         "state/test_challenges.py::test_acceptance_looks_at_the_user_again",
         "VERIFIED",
     ),
@@ -368,7 +368,7 @@ PROMISES: tuple[Mutant, ...] = (
     _row(
         "ask_as_often_as_anybody_likes",
         "questions tire nobody out",
-        replacing(rate_limits, "asked", lambda own, *_: own),
+        replacing(rate_limits, "add_approval_request", lambda own, *_: own),
         "state/test_app.py::test_three_unanswered_questions_in_an_hour_pause_them",
         "PAUSED",
     ),

@@ -36,7 +36,9 @@ REPAIR = (
     ),
     _row(
         "the_joined_parts",
-        editing(texts.shown, "is_plain = ", "return first + dumped({'settings': settings}) + rules; _ = "),
+        editing(
+            texts.format_site_file, "is_plain = ", "return first + dump_toml({'settings': settings}) + rules; _ = "
+        ),
         "no_part_of_a_shown_file_changes_the_meaning_of_another",
         "the rules have changed",
     ),

@@ -89,16 +89,19 @@ _RENAMED, _DELETED, _GROUPS = "identity:a_rule_follows", "identity:a_deleted", "
 _BY_ID, _SIMILAR, _GATEWAYS = "identity:the_directory_id", "identity:a_name_that_may", "identity:gateways"
 _HIDDEN = ("properties:what_passes", 30)
 _SKIP, _FORWARD = 'action = "skip"', 'unenrolled = "forward"'
-_admitted, _required = requirements._of_admitted_user, requirements.requirement_of
+_admitted, _required = requirements._requirement_of_admitted_user, requirements.requirement_of
 
 RULES = (
     _row("codes_ignore_them", BINDS, _codes_ignore_rules, _DENIAL),
     Mutant("rules_simulated_ignored", BINDS, _codes_ignore_rules, Simulation(site=True), "against the rules"),
     _row("any_code", BINDS, _never(authentication._decide_by_rule, "finding.reason is Reason.ACCEPTED"), _LISTED),
     _row(
-        "any_open_bypass", BINDS, _always(exemptions._exemption, "not enforcement.refusal(rule, Proof.BYPASS)"), _LISTED
+        "any_open_bypass",
+        BINDS,
+        _always(exemptions._find_exemption, "not enforcement.refusal(rule, Proof.BYPASS)"),
+        _LISTED,
     ),
-    _row("any_challenge", BINDS, _never(challenges._begun, "method in LEASE_OF"), _CALLS),
+    _row("any_challenge", BINDS, _never(challenges._begin_or_reject, "method in LEASE_OF"), _CALLS),
     _row(
         "old_verdict_on_phone",
         BINDS,
@@ -198,10 +201,12 @@ RULES = (
     _row(
         "network_option_wins",
         EXEMPTS,
-        editing(exemptions._exemption, "command.network and rule is None", "command.network"),
+        editing(exemptions._find_exemption, "command.network and rule is None", "command.network"),
         _OPTIONS,
     ),
-    _row("remembered_call_wins", EXEMPTS, editing(exemptions._exemption, "rule is None and _has", "_has"), _OPTIONS),
+    _row(
+        "remembered_call_wins", EXEMPTS, editing(exemptions._find_exemption, "rule is None and _has", "_has"), _OPTIONS
+    ),
     _row(
         "another_spelling_at_a_plugin",
         EXEMPTS,
@@ -253,18 +258,23 @@ RULES = (
     _row(
         "follow_the_name",
         IDENTITY,
-        _never(named_users.follow_rename, "(moved := _listed(transaction, revision, packed, former)) != Entries()"),
+        _never(
+            named_users.follow_rename,
+            "(moved := _entries_in_revision(transaction, revision, packed, former)) != Entries()",
+        ),
         _RENAMED,
     ),
     _row("inherit_a_grant", IDENTITY, editing(named_users.rules_for, " & index.denying", ""), _DELETED),
     _row("delete_a_denial", IDENTITY, editing(named_users.rules_for, "index.denying", "0"), _DELETED),
     _row("claim_a_deleted_entry", IDENTITY, _never(named_users._as_written, "name.startswith(DELETED)"), _DELETED),
-    _row("groups_stay_behind", IDENTITY, editing(details._renamed, "memberships.follow_rename", ""), _GROUPS),
+    _row("groups_stay_behind", IDENTITY, editing(details._rename_user, "memberships.follow_rename", ""), _GROUPS),
     _row("inherit_groups", IDENTITY, _never(accounts.remove_user, "Role.CONNECTOR in context.roles"), _GROUPS),
     _row("id_of_any_domain", IDENTITY, _always(resolver.resolve, "_domain(owners[0]) == _domain(name)"), _BY_ID),
     _row("skip_for_a_newcomer", IDENTITY, _never(_admitted, "who.is_disputed"), _BY_ID),
     _row("ambiguous_is_nobody", IDENTITY, editing(resolver.resolve, "Match.AMBIGUOUS", "Match.NOBODY"), _SIMILAR),
-    _row("forward_a_former_name", IDENTITY, editing(resolver.resolve, "renamed_from(reads, name)", "()"), _SIMILAR),
+    _row(
+        "forward_a_former_name", IDENTITY, editing(resolver.resolve, "find_renamed_users(reads, name)", "()"), _SIMILAR
+    ),
     _row("forward_a_deleted_spelling", IDENTITY, _never(resolver.was_deleted, "may_be_same(each, key)"), _SIMILAR),
     _row(
         "enroll_a_namesake",
@@ -272,7 +282,12 @@ RULES = (
         editing(requirements.is_in_doubt, "resolver.namesakes(reads, who.user_id)", "()"),
         "identity:another_spelling",
     ),
-    _row("forward_without_the_id", IDENTITY, editing(GatewayDialog.forwarded, "found.directory_id", '""'), _GATEWAYS),
+    _row(
+        "forward_without_the_id",
+        IDENTITY,
+        editing(GatewayDialog.find_forwarded_user, "found.directory_id", '""'),
+        _GATEWAYS,
+    ),
     _row("admit_the_ambiguous", IDENTITY, _never(GatewayDialog.after_password, "required.ambiguous"), _GATEWAYS),
     Mutant(
         "rules_add_any_spelling",
@@ -291,7 +306,7 @@ RULES = (
     _row("hidden_address", UNKNOWN, _always(enforcement.verdict_at, "is_lenient(reads)"), *_HIDDEN),
     _row("hidden_group", UNKNOWN, editing(enforcement.facts_of, "possible if", "0 if"), *_HIDDEN),
     _row("hidden_longest_remember", UNKNOWN, editing(worst_case.remembering_of, "min(", "max("), *_HIDDEN),
-    _row("hidden_first_unenrolled", UNKNOWN, _always(worst_case._unenrolled, "len(choices) == 1"), *_HIDDEN),
+    _row("hidden_first_unenrolled", UNKNOWN, _always(worst_case._common_unenrolled, "len(choices) == 1"), *_HIDDEN),
     _row("at_any_hour", BINDS, editing(deciding.decide, " & holds[5]", ""), "schedules:a_rule_applies_only"),
     _process(
         "token_option_wins",

@@ -16,18 +16,18 @@ _BEGIN, _FINISH, _ACCEPT = SamlPages._begin, SamlPages._finish, SamlPages._accep
 # By the test's file, name and complaint: the mutants' names, and the functions with the text to replace.
 _ROWS = {
     ("reading", "entities_are_refused_in_any_encoding", _RAISES): [
-        ("expand_entities", reading._parsed, "= _refuse_doctype", "= None"),
+        ("expand_entities", reading._parse_xml, "= _refuse_doctype", "= None"),
     ],
     ("reading", "a_compression_bomb_is_not_inflated", "it was inflated"): [
-        ("inflate_all", reading._inflated, "data, REQUEST_BYTES_MAX + 1", "data"),
+        ("inflate_all", reading._inflate, "data, REQUEST_BYTES_MAX + 1", "data"),
     ],
     ("reading", "malformed_and_oversized_requests_are_refused", _RAISES): [
-        ("parse_any_size", reading._parsed, "len(data) > bytes_max", "False"),
-        ("take_any_namespace", reading._parsed, "= _check_namespace", "= None"),
+        ("parse_any_size", reading._parse_xml, "len(data) > bytes_max", "False"),
+        ("take_any_namespace", reading._parse_xml, "= _check_namespace", "= None"),
     ],
     ("responses", "the_present_key_signs_the_response_and_the_assertion", "Expected to find XML element"): [
-        ("unsigned_assertion", writing.success, "_signed(signer, assertion)", "assertion"),
-        ("unsigned_response", writing.success, "_signed(signer, response)", "response"),
+        ("unsigned_assertion", writing.success, "_sign_element(signer, assertion)", "assertion"),
+        ("unsigned_response", writing.success, "_sign_element(signer, response)", "response"),
     ],
     ("responses", "responses_go_only_to_registered_urls", _SENT): [
         ("any_url", SamlRequest.is_registered, "self.acs_url in options.acs_urls", "True"),
@@ -42,7 +42,7 @@ _ROWS = {
         ("empty_name_id", _ACCEPT, "claims.lacks_email", "False"),
     ],
     ("responses", "only_a_passkey_is_reported_as_phishing_resistant", _UNTRUE): [
-        ("any_class", contexts.earned, "CLASSES[each] in {NOTHING, *proofs}", "True"),
+        ("any_class", contexts.find_earned_class, "CLASSES[each] in {NOTHING, *proofs}", "True"),
         ("cookie_as_passkey", claims.amr_of, "answered.remembered_s", "False"),
     ],
     ("responses", "force_authn_ignores_a_remembered_browser", "a cookie would do"): [

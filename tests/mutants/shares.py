@@ -15,7 +15,7 @@ MUTANTS = (
     Mutant(
         "one_certificate_opens_all_calls",
         SHARED,
-        editing(OpenCalls._enter, "take(certificate, limits.CALLS_MAX)", "take(certificate, 9_999)"),
+        editing(OpenCalls._take_place, "take(certificate, limits.CALLS_MAX)", "take(certificate, 9_999)"),
         Test("tests/services/test_gate.py::test_calls_without_a_request_count_toward_a_certificates_share"),
         "no call was refused",
     ),

@@ -68,7 +68,7 @@ SITE = (
     _state(
         "delete_uploads_of_others",
         KEPT,
-        editing(contents.tidy, " and transaction.packed(UPLOADS, digest) is None", ""),
+        editing(contents.tidy, " and transaction.read_packed(UPLOADS, digest) is None", ""),
         "the_second_of_two_operators_is_told",
         "in progress was deleted",
     ),
@@ -222,7 +222,7 @@ SITE = (
     _state(
         "hold_every_change",
         TURNS,
-        editing(machines.held_by, " and report.changed_ms == changed_ms", ""),
+        editing(machines.find_holding_machine, " and report.changed_ms == changed_ms", ""),
         "a_failed_change_holds_the_other_machines_until_the_next_change",
         "an old failure",
     ),
@@ -260,7 +260,7 @@ SITE = (
     _service(
         "answer_a_removed_machine",
         ENDED,
-        editing(StateGateway.fresh, "caller.authorize()", "pass"),
+        editing(StateGateway.read_latest_state, "caller.authorize()", "pass"),
         "a_node_that_learns_of_a_removal_during_a_read_does_not_answer",
         "'accepted' == 'CERTIFICATE_REVOKED'",
     ),
@@ -302,7 +302,7 @@ SITE = (
     _state(
         "take_an_index_that_older_nodes_refuse",
         KEPT,
-        editing(revisions._wanted_in, "context.command_version < features.GUARDED_SITE", "False"),
+        editing(revisions._decode_needs, "context.command_version < features.GUARDED_SITE", "False"),
         "version_seven_refuses_an_index_that_older_nodes_cannot_read",
         "replicas would differ",
     ),

@@ -65,7 +65,7 @@ SITE_FILE = (
     _row(
         "take_any_table_name",
         FILES,
-        editing(reading._named, "not SECRET_NAME.fullmatch(key)", "False"),
+        editing(reading._check_named_tables, "not SECRET_NAME.fullmatch(key)", "False"),
         "a_name_cannot_be_a_path",
         ACCEPTED,
     ),
@@ -114,7 +114,7 @@ SITE_FILE = (
     _row(
         "accept_a_final_line_break",
         TEXTS,
-        editing(reading._resolved, "if choice.pattern and", "if False and"),
+        editing(reading._resolve_references, "if choice.pattern and", "if False and"),
         "no_value_adds_to_the_sip_configuration",
         ACCEPTED,
     ),

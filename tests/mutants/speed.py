@@ -2,7 +2,7 @@
 
 from cluster.node.backup.folder import BackupDirectory
 from cluster.node.pace import Pace
-from cluster.node.progress import Patience
+from cluster.node.progress import ProgressDeadline
 from cluster.node.storage.data_files import DataFiles
 from cluster.node.view import ClusterViews
 from cluster.raft.follower import Follower
@@ -40,7 +40,7 @@ _RECOVERY = (
     ("snapshot_waits_behind_pauses", editing(DataFiles.take_over, "self.hurry()", "pass"), _TRANSFER, "behind pauses"),
     (
         "snapshot_waits_for_an_entry",
-        editing(DataFiles.write, "self.journal_synced(self._synced)", "pass"),
+        editing(DataFiles.write, "self.on_journal_synced(self._synced)", "pass"),
         _TRANSFER,
         "waits for another entry",
     ),
@@ -58,7 +58,7 @@ _RECOVERY = (
     ),
     (
         "failing_transfer_counts_as_progress",
-        editing(Patience.has_run_out, "done > ", "done != "),
+        editing(ProgressDeadline.has_run_out, "done > ", "done != "),
         "tools/test_long_work.py::test_a_join_waits_only_while_the_node_gets_further",
         "DID NOT RAISE",
     ),
@@ -88,7 +88,7 @@ MUTANTS = (
     Mutant(
         "merging_writes_without_pauses",
         "background work is paced",
-        editing(BackupDirectory._merge, "digests[last], self._pause", "digests[last]"),
+        editing(BackupDirectory._merge_run, "digests[last], self._pause", "digests[last]"),
         Test("tests/node/test_backup_schedule.py::test_merging_pauses_while_it_reads_writes_and_verifies"),
         "too few pauses",
     ),

@@ -25,16 +25,16 @@ _ROWS = (
         ("mark", "a_trials_agent_gets_only_the_front_ends_and_their_secrets", "a connector runs"),
     ),
     (
-        ("starts_anything", launching.confined, "if plan.command not in COMMANDS or not", "if False and not"),
+        ("starts_anything", launching.confine_plan, "if plan.command not in COMMANDS or not", "if False and not"),
         ("limits", "only_front_ends_start_and_each_with_its_limits", "KeyError: .options"),
     ),
-    (("forwards", launching.confined, "name not in LEFT_OUT", "True"), (*_UNCHANGED, "diff: ForwardOptions")),
+    (("forwards", launching.confine_plan, "name not in LEFT_OUT", "True"), (*_UNCHANGED, "diff: ForwardOptions")),
     (
-        ("keeps_long_timeout", launching.confined, "SHORT_REQUEST_S_MAX)", "120)"),
+        ("keeps_long_timeout", launching.confine_plan, "SHORT_REQUEST_S_MAX)", "120)"),
         (*_UNCHANGED, "timeout_s: at most 30"),
     ),
     (
-        ("offers_changes", launching.confined, '["change_passwords"] = False', ".copy()"),
+        ("offers_changes", launching.confine_plan, '["change_passwords"] = False', ".copy()"),
         (*_UNCHANGED, "extra item: .radius"),
     ),
     (
@@ -42,7 +42,12 @@ _ROWS = (
         ("limits", "no_change_is_sent_to_a_directory", "ConnectionResetError"),
     ),
     (
-        ("proxies_a_change", requests.in_trial, "Operation.COMPARE}", "Operation.COMPARE, Operation.MODIFY}"),
+        (
+            "proxies_a_change",
+            requests.restrict_for_rehearsal,
+            "Operation.COMPARE}",
+            "Operation.COMPARE, Operation.MODIFY}",
+        ),
         ("limits", "the_ldap_proxy_passes_on_no_password_change", "Action.PASS_ON"),
     ),
     (

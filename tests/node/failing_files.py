@@ -17,7 +17,7 @@ class _Counted:
 
     def __init__(self, file: RealFile, change: Callable[[str], None]) -> None:
         self._file, self._change = file, change
-        self.read_at, self.size, self.close, self.stamp = file.read_at, file.size, file.close, file.stamp
+        self.read_at, self.size, self.close, self.read_version = file.read_at, file.size, file.close, file.read_version
 
     def append(self, data: bytes) -> None:
         self._change("write")

@@ -53,7 +53,7 @@ async def test_a_good_directory_leads_to_its_last_entry(stage: Stage) -> None:
 
 
 async def test_a_gap_that_nothing_bridges_is_not_good(stage: Stage) -> None:
-    newest = list_directory(stage.files, PATH).of(IDENTITY).backups[-1].index
+    newest = list_directory(stage.files, PATH).files_of(IDENTITY).backups[-1].index
     gap = remove_entry(stage, newest + 20)
     checked = check(stage)
     assert not checked.ok
@@ -62,7 +62,7 @@ async def test_a_gap_that_nothing_bridges_is_not_good(stage: Stage) -> None:
 
 
 async def test_a_gap_before_a_backup_is_bridged_and_reported(stage: Stage) -> None:
-    newest = list_directory(stage.files, PATH).of(IDENTITY).backups[-1].index
+    newest = list_directory(stage.files, PATH).files_of(IDENTITY).backups[-1].index
     gap = remove_entry(stage, 30)
     checked = check(stage)
     assert checked.gaps == (FoundGap(gap.first_index, gap.last_index, newest),)
@@ -72,7 +72,7 @@ async def test_a_gap_before_a_backup_is_bridged_and_reported(stage: Stage) -> No
 
 async def test_every_damaged_file_is_named(stage: Stage) -> None:
     archives = list_archives(stage.files, PATH, IDENTITY)
-    backup = list_directory(stage.files, PATH).of(IDENTITY).backups[-1]
+    backup = list_directory(stage.files, PATH).files_of(IDENTITY).backups[-1]
     damaged = [archives[1].path, archives[4].path, backup.path]
     for path in damaged:
         data = stage.files.contents(path)
@@ -82,7 +82,7 @@ async def test_every_damaged_file_is_named(stage: Stage) -> None:
     for path in damaged:
         assert len([problem for problem in checked.problems if path in problem]) == 1, path
     assert "join as a new member" not in "".join(checked.problems), "this helps a node's own files only"
-    oldest = list_directory(stage.files, PATH).of(IDENTITY).backups[0]
+    oldest = list_directory(stage.files, PATH).files_of(IDENTITY).backups[0]
     assert checked.newest_backup == oldest.index, "the newest good backup"
 
 
@@ -100,7 +100,7 @@ async def test_overlaps_that_disagree_are_found(stage: Stage) -> None:
 
 
 async def test_entries_of_another_history_are_found_by_the_digest(stage: Stage) -> None:
-    newest = list_directory(stage.files, PATH).of(IDENTITY).backups[-1].index
+    newest = list_directory(stage.files, PATH).files_of(IDENTITY).backups[-1].index
     tail = [one for one in list_archives(stage.files, PATH, IDENTITY) if one.first_index > newest]
     last = tail[-1]
     Node(stage, 2).archiver._directory.write_entries(stage.entries[last.first_index - 1 : last.last_index], b"\1" * 32)

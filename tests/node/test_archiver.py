@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from cluster.node.backup.archiver import FAILING, HANGING, TAKE_OVER_S
-from cluster.node.backup.folder_contents import DirectoryContents, seconds_behind, start_after
+from cluster.node.backup.folder_contents import DirectoryContents, find_archive_start, seconds_behind
 from datastore.archive import archive_name
 from datastore.backups.listing import find_gaps, list_archives, list_directory
 from tests.support.node.archive_stage import IDENTITY, INTERVAL_S, PATH, Node, Stage, run_nodes
@@ -42,7 +42,7 @@ def gaps(stage: Stage) -> list[tuple[int, int]]:
 def test_where_the_archive_continues(
     seen: DirectoryContents, begun: int | None, base_index: int, expected: int | None
 ) -> None:
-    assert start_after(seen, begun, base_index) == expected
+    assert find_archive_start(seen, begun, base_index) == expected
 
 
 def test_the_age_of_the_oldest_waiting_entry() -> None:
@@ -171,7 +171,7 @@ async def test_a_backup_bridges_the_gap_if_the_journal_begins_too_late(stage: St
     assert node.logged("archive_gap") == 1
     assert '"from_index": 51, "to_index": 100' in node.output.getvalue()
     assert gaps(stage) == [(51, 100)]
-    holding = list_directory(stage.files, PATH).of(IDENTITY)
+    holding = list_directory(stage.files, PATH).files_of(IDENTITY)
     assert holding.backups[-1].index >= 100
     assert stage.restored().position.index == 110
     assert node.archiver.seen is not None

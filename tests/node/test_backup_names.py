@@ -18,7 +18,7 @@ def stage() -> Stage:
 
 def copied(stage: Stage, index: int, created_ms: int) -> str:
     """Copies the only backup to another name."""
-    (backup,) = list_directory(stage.files, PATH).of(IDENTITY).backups
+    (backup,) = list_directory(stage.files, PATH).files_of(IDENTITY).backups
     path = f"{PATH}/{backup_name(IDENTITY, index, created_ms)}"
     file = stage.files.create(path)
     file.append(stage.files.contents(backup.path))
@@ -38,7 +38,7 @@ async def test_a_backup_with_a_wrong_index_in_its_name_is_ignored(stage: Stage) 
     stage.commit(5)
     stage.clock.seconds += EVERY_S
     node.run(60)
-    assert list_directory(stage.files, PATH).of(IDENTITY).backups[-1].index == 10
+    assert list_directory(stage.files, PATH).files_of(IDENTITY).backups[-1].index == 10
 
 
 async def test_a_backup_from_the_future_does_not_delay_the_next(stage: Stage) -> None:

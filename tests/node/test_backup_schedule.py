@@ -7,8 +7,8 @@ import random
 import pytest
 
 from cluster.node.backup import folder as folder_module
-from cluster.node.backup.folder import BackupDirectory, Merged
-from cluster.node.backup.problems import describe
+from cluster.node.backup.folder import BackupDirectory, MergeResult
+from cluster.node.backup.problems import describe_backup_error
 from cluster.node.backup.pruning import NodeFacts
 from cluster.node.backup.schedule import AFTER_THE_LEADER_S, DAMAGED, FAILING, HANGING, NOT_PRUNED, OVERDUE
 from datastore.archive import archive_name, verify_archive
@@ -30,7 +30,7 @@ def stage() -> Stage:
 
 
 def backups(stage: Stage) -> list[int]:
-    return [backup.index for backup in list_directory(stage.files, PATH).of(IDENTITY).backups]
+    return [backup.index for backup in list_directory(stage.files, PATH).files_of(IDENTITY).backups]
 
 
 async def test_the_first_backup_at_once_and_later_ones_by_the_schedule(stage: Stage) -> None:
@@ -38,7 +38,7 @@ async def test_the_first_backup_at_once_and_later_ones_by_the_schedule(stage: St
     node = Node(stage, 1, leads=True)
     node.run(2)
     assert backups(stage) == [5]
-    noted = read_record(stage.files, list_directory(stage.files, PATH).of(IDENTITY).backups[0].path)
+    noted = read_record(stage.files, list_directory(stage.files, PATH).files_of(IDENTITY).backups[0].path)
     assert noted is not None
     assert noted.opened
     stage.commit(5)
@@ -77,7 +77,7 @@ async def test_backups_are_pruned_with_their_archive_files(stage: Stage) -> None
         stage.clock.seconds += EVERY_S
     kept = backups(stage)
     assert 4 <= len(kept) <= 7
-    holding = list_directory(stage.files, PATH).of(IDENTITY)
+    holding = list_directory(stage.files, PATH).files_of(IDENTITY)
     assert holding.archives[0].first_index <= kept[0] + 1, "archive files continue the oldest backup"
     assert holding.archives[0].last_index > kept[0], "earlier archive files are removed"
     assert stage.tip() == len(stage.entries)
@@ -316,7 +316,7 @@ async def test_archive_files_under_a_lost_key_are_not_merged(stage: Stage, monke
     other = KeyRing.generate(new_kek(stage.chance.randbytes), stage.chance.randbytes)
     monkeypatch.setattr(node.archiver._directory, "_keys", lambda: other)
     before = list_archives(stage.files, PATH, IDENTITY)
-    assert node.archiver._directory.merge() == Merged(0)
+    assert node.archiver._directory.merge() == MergeResult(0)
     assert list_archives(stage.files, PATH, IDENTITY) == before
 
 
@@ -397,11 +397,11 @@ def kill_at(stage: Stage, node: Node, operations: int, reached: set[str]) -> boo
 
 
 async def test_problems_do_not_ask_for_a_restart() -> None:
-    assert describe(StorageFailed("/b/x", "write", OSError(28, "full"))) == (
+    assert describe_backup_error(StorageFailed("/b/x", "write", OSError(28, "full"))) == (
         "cannot write /b/x: No space left on device; free space on that disk"
     )
-    assert describe(ZeroDivisionError("secret")) == "internal error: ZeroDivisionError; report it"
-    assert "is damaged" in describe(Damaged("/b/x", 3, "what"))
+    assert describe_backup_error(ZeroDivisionError("secret")) == "internal error: ZeroDivisionError; report it"
+    assert "is damaged" in describe_backup_error(Damaged("/b/x", 3, "what"))
 
 
 async def test_a_failed_sync_is_no_backup() -> None:

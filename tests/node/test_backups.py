@@ -75,7 +75,7 @@ def place(tmp_path: Path) -> Place:
 
 async def made(making: BackupJob) -> BackupView:
     async with asyncio.timeout(LIMIT_S):
-        while (view := await making.made(0.05)) is None:
+        while (view := await making.wait_until_written(0.05)) is None:
             pass
     return view
 
@@ -158,7 +158,7 @@ async def test_an_abandoned_backup_ends_and_leaves_no_file(place: Place) -> None
     backups = place.backups(driver.state)
     place.go.clear()
     with backups.make(driver.state.snapshot(), []) as making:
-        assert await making.made(0.05) is None
+        assert await making.wait_until_written(0.05) is None
         assert [name for name in place.files if name.endswith(".tmp")]
     place.go.set()
     await cleared(backups)
@@ -249,7 +249,7 @@ async def test_the_loop_runs_while_a_large_backup_is_written(place: Place) -> No
         for _ in range(100):
             await asyncio.sleep(0)
             turns += 1
-        assert await making.made(0) is None
+        assert await making.wait_until_written(0) is None
         place.go.set()
         view = await made(making)
     assert turns == 100
@@ -265,11 +265,11 @@ async def test_a_backup_has_no_deadline_but_fails_when_it_stands_still(place, mo
     with backups.make(state.snapshot(), []) as making:
         for number in (1, 2, 3):
             await until(lambda number=number: len(steps) == number)
-            assert await making.made(0.01) is None
+            assert await making.wait_until_written(0.01) is None
             if number < 3:
                 allowed.release()
         with pytest.raises(BackupFailed):
-            await making.made(0.01)
+            await making.wait_until_written(0.01)
     allowed.release()
     await cleared(backups)
     assert place.files == []

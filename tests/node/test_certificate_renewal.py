@@ -233,7 +233,7 @@ async def test_wrong_files_are_refused_and_the_old_certificate_stays_in_use(
     stage.put(wrong())
     await stage.checks(5)
     assert stage.events == ["certificate_refused"], "once, not at every check"
-    (problem,) = stage.problems.all()
+    (problem,) = stage.problems.list_all()
     assert problem.name == "certificate_refused"
     assert expected in problem.text
     assert expected in stage.log[0]["reason"]
@@ -244,7 +244,7 @@ async def test_wrong_files_are_refused_and_the_old_certificate_stays_in_use(
     stage.put(good)
     await stage.checks()
     assert [tls.chain_pem for tls in stage.used] == [good.chain_pem]
-    assert stage.problems.all() == ()
+    assert stage.problems.list_all() == ()
 
 
 async def test_a_readable_or_missing_key_file_is_refused(stage: Stage) -> None:
@@ -349,7 +349,7 @@ async def test_a_key_that_cannot_be_encrypted_stays_and_is_logged(
     monkeypatch.setattr("cluster.node.certificates.renewal.replace_file", refused)
     await stage.checks(5)
     assert stage.events == ["node_key_not_sealed"], "once an hour"
-    assert (stage.problems.all(), stage.certificate.opens_with("another")) == ((), True)
+    assert (stage.problems.list_all(), stage.certificate.opens_with("another")) == ((), True)
 
 
 async def test_a_key_behind_a_link_is_not_changed(stage: Stage) -> None:
@@ -372,7 +372,7 @@ async def test_refused_files_are_read_again(stage: Stage) -> None:
     stage.now_ms += READ_AGAIN_MS
     await stage.checks(1)
     assert stage.events == ["certificate_refused", "certificate_in_use"]
-    assert stage.problems.all() == ()
+    assert stage.problems.list_all() == ()
 
 
 # The names from the site file
@@ -402,7 +402,7 @@ async def test_names_come_and_go_and_the_nodes_own_stay(stage: Stage) -> None:
     assert site_names_of(stage.certificate.tls.chain_pem) == [*NAMES], "a renewal lost the names"
     assert await names_after(stage, NAMES[2]) == (["127.0.0.1"], [NAMES[2]])
     assert await names_after(stage) == (["127.0.0.1"], [])
-    assert stage.problems.all() == ()
+    assert stage.problems.list_all() == ()
 
 
 async def test_a_certificate_of_another_ca_is_left_alone_and_reported(stage: Stage) -> None:
@@ -410,11 +410,11 @@ async def test_a_certificate_of_another_ca_is_left_alone_and_reported(stage: Sta
     (stage.directory / "ca.pem").write_bytes(CLUSTER.root.chain_pem + other.root.chain_pem)
     stage.put(issue_node(other.issuing, node_identity(CLUSTER_ID, MEMBER_ID), ["*.example.org", "LB"], NOW_MS))
     assert await names_after(stage, *NAMES) == (["*.example.org", "LB"], []), "another CA's certificate was replaced"
-    (problem,) = stage.problems.all()
+    (problem,) = stage.problems.list_all()
     assert problem.name == "certificate_names_differ"
     assert "lacks the name 192.0.2.40, and another CA or program manages" in problem.text
     await names_after(stage, "lb", "lb.example.org")
-    assert stage.problems.all() == ()
+    assert stage.problems.list_all() == ()
 
 
 @pytest.mark.parametrize("obstacle", ["another CA or program", "were refused", "be written", "replaced", "the clock"])
@@ -434,11 +434,11 @@ async def test_names_wait_with_a_reason_until_they_can_be_changed(stage: Stage, 
             case "the clock":
                 patched.setattr(stage, "now_ms", NOW_MS - DAY_MS)
         assert (await names_after(stage, is_replacing=obstacle == "replaced"))[1] == [*NAMES], "it did not wait"
-    (text,) = (each.text for each in stage.problems.all() if each.name == "certificate_names_differ")
+    (text,) = (each.text for each in stage.problems.list_all() if each.name == "certificate_names_differ")
     assert ("still has the name 192.0.2.40" in text, obstacle in text) == (True, True), text
     aside.replace(file)
     assert (await names_after(stage))[1] == []
-    assert stage.problems.all() == ()
+    assert stage.problems.list_all() == ()
 
 
 @pytest.mark.parametrize(
@@ -461,6 +461,6 @@ def test_a_clock_that_never_jumped_still_needs_a_majority(quorum, role, offset_m
 async def test_a_certificate_from_the_future_is_a_problem_that_names_the_command(stage: Stage) -> None:
     stage.now_ms -= 300 * DAY_MS
     await stage.checks()
-    assert [(each.name, "node renew" in each.text) for each in stage.problems.all()] == [
+    assert [(each.name, "node renew" in each.text) for each in stage.problems.list_all()] == [
         ("certificate_not_yet_valid", True)
     ]

@@ -82,7 +82,7 @@ class Watched:
         for count in counts:
             self._now_s += client_connections.CHECK_S
             self.watch.on_count(ConnectionCount(count, "192.0.2.30", count - 1), self._now_s)
-        return bool(self.problems.all())
+        return bool(self.problems.list_all())
 
     @property
     def events(self):
@@ -114,7 +114,7 @@ def test_a_count_that_swings_is_one_problem_and_two_lines_in_the_log():
 def test_the_problem_names_the_host_and_only_remedies_that_help(limit):
     watched = Watched(limit)
     assert watched.has_problem_after(limit)
-    (problem,) = watched.problems.all()
+    (problem,) = watched.problems.list_all()
     assert "restart the program at 192.0.2.30" in problem.text
     assert ("higher limit of open files" in problem.text) == (limit < limits.CONNECTIONS_MAX)
 
@@ -134,5 +134,5 @@ async def test_a_failed_count_is_unknown_and_ends_no_problem(monkeypatch):
     await until(lambda: len(attempts) > 3)
     running.cancel()
     assert watched.watch.count is None
-    assert watched.problems.all()
+    assert watched.problems.list_all()
     assert watched.events == ["connections_nearly_full", "connections_not_counted"]

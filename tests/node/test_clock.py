@@ -28,7 +28,7 @@ def test_a_clock_with_small_deviations_is_trusted() -> None:
     clock = clocks.clock()
     clocks.pass_time(1_000_000)
     clocks.wall_ms += 5_000
-    assert clock.trusted()
+    assert clock.is_trusted()
 
 
 def test_small_corrections_do_not_add_up_to_a_jump() -> None:
@@ -38,12 +38,12 @@ def test_small_corrections_do_not_add_up_to_a_jump() -> None:
     for _ in range(365):
         clocks.pass_time(86_400)
         clocks.wall_ms += 600
-        assert clock.trusted()
+        assert clock.is_trusted()
     for _ in range(10):
         clocks.pass_time(3_600)
         clocks.wall_ms += 2_000
-        clock.trusted()
-    assert not clock.trusted()
+        clock.is_trusted()
+    assert not clock.is_trusted()
 
 
 @pytest.mark.parametrize("jump_ms", [5_001, -5_001, 3_600_000, -86_400_000])
@@ -51,16 +51,16 @@ def test_a_clock_that_jumped_is_not_trusted_even_if_it_jumps_back(jump_ms: int) 
     clocks = FakeClocks()
     clock = clocks.clock()
     clocks.wall_ms += jump_ms
-    assert not clock.trusted()
+    assert not clock.is_trusted()
     clocks.wall_ms -= jump_ms
-    assert not clock.trusted()
+    assert not clock.is_trusted()
 
 
 def distrusted() -> tuple[FakeClocks, NodeClock]:
     clocks = FakeClocks()
     clock = clocks.clock()
     clocks.wall_ms += 60_000
-    assert not clock.trusted()
+    assert not clock.is_trusted()
     return clocks, clock
 
 
@@ -80,23 +80,23 @@ def distrusted() -> tuple[FakeClocks, NodeClock]:
 )
 def test_agreement_with_a_majority_restores_trust(offsets: list[int | None], voters: int, restored: bool) -> None:
     _, clock = distrusted()
-    assert clock.agree(offsets, voters) is restored
-    assert clock.trusted() is restored
+    assert clock.compare_with_voters(offsets, voters) is restored
+    assert clock.is_trusted() is restored
 
 
 def test_a_second_jump_after_agreement_is_noticed() -> None:
     clocks, clock = distrusted()
-    assert clock.agree([0, 0], 3)
+    assert clock.compare_with_voters([0, 0], 3)
     clocks.pass_time(10)
-    assert clock.trusted()
+    assert clock.is_trusted()
     clocks.wall_ms -= 60_000
-    assert not clock.trusted()
+    assert not clock.is_trusted()
 
 
 def test_an_operator_can_accept_the_clock() -> None:
     _, clock = distrusted()
     clock.accept()
-    assert clock.trusted()
+    assert clock.is_trusted()
 
 
 STAMP = 1_790_000_000_000

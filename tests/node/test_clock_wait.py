@@ -3,7 +3,7 @@
 import pytest
 
 from cluster.node import time_service
-from cluster.node.clock_wait import for_time_service, plan_wait_for_slow_clock
+from cluster.node.clock_wait import plan_wait_for_slow_clock, plan_wait_for_time_service
 from cluster.node.time_service import TimeService, confirms
 from watchword.v1.cluster_pb2 import GetStatusResponse
 
@@ -23,7 +23,9 @@ NOW = 1_800_000_000_000
     ],
 )
 def test_a_node_waits_for_a_running_time_service_only_after_a_boot(uptime_s, service, is_confirmed, waits):
-    assert bool(for_time_service(uptime_s, lambda: service, lambda: is_confirmed)) == waits, "the wrong node waits"
+    assert bool(plan_wait_for_time_service(uptime_s, lambda: service, lambda: is_confirmed)) == waits, (
+        "the wrong node waits"
+    )
 
 
 def test_only_a_serving_node_with_the_same_time_confirms_a_clock():

@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from cluster.node.restore.source import Recovered
+from cluster.node.restore.source import RecoveredState
 from cluster.node.storage.replay import Until
 from cluster.raft import entries
 from cluster.raft.messages import Group
@@ -27,10 +27,10 @@ from factors.otp import Algorithm, Otp, code_at, step_at
 from tests.support.node.new_member import MEMBER
 from tests.support.node.stopped import KEYS, NOW, SECOND, Stopped, flip, stopped_node, write_copy
 from tools.output import Output
-from tools.restore.fetching import Wanted
-from tools.restore.keys import Keys
+from tools.restore.fetching import RecoveryTarget
+from tools.restore.keys import RestoreKeys
 from tools.restore.preparation import Purpose, prepare
-from tools.restore.request import Request
+from tools.restore.request import RestoreRequest
 
 SECRET = b"12345678901234567890"
 OTHER_SECRET = SECRET[::-1]
@@ -80,8 +80,10 @@ def node(tmp_path: Path) -> Used:
     return Used(stopped.directory, stopped.cluster)
 
 
-def recover(source: Path, until: Until) -> Recovered:
-    return prepare(Request(source, Keys(KEYS), Wanted(until)), Purpose.RESTORE, Output(), NOW + 100 * SECOND).recovered
+def recover(source: Path, until: Until) -> RecoveredState:
+    return prepare(
+        RestoreRequest(source, RestoreKeys(KEYS), RecoveryTarget(until)), Purpose.RESTORE, Output(), NOW + 100 * SECOND
+    ).recovered
 
 
 def tokens_of(state: State) -> tuple[Token, Token]:
@@ -89,13 +91,13 @@ def tokens_of(state: State) -> tuple[Token, Token]:
     return found[TokenType.HOTP], found[TokenType.TOTP]
 
 
-def restored(recovered: Recovered, now_ms: int = NOW + 100 * SECOND, *, accept: bool = False) -> State:
+def restored(recovered: RecoveredState, now_ms: int = NOW + 100 * SECOND, *, accept: bool = False) -> State:
     successor = Successor(recovered.highest_incarnation + 1, "2c" * 16, "ee" * 16, MEMBER, now_ms)
     options = Options(accept_earlier_clock=accept)
     return reincarnate(recovered.state, successor, options, recovered.later)[0]
 
 
-def assert_all_spent(recovered: Recovered) -> None:
+def assert_all_spent(recovered: RecoveredState) -> None:
     assert recovered.state.position.index == 6
     assert tokens_of(recovered.state)[0].counter == 2, "the state itself is that of the moment"
     hotp, totp = tokens_of(restored(recovered))

@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from cluster.node.consensus.compaction import ENTRIES_AT_ONCE, FILLING_BYTES, compaction_index, forget
+from cluster.node.consensus.compaction import ENTRIES_AT_ONCE, FILLING_BYTES, compact_one_step, compaction_index
 from datastore.files import RealFiles
 from datastore.header import Identity
 from datastore.journal import Journal, JournalEntry
@@ -44,16 +44,16 @@ def test_entries_for_a_follower_stay_up_to_a_limit(journal: Journal) -> None:
 
 
 def test_the_earliest_needed_entry_counts(journal: Journal) -> None:
-    forget(journal, 11, 0, (9, None, 5))
+    compact_one_step(journal, 11, 0, (9, None, 5))
     assert journal.base_index == 5
-    forget(journal, 11, 0, (None, None))
+    compact_one_step(journal, 11, 0, (None, None))
     assert journal.base_index == 11
 
 
 def test_entries_for_the_archive_stay_up_to_a_limit(journal: Journal) -> None:
     for index in range(12, 12 + FILLING_BYTES // (4 << 20) + 2):
         journal.append(JournalEntry(bytes(4 << 20), index, 1))
-    forget(journal, journal.last_index, 1_000, (3,))
+    compact_one_step(journal, journal.last_index, 1_000, (3,))
     assert journal.base_index > 3
     assert FILLING_BYTES - (4 << 20) <= journal.tail_bytes <= FILLING_BYTES + 1_000
 
@@ -64,6 +64,6 @@ def test_many_entries_are_removed_in_several_steps(journal: Journal) -> None:
     parts = []
     for more in (True, True, False):
         before = journal.base_index
-        assert forget(journal, journal.last_index, 0, (None,)) is more
+        assert compact_one_step(journal, journal.last_index, 0, (None,)) is more
         parts.append(journal.base_index - before)
     assert parts == [ENTRIES_AT_ONCE, ENTRIES_AT_ONCE, 10]

@@ -11,7 +11,7 @@ from msgspec.structs import replace
 
 from cluster.node.consensus import comparisons as node_part
 from cluster.node.logs import make_logger
-from cluster.services.problems.comparisons import of_records
+from cluster.services.problems.comparisons import find_record_problems
 from cluster.state.core.commands import VERSION
 from cluster.state.core.results import Code
 from cluster.state.members import comparisons
@@ -62,7 +62,7 @@ class Node:
     def step(self):
         while entry := self.site.entries.get(index := self.state.position.index + 1):
             self.state.apply(index, 1, *entry)
-            self.part.applied()
+            self.part.on_entry_applied()
         if self.work and not self.is_hanging:
             work, then, _failed = self.work.pop()
             then(work())
@@ -89,7 +89,7 @@ class Site(Driver):
         return super().raw(*payloads)
 
     def problems(self):
-        return tuple(f"{severity_of(each)} {id_of(each)}" for each in of_records(self.state, self.now_ms))
+        return tuple(f"{severity_of(each)} {id_of(each)}" for each in find_record_problems(self.state, self.now_ms))
 
     def wait(self, minutes):
         """Returns every list of problems that was shown in this time."""
@@ -166,7 +166,7 @@ def test_without_a_majority_no_node_is_blamed_until_an_offline_node_returns():
     site.nodes[2].is_online = False
     assert site.wait(20) == {(), (DISPUTED,)}, "the wrong problems"
     assert site.wait(HOUR) == {(DISPUTED,)}, "the wrong problems"
-    assert "node-1, node-2:" in next(of_records(site.state, site.now_ms)).text
+    assert "node-1, node-2:" in next(find_record_problems(site.state, site.now_ms)).text
     site.nodes[2].is_online = True
     site.wait(5)
     assert site.problems() == (DIFFERS,)
@@ -192,7 +192,7 @@ def test_a_node_that_misses_a_comparison_makes_up_for_it(how):
     assert site.answers() == 2
     if how == "snapshot":
         node.state = reloaded(site.state)
-        node.part.state_replaced()
+        node.part.on_state_replaced()
         site.add_user("ben")
     elif how == "restart":
         node.restart()

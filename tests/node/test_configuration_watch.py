@@ -8,7 +8,7 @@ import msgspec
 import pytest
 
 from cluster.node.configuration.options import NodeConfiguration
-from cluster.node.configuration.watch import changed_options, followed, is_followed
+from cluster.node.configuration.watch import changed_options, is_reloadable, merge_reloadable_options
 from datastore.keys import key_text, new_kek
 from tests.support.node.watched_configuration import KEK, Stage
 
@@ -60,12 +60,12 @@ async def test_a_wrong_file_changes_nothing_and_is_a_problem(stage: Stage) -> No
     await stage.put("\n[snapshots]\nage_s = 60\ngenerations = 0\n")
     assert stage.applied == []
     assert stage.events == ["configuration_refused"]
-    (problem,) = stage.problems.all()
+    (problem,) = stage.problems.list_all()
     assert (problem.name, problem.since_ms) == ("configuration_refused", 1_000)
     assert "snapshots.generations" in problem.text
     stage.now_ms = 9_000
     await stage.put("nonsense\n")
-    (problem,) = stage.problems.all()
+    (problem,) = stage.problems.list_all()
     assert problem.since_ms == 1_000
     assert "not valid TOML" in problem.text
     stage.file.unlink()
@@ -119,8 +119,8 @@ def test_every_option_is_applied_or_reported() -> None:
         for option in [f"{field.name}.{each.name}" for each in inner] or [field.name]:
             wanted = changed(base, option)
             assert changed_options(base, wanted) == (option,)
-            taken = followed(base, wanted)
-            assert taken == (wanted if is_followed(option) else base)
+            taken = merge_reloadable_options(base, wanted)
+            assert taken == (wanted if is_reloadable(option) else base)
 
 
 def changed(options: NodeConfiguration, option: str) -> NodeConfiguration:

@@ -11,7 +11,7 @@ from pathlib import Path
 
 import pytest
 
-from cluster.services.core.ports import Cause, Unavailable
+from cluster.services.core.ports import Unavailable, UnavailableCause
 from cluster.state.core.results import Code
 from datastore.errors import StorageFailed
 from tests.node.endpoints import until
@@ -40,7 +40,7 @@ async def test_the_data_file_of_a_stopped_node_has_its_state(tmp_path: Path) -> 
         await until(lone.views.is_ready)
         await asyncio.gather(*(lone.proposing.propose(BARRIER, 5.0) for _ in range(50)))
         assert lone.consensus.write_data_file()
-        await lone.consensus.written_out()
+        await lone.consensus.finish_data_file()
         at = lone.consensus.data_files.current.position  # the node may have proposed a report since then
         await lone.consensus.close()
         again = opened(directory)
@@ -55,13 +55,13 @@ async def test_a_node_that_lags_refuses_commands_at_once(lone: Lone, monkeypatch
     own = lone.consensus.proposer.unanswered
     with pytest.raises(Unavailable) as raised:
         await lone.proposing.propose(BARRIER, 5.0)
-    assert raised.value.cause is Cause.CATCHING_UP
+    assert raised.value.cause is UnavailableCause.CATCHING_UP
     assert lone.consensus.proposer.unanswered == own
     lost = replace(lone.consensus.engine.status(), quorum=False)
     monkeypatch.setattr(lone.consensus.engine, "status", lambda: lost)
     with pytest.raises(Unavailable) as raised:
         await lone.proposing.propose(BARRIER, 5.0)
-    assert raised.value.cause is Cause.NO_QUORUM
+    assert raised.value.cause is UnavailableCause.NO_QUORUM
 
 
 async def test_a_node_is_not_ready_while_the_log_is_ahead_of_its_clock(
@@ -77,7 +77,7 @@ async def test_a_node_out_of_service_hands_leadership_on(lone: Lone, monkeypatch
     """A leader manages members, keys and versions, which needs the current state."""
     await until(lone.views.is_ready)
     handed: list[str | None] = []
-    monkeypatch.setattr(lone.consensus.members.driver, "hand_on", handed.append)
+    monkeypatch.setattr(lone.consensus.members.driver, "request_transfer", handed.append)
     monkeypatch.setattr(type(lone.consensus.replica), "out_of_service", property(lambda _replica: True))
     await until(lambda: handed != [])
     assert set(handed) == {None}
@@ -89,7 +89,7 @@ async def stopped(lone: Lone, error: type[Exception]) -> None:
     assert not lone.views.is_ready()
     with pytest.raises(Unavailable) as raised:
         await lone.proposing.propose(BARRIER, 5.0)
-    assert raised.value.cause is Cause.STOPPED
+    assert raised.value.cause is UnavailableCause.STOPPED
     await asyncio.sleep(0.05)
     assert len(lone.failures) == 1
 
@@ -105,7 +105,7 @@ async def test_hazard_17_a_failed_sync_stops_the_node_and_answers_waiting_caller
     monkeypatch.setattr(os, "fdatasync", full)
     with pytest.raises(Unavailable) as raised:
         await lone.proposing.propose(BARRIER, 5.0)
-    assert raised.value.cause is Cause.STOPPED
+    assert raised.value.cause is UnavailableCause.STOPPED
     await stopped(lone, StorageFailed)
 
 
@@ -147,6 +147,6 @@ async def test_a_deadline_without_a_quorum_is_unavailable_in_time(tmp_path: Path
     lone = Lone(make_cluster(tmp_path)[0])
     with pytest.raises(Unavailable) as raised:
         await lone.proposing.propose(BARRIER, 0.3)
-    assert raised.value.cause is Cause.NO_QUORUM
+    assert raised.value.cause is UnavailableCause.NO_QUORUM
     assert not lone.views.is_ready()
     await lone.consensus.close()

@@ -10,7 +10,7 @@ OWN, LEADER, FOLLOWER = "1" * 32, "2" * 32, "3" * 32
 def told(leader: str | None, *said: tuple[str, float]) -> list[bool]:
     detection = CopyDetection(OWN, told_s=3.0, told_again_s=10.0)
     detection.leader = leader
-    return [detection.told(by, now) for by, now in said]
+    return [detection.record_refusal(by, now) for by, now in said]
 
 
 def test_it_must_be_told_for_a_while() -> None:

@@ -20,8 +20,8 @@ from cluster.state.restored_state import Options
 from datastore.files import RealFiles
 from tests.support.state.fixtures import CLUSTER_ID, START_MS, Driver
 from tests.support.state.restored import MEMBER_ID, restore
-from tools.cluster.history import Found, joined, merged
-from tools.restore.trails import carry_over
+from tools.cluster.history import Found, merge_answers, merge_periods
+from tools.restore.trails import copy_audit_trails
 from watchword.v1.events_pb2 import AuditEvent
 
 OLD_ID, RESTORED_AT, NEW = "1c" * 16, 100, [110, 120, 130]
@@ -62,7 +62,7 @@ def reader(tmp_path, state, monkeypatch):
 
 def summary(parts):
     gaps = (gap for each in parts for gap in each.missing or ())
-    periods = joined((max(0, each.since_ms - START_MS), max(0, each.until_ms - START_MS)) for each in gaps)
+    periods = merge_periods((max(0, each.since_ms - START_MS), max(0, each.until_ms - START_MS)) for each in gaps)
     return [event.at_ms - START_MS for each in parts for event in each.events], periods
 
 
@@ -135,11 +135,11 @@ async def test_a_node_without_the_trail_of_the_previous_page_says_so(tmp_path, r
 
 async def test_a_restore_takes_over_only_this_clusters_trail(tmp_path, reader, state):
     write(tmp_path / "node.before-3", 1, [5], cluster="ff" * 16)
-    assert "Audit trail: none was found" in carry_over(tmp_path / "node", None, state)[0]
+    assert "Audit trail: none was found" in copy_audit_trails(tmp_path / "node", None, state)[0]
     write(tmp_path / "node.before-2", 1, [7])
     (tmp_path / "node.before-2/events/events-00000002.jsonl").symlink_to(__file__)
     write(tmp_path / "node.before-1", 1, [10, 20])
-    assert ["not copied" in each for each in carry_over(tmp_path / "node", None, state)] == [True, False]
+    assert ["not copied" in each for each in copy_audit_trails(tmp_path / "node", None, state)] == [True, False]
     assert await read(reader) == ([10, 20, *NEW], [(20, 110)])
 
 
@@ -157,5 +157,5 @@ def test_only_what_all_nodes_lack_is_missing():
     def answer(times, missing):
         return Found([AuditEvent(at_ms=each) for each in times], missing=missing)
 
-    found = merged([answer([60, 90], [(0, 50)]), answer([5, 10, 60], [(70, 0), (10, 20)]), Found()], 3)
+    found = merge_answers([answer([60, 90], [(0, 50)]), answer([5, 10, 60], [(70, 0), (10, 20)]), Found()], 3)
     assert ([each.at_ms for each in found.events], found.missing) == ([10, 60, 90], [(10, 20)])

@@ -32,7 +32,7 @@ def written(directory: Path, state: State, addresses: Sequence[str]) -> bytes:
     observation = Observation(events, Measures(), Problems(lambda: NOW_MS))
     for index, address in enumerate(addresses, 2):
         event = msgspec.structs.replace(sign_in(), address=address)
-        observation.applied(index, NOW_MS, [[Result(Code.OK, events=(event,))]], state)
+        observation.on_entry_applied(index, NOW_MS, [[Result(Code.OK, events=(event,))]], state)
     assert events.close()
     return next(directory.iterdir()).read_bytes()
 

@@ -62,7 +62,7 @@ def all_pages(written: Written, wanted: Wanted, limit: int, within_s: float = 60
 
 
 def filters(written: Written) -> list[Wanted]:
-    pseudonym = written.driver.state.pseudonyms.of("user-1")
+    pseudonym = written.driver.state.pseudonyms.pseudonym_of("user-1")
     return [
         Wanted(),
         Wanted(pseudonym=pseudonym),
@@ -103,7 +103,7 @@ async def test_an_encrypted_address_is_found_in_a_block_that_has_grown(written: 
     state, wanted = written.driver.state, Wanted(address="::ffff:192.0.2.2")
     assert not all_pages(written, wanted, 5)
     events = [replace(sign_in(), address=f"192.0.2.{number}") for number in (1, 2, 22)]
-    written.trail.append(lines_of(99, NOW_MS + 99, events, state.pseudonyms.of, PREFIX, key_of(state)))
+    written.trail.append(lines_of(99, NOW_MS + 99, events, state.pseudonyms.pseudonym_of, PREFIX, key_of(state)))
     assert [(each.number, each.address) for each in read_page(written, wanted, None, 5, 60).events] == [
         (2, "192.0.2.2")
     ]

@@ -34,7 +34,7 @@ async def test_the_latest_fitting_events_come_oldest_first_from_all_files(writte
     assert len(list(written.path.iterdir())) > 5
     assert await written.past() == list(range(2, 62))
     assert await written.past(limit=7) == list(range(55, 62))
-    pseudonym = written.driver.state.pseudonyms.of("user-1")
+    pseudonym = written.driver.state.pseudonyms.pseudonym_of("user-1")
     assert await written.past(Wanted(pseudonym=pseudonym), limit=3) == [54, 57, 60]
     assert await written.past(Wanted(after_index=58)) == [59, 60, 61]
     assert await written.past(Wanted(since_ms=NOW_MS + 60)) == [60, 61]
@@ -69,7 +69,7 @@ async def test_gaps_are_in_order_and_not_in_a_search_for_a_user(written: Written
         [(3, 9)],
         [10],
     ]
-    pseudonym = written.driver.state.pseudonyms.of("alice")
+    pseudonym = written.driver.state.pseudonyms.pseudonym_of("alice")
     assert await written.past(Wanted(pseudonym=pseudonym)) == [2, 10]
 
 
@@ -84,7 +84,7 @@ def write_at_random(written: Written, random: Random) -> None:
 
 def filter_at_random(written: Written, random: Random) -> Wanted:
     options: dict[str, Any] = {
-        "pseudonym": written.driver.state.pseudonyms.of("user-1"),
+        "pseudonym": written.driver.state.pseudonyms.pseudonym_of("user-1"),
         "kinds": frozenset({"user_locked"}),
         "reason": "WRONG",
         "application": "wiki",
@@ -128,14 +128,14 @@ async def test_an_event_that_is_written_during_a_search_comes_once(
     written: Written, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     written.write(sign_in(), sign_in())
-    end = written.reader._end
+    end = written.reader._find_end
 
     def end_and_write(key: AddressKey) -> object:
         cursor = end(key)
         written.write(*(sign_in() for _ in range(10)))
         return cursor
 
-    monkeypatch.setattr(written.reader, "_end", end_and_write)
+    monkeypatch.setattr(written.reader, "_find_end", end_and_write)
     batches = written.reader.read(Wanted(), limit=100, follow=True)
     assert await next_events(batches, 12) == list(range(2, 14))
     written.write(sign_in())
@@ -205,7 +205,7 @@ async def test_following_goes_on_when_old_files_are_removed(written: Written) ->
 
 async def test_names_are_found_for_present_and_former_users_only(written: Written) -> None:
     driver = written.driver
-    pseudonyms = {name: driver.state.pseudonyms.of(name) for name in ("alice", "bob", "nobody")}
+    pseudonyms = {name: driver.state.pseudonyms.pseudonym_of(name) for name in ("alice", "bob", "nobody")}
     driver.run(AddUser("alice"))
     driver.run(AddUser("bob"))
     asked = frozenset({*pseudonyms.values(), "not hexadecimal"})

@@ -36,7 +36,7 @@ def events(tmp_path: Path) -> str:
 
 def write(trail: Trail, *indices: int) -> None:
     for index in indices:
-        trail.append(lines_of(index, NOW_MS, [sign_in(), locked()], PSEUDONYMS.of, PREFIX))
+        trail.append(lines_of(index, NOW_MS, [sign_in(), locked()], PSEUDONYMS.pseudonym_of, PREFIX))
     trail.sync()
 
 
@@ -87,7 +87,7 @@ def test_a_gap_after_a_snapshot_is_noted(events: str) -> None:
 
 def test_a_gap_within_an_entry_names_that_entry_too(events: str) -> None:
     trail = open_trail(FILES, events)
-    trail.append(lines_of(5, NOW_MS, [sign_in(), locked()], PSEUDONYMS.of, PREFIX)[:1])
+    trail.append(lines_of(5, NOW_MS, [sign_in(), locked()], PSEUDONYMS.pseudonym_of, PREFIX)[:1])
     trail.close()
     open_trail(FILES, events, 8).close()
     gap = lines_in(FILES, events)[-1]
@@ -104,7 +104,7 @@ def test_an_incomplete_last_line_is_removed(events: str, cut: int) -> None:
     again = open_trail(FILES, events)
     assert again.place == Place(3, 1)
     assert again.trouble == ""
-    again.append(lines_of(3, NOW_MS, [sign_in(), locked()], PSEUDONYMS.of, PREFIX)[1:])
+    again.append(lines_of(3, NOW_MS, [sign_in(), locked()], PSEUDONYMS.pseudonym_of, PREFIX)[1:])
     again.close()
     assert events_in(FILES, events) == [(2, 1), (2, 2), (3, 1), (3, 2)]
     assert verify([path]).intact
@@ -152,7 +152,7 @@ def test_a_new_file_begins_by_size_and_by_age(events: str) -> None:
 
 def test_no_new_file_begins_within_a_log_entry(events: str) -> None:
     trail = open_trail(FILES, events, limits=TrailLimits(1, 1))
-    trail.append(lines_of(5, NOW_MS, [sign_in(), locked()], PSEUDONYMS.of, PREFIX)[:1])
+    trail.append(lines_of(5, NOW_MS, [sign_in(), locked()], PSEUDONYMS.pseudonym_of, PREFIX)[:1])
     assert not trail.is_full()
     trail.close()
 
@@ -199,10 +199,10 @@ def test_a_lower_limit_applies_while_the_node_runs_and_hides_no_other_removal(ev
 
 def test_a_lower_limit_is_not_noted_within_a_log_entry(events: str) -> None:
     paths, trail = rotated(events, 3), open_trail(FILES, events)
-    trail.append(lines_of(9, NOW_MS, [sign_in(), locked()], PSEUDONYMS.of, PREFIX)[:1])
+    trail.append(lines_of(9, NOW_MS, [sign_in(), locked()], PSEUDONYMS.pseudonym_of, PREFIX)[:1])
     trail.close()
     running = writer(FILES, events, limits=TrailLimits(keep_files=1))
-    running.applied(9, NOW_MS, [sign_in(), locked()])
+    running.on_entry_applied(9, NOW_MS, [sign_in(), locked()])
     running.start()
     assert running.close()
     assert events_in(FILES, events)[-2:] == [(9, 1), (9, 2)]

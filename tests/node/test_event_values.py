@@ -9,7 +9,7 @@ from hypothesis import strategies as st
 from msgspec import inspect
 
 from cluster.node.events import values
-from cluster.node.events.lines import CHAIN_START, Line, chained, lines_of, unchained
+from cluster.node.events.lines import CHAIN_START, Line, chain_line, lines_of, verify_line
 from cluster.services.audit.event_source import Change
 from cluster.state.core.results import ValuesEvent
 from frontends.site import reading, schema
@@ -73,7 +73,7 @@ def test_a_line_is_small_whatever_has_changed(text: str, options: int, entries: 
         for side in "ab"
     )
     line = lines(old, new)[-1]
-    data, _ = chained(line, CHAIN_START)
+    data, _ = chain_line(line, CHAIN_START)
     assert len(data) < 12_000
-    assert unchained(data[:-1], CHAIN_START).line == line
+    assert verify_line(data[:-1], CHAIN_START).line == line
     assert all(len(each.old) + len(each.new) + each.omitted == 2 * entries for each in line.changes[:31])

@@ -42,7 +42,7 @@ def memory() -> MemoryFiles:
 
 def apply(events: EventWriter, *indices: int) -> None:
     for index in indices:
-        events.applied(index, NOW_MS, events_of(index))
+        events.on_entry_applied(index, NOW_MS, events_of(index))
 
 
 class History:
@@ -69,7 +69,7 @@ class History:
 
     def snapshot(self) -> None:
         """Publish a data file, but only after its events are durable."""
-        self.events.position(self.applied)
+        self.events.note_position(self.applied)
         self.events.write_out(sync=True)
         if self.events.wait_durable(self.applied, 0):
             self.data_file = self.applied
@@ -136,7 +136,7 @@ def test_an_installed_snapshot_leaves_a_gap_note() -> None:
     files = memory()
     events = writer(files, DIRECTORY)
     apply(events, 2, 3, 4)
-    events.installed(5, 90)
+    events.on_snapshot_installed(5, 90)
     apply(events, 91, 92)
     events.write_out(sync=True)
     gaps = [(line.from_index, line.index) for line in lines_in(files, DIRECTORY) if line.kind == Note.GAP]
@@ -151,7 +151,7 @@ def test_a_position_is_durable_only_after_a_sync() -> None:
     files = memory()
     events = writer(files, DIRECTORY)
     apply(events, 2, 3)
-    events.position(3)
+    events.note_position(3)
     assert not events.wait_durable(3, 0)
     events.write_out(sync=False)
     assert not events.wait_durable(3, 0)
@@ -200,7 +200,7 @@ def test_a_file_removed_during_writing_is_noticed() -> None:
     files, log = memory(), []
     events = writer(files, DIRECTORY, log=quiet_log(log))
     apply(events, 2, 4, 5)
-    events.position(5)
+    events.note_position(5)
     events.write_out(sync=True)
     files.remove(f"{DIRECTORY}/{file_name(1)}")
     apply(events, 7)
@@ -217,7 +217,7 @@ def test_a_damaged_file_is_noticed_when_the_trail_is_opened_again() -> None:
     files, log = memory(), []
     events = writer(files, DIRECTORY, log=quiet_log(log))
     apply(events, 2, 4, 5)
-    events.position(5)
+    events.note_position(5)
     events.write_out(sync=True)
     path = f"{DIRECTORY}/{file_name(1)}"
     files.overwrite(path, files.contents(path).replace(b"verify", b"Verify", 1))
@@ -239,7 +239,7 @@ def test_the_thread_writes_syncs_and_ends(tmp_path: Path) -> None:
     events.start()
     apply(events, *range(2, 50))
     assert wrote.wait(20)
-    events.position(49)
+    events.note_position(49)
     assert events.wait_durable(49, 20)
     apply(events, 50)
     assert events.close()

@@ -299,7 +299,7 @@ def test_a_power_cut_at_any_step_of_a_key_exchange_is_survived(keys) -> None:
 def test_the_order_of_keys_in_the_configuration_does_not_matter() -> None:
     machine = used_node(1, NEW, OLD)
     assert machine.keys.ring.kek == OLD
-    machine.keys.hold((NEW, OLD))
+    machine.keys.hold_keks((NEW, OLD))
     machine.settle(2)
     assert machine.keys.ring.kek == OLD
     assert member_reads.member_reports(machine.state)[MEMBER].kek_ids == tuple(sorted((OLD.id, NEW.id)))
@@ -308,14 +308,14 @@ def test_the_order_of_keys_in_the_configuration_does_not_matter() -> None:
 def test_a_missing_key_is_reported_and_not_replaced_by_another() -> None:
     machine = used_node()
     machine.rotate(NEW)
-    machine.keys.hold((OLD, THIRD))
+    machine.keys.hold_keks((OLD, THIRD))
     machine.settle(3)
     assert machine.reported == 0
     assert machine.keys.ring.kek == OLD
-    assert [problem.name for problem in machine.problems.all()] == [KEK_MISSING]
-    machine.keys.hold((OLD, NEW))
+    assert [problem.name for problem in machine.problems.list_all()] == [KEK_MISSING]
+    machine.keys.hold_keks((OLD, NEW))
     machine.settle()
-    assert machine.problems.all() == ()
+    assert machine.problems.list_all() == ()
     assert machine.reported == 2
 
 
@@ -323,16 +323,16 @@ def test_an_older_file_that_needs_the_old_key_is_reported() -> None:
     machine = used_node()
     machine.rotate(NEW)
     machine.turn()
-    machine.keys.hold((NEW,))
+    machine.keys.hold_keks((NEW,))
     machine.settle()
     assert rotation(machine.state).number == 2
     assert machine.reported == 1
-    (problem,) = machine.problems.all()
+    (problem,) = machine.problems.list_all()
     assert problem.name == FILE_LEFT_BEHIND
     assert OLD.id in problem.text
-    machine.keys.hold((NEW, OLD))
+    machine.keys.hold_keks((NEW, OLD))
     machine.settle()
-    assert (machine.reported, machine.problems.all()) == (2, ())
+    assert (machine.reported, machine.problems.list_all()) == (2, ())
 
 
 def test_a_damaged_older_file_does_not_prevent_the_exchange() -> None:

@@ -33,7 +33,7 @@ class RecordingCheck:
 
     async def check(self) -> None:
         self.count += 1
-        if self._changes.completed(stamp_of([self.path])):
+        if self._changes.has_finished_changing(stamp_of([self.path])):
             self.found.append(self.path.read_bytes())
 
 

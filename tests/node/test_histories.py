@@ -14,12 +14,12 @@ import pytest
 from cluster.node.backup.archiver import AHEAD, SECOND_COPY
 from cluster.node.backup.folder import OTHER_WRITER_MS
 from cluster.node.errors import DirectoryError
-from cluster.node.restore.archive_source import from_archive
-from cluster.node.restore.histories import Choice
-from cluster.node.restore.state_copy import Recovered
+from cluster.node.restore.archive_source import recover_from_archive
+from cluster.node.restore.histories import HistorySelector
+from cluster.node.restore.state_copy import RecoveredState
 from cluster.node.storage.replay import Until
 from cluster.raft.entries import stamp_of
-from cluster.services.problems.comparisons import of_records
+from cluster.services.problems.comparisons import find_record_problems
 from cluster.state.apply import State
 from cluster.state.members.foreign_entries import foreign_entry
 from cluster.state.members.records import Member
@@ -44,7 +44,7 @@ class Site:
         return cls(stage, Node(stage, 1, leads=True, base_index=stage.first.position.index))
 
     def problems(self) -> set[str]:
-        return {*self.node.problems.found, *(each.name for each in of_records(self.node.state, 0))}
+        return {*self.node.problems.found, *(each.name for each in find_record_problems(self.node.state, 0))}
 
     def has(self, state: State) -> bool:
         """Whether the state is this site's, apart from changes that are still on their way to the folder."""
@@ -72,8 +72,8 @@ def successor(stage: Stage, state: State, counter: int, *, failover: bool = Fals
     return Site.start(new)
 
 
-def restored(stage: Stage, name: str = "", until: Until | None = None) -> Recovered:
-    return from_archive(stage.files, PATH, KEYS, until or Until(), choice=Choice(name))
+def restored(stage: Stage, name: str = "", until: Until | None = None) -> RecoveredState:
+    return recover_from_archive(stage.files, PATH, KEYS, until or Until(), choice=HistorySelector(name))
 
 
 def restore(stage: Stage, name: str = "") -> Site:
@@ -111,7 +111,7 @@ def test_after_a_revert_the_problem_stays_and_the_folder_is_left_alone(live):
     live.stage.clock.seconds += 7_200
     work(5, reverted)
 
-    (problem,) = of_records(reverted.node.state, 0)
+    (problem,) = find_record_problems(reverted.node.state, 0)
     assert re.match(r"critical \[archive_ahead\] the backup folder of node-1 .*restore.*failover", line_of(problem))
     assert foreign_entry(reverted.node.state).parted_ms == stamp_of(live.stage.entries[7].data)
     assert contents(live.stage) == before
@@ -243,7 +243,9 @@ def test_a_copy_that_wrote_beside_the_live_site_needs_a_choice(live):
     assert (live.has(chosen.state), chosen.highest_incarnation) == (True, 2)
     earlier = restored(live.stage, until=Until(stamp_ms=before_ms))
     assert earlier.identity == live.stage.identity, "at that time there was only one"
-    running = from_archive(live.stage.files, PATH, KEYS, choice=Choice(live.stage.identity.name, is_running=True))
+    running = recover_from_archive(
+        live.stage.files, PATH, KEYS, choice=HistorySelector(live.stage.identity.name, is_running=True)
+    )
     assert live.has(running.state), "the drill"
 
 
@@ -305,7 +307,7 @@ class Drawn:
         self.work()
         self.check()
 
-    def check(self) -> Recovered:
+    def check(self) -> RecoveredState:
         """Returns what the operator ends up with."""
         try:
             found = restored(self.live.stage)
@@ -316,7 +318,7 @@ class Drawn:
             assert self.live.problems() == set(), self.story
         return found
 
-    def _choose(self, error: DirectoryError) -> Recovered:
+    def _choose(self, error: DirectoryError) -> RecoveredState:
         assert self.may_ask, f"{self.story}: {error}"
         names = [each for each in listed_by(error) if each.startswith(self.live.stage.identity.name)]
         assert names, f"{self.story}: the live history is not offered"

@@ -6,7 +6,7 @@ from random import Random
 import pytest
 
 from cluster.node.events import blocks
-from cluster.node.events.imported import file_parts, imported_trails
+from cluster.node.events.imported import file_parts, list_imported_trails
 from cluster.node.events.lines import lines_of
 from cluster.node.events.reader import TrailReader
 from cluster.node.events.trail import Owner
@@ -20,10 +20,10 @@ from tests.support.state.fixtures import CLUSTER_ID, START_MS, new_state
 from tests.support.state.restored import restore
 from tools.audit.importing import Importer, import_trails
 from tools.cluster import history
-from tools.cluster.history import Found, joined
+from tools.cluster.history import Found, merge_periods
 from tools.nodes.last_trail import LastTrail, only_at
 from tools.output import Output
-from tools.restore.trails import carry_over
+from tools.restore.trails import copy_audit_trails
 from watchword.errors import NotFound
 from watchword.v1.events_pb2 import ReadEventsRequest
 
@@ -68,7 +68,7 @@ async def ask(node, request, state=STATE):
     batches = [each async for each in reading(wanted_events(request, str), limit=request.limit or 100, follow=False)]
     periods = [each[:2] for each in batches[0].missing]
     events = [event_message(event, {}, "") for each in batches for event in each.events]
-    return Found(events, missing=joined(periods), edges={at_ms for each in periods for at_ms in each})
+    return Found(events, missing=merge_periods(periods), edges={at_ms for each in periods for at_ms in each})
 
 
 def some_entries(chance):
@@ -147,7 +147,7 @@ def test_an_import_adds_only_new_lines_of_this_cluster(tmp_path):
     assert "was kept" in imported(source, node).warnings[-1]
     assert "another cluster" in imported(write(tmp_path / "c", [2], cluster="ff" * 16), node).warnings[0]
     assert "damaged" in imported(write(tmp_path / "d", [2], incarnation="/../../x"), node).warnings[0]
-    (copy,) = imported_trails(node)
+    (copy,) = list_imported_trails(node)
     checked = verify(files_of([copy]), whole=True)
     assert (checked.intact, checked.last_index) == (True, 4)
 
@@ -156,7 +156,7 @@ async def test_imported_trails_outlast_a_restore(tmp_path):
     former, state = write(tmp_path / "node.before-1", [4, 5]), restore(STATE, at(6)).driver.state
     imported(write(tmp_path / "b", [2, 3, 4]), former)
     node, later = (write(tmp_path / each, [7], incarnation=state.identity.incarnation_id) for each in ("node", "c"))
-    carry_over(node, None, state)
+    copy_audit_trails(node, None, state)
     imported(node, later)
     for each in (node, later):
         found = await ask(each, ReadEventsRequest(whole_history=True), state)
@@ -166,7 +166,7 @@ async def test_imported_trails_outlast_a_restore(tmp_path):
 async def test_a_trace_reads_more_events_than_one_answer_holds(tmp_path, monkeypatch):
     monkeypatch.setattr(history, "PART_EVENTS", 11)
     node, request = write(tmp_path / "a", range(2, LAST)), ReadEventsRequest(whole_history=True)
-    parts = [each async for each in history.in_parts(ask, node, request)]
+    parts = [each async for each in history.read_in_parts(ask, node, request)]
     assert [event for each in parts for event in each.events] == (await ask(node, request)).events
     assert not any(each.missing for each in parts)
 

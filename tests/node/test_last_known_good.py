@@ -11,12 +11,18 @@ import pytest
 
 from cluster.node.directory import RECOVERING
 from cluster.node.events.trail import Owner, Trail, TrailLimits
-from cluster.node.repair_at_start import open_repairing, use_last_known_good
-from cluster.node.storage.last_known_good import Examined, examine, explained, interrupted, recovery_options
+from cluster.node.repair_at_start import open_with_repair, use_last_known_good
+from cluster.node.storage.last_known_good import (
+    ExaminedFiles,
+    advise_on_interrupted_recovery,
+    examine,
+    explain_damage,
+    recovery_options,
+)
 from cluster.raft.entries import pack_configuration
 from cluster.raft.membership import Configuration
 from cluster.state.core.records import ClusterIdentity
-from cluster.state.genesis import unfilled
+from cluster.state.genesis import build_joining_state
 from datastore.errors import Damaged, WrongKey
 from datastore.journal import JournalEntry
 from datastore.keys import KeyRing, new_kek
@@ -51,7 +57,7 @@ def made(directory: Path, nodes: int = 3) -> Path:
     return node
 
 
-def examined(node: Path) -> Examined:
+def examined(node: Path) -> ExaminedFiles:
     before = contents(node)
     found = examine(FILES, node, KEYS)
     assert contents(node) == before, "nothing is changed"
@@ -186,7 +192,7 @@ def test_the_state_with_which_a_node_joined_is_no_copy_to_restore(tmp_path: Path
     at, identity = running.state.position, running.state.identity
     close(running)
     cluster = ClusterIdentity(identity.cluster_id, identity.incarnation_counter, identity.incarnation_id, NOW)
-    write(running, unfilled(cluster=cluster, members={}, root_certificate=b""), str(node / "mfa.data.0"))
+    write(running, build_joining_state(cluster=cluster, members={}, root_certificate=b""), str(node / "mfa.data.0"))
     assert examined(node).copies[-1].index == 0 < at.index
     flip(node / "mfa.data")
     assert [copy.index for copy in examined(node).copies] == [4, 1]
@@ -210,14 +216,14 @@ def test_a_wrong_key_is_no_damage(tmp_path: Path) -> None:
     with pytest.raises(WrongKey):
         examine(FILES, node, other)
     error = Damaged("x", 1, "y")
-    assert "could not be examined" in explained(error, FILES, node, other, node / "watchword.toml")
+    assert "could not be examined" in explain_damage(error, FILES, node, other, node / "watchword.toml")
 
 
 def test_the_error_of_a_refused_start_has_one_line(tmp_path: Path) -> None:
     node = made(tmp_path)
     flip(node / "mfa.data")
     error = Damaged(str(node / "mfa.data"), 1, "y")
-    said = explained(error, FILES, node, KEYS, node / "watchword.toml")
+    said = explain_damage(error, FILES, node, KEYS, node / "watchword.toml")
     assert said == (
         f"{node / 'mfa.data'} is damaged at byte 1: y; nothing was changed. Last known good: {node / 'mfa.data.4'}"
         f" (entry 4), and 1 more; for the recovery options, run: watchword diagnose --config {node / 'watchword.toml'}"
@@ -226,9 +232,9 @@ def test_the_error_of_a_refused_start_has_one_line(tmp_path: Path) -> None:
 
 def test_an_interrupted_recovery_must_be_finished(tmp_path: Path) -> None:
     node = made(tmp_path)
-    assert interrupted(node, node / "watchword.toml") == []
+    assert advise_on_interrupted_recovery(node, node / "watchword.toml") == []
     (node / RECOVERING).mkdir()
-    (way,) = interrupted(node, node / "watchword.toml")
+    (way,) = advise_on_interrupted_recovery(node, node / "watchword.toml")
     assert f"watchword node recover --dir {node}" in way
 
 
@@ -252,7 +258,7 @@ def test_a_start_uses_the_last_known_good_copy_and_keeps_the_damage(tmp_path: Pa
     for name in names:
         damage(node / name)
     damaged = sorted((node / name).read_bytes() for name in names)
-    again, copy = open_repairing(lambda: opened(node), FILES, node, KEYS, NOW)
+    again, copy = open_with_repair(lambda: opened(node), FILES, node, KEYS, NOW)
     assert (copy, again.data_file.position.index, again.journal.last_index) == (node / f"mfa.data.{index}", index, 9)
     close(again)
     assert sorted(each.read_bytes() for each in node.glob("*.damaged-*")) == damaged

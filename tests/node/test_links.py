@@ -281,16 +281,16 @@ async def test_a_peer_whose_frames_are_refused_is_dialled_ever_later_and_named(s
             if node.received:
                 node.received.clear()
                 node.links.refuse(other[node].member_id, "another incarnation")
-        return all(node.links.refusing() for node in nodes) and loop.time() - begun > 2.0
+        return all(node.links.list_refused_peers() for node in nodes) and loop.time() - begun > 2.0
 
     await until(refuse_all)
     for node in nodes:
-        assert node.links.refusing() == {other[node].member_id: "another incarnation"}
+        assert node.links.list_refused_peers() == {other[node].member_id: "another incarnation"}
         # At first at once, then at 0.25 s or later.
         assert len([state for state, _ in node.states if state == "connected"]) <= 16
         node.removed.add(other[node].member_id)
         node.links.set_peers({})
-        assert node.links.refusing() == {}
+        assert node.links.list_refused_peers() == {}
 
 
 async def test_one_refused_frame_is_no_problem(start: Callable[..., None]) -> None:
@@ -298,7 +298,7 @@ async def test_one_refused_frame_is_no_problem(start: Callable[..., None]) -> No
     start(one, two)
     await until(lambda: bool(one.states and two.states))
     one.links.refuse(two.member_id, "not a member")
-    assert one.links.refusing() == {}
+    assert one.links.list_refused_peers() == {}
     await until(lambda: len(two.states) >= 3)
 
 

@@ -120,8 +120,8 @@ async def test_a_copy_of_a_node_is_told_that_it_is_one(start: Callable[..., None
     assert two.elsewhere == 0
     assert two.states == [("connected", one.member_id)]
     await copy.links.close()
-    await until(lambda: one.links.copy_of(two.member_id, 60) == "127.0.0.1")
-    assert one.links.copy_of(two.member_id, 0) is None
+    await until(lambda: one.links.find_host_of_copy(two.member_id, 60) == "127.0.0.1")
+    assert one.links.find_host_of_copy(two.member_id, 0) is None
     speaking.cancel()
 
 
@@ -137,4 +137,4 @@ async def test_a_node_that_starts_again_is_no_copy(start: Callable[..., None]) -
     start(again)
     again.links.set_peers({one.member_id: one.address})
     await until(lambda: again.states == [("connected", one.member_id)])
-    assert (again.elsewhere, one.links.copy_of(two.member_id, 60)) == (0, None)
+    assert (again.elsewhere, one.links.find_host_of_copy(two.member_id, 60)) == (0, None)

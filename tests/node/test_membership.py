@@ -5,9 +5,15 @@ from __future__ import annotations
 from hypothesis import given
 from hypothesis import strategies as st
 
-from cluster.node.consensus.membership_steps import GIVE_UP_S, HAND_ON_AGAIN_S, HandOn, MembershipDriver, next_step
+from cluster.node.consensus.membership_steps import (
+    GIVE_UP_S,
+    HAND_ON_AGAIN_S,
+    MembershipDriver,
+    TransferFirst,
+    next_step,
+)
 from cluster.raft.errors import ChangeRefused
-from cluster.raft.membership import Configuration, objection
+from cluster.raft.membership import Configuration, find_objection
 from cluster.state.members.records import Member
 
 ABC = Configuration(("a", "b", "c"))
@@ -31,7 +37,7 @@ def test_a_new_member_is_a_learner_and_votes_after_it_has_caught_up() -> None:
 
 def test_a_leaving_member_is_removed_and_a_leaving_leader_hands_on_first() -> None:
     assert next_step(_members("abc", leaving="c"), ABC, "a", lambda _: True) == Configuration(("a", "b"))
-    assert next_step(_members("abc", leaving="a"), ABC, "a", lambda _: True) == HandOn()
+    assert next_step(_members("abc", leaving="a"), ABC, "a", lambda _: True) == TransferFirst()
 
 
 @given(st.sets(st.sampled_from("abcdef"), min_size=1), st.sets(st.sampled_from("abcdef")))
@@ -44,7 +50,7 @@ def test_permitted_steps_lead_to_the_wanted_members(voters: set[str], wanted: se
         if step is None:
             break
         assert isinstance(step, Configuration)
-        assert objection(configuration, step) is None
+        assert find_objection(configuration, step) is None
         configuration = step
     assert configuration.voters == tuple(sorted({*wanted, leader}))
 
@@ -58,7 +64,7 @@ class _Engine:
         self.asked: list[object] = []
         self.refuses = False
 
-    def is_filled(self, member_id: str) -> bool:
+    def has_caught_up(self, member_id: str) -> bool:
         return True
 
     def change_configuration(self, new: Configuration) -> None:

@@ -12,7 +12,7 @@ import pytest
 from prometheus_client.parser import text_string_to_metric_families
 
 from cluster.node.consensus.observation import Observation
-from cluster.node.consensus.proposer import Cause, Unavailable
+from cluster.node.consensus.proposer import Unavailable, UnavailableCause
 from cluster.node.metrics.exposition import Exposition, Sources
 from cluster.node.metrics.port import healthz, readyz
 from cluster.node.metrics.responder import Page
@@ -101,7 +101,7 @@ async def test_while_the_trail_cannot_be_written_no_data_file_is(lone: Lone) -> 
     folder = lone.directory / "events"
     folder.rename(lone.directory / "away")
     folder.touch()
-    lone.events.position(lone.consensus.state.position.index)
+    lone.events.note_position(lone.consensus.state.position.index)
     await until(lambda: bool(lone.events.trouble))
     assert answer_of(healthz(sources(lone))) == (
         HTTPStatus.OK,
@@ -114,7 +114,7 @@ async def test_while_the_trail_cannot_be_written_no_data_file_is(lone: Lone) -> 
     (lone.directory / "away").rename(folder)
     await until(lambda: not lone.events.trouble)
     assert lone.consensus.write_data_file()
-    await lone.consensus.written_out()
+    await lone.consensus.finish_data_file()
     assert lone.consensus.data_files.written_count == 1
 
 
@@ -123,7 +123,7 @@ async def test_a_data_file_is_published_after_its_events_are_durable(lone: Lone)
     await lone.proposing.propose(BARRIER, 5.0)
     index = lone.consensus.state.position.index
     assert lone.consensus.write_data_file()
-    await lone.consensus.written_out()
+    await lone.consensus.finish_data_file()
     assert lone.consensus.data_files.current.position.index == index
     assert lone.events.durable_index >= index
     files, directory = RealFiles(), str(lone.directory / "events")
@@ -137,7 +137,7 @@ async def test_a_sign_in_on_a_page_is_counted_once(lone: Lone) -> None:
     def answer(reason: Reason, kind: str = "", of_event: Reason = Reason.NONE, *, is_step: bool = False) -> None:
         event = Event(kind, "client", "request", "anna", "", reason or of_event, "wiki", "")
         events = (tallies.as_step(event) if is_step else event,) if kind else ()
-        observation.answered(Result(Code.OK, reason, events=events), 0.01)
+        observation.on_answer(Result(Code.OK, reason, events=events), 0.01)
 
     answer(Reason.ACCEPTED)  # the password try
     answer(Reason.ACCEPTED, "verify", is_step=True)
@@ -150,18 +150,18 @@ async def test_a_sign_in_on_a_page_is_counted_once(lone: Lone) -> None:
 async def test_answers_are_counted_by_reason(lone: Lone) -> None:
     observation: Observation = lone.consensus.observation
     wrong = Event("verify", "client", "request", "anna", "", Reason.WRONG, "vpn", "")
-    observation.answered(Result(Code.OK, Reason.WRONG, events=(wrong,)), 0.01)
-    observation.answered(Result(Code.OK, Reason.WRONG), 0.01)  # the remembered answer to a repeated request
-    observation.answered(Unavailable(Cause.DEADLINE), 1.0)
+    observation.on_answer(Result(Code.OK, Reason.WRONG, events=(wrong,)), 0.01)
+    observation.on_answer(Result(Code.OK, Reason.WRONG), 0.01)  # the remembered answer to a repeated request
+    observation.on_answer(Unavailable(UnavailableCause.DEADLINE), 1.0)
     assert observation.measures.decisions == {"WRONG": 1}
     assert observation.measures.unanswered == {"deadline": 1}
     assert sum(observation.measures.commit_seconds.counts) == 2
-    observation.raft_event("digests_differ")
-    observation.raft_event("snapshot_installed")
+    observation.on_raft_event("digests_differ")
+    observation.on_raft_event("snapshot_installed")
     assert observation.measures.digest_mismatches == 1
-    observation.saw_term(9, own_vote=True)
-    observation.saw_term(9, own_vote=True)
-    observation.saw_term(10, own_vote=False)
+    observation.note_term(9, own_vote=True)
+    observation.note_term(9, own_vote=True)
+    observation.note_term(10, own_vote=False)
     assert observation.measures.elections >= 1
 
 

@@ -10,7 +10,7 @@ from cluster.node.pace import PAUSE_FACTOR, PAUSE_S_MAX, SIGN_INS_WITHIN_S, Pace
 from cluster.state.core.codec import pack
 from cluster.state.core.names import client_prefix
 from cluster.state.core.records import Role
-from cluster.state.genesis import unfilled
+from cluster.state.genesis import build_joining_state
 from cluster.state.sign_in.commands import Verify
 from tests.node.endpoints import until
 from tests.node.lone import BARRIER, Lone
@@ -77,7 +77,7 @@ async def test_a_node_without_its_data_is_not_ready_although_its_log_has_caught_
     lone = Lone(make_cluster(tmp_path, nodes=1)[0])
     await until(lone.views.is_ready)
     state = lone.consensus.state
-    lone.consensus.replica.replace(unfilled(cluster=state.identity, members={}, root_certificate=b""))
+    lone.consensus.replica.replace(build_joining_state(cluster=state.identity, members={}, root_certificate=b""))
     takes_calls = lone.views.is_ready() or lone.views.awaits_election()
     lone.consensus.replica.replace(state)
     await lone.consensus.close()

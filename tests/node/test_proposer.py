@@ -6,7 +6,14 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from cluster.node.consensus.proposer import Cause, CommandTooLarge, Proposer, ProposerLimits, QueueFull, Unavailable
+from cluster.node.consensus.proposer import (
+    CommandTooLarge,
+    Proposer,
+    ProposerLimits,
+    QueueFull,
+    Unavailable,
+    UnavailableCause,
+)
 from cluster.raft.messages import Group
 from cluster.raft.settings import RaftSettings
 from cluster.state.tokens.commands import ResyncToken
@@ -61,7 +68,7 @@ class ScriptedEngine:
     def apply(self, number: int) -> None:
         """Apply the group of that hand-over. The result of a command is its text in capitals."""
         group_id, commands = self.handed[number]
-        self.proposer.applied(group_id, [command.decode().upper() for command in commands])
+        self.proposer.on_group_applied(group_id, [command.decode().upper() for command in commands])
         self.run_soon()
 
     def contents(self) -> list[list[bytes]]:
@@ -161,10 +168,10 @@ def test_the_same_group_is_handed_over_again_to_a_new_leader() -> None:
     engine = ScriptedEngine()
     engine.submit(b"a")
     engine.run_soon()
-    engine.proposer.leader_changed(None)
+    engine.proposer.on_leader_changed(None)
     engine.run_soon()
     assert len(engine.handed) == 1
-    engine.proposer.leader_changed("b2")
+    engine.proposer.on_leader_changed("b2")
     assert len(engine.handed) == 1  # not within the engine's call
     engine.run_soon()
     assert engine.handed[0] == engine.handed[1]
@@ -174,7 +181,7 @@ def test_the_same_group_is_handed_over_again_after_a_snapshot() -> None:
     engine = ScriptedEngine()
     engine.submit(b"a")
     engine.run_soon()
-    engine.proposer.snapshot_installed()
+    engine.proposer.on_snapshot_installed()
     engine.run_soon()
     assert engine.handed[0] == engine.handed[1]
 
@@ -196,12 +203,12 @@ def test_a_refused_group_is_handed_over_again_soon() -> None:
     engine = ScriptedEngine()
     engine.submit(b"a")
     engine.run_soon()
-    engine.proposer.refused(engine.handed[0][0])
+    engine.proposer.on_group_refused(engine.handed[0][0])
     engine.after(0.01)
     assert len(engine.handed) == 1
     engine.after(0.8)
     assert len(engine.handed) == 2
-    engine.proposer.refused(b"unknown")
+    engine.proposer.on_group_refused(b"unknown")
 
 
 def test_without_a_leader_a_group_is_handed_over_until_one_takes_it() -> None:
@@ -225,10 +232,10 @@ def test_a_group_keeps_its_contents_when_a_command_expires() -> None:
     engine.submit(b"b", within=10.0)
     engine.run_soon()
     engine.after(0.5)
-    assert engine.answers == {b"a": [Unavailable(Cause.DEADLINE)], b"b": []}
+    assert engine.answers == {b"a": [Unavailable(UnavailableCause.DEADLINE)], b"b": []}
     assert engine.handed[1] == engine.handed[0]
     engine.apply(0)
-    assert engine.answers == {b"a": [Unavailable(Cause.DEADLINE)], b"b": ["B"]}
+    assert engine.answers == {b"a": [Unavailable(UnavailableCause.DEADLINE)], b"b": ["B"]}
 
 
 def test_a_group_whose_commands_all_expired_is_dropped() -> None:
@@ -240,7 +247,7 @@ def test_a_group_whose_commands_all_expired_is_dropped() -> None:
     engine.after(60.0)
     assert len(engine.handed) == 1
     engine.apply(0)
-    assert engine.answers == {b"a": [Unavailable(Cause.DEADLINE)]}
+    assert engine.answers == {b"a": [Unavailable(UnavailableCause.DEADLINE)]}
 
 
 def test_commands_expire_while_they_wait_for_a_group() -> None:
@@ -250,7 +257,7 @@ def test_commands_expire_while_they_wait_for_a_group() -> None:
     engine.submit(b"b", within=20.0)
     engine.submit(b"c", within=0.5)
     engine.after(0.5)
-    assert engine.answers[b"c"] == [Unavailable(Cause.DEADLINE)]
+    assert engine.answers[b"c"] == [Unavailable(UnavailableCause.DEADLINE)]
     engine.apply(0)
     assert engine.contents()[-1] == [b"b"]
 
@@ -259,7 +266,7 @@ def test_a_group_applied_twice_is_answered_once() -> None:
     engine = ScriptedEngine()
     engine.submit(b"a")
     engine.run_soon()
-    engine.proposer.applied(b"f" * 16, ["X"])
+    engine.proposer.on_group_applied(b"f" * 16, ["X"])
     engine.apply(0)
     engine.apply(0)
     assert engine.answers == {b"a": ["A"]}
@@ -284,7 +291,7 @@ def test_a_group_may_be_applied_within_the_hand_over() -> None:
     engine = ScriptedEngine()
 
     def apply_at_once(group: Group) -> bool:
-        engine.proposer.applied(group.group_id, ["done"])
+        engine.proposer.on_group_applied(group.group_id, ["done"])
         return True
 
     engine.proposer._hand_over = apply_at_once
@@ -302,7 +309,7 @@ def test_stop_answers_all_commands_and_later_ones() -> None:
     engine.proposer.stop()
     engine.submit(b"c")
     engine.run_soon()
-    stopped = [Unavailable(Cause.STOPPED)]
+    stopped = [Unavailable(UnavailableCause.STOPPED)]
     assert engine.answers == {b"a": stopped, b"b": stopped, b"c": stopped}
     engine.apply(0)
     assert engine.answers[b"a"] == stopped
@@ -322,9 +329,9 @@ STEP = st.one_of(
 def test_each_command_is_answered_exactly_once(steps: Sequence[tuple[str, int]]) -> None:
     engine = ScriptedEngine()
     actions: dict[str, Callable[[], None]] = {
-        "leader": lambda: engine.proposer.leader_changed("b2"),
-        "none": lambda: engine.proposer.leader_changed(None),
-        "snapshot": engine.proposer.snapshot_installed,
+        "leader": lambda: engine.proposer.on_leader_changed("b2"),
+        "none": lambda: engine.proposer.on_leader_changed(None),
+        "snapshot": engine.proposer.on_snapshot_installed,
         "takes": lambda: setattr(engine, "takes", True),
         "refuses": lambda: setattr(engine, "takes", False),
     }
@@ -340,7 +347,7 @@ def test_each_command_is_answered_exactly_once(steps: Sequence[tuple[str, int]])
             if what == "apply":
                 engine.apply(number)
             else:
-                engine.proposer.refused(engine.handed[number][0])
+                engine.proposer.on_group_refused(engine.handed[number][0])
         elif what == "wait":
             engine.after(number / 1000)
         elif what in actions:
@@ -356,7 +363,7 @@ def test_a_command_to_be_tried_again_goes_first_into_the_next_group() -> None:
     engine.submit(b"a", b"b", b"c")
     engine.run_soon()
     engine.submit(b"d")
-    engine.proposer.applied(engine.handed[0][0], [LATE, "B", LATE])
+    engine.proposer.on_group_applied(engine.handed[0][0], [LATE, "B", LATE])
     engine.run_soon()
     assert engine.contents()[1:] == [[b"a", b"c", b"d"]]
     engine.apply(1)
@@ -370,11 +377,11 @@ def test_a_command_is_tried_again_only_until_its_deadline() -> None:
     engine.submit(b"b", within=5.0)
     engine.run_soon()
     engine.after(2.0)
-    engine.proposer.applied(engine.handed[0][0], [LATE, LATE])
+    engine.proposer.on_group_applied(engine.handed[0][0], [LATE, LATE])
     engine.run_soon()
     assert engine.contents()[-1] == [b"b"]
     engine.after(4.0)
-    assert [engine.answers[b"a"], engine.answers[b"b"]] == [[Unavailable(Cause.DEADLINE)]] * 2
+    assert [engine.answers[b"a"], engine.answers[b"b"]] == [[Unavailable(UnavailableCause.DEADLINE)]] * 2
     for _ in range(SMALL.queue_commands_max):  # the queue is empty again
         engine.submit(b"c")
 

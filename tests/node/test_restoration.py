@@ -26,9 +26,9 @@ from cluster.node.certificates.x509 import (
 from cluster.node.configuration.options import load_configuration
 from cluster.node.errors import CertificateError, ClockError, ConfigurationError, DirectoryError
 from cluster.node.restore import restored_node
-from cluster.node.restore.plan import Plan
+from cluster.node.restore.plan import RestorePlan
 from cluster.node.restore.restored_node import Restoration, restore
-from cluster.node.restore.source import Recovered, recover_source
+from cluster.node.restore.source import RecoveredState, recover_source
 from cluster.node.storage.opened_node import OpenedNode, open_node
 from cluster.raft.handshake import Introduction, RefusedError, check_introduction
 from cluster.state.apply import State
@@ -49,7 +49,7 @@ from datastore.keys import new_kek
 from tests.node.failing_files import FailingFiles, Killed
 from tests.support.node.stopped import FILES, KEK, KEYS, NOW, SECOND, Stopped, stopped_node
 from tests.support.state.site import needs_of
-from tools.restore.break_in import new_keys
+from tools.restore.break_in import make_new_keys
 from watchword.profile import load_profile
 
 LATER = NOW + 100 * SECOND
@@ -64,27 +64,29 @@ def node(tmp_path: Path) -> Stopped:
 
 
 @pytest.fixture
-def recovered(node: Stopped) -> Recovered:
+def recovered(node: Stopped) -> RecoveredState:
     return recover_source(BackupFiles(), node.directory, KEYS)
 
 
 @pytest.fixture
-def plan(tmp_path: Path) -> Plan:
+def plan(tmp_path: Path) -> RestorePlan:
     (tmp_path / "new").mkdir(mode=0o700)
-    return Plan(tmp_path / "new" / "node-1", NODE, KEK, f"file:{tmp_path}/kek")
+    return RestorePlan(tmp_path / "new" / "node-1", NODE, KEK, f"file:{tmp_path}/kek")
 
 
-def opened(plan: Plan) -> OpenedNode:
+def opened(plan: RestorePlan) -> OpenedNode:
     node = open_node(FILES, plan.directory, plan.kek, os.urandom, 3)
     node.journal.close()
     return node
 
 
-def made(recovered: Recovered, plan: Plan, files: RealFiles = FILES) -> Restoration:
+def made(recovered: RecoveredState, plan: RestorePlan, files: RealFiles = FILES) -> Restoration:
     return restore(files, recovered, plan, os.urandom, LATER)
 
 
-def test_the_node_is_the_only_member_of_a_new_incarnation(node: Stopped, recovered: Recovered, plan: Plan) -> None:
+def test_the_node_is_the_only_member_of_a_new_incarnation(
+    node: Stopped, recovered: RecoveredState, plan: RestorePlan
+) -> None:
     restored = made(recovered, plan)
     new = opened(plan)
     assert new.identity == restored.identity
@@ -100,7 +102,7 @@ def test_the_node_is_the_only_member_of_a_new_incarnation(node: Stopped, recover
 
 
 def test_the_node_has_a_certificate_of_the_same_root_and_a_valid_configuration(
-    node: Stopped, recovered: Recovered, plan: Plan
+    node: Stopped, recovered: RecoveredState, plan: RestorePlan
 ) -> None:
     restored = made(recovered, plan)
     configuration = load_configuration(plan.directory / "watchword.toml")
@@ -114,7 +116,7 @@ def test_the_node_has_a_certificate_of_the_same_root_and_a_valid_configuration(
     )
 
 
-def test_an_operator_gets_a_profile_if_asked_for(recovered: Recovered, plan: Plan) -> None:
+def test_an_operator_gets_a_profile_if_asked_for(recovered: RecoveredState, plan: RestorePlan) -> None:
     made(recovered, replace(plan, operator="op"))
     profile = load_profile(plan.directory / "client.toml")
     identity = identity_of(profile.certificate_file.read_bytes())
@@ -141,13 +143,13 @@ def test_the_clients_that_were_made_with_the_cluster_have_an_end() -> None:
     assert client.certificates[0].valid_until_ms == 1000 * certificate.not_valid_after_utc.timestamp()
 
 
-def test_the_new_incarnation_is_higher_than_all_known_ones(recovered: Recovered, plan: Plan) -> None:
+def test_the_new_incarnation_is_higher_than_all_known_ones(recovered: RecoveredState, plan: RestorePlan) -> None:
     assert made(replace(recovered, highest_incarnation=7), plan).identity.incarnation_counter == 8
     another = replace(plan, directory=plan.directory.with_name("another"), incarnation=12)
     assert made(recovered, another).identity.incarnation_counter == 12
 
 
-def test_a_new_key_is_written_if_the_old_one_is_lost(recovered: Recovered, plan: Plan) -> None:
+def test_a_new_key_is_written_if_the_old_one_is_lost(recovered: RecoveredState, plan: RestorePlan) -> None:
     lost = replace(plan, kek=new_kek(os.urandom), kek_spec="file:kek.key", writes_kek=True)
     made(recovered, lost)
     assert opened(lost).keys.kek == lost.kek
@@ -157,7 +159,7 @@ def test_a_new_key_is_written_if_the_old_one_is_lost(recovered: Recovered, plan:
 # Refused restores
 
 
-def test_no_file_is_overwritten(recovered: Recovered, plan: Plan) -> None:
+def test_no_file_is_overwritten(recovered: RecoveredState, plan: RestorePlan) -> None:
     plan.directory.mkdir(mode=0o700)
     made(recovered, plan)  # an empty directory is accepted
     before = sorted(plan.directory.rglob("*"))
@@ -175,7 +177,9 @@ def test_no_file_is_overwritten(recovered: Recovered, plan: Plan) -> None:
         made(recovered, replace(plan, directory=plan.directory / "a" / "b"))
 
 
-def test_a_clock_before_the_last_entry_and_one_after_the_certificates_end(recovered: Recovered, plan: Plan) -> None:
+def test_a_clock_before_the_last_entry_and_one_after_the_certificates_end(
+    recovered: RecoveredState, plan: RestorePlan
+) -> None:
     with pytest.raises(ClockError, match=r"9 s behind .*--accept-earlier-clock"):
         restore(FILES, recovered, plan, os.urandom, NOW)
     with pytest.raises(CertificateError, match="issuing certificate is valid from"):
@@ -186,7 +190,7 @@ def test_a_clock_before_the_last_entry_and_one_after_the_certificates_end(recove
     assert not list(plan.directory.parent.iterdir())
 
 
-def test_a_forged_backup_for_a_recovery_key_is_refused(recovered: Recovered, plan: Plan) -> None:
+def test_a_forged_backup_for_a_recovery_key_is_refused(recovered: RecoveredState, plan: RestorePlan) -> None:
     """It has the cluster's certificates, which many people have, and not the issuing key, which only the state has."""
     own = make_root(recovered.identity.cluster_id, NOW)
     before = client_reads.issuing_key(recovered.state)
@@ -207,7 +211,7 @@ def test_a_forged_backup_for_a_recovery_key_is_refused(recovered: Recovered, pla
     assert not list(plan.directory.parent.iterdir())
 
 
-def test_two_restores_into_one_directory_are_refused(recovered: Recovered, plan: Plan) -> None:
+def test_two_restores_into_one_directory_are_refused(recovered: RecoveredState, plan: RestorePlan) -> None:
     making = plan.directory.with_name(".node-1.restoring")
     making.mkdir(mode=0o700)
     held = FILES.lock(str(making))
@@ -218,7 +222,9 @@ def test_two_restores_into_one_directory_are_refused(recovered: Recovered, plan:
     assert not making.exists()
 
 
-def test_nodes_and_files_of_the_old_incarnation_are_refused(node: Stopped, recovered: Recovered, plan: Plan) -> None:
+def test_nodes_and_files_of_the_old_incarnation_are_refused(
+    node: Stopped, recovered: RecoveredState, plan: RestorePlan
+) -> None:
     made(recovered, plan)
     new, old = opened(plan), node.open()
     old.journal.close()
@@ -244,7 +250,7 @@ def test_nodes_and_files_of_the_old_incarnation_are_refused(node: Stopped, recov
 # Crashes
 
 
-def changes_of_one(recovered: Recovered, plan: Plan) -> int:
+def changes_of_one(recovered: RecoveredState, plan: RestorePlan) -> int:
     """The number of disk operations of a whole restore."""
     files = FailingFiles()
     place = plan.directory.with_name("counted")
@@ -255,7 +261,7 @@ def changes_of_one(recovered: Recovered, plan: Plan) -> int:
 
 
 def test_a_kill_at_any_step_leaves_a_complete_node_or_none(
-    recovered: Recovered, plan: Plan, monkeypatch: pytest.MonkeyPatch
+    recovered: RecoveredState, plan: RestorePlan, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     operated = replace(plan, operator="op")
     count = changes_of_one(recovered, plan)
@@ -283,7 +289,7 @@ def _dies(*_: object, **__: object) -> None:
 
 
 def test_files_left_by_a_killed_restore_do_not_prevent_the_next(
-    recovered: Recovered, plan: Plan, monkeypatch: pytest.MonkeyPatch
+    recovered: RecoveredState, plan: RestorePlan, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     with monkeypatch.context() as dead:
         dead.setattr(restored_node.shutil, "rmtree", _dies)
@@ -295,7 +301,7 @@ def test_files_left_by_a_killed_restore_do_not_prevent_the_next(
     opened(plan)
 
 
-def test_a_full_disk_at_any_step_leaves_no_files(recovered: Recovered, plan: Plan) -> None:
+def test_a_full_disk_at_any_step_leaves_no_files(recovered: RecoveredState, plan: RestorePlan) -> None:
     count = changes_of_one(recovered, plan)
     for number in range(1, count):
         with pytest.raises(StorageFailed, match="No space left"):
@@ -305,13 +311,13 @@ def test_a_full_disk_at_any_step_leaves_no_files(recovered: Recovered, plan: Pla
 
 @pytest.mark.parametrize("kind", ["plain", "new keys", "trial"])
 def test_the_first_certificate_has_the_site_files_names_except_in_a_trial(
-    node: Stopped, recovered: Recovered, plan: Plan, kind: str
+    node: Stopped, recovered: RecoveredState, plan: RestorePlan, kind: str
 ) -> None:
     contents = (b'nodes.certificate_names = ["lb.example.org"]', needs_of())
     commands = (*map(PutPart, contents), ActivateSite(0, *((sha256(each).digest(),) for each in contents)))
     packed = [pack(each, request_id=f"site-{n}", client=node.operator) for n, each in enumerate(commands)]
     recovered.state.apply(10, 1, NOW + 10 * SECOND, [pack_group(packed)])
-    keys = new_keys(node.identity.cluster_id, LATER) if kind == "new keys" else None
+    keys = make_new_keys(node.identity.cluster_id, LATER) if kind == "new keys" else None
     made(recovered, replace(plan, new_keys=keys, options=Options(trial=Trial(LATER, ()) if kind == "trial" else None)))
     certificate = (plan.directory / "node.pem").read_bytes()
     assert site_names_of(certificate) == ([] if kind == "trial" else ["lb.example.org"]), "the site's names"

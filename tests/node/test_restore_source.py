@@ -13,12 +13,12 @@ import pytest
 from cluster.node.directory import DirectoryLock, received_path
 from cluster.node.errors import DataRefusedError, DirectoryError, NewerDataError, NodeError
 from cluster.node.restore.archive_source import ARCHIVE
-from cluster.node.restore.histories import Choice
+from cluster.node.restore.histories import HistorySelector
 from cluster.node.restore.source import BACKUP, NODE, recover_source
 from cluster.node.storage.replay import Until
 from cluster.state.apply import Position
 from cluster.state.core.records import ClusterIdentity
-from cluster.state.genesis import unfilled
+from cluster.state.genesis import build_joining_state
 from cluster.state.members.records import Member
 from cluster.state.restored_state import Options, Successor, reincarnate
 from cluster.state.users import reads as user_reads
@@ -31,7 +31,7 @@ from datastore.keys import new_kek
 from datastore.recipients import OpeningKeys, new_recovery_key
 from tests.support.node.recovering import recover, same
 from tests.support.node.stopped import FILES, KEYS, NOW, SECOND, Stopped, flip, stopped_node, write_copy
-from tools.backup.error_messages import advised
+from tools.backup.error_messages import format_with_advice
 
 
 @pytest.fixture
@@ -92,7 +92,7 @@ def test_a_moment_before_the_backup_and_an_index_after_it_are_refused(node: Stop
 def test_a_node_that_never_got_the_clusters_state_is_refused(node: Stopped, tmp_path: Path) -> None:
     own = node.identity
     identity = ClusterIdentity(own.cluster_id, own.incarnation_counter, own.incarnation_id, NOW)
-    write_copy(tmp_path / "b", own, unfilled(cluster=identity, members={}, root_certificate=b""))
+    write_copy(tmp_path / "b", own, build_joining_state(cluster=identity, members={}, root_certificate=b""))
     with pytest.raises(DataRefusedError, match="was not filled yet"):
         recover(tmp_path / "b")
 
@@ -184,7 +184,9 @@ def test_a_lost_damaged_or_foreign_journal_is_refused(node: Stopped, tmp_path: P
     flip(next(iter(sorted((node.directory / "journal").glob("*.journal")))))
     with pytest.raises(Damaged) as raised:
         recover(node.directory)
-    assert f"restore from {node.directory / 'mfa.data'} alone (entry 1), or from a backup" in advised(raised.value)
+    assert f"restore from {node.directory / 'mfa.data'} alone (entry 1), or from a backup" in format_with_advice(
+        raised.value
+    )
     shutil.rmtree(node.directory / "journal")
     with pytest.raises(NotFound, match=r"restore from .*mfa.data alone"):
         recover(node.directory)
@@ -396,7 +398,7 @@ def test_the_key_or_the_kit_selects_one_of_several_clusters(
     other.backup(shelf / "3.backup", 3)  # under the same key
     with pytest.raises(DirectoryError, match=rf"backups of 2 clusters.*{node.identity.name} .*--from-incarnation"):
         recover(shelf)
-    for choice in (Choice(cluster_id=node.identity.cluster_id), Choice(node.identity.name)):
+    for choice in (HistorySelector(cluster_id=node.identity.cluster_id), HistorySelector(node.identity.name)):
         assert same(recover_source(BackupFiles(), shelf, KEYS, choice=choice).state, node.state_at(9))
 
 
@@ -410,16 +412,16 @@ def test_a_key_that_opens_only_an_earlier_incarnation_needs_a_choice(
     with pytest.raises(WrongKey) as raised:
         recover(shelf)
     assert re.search(
-        rf"{node.identity.name} .* 2-02020202 \(needs another key.*--from-incarnation", advised(raised.value)
+        rf"{node.identity.name} .* 2-02020202 \(needs another key.*--from-incarnation", format_with_advice(raised.value)
     )
-    chosen = recover_source(BackupFiles(), shelf, KEYS, choice=Choice(node.identity.name))
+    chosen = recover_source(BackupFiles(), shelf, KEYS, choice=HistorySelector(node.identity.name))
     assert (chosen.state.position.index, chosen.highest_incarnation) == (3, 2)
     newest = recover_source(BackupFiles(), shelf, OpeningKeys((new_key,)))
     assert (newest.identity.incarnation_counter, newest.passed_over) == (2, ()), "as after a break-in"
     with pytest.raises(DirectoryError, match=f"no copies of 9-ffffffff.*{node.identity.name}"):
-        recover_source(BackupFiles(), shelf, KEYS, choice=Choice("9-ffffffff"))
+        recover_source(BackupFiles(), shelf, KEYS, choice=HistorySelector("9-ffffffff"))
     with pytest.raises(DirectoryError, match="leave out --from-incarnation"):
-        recover_source(BackupFiles(), shelf / "1.backup", KEYS, choice=Choice("2-02020202"))
+        recover_source(BackupFiles(), shelf / "1.backup", KEYS, choice=HistorySelector("2-02020202"))
 
 
 def test_files_that_were_renamed_are_named(node: Stopped, shelf: Path) -> None:

@@ -17,7 +17,7 @@ import pytest
 from cluster.node.configuration.options import RaftOptions
 from cluster.node.errors import NodeError
 from cluster.node.logs import make_logger
-from cluster.node.scrub.detection import Kind
+from cluster.node.scrub.detection import FileKind
 from cluster.node.scrub.scrub import DAMAGED, PIECE_BYTES, REPAIRED, SET_ASIDE_MAX, Scrub, is_watched, pace_of
 from datastore.errors import DatastoreError, StorageFailed
 from datastore.files import RealFiles
@@ -49,7 +49,7 @@ class Scrubbed:
             await self.answer(30)
             if round_:
                 assert self.consensus.write_data_file()
-                await self.consensus.written_out()
+                await self.consensus.finish_data_file()
             else:
                 shutil.copytree(self.directory, self.older)
             # Begins a new segment.
@@ -93,7 +93,7 @@ class Scrubbed:
         return self.consensus.observation.measures
 
     def problems(self) -> dict[str, str]:
-        return {problem.name: problem.text for problem in self.consensus.observation.problems.all()}
+        return {problem.name: problem.text for problem in self.consensus.observation.problems.list_all()}
 
     async def holds_all_after_a_crash(self) -> None:
         """Opens a copy of the files as after a crash. All answered commands must be there."""
@@ -165,7 +165,7 @@ async def test_damage_is_found_said_and_mended(scrubbed: Scrubbed, which: str, d
     damage(path, scrubbed.older)
     await scrubbed.scrub.scan(frozenset({str(path)}))
     (found,) = scrubbed.events("damage_found")
-    kind = {"data file": Kind.DATA_FILE, "generation": Kind.GENERATION}.get(which, Kind.SEGMENT)
+    kind = {"data file": FileKind.DATA_FILE, "generation": FileKind.GENERATION}.get(which, FileKind.SEGMENT)
     assert (found["file"], found["kind"], found["level"]) == (str(path), kind, "error")
     assert [line["file"] for line in scrubbed.events("damage_mended")] == [str(path)]
     assert (scrubbed.measures.damage_found[kind], scrubbed.measures.damage_mended[kind]) == (1, 1)
@@ -307,7 +307,7 @@ async def test_a_failing_disk_stops_the_node(scrubbed: Scrubbed, monkeypatch: py
     def unreadable(_self: object, path: str) -> None:
         raise StorageFailed(path, "read", OSError(5, "injected"))
 
-    monkeypatch.setattr(RealFiles, "stamp", unreadable)
+    monkeypatch.setattr(RealFiles, "read_version", unreadable)
     with scrubbed.scrub._fail_stop():
         await scrubbed.scrub.scan()
     assert [type(error) for error in scrubbed.lone.failures] == [StorageFailed]

@@ -5,8 +5,8 @@ from pathlib import Path
 
 import pytest
 
-from cluster.node.backup.mounts import Mounts, table_in
-from cluster.node.backup.sharing import RECENT_MS, Folder, check_folder
+from cluster.node.backup.mounts import Mounts, parse_mount_table
+from cluster.node.backup.sharing import RECENT_MS, FolderKind, check_folder
 from cluster.node.view import surviving_point_ms
 from cluster.state.clients.commands import AcquireLease, RenewLease
 from cluster.state.clients.records import LEASES
@@ -17,13 +17,13 @@ from watchword.v1.site_pb2 import OffsiteCopy
 def test_only_a_recent_mark_of_another_member_proves_a_shared_folder(tmp_path: Path) -> None:
     share, own_disk = str(tmp_path), tmp_path / "own"
     own_disk.mkdir()
-    assert check_folder(share, "removed", ["a"], 0) is Folder.LOCAL
-    assert check_folder(share, "a", ["b", "c"], 0) is Folder.LOCAL
-    assert check_folder(share, "b", ["a", "c"], 0) is Folder.SHARED
-    assert check_folder(str(own_disk), "c", ["a", "b"], 0) is Folder.LOCAL
-    assert check_folder(share, "a", ["b", "c"], RECENT_MS) is Folder.LOCAL, "an old mark counts"
-    assert check_folder(share, "b", ["a", "c"], RECENT_MS) is Folder.SHARED
-    assert check_folder(f"{share}/missing", "a", ["b"], 0) is Folder.UNWRITABLE
+    assert check_folder(share, "removed", ["a"], 0) is FolderKind.LOCAL
+    assert check_folder(share, "a", ["b", "c"], 0) is FolderKind.LOCAL
+    assert check_folder(share, "b", ["a", "c"], 0) is FolderKind.SHARED
+    assert check_folder(str(own_disk), "c", ["a", "b"], 0) is FolderKind.LOCAL
+    assert check_folder(share, "a", ["b", "c"], RECENT_MS) is FolderKind.LOCAL, "an old mark counts"
+    assert check_folder(share, "b", ["a", "c"], RECENT_MS) is FolderKind.SHARED
+    assert check_folder(f"{share}/missing", "a", ["b"], 0) is FolderKind.UNWRITABLE
 
 
 def test_strange_marks_prove_nothing_and_no_link_is_followed(tmp_path: Path) -> None:
@@ -32,33 +32,33 @@ def test_strange_marks_prove_nothing_and_no_link_is_followed(tmp_path: Path) -> 
         (tmp_path / f".watchword-node-{name}").symlink_to(other)
     os.mkfifo(tmp_path / ".watchword-node-c")
     (tmp_path / ".watchword-node-d").mkdir()
-    assert (check_folder(str(tmp_path), "a", ["b", "c", "d"], 0), other.read_text()) == (Folder.LOCAL, "1")
+    assert (check_folder(str(tmp_path), "a", ["b", "c", "d"], 0), other.read_text()) == (FolderKind.LOCAL, "1")
 
 
 @pytest.mark.parametrize(
     ("mounted", "fstab", "expected"),
     [
-        ("nas:/b {} nfs4 rw", "nas:/b {}/ nfs", Folder.SHARED),
-        ("systemd-1 {0} autofs rw\n//nas/b {0} cifs rw", "//nas/b {} cifs", Folder.SHARED),
-        ("/dev/sdb {} ext4 rw", "/dev/sdb {} ext4", Folder.LOCAL),
-        ("nas:/b {0} nfs rw\ntmpfs {0}/backups tmpfs rw", "", Folder.LOCAL),
-        ("", " #nas:/b {} nfs\n/dev/sda2 none swap\n/dev/sda1 / ext4", Folder.LOCAL),
-        ("nas:/b {}-2 nfs rw", "nas:/b {} nfs", Folder.UNMOUNTED),
-        ("systemd-1 {} autofs rw", "nas:/b {} nfs", Folder.UNMOUNTED),
+        ("nas:/b {} nfs4 rw", "nas:/b {}/ nfs", FolderKind.SHARED),
+        ("systemd-1 {0} autofs rw\n//nas/b {0} cifs rw", "//nas/b {} cifs", FolderKind.SHARED),
+        ("/dev/sdb {} ext4 rw", "/dev/sdb {} ext4", FolderKind.LOCAL),
+        ("nas:/b {0} nfs rw\ntmpfs {0}/backups tmpfs rw", "", FolderKind.LOCAL),
+        ("", " #nas:/b {} nfs\n/dev/sda2 none swap\n/dev/sda1 / ext4", FolderKind.LOCAL),
+        ("nas:/b {}-2 nfs rw", "nas:/b {} nfs", FolderKind.UNMOUNTED),
+        ("systemd-1 {} autofs rw", "nas:/b {} nfs", FolderKind.UNMOUNTED),
     ],
 )
 def test_the_only_node_needs_a_mounted_network_share(tmp_path: Path, mounted: str, fstab: str, expected: str) -> None:
     (folder := tmp_path / "a share/backups").mkdir(parents=True)
-    mounts = Mounts(*(table_in(each.format(f"{tmp_path}/a\\040share")) for each in (mounted, fstab)))
+    mounts = Mounts(*(parse_mount_table(each.format(f"{tmp_path}/a\\040share")) for each in (mounted, fstab)))
     assert check_folder(str(folder), "a", [], 0, mounts_of=lambda _: mounts) == expected
 
 
 def test_the_recovery_point_counts_only_copies_that_survive() -> None:
     current = OffsiteCopy(age_ms=9, confirmed=True)
-    assert surviving_point_ms(Folder.SHARED, 0, current) == 0
-    assert surviving_point_ms(Folder.LOCAL, 0, current) == 9, "a copy on the machine counts"
+    assert surviving_point_ms(FolderKind.SHARED, 0, current) == 0
+    assert surviving_point_ms(FolderKind.LOCAL, 0, current) == 9, "a copy on the machine counts"
     for copy in (None, OffsiteCopy(age_ms=9), OffsiteCopy(confirmed=True, overdue=True)):
-        points = {surviving_point_ms(each, 0, copy) for each in Folder if each is not Folder.SHARED}
+        points = {surviving_point_ms(each, 0, copy) for each in FolderKind if each is not FolderKind.SHARED}
         assert points == {None}, "a copy on the machine counts"
 
 

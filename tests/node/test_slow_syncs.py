@@ -4,7 +4,7 @@ from unittest.mock import Mock
 
 import pytest
 
-from cluster.node.consensus.journal_syncs import JournalSyncing
+from cluster.node.consensus.journal_syncs import JournalSyncer
 
 
 @pytest.mark.parametrize(
@@ -22,7 +22,7 @@ from cluster.node.consensus.journal_syncs import JournalSyncing
 )
 def test_only_syncs_that_stay_slow_are_a_problem(syncs_s, pause_s, ever, at_the_end):
     now, finishers, seen = 0.0, [], []
-    syncing = JournalSyncing(
+    syncing = JournalSyncer(
         Mock(), lambda _work, done, _failed: finishers.append(done), Mock(), Mock(), monotonic=lambda: now
     )
     for seconds in syncs_s:

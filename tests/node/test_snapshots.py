@@ -126,11 +126,11 @@ def test_hazard_19_a_peers_snapshot_becomes_the_data_file_after_its_journal_is_o
     assert [state.position.index for state in taker.taken] == [10]
     assert taker.data_files.current.position.index == 1
     assert "mfa.data.received" in taker.names()
-    taker.data_files.journal_synced(taker.node.journal.synced)
+    taker.data_files.on_journal_synced(taker.node.journal.synced)
     taker.worker.run()
     assert taker.data_files.current.position.index == 1, "its journal is not on disk yet"
     taker.node.journal.sync()
-    taker.data_files.journal_synced(taker.node.journal.synced)
+    taker.data_files.on_journal_synced(taker.node.journal.synced)
     taker.worker.run()
     assert taker.data_files.current.position.index == 10
     assert "mfa.data.received" not in taker.names()
@@ -154,7 +154,7 @@ def test_a_snapshot_is_sent_and_installed_while_both_nodes_write_a_data_file(sta
     assert send(taker, meta, chunks) == [True] * len(chunks)
     assert install(taker, meta) is not None
     taker.node.journal.sync()
-    taker.data_files.journal_synced(taker.node.journal.synced)
+    taker.data_files.on_journal_synced(taker.node.journal.synced)
     taker.worker.run()
     assert taker.data_files.current.position.index == 10, "the snapshot waits for another entry"
     assert not taker.pauses, "the snapshot has waited behind pauses"
@@ -321,7 +321,7 @@ def test_a_received_snapshot_replaces_a_damaged_data_file(stages: list[Stage]) -
     taker.data_files.install(meta, take)
     taker.transfers.run()
     taker.node.journal.sync()
-    taker.data_files.journal_synced(taker.node.journal.synced)
+    taker.data_files.on_journal_synced(taker.node.journal.synced)
     taker.worker.run()
     assert taker.failures == []
     assert taker.data_files.current.position.index == meta.index

@@ -23,7 +23,7 @@ from datastore.errors import StorageFailed
 from datastore.keys import KeyRing
 from tests.support.long import long_except
 from tests.support.node.stopped import KEK, KEYS, NOW, stopped_node
-from tools.backup.listing import left_overs, list_backups, plan_directory
+from tools.backup.listing import find_leftover_files, list_backups, plan_directory
 from tools.restore.timed_files import TimedFiles
 
 KEEP_ONE = KeepNumbers(hourly=1, daily=0, weekly=0, monthly=0)
@@ -64,7 +64,7 @@ def verify(node, share):
 def take_inventory(node, share):
     """Twice, since the second one uses what the first has remembered."""
     inventory = Inventory(BackupFiles(), str(share), node.identity.cluster_id, lambda: KEYS)
-    return inventory.take(None), inventory.take(None)
+    return inventory.check_files(None), inventory.check_files(None)
 
 
 def plan_pruning(node, share):
@@ -74,7 +74,7 @@ def plan_pruning(node, share):
 def prune_by_command(node, share):
     files = BackupFiles()
     listed = list_backups(files, share)
-    return listed, plan_directory(files, share, listed, KEEP_ONE, KEYS), left_overs(files, share, NOW)
+    return listed, plan_directory(files, share, listed, KEEP_ONE, KEYS), find_leftover_files(files, share, NOW)
 
 
 def list_at_node(node, share):
@@ -218,10 +218,10 @@ def test_nested_readings_give_up_together():
 )
 def test_each_failure_of_a_share_has_its_remedy(monkeypatch, number, on_machine, in_container):
     error = make_folder_error("/mnt/backups", "list", OSError(number, ""))
-    assert on_machine in problems.describe(error)
-    assert problems.describe(error) == str(error), "no node must be restarted for it"
+    assert on_machine in problems.describe_backup_error(error)
+    assert problems.describe_backup_error(error) == str(error), "no node must be restarted for it"
     monkeypatch.setenv("WATCHWORD_PEERS", "node-1")
-    assert in_container in problems.describe(error)
+    assert in_container in problems.describe_backup_error(error)
 
 
 def test_a_nodes_own_disk_keeps_its_remedy():

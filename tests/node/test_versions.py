@@ -8,8 +8,8 @@ import pytest
 import structlog
 
 from cluster.node.consensus.node_commands import NodeCommands
-from cluster.node.consensus.proposer import Cause, Unavailable
-from cluster.node.consensus.versions import INTERVAL_S, RETRY_S, Versions, report_due, rise_due
+from cluster.node.consensus.proposer import Unavailable, UnavailableCause
+from cluster.node.consensus.versions import INTERVAL_S, RETRY_S, VersionReporter, find_due_report, find_due_version_rise
 from cluster.raft.status import EngineStatus
 from cluster.state.apply import State
 from cluster.state.core.commands import VERSION
@@ -31,12 +31,12 @@ def on_next_release(state: State) -> State:
 
 def test_a_node_reports_what_differs_from_its_last_report() -> None:
     driver = Driver(new_state())
-    due = report_due(driver.state, OWN, REPORT)
+    due = find_due_report(driver.state, OWN, REPORT)
     assert due == ReportMember(NEXT.version, "1.0", ("k",))
     driver.run(due, client=f"watchword://{CLUSTER_ID}/node/{OWN}")
-    assert report_due(driver.state, OWN, REPORT) is None
-    assert report_due(driver.state, OWN, MemberReport(NEXT.version, "1.0", ("k", "new"))) is not None
-    assert report_due(driver.state, OTHER, REPORT) is None, "it is not a member"
+    assert find_due_report(driver.state, OWN, REPORT) is None
+    assert find_due_report(driver.state, OWN, MemberReport(NEXT.version, "1.0", ("k", "new"))) is not None
+    assert find_due_report(driver.state, OTHER, REPORT) is None, "it is not a member"
 
 
 @pytest.mark.parametrize(
@@ -53,10 +53,10 @@ def test_the_version_rises_to_the_lowest_of_all_members(reports: dict[str, int],
     driver.run(AddMember(OTHER, "node-2", "127.0.0.2:7001", "127.0.0.2:7000"))
     for member_id, version in reports.items():
         driver.run(ReportMember(version, "1.0"), client=f"watchword://{CLUSTER_ID}/node/{member_id}")
-    rise = rise_due(driver.state)
+    rise = find_due_version_rise(driver.state)
     assert (rise.command_version if rise else None) == expected
     driver.run(SetSettings((("version_rise_held", 1),)))
-    assert rise_due(driver.state) is None
+    assert find_due_version_rise(driver.state) is None
 
 
 class Queue:
@@ -77,7 +77,7 @@ class Queue:
     def answer(self) -> None:
         waiting, self.waiting = self.waiting, []
         for command, resolve in waiting:
-            resolve(Unavailable(Cause.DEADLINE) if self.times_out else self.driver.entry([command])[0][0])
+            resolve(Unavailable(UnavailableCause.DEADLINE) if self.times_out else self.driver.entry([command])[0][0])
 
 
 class Node:
@@ -89,7 +89,7 @@ class Node:
         self.quorum = True
         self.role = role
         node_commands = NodeCommands(OWN, self.queue, lambda: self.driver.state, lambda: self.now)  # type: ignore[arg-type]
-        self.versions = Versions(
+        self.versions = VersionReporter(
             OWN,
             node_commands,
             state=lambda: self.driver.state,

@@ -31,7 +31,7 @@ class Written:
         for event in events:
             self.index += 1
             self.trail.append(
-                lines_of(self.index, NOW_MS + self.index, [event], self.driver.state.pseudonyms.of, PREFIX)
+                lines_of(self.index, NOW_MS + self.index, [event], self.driver.state.pseudonyms.pseudonym_of, PREFIX)
             )
             if self.trail.is_full():
                 self.trail.rotate()

@@ -9,7 +9,7 @@ import pytest
 
 from agent.offsite import bucket as reading
 from agent.offsite.access import Stored, StoreFailed
-from agent.offsite.names import described_by
+from agent.offsite.names import parse_stored_name
 from agent.offsite.patience import RESTORE_S
 from agent.offsite.store import Store
 from tests.support.offsite.folders import IDENTITY, Folder, LocalStore, fetch
@@ -146,7 +146,7 @@ def test_old_bundles_take_no_memory(tmp_path):
     store, peaks = LocalStore(tmp_path / "store"), []
     node = Folder(tmp_path, store).backup(10).archive(11, 12).copy()
     present = store.versions()
-    old = replace(described_by(present[0].name), first=1, last=1, created_s=0, is_backup=False)
+    old = replace(parse_stored_name(present[0].name), first=1, last=1, created_s=0, is_backup=False)
     for count in (0, 5_000):
 
         def versions(count=count):

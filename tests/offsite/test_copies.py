@@ -10,7 +10,7 @@ import pytest
 
 from agent.offsite import copying
 from agent.offsite.access import StoreFailed
-from agent.offsite.names import described_by
+from agent.offsite.names import parse_stored_name
 from agent.offsite.progress import Freshness, Progress, progress_in
 from cluster.node.errors import DataRefusedError
 from cluster.node.storage.replay import Until
@@ -29,7 +29,9 @@ def node(tmp_path, store):
 
 
 def uploaded(store):
-    return sorted((it.first, it.last, it.is_backup) for it in (described_by(each.name) for each in store.versions()))
+    return sorted(
+        (it.first, it.last, it.is_backup) for it in (parse_stored_name(each.name) for each in store.versions())
+    )
 
 
 def test_a_round_uploads_only_what_is_new_as_one_file(tmp_path, store):
@@ -225,4 +227,4 @@ def test_unreadable_files_keep_no_other_from_being_copied(tmp_path):
     for pattern in ("*05-*06.archive", "*-8-*.backup"):
         next(folder.path.glob(pattern)).write_bytes(b"")
     folder.copy()
-    assert sorted(described_by(each.name).last for each in store.path.iterdir()) == [2, 4, 6, 9]
+    assert sorted(parse_stored_name(each.name).last for each in store.path.iterdir()) == [2, 4, 6, 9]

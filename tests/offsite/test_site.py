@@ -5,7 +5,7 @@ import pytest
 from agent.backups import NodeBackups
 from agent.offsite.watch import OffsiteWatch
 from agent.units import unit_of
-from cluster.services.problems.site import of_site
+from cluster.services.problems.site import find_site_problems
 from cluster.services.site.offsite import OffsiteCopies
 from frontends.site.machine_options import MachineOptions
 from tests.support.site.documents import WHOLE, changed, delivery, plans, refusal
@@ -39,7 +39,7 @@ def test_a_wrong_table_is_refused(changes, said):
 async def test_only_a_machine_with_a_node_copies_and_only_an_allowed_folder(tmp_path):
     async def completed(options, site=WHOLE):
         watch = OffsiteWatch(options, NodeBackups(options), lambda: None)
-        return await watch.completed(plans(delivery(site))["offsite"], delivery(site))
+        return await watch.complete_plan(plans(delivery(site))["offsite"], delivery(site))
 
     options = MachineOptions(node=str(tmp_path / "watchword.toml"))
     plan = await completed(options, changed({"backups.directory": "/mnt/backups"}))
@@ -78,5 +78,5 @@ def test_status_warns_of_a_weak_account_and_of_a_kit_for_another_storage():
     found = ListMachinesResponse(
         machines=[machine], offsite={"weakness": "it can delete"}, kit=RecoveryKit(offsite_url="https://s3.example/old")
     )
-    weak, kit = (each.text for each in of_site(found))
+    weak, kit = (each.text for each in find_site_problems(found))
     assert ("it can delete" in weak, "--offsite-account" in kit) == (True, True)

@@ -10,7 +10,7 @@ from hypothesis import strategies as st
 
 from frontends.names import Domains
 from frontends.oidc.asked import OidcRefusal, Unanswerable, check
-from frontends.oidc.clients import OidcClient, authenticated
+from frontends.oidc.clients import OidcClient, authenticate_client
 from frontends.oidc.options import OidcClientOptions
 from frontends.pins import may_be_passcode
 from frontends.plugins.fields import address_of_user, user_of
@@ -53,7 +53,7 @@ def test_questions(changes: dict[str, str], claims: Any) -> None:
 
 @given(st.dictionaries(st.sampled_from(["client_id", "client_secret"]), st.text()), st.text() | st.just("Basic "))
 def test_only_the_right_secret_is_a_proof(fields: dict[str, str], header: str) -> None:
-    assert authenticated(CLIENTS, fields, header) is None
+    assert authenticate_client(CLIENTS, fields, header) is None
 
 
 @given(st.dictionaries(st.sampled_from(["user", "realm", "client", "pass"]), st.text()))

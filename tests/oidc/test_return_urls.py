@@ -56,7 +56,9 @@ def test_an_apps_own_scheme_needs_pkce_even_with_a_secret(tmp_path):
 )
 def test_what_the_service_would_refuse_is_no_valid_site(more, place):
     with pytest.raises(SiteError, match=place):
-        services.validated(f'{SITE}[applications.wiki]\nkind = "oidc"\nredirect_uris = ["{BACK}", {more}'.encode())
+        services.validate_site_file(
+            f'{SITE}[applications.wiki]\nkind = "oidc"\nredirect_uris = ["{BACK}", {more}'.encode()
+        )
 
 
 async def test_new_applications_get_an_hour_and_the_console_keeps_it(desk):

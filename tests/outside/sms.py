@@ -13,7 +13,7 @@ from tests.support.sms import scripted_center as center
 @asynccontextmanager
 async def client(file: Path) -> AsyncIterator[Client]:
     accounts = load_configuration(file).accounts()
-    account = accounts.of("DE")
+    account = accounts.choose_for_country("DE")
 
     async def request() -> bool:
         return (await account.send(Text("r", "+493023125001", "482913", account.sender))).fate is Fate.ACCEPTED

@@ -362,7 +362,7 @@ def directory() -> Directory:
 def with_password(
     tmp_path: Path, cluster: FakePortalCluster, directory: Directory, monkeypatch: pytest.MonkeyPatch
 ) -> Web:
-    monkeypatch.setattr(Passwords, "of", lambda _tables, _folder, *rest: Passwords(directory, *rest))
+    monkeypatch.setattr(Passwords, "from_options", lambda _tables, _folder, *rest: Passwords(directory, *rest))
     return web(tmp_path, WITH_LDAP, cluster)
 
 

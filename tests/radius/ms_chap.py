@@ -7,7 +7,7 @@ import secrets
 from pyrad.packet import AccessRequest, AuthPacket
 
 from frontends.radius import packets
-from frontends.radius.attribute_encryption import decrypted
+from frontends.radius.attribute_encryption import decrypt_attributes
 from frontends.radius.dictionary import encryptions_of, load
 from frontends.radius.packets import Hop, vendor_attributes
 from tests.support.radius.asking import SECRET, Gateway, proven
@@ -40,5 +40,5 @@ async def microsofts_answer(packet: AuthPacket, port: int) -> tuple[int, dict[in
         await gateway.send(packet.RequestPacket(), port)
         data = await gateway.receive()
     hop = Hop(SECRET.encode(), packet.authenticator)
-    found = decrypted(packets.attributes_of(data[packets.HEADER_BYTES :]), encryptions_of(load([])), hop)
+    found = decrypt_attributes(packets.attributes_of(data[packets.HEADER_BYTES :]), encryptions_of(load([])), hop)
     return proven(packet, data).code, dict(vendor_attributes(found, 311))

@@ -9,7 +9,13 @@ from hypothesis import strategies as st
 from pyrad.packet import AuthPacket
 
 from frontends.radius import dictionary, packets
-from frontends.radius.attribute_encryption import ASCEND, USER_PASSWORD, Encryption, decrypted, encrypted
+from frontends.radius.attribute_encryption import (
+    ASCEND,
+    USER_PASSWORD,
+    Encryption,
+    decrypt_attributes,
+    encrypt_attributes,
+)
 from frontends.radius.packets import Attribute, Hop
 from tests.support.radius.asking import access_request
 
@@ -39,10 +45,10 @@ def test_values_are_encrypted_again_for_the_gateway(send: bytes, receive: bytes,
     sent = answer(upstream)
     sent[SEND], sent[RECEIVE], sent[PASSWORD], sent["Class"] = [send], [receive], [password], [b"class"]
     arrived = attributes_in(sent)
-    readable = tuple(decrypted(arrived, ENCRYPTIONS, hop(upstream)))
+    readable = tuple(decrypt_attributes(arrived, ENCRYPTIONS, hop(upstream)))
     assert send in b"".join(value for _, value in readable)
-    passed_on = tuple(encrypted(readable, ENCRYPTIONS, hop(gateway)))
-    assert tuple(decrypted(passed_on, ENCRYPTIONS, hop(gateway))) == readable
+    passed_on = tuple(encrypt_attributes(readable, ENCRYPTIONS, hop(gateway)))
+    assert tuple(decrypt_attributes(passed_on, ENCRYPTIONS, hop(gateway))) == readable
     assert [len(value) for _, value in passed_on] == [len(value) for _, value in arrived]
     received = answer(gateway)
     for kind, value in passed_on:
@@ -65,9 +71,9 @@ def test_encryption_reverses_decryption(attributes: list[Attribute]) -> None:
     }
     pair = bytes([1, 18]) + bytes(16) + bytes([2, 19]) + bytes(17)
     attributes.append((26, ours[1:] + pair))
-    there = tuple(encrypted(attributes, encryptions, Hop(b"secret", bytes(16))))
+    there = tuple(encrypt_attributes(attributes, encryptions, Hop(b"secret", bytes(16))))
     assert there[-1] != attributes[-1]
-    assert list(decrypted(there, encryptions, Hop(b"secret", bytes(16)))) == attributes
+    assert list(decrypt_attributes(there, encryptions, Hop(b"secret", bytes(16)))) == attributes
 
 
 def test_attributes_have_names_for_the_log() -> None:

@@ -202,14 +202,17 @@ async def test_a_narrow_role_says_whether_a_user_has_enrolled(site: Site, tmp_pa
         await operator.put_people([PersonChange(user_id="newcomer")])
     for role in (ROLE_EXEMPTIONS, ROLE_AUDITOR):
         async with certificate(site, tmp_path, role) as server, server.stream() as verifier:
-            found = [await WatchwordCluster(server, verifier).standing(name) for name in ("erin", "nobody", "newcomer")]
+            found = [
+                await WatchwordCluster(server, verifier).get_enrollment_status(name)
+                for name in ("erin", "nobody", "newcomer")
+            ]
             assert found == [EnrollmentStatus.USER, EnrollmentStatus.UNKNOWN, EnrollmentStatus.NEVER_HAD_A_TOKEN]
             if role == ROLE_EXEMPTIONS:
                 with pytest.raises(NotAllowed):
                     await server.get_user("erin")
     async with certificate(site, tmp_path) as server, server.stream() as verifier:
         with pytest.raises(NotAllowed, match="exemptions"):
-            await WatchwordCluster(server, verifier).standing("erin")
+            await WatchwordCluster(server, verifier).get_enrollment_status("erin")
 
 
 @pytest.mark.parametrize(("roles", "answer"), [((), CHALLENGE), ((ROLE_EXEMPTIONS,), ACCEPT)])

@@ -20,7 +20,7 @@ HOST = IPv4Address("192.0.2.1")
 
 
 def read(datagram: bytes) -> packets.Request:
-    return packets.read(packets.framed(datagram), KEY)
+    return packets.read(packets.extract_packet(datagram), KEY)
 
 
 @given(st.binary(max_size=60), st.integers(0, 3))
@@ -71,7 +71,7 @@ def test_any_bytes_are_a_request_or_discarded(data: bytes) -> None:
 def test_padding_does_not_change_the_request_id() -> None:
     """Otherwise an attacker who records a packet could have it counted repeatedly, with other padding."""
     data = access_request("alice", "755224").RequestPacket()
-    assert packets.framed(data + b"anything") == data
+    assert packets.extract_packet(data + b"anything") == data
     hosts = [packets.fingerprint(data, host) for host in (HOST, IPv4Address(1))]
     ids = {packets.request_id(each, port) for each in hosts for port in (1, 2)}
     assert len(ids) == 4

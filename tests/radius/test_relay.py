@@ -14,7 +14,7 @@ from pyrad.packet import AuthPacket
 from factors.ms_chap import response_of
 from frontends.radius.answers import Accepted
 from frontends.radius.configuration import UpstreamServers
-from frontends.radius.disconnects import recorded
+from frontends.radius.disconnects import record_before_accepting
 from frontends.radius.eap import MS_CHAP
 from frontends.radius.first_factor import Authenticated, Refused
 from frontends.radius.options import UpstreamOptions
@@ -124,5 +124,5 @@ async def test_the_outer_name_of_a_tunnel_is_not_recorded_for_disconnects(
     tmp_path: Path, kind: int, names: list[bytes]
 ) -> None:
     cluster, (gateway,) = AsyncMock(), configured(tmp_path, client()).clients
-    await recorded(cluster, Accepted(((1, b"inner"),), user="user"), of(kind, b""), gateway)
+    await record_before_accepting(cluster, Accepted(((1, b"inner"),), user="user"), of(kind, b""), gateway)
     assert [each.args[2] for each in cluster.record_signed_in.call_args_list] == names

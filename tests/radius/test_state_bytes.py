@@ -55,9 +55,9 @@ def test_no_state_of_a_prompt_has_a_zero_byte(stage, size, expired):
 @given(st.sampled_from([GTC, MS_CHAP]), st.binary(min_size=16, max_size=16), st.sampled_from([b"", bytes(50)]))
 def test_no_state_of_eap_has_a_zero_byte(kind, challenge, response):
     sign_in = EapSignIn(None, KEY, 120, "Password:")
-    state = sign_in._sealed(eap._Step(0, kind, challenge, response, "request"), b"vpn")
+    state = sign_in._seal_step(eap._Step(0, kind, challenge, response, "request"), b"vpn")
     assert 0 not in state + eap.BEFORE_IDENTITY, "a zero byte"
-    assert sign_in._opened(state, b"vpn").challenge == challenge
+    assert sign_in._unseal_step(state, b"vpn").challenge == challenge
 
 
 async def test_release_0_5_opens_these_states(tmp_path):

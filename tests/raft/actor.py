@@ -11,10 +11,10 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 import msgpack
 
 from cluster.raft.applying import StateMachine
-from cluster.raft.engine import Applied, Configuration, Engine, Group, SnapshotMeta
+from cluster.raft.engine import AppliedPosition, Configuration, Engine, Group, SnapshotMeta
 from cluster.raft.entries import pack_groups
 from cluster.raft.messages import Body, Frame, decode
-from cluster.raft.snapshot_transfer import Installed
+from cluster.raft.snapshot_transfer import VerifiedSnapshot
 from datastore.header import Identity
 from datastore.journal import Journal, JournalEntry
 from tests.support.datastore.memory_files import MemoryFiles
@@ -64,7 +64,7 @@ class ManualClock:
     def wall_ms(self) -> int:
         return EPOCH_MS + round(self.time.now * 1000) + self.offset_ms
 
-    def trusted(self) -> bool:
+    def is_trusted(self) -> bool:
         return self.sound
 
 
@@ -80,7 +80,7 @@ class Machine:
 
     def __init__(self) -> None:
         self.log: list[AppliedEntry] = []
-        self.applied = Applied(START_INDEX, EPOCH_MS, bytes(32))
+        self.applied = AppliedPosition(START_INDEX, EPOCH_MS, bytes(32))
         self.on_apply: Callable[[int], None] = lambda _: None
 
     def apply(self, index: int, term: int, stamp_ms: int, groups: Sequence[Group]) -> bytes:
@@ -89,7 +89,7 @@ class Machine:
         assert index == self.applied.index + 1, f"index {index} applied after {self.applied.index}"
         self.log.append(applied)
         digest = hashlib.sha256(self.applied.running_digest + repr(applied).encode()).digest()
-        self.applied = Applied(index, stamp_ms, digest)
+        self.applied = AppliedPosition(index, stamp_ms, digest)
         return digest
 
     def configure(self, index: int, term: int, stamp_ms: int, configuration: Configuration) -> bytes:
@@ -111,7 +111,7 @@ class Machine:
 
     def load(self, packed: bytes) -> None:
         index, stamp_ms, digest, log = msgpack.unpackb(packed)
-        self.applied = Applied(index, stamp_ms, digest)
+        self.applied = AppliedPosition(index, stamp_ms, digest)
         self.log = [AppliedEntry(*applied[:3], tuple(applied[3])) for applied in log]
 
 
@@ -163,7 +163,7 @@ class SnapshotStore:
         self.received = self.received[:offset] + chunk
         self._later(lambda: done(True))
 
-    def install(self, meta: SnapshotMeta, done: Callable[[Installed | None], None]) -> None:
+    def install(self, meta: SnapshotMeta, done: Callable[[VerifiedSnapshot | None], None]) -> None:
         data = self.received
         name = hashlib.sha256(data).hexdigest()[:16]
         file = _File(self, data) if name == meta.name else None
@@ -208,7 +208,7 @@ class Actor:
         self.files.make_directory("/node")
         self.clock = ManualClock(stage.time)
         self.machine = Machine()
-        self.machine.applied = Applied(base[0], EPOCH_MS, bytes(32))
+        self.machine.applied = AppliedPosition(base[0], EPOCH_MS, bytes(32))
         self.snapshots = SnapshotStore(
             self.machine, self.machine.packed(), Configuration(tuple(sorted(map(member, stage.names))))
         )
@@ -248,12 +248,12 @@ class Actor:
     def connect(self) -> None:
         for other in self.stage.names:
             if other != self.name:
-                self.engine.connected(member(other))
+                self.engine.on_peer_connected(member(other))
 
     def sync(self) -> None:
         if self.wants_sync():
             self.journal.sync()
-            self.engine.synced()
+            self.engine.on_journal_synced()
 
     def wants_sync(self) -> bool:
         return self.engine.wants_sync() and not self.disk_hangs

@@ -25,7 +25,7 @@ from cluster.raft.messages import AppendReply
 from cluster.raft.pysyncobj_patches import Core
 from cluster.raft.replication import Replication
 from cluster.raft.snapshot_transfer import SnapshotReceiver, SnapshotSender
-from cluster.raft.wire import Wire, _Held
+from cluster.raft.wire import Wire, _HeldFrame
 from datastore.journal import Journal
 from datastore.journal_output import SegmentOutput
 
@@ -109,7 +109,7 @@ def any_term_counts(patch: Patch) -> None:
 
 def frames_do_not_wait(patch: Patch) -> None:
     def post(self: Wire, member: str, body: Any, *, claims: bool = False) -> None:
-        self._send(_Held(0, member, self._journal.current_term, body))
+        self._send(_HeldFrame(0, member, self._journal.current_term, body))
 
     patch.setattr(Wire, "post", post)
 
@@ -118,7 +118,7 @@ def the_leader_counts_its_memory(patch: Patch) -> None:
     def tell(self: Replication, peer: str, *, alive_only: bool = False, heard: bool = True) -> None:
         self.core.acknowledge(peer, None if alive_only else self.progress[peer].match, heard=heard)
 
-    patch.setattr(Replication, "_tell_engine", tell)
+    patch.setattr(Replication, "_report_progress", tell)
 
 
 def a_reset_clears_before_it_writes(patch: Patch) -> None:
@@ -133,7 +133,7 @@ def a_reset_clears_before_it_writes(patch: Patch) -> None:
                 self._file.append(b"".join(step.parts))
                 self._file.sync()
             else:
-                self._begin(step.new_segment, b"".join(step.parts))
+                self._create_segment(step.new_segment, b"".join(step.parts))
 
     patch.setattr(SegmentOutput, "write", write)
 
@@ -141,7 +141,7 @@ def a_reset_clears_before_it_writes(patch: Patch) -> None:
 def the_journal_takes_any_index(patch: Patch) -> None:
     def append(self: Journal, entry: Any) -> None:
         self._entries.append(entry)
-        self._change(entry)
+        self._queue_change(entry)
 
     patch.setattr(Journal, "append", append)
 
@@ -174,7 +174,7 @@ def last_applied_moves_after_apply(patch: Patch) -> None:
         real(self, index)
         self.core._SyncObj__raftLastApplied = index
 
-    patch.setattr(Core, "entry_applied", lambda self: self.applied_index + 1)
+    patch.setattr(Core, "advance_applied_index", lambda self: self.applied_index + 1)
     patch.setattr(Applier, "_apply", apply)
 
 
@@ -223,10 +223,10 @@ def parts_are_stored_as_they_come(patch: Patch) -> None:
 
 def parts_are_read_whenever_asked(patch: Patch) -> None:
     def pump(self: SnapshotSender, peer: str) -> bool:
-        self._read(peer, self._sending[peer])
+        self._read_and_send_chunk(peer, self._sending[peer])
         return True
 
-    patch.setattr(SnapshotSender, "pump", pump)
+    patch.setattr(SnapshotSender, "send_next_chunk", pump)
 
 
 def the_engine_may_start_without_itself(patch: Patch) -> None:
@@ -244,7 +244,7 @@ def heartbeats_get_no_answer(patch: Patch) -> None:
 
 def proposals_wait_in_the_engines_queue(patch: Patch) -> None:
     patch.setattr(Core, "propose", lambda self, data: self._applyCommand(data, None))
-    patch.setattr(EntryBuilder, "_under_way", lambda _: 0)
+    patch.setattr(EntryBuilder, "_count_unapplied_entries", lambda _: 0)
 
 
 def the_engine_applies(patch: Patch) -> None:

@@ -86,8 +86,8 @@ class Stage:
         actor = self.actors[name] = Actor(self, name, (0, 0), joins=True)
         for other in self.actors.values():
             if other is not actor:
-                actor.engine.connected(member(other.name))
-                other.engine.connected(member(name))
+                actor.engine.on_peer_connected(member(other.name))
+                other.engine.on_peer_connected(member(name))
         return actor
 
     # -- frames of and to members without an engine ------------------------------------------------------------------

@@ -15,8 +15,8 @@ def led(names: str) -> tuple[Stage, int]:
 def kill_leader(stage: Stage) -> None:
     stage.isolate("a")
     for name in stage.names[1:]:
-        stage[name].engine.disconnected(member("a"))
-        stage[name].engine.gone(member("a"))
+        stage[name].engine.on_peer_disconnected(member("a"))
+        stage[name].engine.on_peer_gone(member("a"))
 
 
 @pytest.mark.parametrize("names", ["abc", "abcde"])
@@ -60,13 +60,13 @@ def test_links_that_drop_depose_no_leader() -> None:
     for refused, dropped in (("b", "b"), ("c", "c"), ("", "bc"), ("b", "bc")):
         for name in dropped:
             stage.cuts.add(frozenset(("a", name)))
-            stage[name].engine.disconnected(member("a"))
+            stage[name].engine.on_peer_disconnected(member("a"))
         for name in refused:
-            stage[name].engine.gone(member("a"))
+            stage[name].engine.on_peer_gone(member("a"))
         stage.run(0.5)
         stage.heal()
         for name in dropped:
-            stage[name].engine.connected(member("a"))
+            stage[name].engine.on_peer_connected(member("a"))
         stage.run(0.3)
     assert stage["a"].is_leader
     assert {stage[name].engine.status().term for name in "abc"} == {term}

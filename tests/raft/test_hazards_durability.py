@@ -191,7 +191,7 @@ def test_hazard_17_a_failed_sync_is_final() -> None:
         pending.run()
     with pytest.raises(StorageFailed):
         pending.run()  # the kernel may have dropped the pages, so a second sync could succeed without the data
-    a.engine.synced()
+    a.engine.on_journal_synced()
     assert stage.network == []
 
 

@@ -85,7 +85,7 @@ def test_hazard_15_a_stranger_has_no_vote() -> None:
 
 def test_hazard_24_a_stranger_changes_no_term_and_is_no_connection() -> None:
     stage = Stage("a", "abc")
-    stage["a"].engine.connected(member("x"))
+    stage["a"].engine.on_peer_connected(member("x"))
     assert stage["a"].core._SyncObj__connectedNodes == {*stage["a"].core.otherNodes}
     with pytest.raises(FrameRefused, match="not a member"):
         stage.send("x", "a", Outdated(), 99)

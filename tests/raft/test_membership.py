@@ -12,7 +12,7 @@ from hypothesis import strategies as st
 from cluster.raft.engine import Configuration
 from cluster.raft.entries import configuration_in, pack_configuration, stamp_of, unpack
 from cluster.raft.errors import ChangeRefused, FrameRefused, RemovedFromCluster, RolledBack
-from cluster.raft.membership import Membership, objection
+from cluster.raft.membership import Membership, find_objection
 from cluster.raft.messages import CLOCK_WANTED, PreVote, PreVoteRequest, Refused, Vote, VoteRequest
 from tests.raft.stage import Stage, group, member
 
@@ -43,25 +43,25 @@ def test_a_malformed_configuration_is_refused(configuration: tuple[tuple[str, ..
 
 
 def test_one_member_at_a_time() -> None:
-    assert objection(THREE, THREE) == "nothing changes"
-    assert objection(THREE, THREE.with_learner("d")) is None
-    assert objection(THREE, THREE.without("c")) is None
-    assert objection(THREE, THREE.with_voter("d")) == "a member votes only after it has caught up as a learner"
-    assert objection(THREE.with_learner("d"), THREE.with_voter("d")) is None
-    assert objection(THREE, THREE.without("c").without("b")) == "more than one voter at a time"
-    assert objection(THREE, THREE.with_learner("d").with_learner("e")) == "more than one member at a time"
-    assert objection(THREE, THREE.without("c").with_learner("d")) == "more than one member at a time"
-    assert objection(Configuration(("a",)), Configuration((), ("a",))) == "no voter would be left"
+    assert find_objection(THREE, THREE) == "nothing changes"
+    assert find_objection(THREE, THREE.with_learner("d")) is None
+    assert find_objection(THREE, THREE.without_member("c")) is None
+    assert find_objection(THREE, THREE.with_voter("d")) == "a member votes only after it has caught up as a learner"
+    assert find_objection(THREE.with_learner("d"), THREE.with_voter("d")) is None
+    assert find_objection(THREE, THREE.without_member("c").without_member("b")) == "more than one voter at a time"
+    assert find_objection(THREE, THREE.with_learner("d").with_learner("e")) == "more than one member at a time"
+    assert find_objection(THREE, THREE.without_member("c").with_learner("d")) == "more than one member at a time"
+    assert find_objection(Configuration(("a",)), Configuration((), ("a",))) == "no voter would be left"
 
 
 @given(st.lists(st.sampled_from("abcdefg"), min_size=1, unique=True), st.data())
 def test_majorities_before_and_after_a_permitted_change_share_a_member(voters: list[str], data: st.DataObject) -> None:
     before = Configuration(tuple(sorted(voters)))
     if data.draw(st.booleans()) and len(voters) > 1:
-        after = before.without(data.draw(st.sampled_from(voters)))
+        after = before.without_member(data.draw(st.sampled_from(voters)))
     else:
         added = data.draw(st.sampled_from([m for m in "abcdefgh" if m not in voters]))
-        assert objection(before.with_learner(added), before.with_voter(added)) is None
+        assert find_objection(before.with_learner(added), before.with_voter(added)) is None
         after = before.with_voter(added)
     assert len(before.voters) // 2 + 1 + len(after.voters) // 2 + 1 > len({*before.voters, *after.voters})
 
@@ -70,14 +70,14 @@ def test_a_truncated_change_goes_out_of_effect() -> None:
     changes: list[int] = []
     membership = Membership("a", 1, THREE)
     membership.changed = lambda: changes.append(membership.index)
-    membership.appended(5, THREE.with_learner("d"))
-    membership.appended(9, THREE.with_voter("d"))
-    membership.truncated(10)
+    membership.on_appended(5, THREE.with_learner("d"))
+    membership.on_appended(9, THREE.with_voter("d"))
+    membership.on_truncated(10)
     assert membership.index == 9
-    membership.truncated(7)
+    membership.on_truncated(7)
     assert membership.configuration == THREE.with_learner("d")
-    membership.applied(5)
-    membership.truncated(6)
+    membership.on_applied(5)
+    membership.on_truncated(6)
     assert membership.configuration == THREE.with_learner("d")
     assert changes == [5, 9, 5]
 
@@ -92,7 +92,7 @@ def test_a_removed_member_gets_nothing_more_and_the_rest_go_on() -> None:
     stage, leader = _led("abc")
     removed = next(name for name in "abc" if name != leader)
     engine = stage[leader].engine
-    engine.change_configuration(engine.configuration.without(member(removed)))
+    engine.change_configuration(engine.configuration.without_member(member(removed)))
     with pytest.raises(ChangeRefused, match="another change"):
         engine.change_configuration(engine.configuration)
     stage.isolate(removed)  # the node closes its connections to removed members
@@ -106,13 +106,13 @@ def test_a_leader_does_not_remove_itself_nor_the_quorum() -> None:
     stage, leader = _led("abc")
     engine = stage[leader].engine
     with pytest.raises(ChangeRefused, match="transfer leadership first"):
-        engine.change_configuration(engine.configuration.without(member(leader)))
+        engine.change_configuration(engine.configuration.without_member(member(leader)))
     first, second = (name for name in "abc" if name != leader)
     stage.isolate(first)
     stage.run(1.0)
     with pytest.raises(ChangeRefused, match="lose the quorum"):
-        engine.change_configuration(engine.configuration.without(member(second)))
-    engine.change_configuration(engine.configuration.without(member(first)))
+        engine.change_configuration(engine.configuration.without_member(member(second)))
+    engine.change_configuration(engine.configuration.without_member(member(first)))
     stage.run(1.0)
     assert engine.configuration_index <= engine.status().applied_index
 
@@ -125,9 +125,9 @@ def test_a_voter_that_just_died_does_not_count_for_the_quorum() -> None:
     stage.isolate(first)
     stage.propose(leader, b"remove the other")
     stage.run(0.05)
-    assert member(first) in engine._replication.answering()
+    assert member(first) in engine._replication.list_responding_followers()
     with pytest.raises(ChangeRefused, match="lose the quorum"):
-        engine.change_configuration(engine.configuration.without(member(second)))
+        engine.change_configuration(engine.configuration.without_member(member(second)))
 
 
 def test_a_follower_may_not_change_members() -> None:
@@ -135,7 +135,7 @@ def test_a_follower_may_not_change_members() -> None:
     follower = next(name for name in "abc" if name != leader)
     engine = stage[follower].engine
     with pytest.raises(ChangeRefused, match="is not the leader"):
-        engine.change_configuration(engine.configuration.without(member(leader)))
+        engine.change_configuration(engine.configuration.without_member(member(leader)))
 
 
 def test_a_machine_with_nothing_is_filled_and_then_votes() -> None:
@@ -162,7 +162,7 @@ def test_a_machine_that_joins_is_not_removed_by_changes_from_before_its_time() -
     engine = stage[leader].engine
     stage[leader].snapshots.take(1)
     removed = next(name for name in "abc" if name != leader)
-    engine.change_configuration(engine.configuration.without(member(removed)))
+    engine.change_configuration(engine.configuration.without_member(member(removed)))
     stage.isolate(removed)
     stage.run(1.0)
     joined = stage.join("d")
@@ -180,7 +180,7 @@ def test_a_member_that_applies_its_own_removal_stops_by_name() -> None:
     engine.change_configuration(engine.configuration.with_learner(member("d")))
     stage.run(1.0)
     stage.isolate("d")
-    engine.change_configuration(engine.configuration.without(member("d")))
+    engine.change_configuration(engine.configuration.without_member(member("d")))
     stage.run(1.0)
     lines = stage[leader].journal.entries(joined.journal.last_index + 1, 1 << 20)
     for line in lines:
@@ -224,7 +224,7 @@ def test_a_learner_catches_up_although_there_is_always_work() -> None:
         stage["a"].sync()
         stage.tick("a")
         assert engine.status().commit_index > stage["b"].journal.last_index, "the learner lacks an entry"
-        filled.append(engine.is_filled(member("b")))
+        filled.append(engine.has_caught_up(member("b")))
     assert not filled[0]
     assert all(filled[50:])
 
@@ -267,7 +267,7 @@ def test_a_removed_member_that_campaigns_changes_no_term() -> None:
     stage, leader = _led("abc")
     engine, removed = stage[leader].engine, stage["c"].journal
     stage.isolate("c")
-    engine.change_configuration(engine.configuration.without(member("c")))
+    engine.change_configuration(engine.configuration.without_member(member("c")))
     stage.run(0.5)
     term, log = engine.status().term, (removed.last_index, removed.last_term)
     for name in "ab":

@@ -77,7 +77,7 @@ def test_a_member_whose_disk_hangs_is_behind() -> None:
 def test_a_leader_is_never_behind() -> None:
     stage = Stage("b", members="b")
     stage.elect("b")
-    stage["b"].engine._follower.leader_committed(START_INDEX + 5_000)
+    stage["b"].engine._follower.record_leader_commit(START_INDEX + 5_000)
     assert not stage["b"].engine.is_behind()
 
 

@@ -15,12 +15,12 @@ from msgspec import structs
 from cluster.node import bootstrap, view
 from cluster.node.backup import automatic_backups
 from cluster.node.backup.on_demand_backups import OnDemandBackups
-from cluster.node.backup.sharing import Folder
+from cluster.node.backup.sharing import FolderKind
 from cluster.node.configuration.options import BackupOptions
 from cluster.node.logs import make_logger
 from cluster.node.problems import Problems
 from cluster.node.restore.restored_node import begin_incarnation
-from cluster.node.restore.state_copy import Recovered
+from cluster.node.restore.state_copy import RecoveredState
 from cluster.raft.entries import pack_groups
 from cluster.raft.messages import Group
 from cluster.services.backup.service import description_of
@@ -46,10 +46,10 @@ from datastore.keys import KeyRing, new_kek
 from datastore.recipients import OpeningKeys, new_recovery_key, recipient_text
 from datastore.segment import JournalEntry
 from tests.support.node.archive_stage import Clock, Worker
-from tools.backup.receiving import PART_BYTES_MAX, Receiving, target_of
+from tools.backup.receiving import PART_BYTES_MAX, IncomingBackup, target_of
 from tools.backup.verification import note_verification
-from tools.restore.break_in import new_keys
-from tools.restore.keys import Keys
+from tools.restore.break_in import make_new_keys
+from tools.restore.keys import RestoreKeys
 from watchword.health import recovery_of
 from watchword.v1.backup_pb2 import BackupEnd, CreateBackupResponse
 from watchword.v1.cluster_pb2 import GetStatusResponse, NodeStatus
@@ -74,7 +74,7 @@ class AgingSite:
         self.recovery_key, self.log = new_recovery_key(os.urandom), make_logger(io.StringIO(), "error")
         self.options = BackupOptions(keep_hourly=3, keep_daily=2, keep_weekly=2, keep_monthly=1)
         self.history, self.kits, self.events, self.has_reported_loss = [], [], [], False
-        self.mounted_as, self.was_damaged = Folder.SHARED, False
+        self.mounted_as, self.was_damaged = FolderKind.SHARED, False
         self._begin(cluster.state, cluster.identity)
         self._make_kit()
 
@@ -90,7 +90,7 @@ class AgingSite:
 
     def _make_kit(self):
         keys, root = OpeningKeys((self.ring.kek, self.recovery_key)), issuing_key(self.state).root_certificate
-        self.kits.append((self.now_ms, Keys(keys, root, self.identity.cluster_id)))
+        self.kits.append((self.now_ms, RestoreKeys(keys, root, self.identity.cluster_id)))
 
     # The log
 
@@ -134,7 +134,9 @@ class AgingSite:
     def add_wrong_clock(self, ahead_s, is_noticed):
         """Add a follower until the next restart. It doesn't notice a clock that was wrong from its start."""
         clock = SimpleNamespace(
-            monotonic=self.clock.monotonic, wall_ms=lambda: self.now_ms + 1000 * ahead_s, trusted=lambda: not is_noticed
+            monotonic=self.clock.monotonic,
+            wall_ms=lambda: self.now_ms + 1000 * ahead_s,
+            is_trusted=lambda: not is_noticed,
         )
         self.nodes.append(self._node([*members_of(self.state)][-1], leads=False, clock=clock))
 
@@ -191,7 +193,7 @@ class AgingSite:
 
     @property
     def period(self):
-        archives = (view._archive(each, None, self.state) for each in self.nodes)
+        archives = (view._make_archive_status(each, None, self.state) for each in self.nodes)
         statuses = [GetStatusResponse(node=NodeStatus(archive=each)) for each in archives]
         return recovery_of(statuses, ListMachinesResponse()).period
 
@@ -215,12 +217,12 @@ class AgingSite:
             log=self.log,
         )
         made = node.write(self.state.snapshot(), (self.recovery_key.recipient,), lambda: None)
-        receiving = Receiving(BackupFiles(), target_of(str(self.share / name), replace=True), "manual")
-        receiving.take(CreateBackupResponse(description=description_of(made.view)))
+        receiving = IncomingBackup(BackupFiles(), target_of(str(self.share / name), replace=True), "manual")
+        receiving.take_message(CreateBackupResponse(description=description_of(made.view)))
         for at in range(0, made.view.size_bytes, PART_BYTES_MAX):
-            receiving.take(CreateBackupResponse(data=made.file.read_at(at, PART_BYTES_MAX)))
+            receiving.take_message(CreateBackupResponse(data=made.file.read_at(at, PART_BYTES_MAX)))
         made.file.close()
-        receiving.take(CreateBackupResponse(end=BackupEnd(sha256=made.view.sha256)))
+        receiving.take_message(CreateBackupResponse(end=BackupEnd(sha256=made.view.sha256)))
         receiving.verify(None)
         note_verification(path := receiving.give_name(), made.view.digest.hex(), opened=False)
         return path
@@ -239,7 +241,7 @@ class AgingSite:
         self.rotate_key()
 
     def replace_authority(self):
-        new = new_keys(self.identity.cluster_id, self.now_ms).issuing
+        new = make_new_keys(self.identity.cluster_id, self.now_ms).issuing
         self.commit(StepAuthority(Step.TRUST, new.root_certificate))
         for each in members_of(self.state):
             self.commit(ReportHolder(new.root_certificate, Step.RETIRE, ()), f"node/{each}")
@@ -248,7 +250,7 @@ class AgingSite:
         self._make_kit()
 
     def fail_over(self):
-        own = Recovered("node", "", self.state, self.identity, self.identity.incarnation_counter)
+        own = RecoveredState("node", "", self.state, self.identity, self.identity.incarnation_counter)
         self.begin_from(own, Options(failover=True))
 
     def begin_from(self, recovered, options):

@@ -10,13 +10,13 @@ import tomli_w
 from msgspec import structs
 
 from cluster.node.backup import automatic_backups
-from cluster.node.restore.plan import Plan
+from cluster.node.restore.plan import RestorePlan
 from cluster.node.restore.restored_node import restore_in_memory
 from cluster.node.storage.replay import Until
 from cluster.raft.entries import pack_groups
 from cluster.raft.messages import Group
 from cluster.services.break_in import remaining
-from cluster.services.core.slices import at_once
+from cluster.services.core.slices import run_at_once
 from cluster.services.site.file_facts import tables_in
 from cluster.state.api_keys.commands import AddApiKey, RevokeApiKey
 from cluster.state.apply import State
@@ -31,7 +31,7 @@ from cluster.state.core.codec import pack, pack_group
 from cluster.state.core.commands import VERSION
 from cluster.state.core.records import Role
 from cluster.state.core.results import Code, Decision
-from cluster.state.invariants import violations
+from cluster.state.invariants import find_violations
 from cluster.state.members.commands import FinishKeyExchange, ReportMember, RotateKeys
 from cluster.state.members.key_rotation import rotation
 from cluster.state.members.membership import members_of
@@ -58,11 +58,11 @@ from tests.support.state.fixtures import hotp
 from tests.support.state.site import needs_of
 from tools.output import Output
 from tools.restore.addresses import site_file_of
-from tools.restore.break_in import new_keys
-from tools.restore.fetching import Wanted
-from tools.restore.keys import Keys
+from tools.restore.break_in import make_new_keys
+from tools.restore.fetching import RecoveryTarget
+from tools.restore.keys import RestoreKeys
 from tools.restore.preparation import Purpose, prepare
-from tools.restore.request import Request
+from tools.restore.request import RestoreRequest
 
 OPERATOR, SERVICES, SALT = "client/op", "client/services", b"salt of 16 bytes"
 ENROLLED, NEWCOMERS = ("admin", "anna", "ben", "leaver", "suspect"), ("new-1", "new-2")
@@ -94,7 +94,7 @@ class BrokenSite(AgingSite):
 
     def begin_with_clients(self, state, identity):
         """Start the nodes, with certificates for the operator and the services."""
-        draft, services = state.draft(), (Role.CONSOLE, Role.FRONTEND, Role.PORTAL)
+        draft, services = state.begin_draft(), (Role.CONSOLE, Role.FRONTEND, Role.PORTAL)
         for name, roles in ((OPERATOR, (Role.OPERATOR,)), (SERVICES, services)):
             draft.write(ROLES, self.uri(name).encode(), Roles(roles))
         records = {each[:2]: each[2] for each in state.records()} | draft.writes
@@ -289,14 +289,16 @@ class Recovery:
         self.intruder.act()
         site, reached = self.site, self.site.state.position.index
         site.work(3)
-        prepared = prepare(Request(site.share, self.stored), Purpose.RESTORE, Output(), site.now_ms)
+        prepared = prepare(RestoreRequest(site.share, self.stored), Purpose.RESTORE, Output(), site.now_ms)
         assert prepared.recovered.state.position.index >= reached, "the site can't be restored"
-        assert [*violations(site.state)] == []
+        assert [*find_violations(site.state)] == []
 
     def left(self):
         state, found = self.site.state, exposure.open_break_in(self.site.state)
         owners = remaining.owners_after(state, b"")
-        return at_once(remaining.of_site(state, found)) + at_once(remaining.list_items_of_owners(state, found, owners))
+        return run_at_once(remaining.list_site_items(state, found)) + run_at_once(
+            remaining.list_items_of_owners(state, found, owners)
+        )
 
     def _rotate_while_listed(self):
         """The page's checks: the break-in must be on record, and the key must count as new."""
@@ -306,7 +308,7 @@ class Recovery:
             if not is_open:
                 self.site.commit(ChangeBreakIn(break_in.Step.RECORD))
             kek = new_kek(self.site.random)
-            self.stored = Keys(OpeningKeys((kek, *self.stored.opening.keys)))
+            self.stored = RestoreKeys(OpeningKeys((kek, *self.stored.opening.keys)))
             self.site.rotate_to(kek)
             self._step()
 
@@ -315,7 +317,7 @@ class Recovery:
         site.commit(ChangeBreakIn(break_in.Step.RECORD))
         self._step()
         self._rotate_while_listed()
-        new = new_keys(site.identity.cluster_id, site.now_ms).issuing
+        new = make_new_keys(site.identity.cluster_id, site.now_ms).issuing
         for step in (Step.TRUST, Step.SWITCH, Step.RETIRE):
             site.commit(StepAuthority(step, new.root_certificate))
             self._step()
@@ -324,7 +326,7 @@ class Recovery:
         self.intruder.is_operator = False
         self._rotate_while_listed()
         site.back_up()
-        self.stored = Keys(OpeningKeys((site.ring.kek,)))
+        self.stored = RestoreKeys(OpeningKeys((site.ring.kek,)))
         site.by_nodes(break_in.ReportNoRecipients(new.root_certificate))
         stored = {int.from_bytes(key): site.state.read(REVISIONS, key).parts for key in site.state.keys(REVISIONS)}
         files = tuple(
@@ -335,15 +337,15 @@ class Recovery:
         self._new_kit()
 
     def after_ransomware(self, *, with_at):
-        site, wanted = self.site, Wanted(Until(stamp_ms=self.began_ms if with_at else None))
+        site, wanted = self.site, RecoveryTarget(Until(stamp_ms=self.began_ms if with_at else None))
         self.intruder.is_operator = False
         site.clock.seconds += 60
-        request = Request(site.share, self.stored, wanted, is_after_break_in=True)
+        request = RestoreRequest(site.share, self.stored, wanted, is_after_break_in=True)
         recovered = prepare(request, Purpose.RESTORE, Output(), site.now_ms).recovered
         site.ring, site.configured[:] = KeyRing.generate(new_kek(site.random), site.random), ()
-        new = new_keys(site.identity.cluster_id, site.now_ms, site.random)
+        new = make_new_keys(site.identity.cluster_id, site.now_ms, site.random)
         made = restore_in_memory(
-            recovered, Plan(site.folder, NODES[0], site.ring.kek, "", new_keys=new), site.random, site.now_ms
+            recovered, RestorePlan(site.folder, NODES[0], site.ring.kek, "", new_keys=new), site.random, site.now_ms
         )
         site.begin_with_clients(made.state, made.identity)
         self._new_kit()

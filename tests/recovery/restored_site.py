@@ -12,7 +12,7 @@ from pathlib import Path
 
 from cluster.node import bootstrap
 from cluster.node.directory import journal_directory
-from cluster.node.restore.source import from_node
+from cluster.node.restore.source import recover_from_node
 from cluster.state.core.names import Address
 from cluster.state.core.results import Decision
 from cluster.state.sign_in.commands import Verify
@@ -37,7 +37,7 @@ from tests.support.state.site import needs_of
 from tools.failover import taking_over
 from tools.main import run
 from tools.restore import restore_run
-from tools.restore.site_folder import folder_of
+from tools.restore.site_folder import backup_folder_of
 from tools.times import moment
 
 OWNERS, JUMP = ("anna", "ben", "carla", "dora", "erin"), 20
@@ -250,9 +250,9 @@ class RestoredSite(AgingSite):
         return json.loads(said.out)
 
     def _start_node(self, kek):
-        restored = from_node(BackupFiles(), self.node, OpeningKeys((kek,)))
+        restored = recover_from_node(BackupFiles(), self.node, OpeningKeys((kek,)))
         self.ring = KeyRing.generate(kek, os.urandom)
-        self.share = folder_of(restored.state) or self.share
+        self.share = backup_folder_of(restored.state) or self.share
         self.share.mkdir(mode=0o750, exist_ok=True)
         self._begin(restored.state, restored.identity)
 
@@ -300,7 +300,7 @@ class RestoredSite(AgingSite):
         ends = [(name, max(it.stamps)) for name, it in lives.items() if nodes and it.node.parent == self.node.parent]
         for place in filter(Path.is_dir, places):
             for each in list_directory(BackupFiles(), str(place)).holdings:
-                ends += ((each.name, each.reach(it.index)) for it in each.backups)
+                ends += ((each.name, each.last_reachable_index(it.index)) for it in each.backups)
         return dict(sorted(ends))
 
     def _check_time(self, live, at_ms, reached):

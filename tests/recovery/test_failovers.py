@@ -97,7 +97,7 @@ def test_a_failover_shows_the_changes_and_the_warnings_before_it_asks(site, monk
     last_index = miss_changes(site)
     site.write_node(site.node, site.life, last_index, site.ring.kek)
     site.write_configuration(site.node, [site.ring.kek])
-    monkeypatch.setattr(taking_over, "confirmed", lambda *_: False)
+    monkeypatch.setattr(taking_over, "ask_to_confirm", lambda *_: False)
     assert run(["failover", "--dir", str(site.node)]) == 1
     shown = site.capsys.readouterr().err
     assert "the user ben was disabled" in shown

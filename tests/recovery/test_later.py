@@ -28,10 +28,10 @@ from tests.recovery.aging_site import DAY
 from tests.recovery.restored_site import JUMP, RestoredSite
 from tools.output import Output
 from tools.restore import memory, timed_files
-from tools.restore.fetching import Wanted
+from tools.restore.fetching import RecoveryTarget
 from tools.restore.later_histories import UNREAD_JUMPS_MAX
 from tools.restore.preparation import Purpose, prepare
-from tools.restore.request import Request
+from tools.restore.request import RestoreRequest
 from tools.times import moment
 
 
@@ -184,7 +184,9 @@ def test_after_a_break_in_the_secrets_of_every_history_are_exposed(site):
         set_secret(site, value)
         site.work()
         restore(site, site.copies[0])
-    request = Request(site.share, site.kits[0][1], Wanted(Until(stamp_ms=site.ready_ms)), is_after_break_in=True)
+    request = RestoreRequest(
+        site.share, site.kits[0][1], RecoveryTarget(Until(stamp_ms=site.ready_ms)), is_after_break_in=True
+    )
     found = prepare(request, Purpose.RESTORE, Output(), site.now_ms)
     assert found.recovered.later.exposed >= {
         (EXPOSED_VALUES.name, site_secrets._digest(e)) for e in (b"first", b"second")
@@ -233,7 +235,7 @@ def test_a_history_that_does_not_fit_into_the_memory_is_a_warning_and_a_jump(sit
 def test_a_drill_looks_nowhere_else(site):
     site.fail_over()
     site.work()
-    found = prepare(Request(site.copies[0], site.kits[0][1]), Purpose.DRILL, Output(), site.now_ms)
+    found = prepare(RestoreRequest(site.copies[0], site.kits[0][1]), Purpose.DRILL, Output(), site.now_ms)
     assert (found.recovered.highest_incarnation, found.warnings) == (1, ())
 
 

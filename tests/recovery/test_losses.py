@@ -4,7 +4,7 @@ import shutil
 
 import pytest
 
-from cluster.node.backup.sharing import Folder
+from cluster.node.backup.sharing import FolderKind
 from cluster.node.restore.folder_check import check_directory
 from cluster.state.members.commands import RemoveMember, RequestBackup
 from cluster.state.members.membership import members_of
@@ -111,7 +111,7 @@ def test_one_changed_bit_makes_a_gap_that_pruning_does_not_widen(site):
     assert (site.loss, site.period.gaps) == (None, (gap,)), "the gap has grown"
 
 
-@pytest.mark.parametrize("state", [Folder.UNMOUNTED, Folder.UNWRITABLE, Folder.LOCAL])
+@pytest.mark.parametrize("state", [FolderKind.UNMOUNTED, FolderKind.UNWRITABLE, FolderKind.LOCAL])
 def test_a_share_that_is_away_is_no_loss(site, tmp_path, state):
     began_ms, site.mounted_as = site.period.from_ms, state
     site.share.rename(tmp_path / "away")
@@ -121,13 +121,13 @@ def test_a_share_that_is_away_is_no_loss(site, tmp_path, state):
     site.look()
     assert site.period is None
     (tmp_path / "away").rename(site.share)
-    site.mounted_as = Folder.SHARED
+    site.mounted_as = FolderKind.SHARED
     site.look()
     assert (site.has_reported_loss, site.period.from_ms) == (False, began_ms)
 
 
 def test_a_share_that_a_local_folder_has_replaced_is_lost_after_a_week(site):
-    site.mounted_as = Folder.LOCAL
+    site.mounted_as = FolderKind.LOCAL
     empty(site)
     assert site.loss is None
     site.wait(7 * DAY)

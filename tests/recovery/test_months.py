@@ -7,8 +7,8 @@ from dataclasses import dataclass, replace
 import pytest
 
 from cluster.node.errors import NodeError
-from cluster.node.restore.histories import Choice
-from cluster.node.restore.plan import Plan
+from cluster.node.restore.histories import HistorySelector
+from cluster.node.restore.plan import RestorePlan
 from cluster.node.restore.restored_node import restore, restore_in_memory
 from cluster.node.storage.replay import Until
 from cluster.state.restored_state import Options
@@ -20,9 +20,9 @@ from tests.recovery.aging_site import DAY, HOUR, NODES, AgingSite
 from tests.recovery.token_site import TokenSite
 from tools.output import Output
 from tools.restore.drill_stored import read_for_drill
-from tools.restore.fetching import Wanted
+from tools.restore.fetching import RecoveryTarget
 from tools.restore.preparation import Purpose, prepare
-from tools.restore.request import Request
+from tools.restore.request import RestoreRequest
 from watchword.errors import WatchwordError
 
 QUIET, REFUSALS = Output(as_json=True), (NodeError, DatastoreError, WatchwordError)
@@ -35,9 +35,9 @@ def place_of(recovered):
 
 def outcome(site, keys, purpose):
     """Where a restore or a dry run of the latest state ends; None if it refuses."""
-    plan = Plan(site.folder / "restored", NODES[0], site.ring.kek, "file:kek")
+    plan = RestorePlan(site.folder / "restored", NODES[0], site.ring.kek, "file:kek")
     try:
-        prepared = prepare(Request(site.share, keys), purpose, QUIET, site.now_ms)
+        prepared = prepare(RestoreRequest(site.share, keys), purpose, QUIET, site.now_ms)
         if purpose is Purpose.RESTORE:
             made = restore(RealFiles(), prepared.recovered, plan, os.urandom, site.now_ms)
             shutil.rmtree(plan.directory)
@@ -52,7 +52,9 @@ def check_agreement(site, keys):
     """Returns whether the drill has passed."""
     restored = outcome(site, keys, Purpose.RESTORE)
     assert outcome(site, keys, Purpose.DRY_RUN) == restored, "the dry run and the restore disagree"
-    request = Request(site.share, keys, Wanted(choice=Choice(site.identity.name, is_running=True)))
+    request = RestoreRequest(
+        site.share, keys, RecoveryTarget(choice=HistorySelector(site.identity.name, is_running=True))
+    )
     try:
         tested = read_for_drill(request, QUIET, site.now_ms)
     except REFUSALS:
@@ -88,7 +90,7 @@ def check_period(site):
         site.chance.randint(first, last),
         site.chance.choice(busy or [last]),
     }:
-        request = Request(site.share, keys_for(site, period, at_ms), Wanted(Until(stamp_ms=at_ms)))
+        request = RestoreRequest(site.share, keys_for(site, period, at_ms), RecoveryTarget(Until(stamp_ms=at_ms)))
         recovered = prepare(request, Purpose.RESTORE, QUIET, site.now_ms).recovered
         expected = max(each for each in site.history if each[0] <= at_ms)[1:]
         assert place_of(recovered) == expected, "the restore does not reach a claimed time"
@@ -102,7 +104,8 @@ def add_foreign_files(site):
 def restore_latest(site):
     if outcome(site, site.kits[-1][1], Purpose.DRY_RUN):
         site.begin_from(
-            prepare(Request(site.share, site.kits[-1][1]), Purpose.RESTORE, QUIET, site.now_ms).recovered, Options()
+            prepare(RestoreRequest(site.share, site.kits[-1][1]), Purpose.RESTORE, QUIET, site.now_ms).recovered,
+            Options(),
         )
 
 
@@ -221,7 +224,7 @@ class Promises:
     def recover(self, moment):
         keys = OpeningKeys(tuple(key for _, kit in self.site.kits for key in kit.opening.keys))
         kit = replace(self.site.kits[-1][1], opening=keys)
-        request = Request(self.site.share, kit, Wanted(Until(stamp_ms=moment.at_ms)))
+        request = RestoreRequest(self.site.share, kit, RecoveryTarget(Until(stamp_ms=moment.at_ms)))
         return prepare(request, Purpose.RESTORE, QUIET, self.site.now_ms).recovered
 
     def forget_expired(self):

@@ -18,9 +18,9 @@ from tests.recovery.aging_site import HOUR, AgingSite
 from tools.main import run
 from tools.output import Output
 from tools.restore import memory, restore_run, site_folder
-from tools.restore.fetching import Wanted
+from tools.restore.fetching import RecoveryTarget
 from tools.restore.preparation import Purpose, prepare
-from tools.restore.request import Request
+from tools.restore.request import RestoreRequest
 
 
 @pytest.fixture
@@ -32,7 +32,7 @@ def site(tmp_path, monkeypatch):
 
 
 def prepared(site, purpose, source=None, **until):
-    request = Request(source or site.share, site.kits[0][1], Wanted(Until(**until)))
+    request = RestoreRequest(source or site.share, site.kits[0][1], RecoveryTarget(Until(**until)))
     return prepare(request, purpose, Output(), site.now_ms)
 
 

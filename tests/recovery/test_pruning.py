@@ -8,7 +8,7 @@ import pytest
 from cluster.node.backup.inventory import Inventory
 from cluster.node.backup.period_watch import PeriodWatch
 from cluster.node.backup.pruning import NodeFacts
-from cluster.node.backup.sharing import Folder
+from cluster.node.backup.sharing import FolderKind
 from datastore.backups.files import BackupFiles
 from datastore.backups.retention import KeepNumbers
 from datastore.errors import StorageFailed
@@ -35,7 +35,7 @@ def full(site, monkeypatch):
         raise StorageFailed(path, "create", OSError(errno.ENOSPC, "full"))
 
     monkeypatch.setattr(BackupFiles, "create", refuse)
-    site.mounted_as = Folder.UNWRITABLE
+    site.mounted_as = FolderKind.UNWRITABLE
     return site
 
 
@@ -83,18 +83,18 @@ def test_a_full_share_does_not_wait_for_the_schedule(full):
 
 @pytest.mark.parametrize("doubt", ["clock", "loss", "lease"])
 def test_a_full_share_has_the_same_guards(full, monkeypatch, doubt):
-    take = Inventory.take
+    take = Inventory.check_files
 
     def slowly(*arguments):
         full.clock.seconds += 61
         return take(*arguments)
 
     if doubt == "clock":
-        full.clock.trusted = lambda: False
+        full.clock.is_trusted = lambda: False
     elif doubt == "loss":
         sorted(full.files(".archive"), key=os.path.getmtime)[-8].unlink()
     else:
-        monkeypatch.setattr(Inventory, "take", slowly)
+        monkeypatch.setattr(Inventory, "check_files", slowly)
     before = full.files()
     keep_hours(full, 4)
     full.look()
@@ -103,10 +103,10 @@ def test_a_full_share_has_the_same_guards(full, monkeypatch, doubt):
 
 def test_the_newest_backup_is_read_again_before_a_full_share_is_pruned(full):
     directory, before = full.nodes[0]._archiver._directory, full.files()
-    newest = full.share / os.path.basename(max(directory.backups()).path)
+    newest = full.share / os.path.basename(max(directory.list_backups()).path)
     status = newest.stat()
     flip(newest)
     os.utime(newest, ns=(status.st_atime_ns, status.st_mtime_ns))  # as after a fault of the disk
-    facts = NodeFacts(max(directory.backups()), {full.identity.name})
+    facts = NodeFacts(max(directory.list_backups()), {full.identity.name})
     directory.prune(KeepNumbers(0, 0, 0, 0), facts, lambda: True)
     assert full.files() == before

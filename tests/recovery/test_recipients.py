@@ -20,9 +20,9 @@ from tests.support.setup.hosts import Terminal
 from tools.audit import from_backups
 from tools.output import Output
 from tools.restore.drill_stored import read_for_drill
-from tools.restore.fetching import Wanted
+from tools.restore.fetching import RecoveryTarget
 from tools.restore.preparation import Purpose, prepare
-from tools.restore.request import Request
+from tools.restore.request import RestoreRequest
 from watchword.v1.events_pb2 import ReadEventsRequest
 
 
@@ -35,7 +35,7 @@ def site(tmp_path, monkeypatch):
 
 
 def request_of(site, **wanted):
-    return Request(site.share, site.kits[0][1], Wanted(**wanted))
+    return RestoreRequest(site.share, site.kits[0][1], RecoveryTarget(**wanted))
 
 
 def prepared(site, purpose=Purpose.RESTORE, **wanted):
@@ -94,8 +94,8 @@ def test_naming_the_key_encryption_key_in_the_header_proves_nothing(site):
         entries, running = [*reader.entries()], reader.summary.running_digest
     copied = wrap(site.ring.kek, replace(key, key=bytes(32)), os.urandom)  # as from another file's header
     wrapped, opening = (site.recovery_key.recipient.wrap(key, os.urandom), copied), site.kits[0][1].opening
-    keys = SimpleNamespace(active=key, wrapped=lambda _: wrapped, ids=opening.ids, unwrap=opening.unwrap)
-    keys.for_new_file = lambda _: keys
+    keys = SimpleNamespace(active=key, wrap_active_key=lambda _: wrapped, ids=opening.ids, unwrap=opening.unwrap)
+    keys.keys_for_new_file = lambda _: keys
     path.unlink()
     write_archive(BackupFiles(), str(path), site.identity, keys, os.urandom, site.now_ms, entries, running)
     assert path.name in "".join(prepared(site).warnings)

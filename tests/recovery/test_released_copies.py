@@ -12,7 +12,7 @@ from datastore.keys import parse_kek
 from datastore.recipients import OpeningKeys
 from tests.released.releases import COMMAND_VERSIONS, HERE, extract
 from tests.support.offsite.folders import LocalStore
-from tools.restore.fetching import Fetching, Wanted
+from tools.restore.fetching import OffsiteFetcher, RecoveryTarget
 
 COPY = """
 import importlib, inspect, pathlib, shutil, sys
@@ -42,7 +42,9 @@ def test_a_releases_copies_are_restored(version, tmp_path):
     for each in ("incoming", "fetched"):
         (tmp_path / each).mkdir()
 
-    Fetching(store, keys, Wanted(), tmp_path / "incoming", tmp_path / "fetched").fetch(near.identity.cluster_id)
+    OffsiteFetcher(store, keys, RecoveryTarget(), tmp_path / "incoming", tmp_path / "fetched").fetch(
+        near.identity.cluster_id
+    )
 
     assert recover_source(BackupFiles(), tmp_path / "fetched", keys).state.position == near.state.position
     assert any(store.path.glob("*.tar"))

@@ -45,10 +45,10 @@ from tests.support.state.fixtures import SECRET, hotp
 from tools.audit import from_backups
 from tools.cluster.history import key_of as identity_of
 from tools.output import Output
-from tools.restore.break_in import new_keys
-from tools.restore.fetching import Fetching, Wanted
-from tools.restore.keys import Keys
-from tools.restore.request import Request
+from tools.restore.break_in import make_new_keys
+from tools.restore.fetching import OffsiteFetcher, RecoveryTarget
+from tools.restore.keys import RestoreKeys
+from tools.restore.request import RestoreRequest
 from watchword.errors import InvalidArgument, NotFound
 from watchword.v1.events_pb2 import ReadEventsRequest
 
@@ -67,7 +67,7 @@ class Site(AgingSite):
         self.writers[path] = self.writer = EventWriter(
             lambda index: open_trail(RealFiles(), str(path), index),
             state.position.index,
-            pseudonym=state.pseudonyms.of,
+            pseudonym=state.pseudonyms.pseudonym_of,
             prefix=client_prefix(identity.cluster_id),
             log=quiet_log(),
             on_defect=defect,
@@ -77,7 +77,7 @@ class Site(AgingSite):
     def commit(self, command, *arguments, **options):
         result, state = super().commit(command, *arguments, **options), self.state
         details = key_for_writing(state), methods_of(state, result.events)
-        self.writer.applied(state.position.index, self.now_ms, result.events, *details)
+        self.writer.on_entry_applied(state.position.index, self.now_ms, result.events, *details)
         self.names |= {each.user_id for each in result.events if each.kind == "user_added"}
         return result
 
@@ -110,7 +110,7 @@ class Site(AgingSite):
 
 def events_in(trail, state, names, **wanted):
     """A trail's events, without the two fields that belong to its node."""
-    names = {state.pseudonyms.of(each): each for each in names}
+    names = {state.pseudonyms.pseudonym_of(each): each for each in names}
     records = Search(trail, {}, key_of(state), Filter(**wanted), None).page(10**6, 600).events[::-1]
     events = [event_message(each, names, node="") for each in records]
     for each in events:
@@ -120,7 +120,7 @@ def events_in(trail, state, names, **wanted):
 
 def search(folder, keys, **request):
     request = ReadEventsRequest(**{"limit": 10_000} | request)
-    return from_backups.search(Request(folder, keys), request, Output(as_json=True))
+    return from_backups.search(RestoreRequest(folder, keys), request, Output(as_json=True))
 
 
 def check(found, own):
@@ -157,7 +157,7 @@ def test_replayed_events_equal_the_nodes_own(site):
     assert [each for each in found.warnings if "only the recovery key opens" not in each] == []  # of the earlier key
     assert len(found.missing) == len(site.writers), "only each failover and the time after the last entry are missing"
     assert all(until - since < 100_000 for since, until in found.missing[:-1])
-    assert site.search(user_id=name).events == site.own_events(pseudonym=site.state.pseudonyms.of(name))
+    assert site.search(user_id=name).events == site.own_events(pseudonym=site.state.pseudonyms.pseudonym_of(name))
     assert site.search(address="192.0.2.0/31", limit=3).events == site.own_events(address="192.0.2.0/31")[-3:]
 
     for damages in (0, 0, 1, 2, 4):
@@ -176,7 +176,7 @@ def test_the_archive_of_a_release_gives_the_events_that_its_nodes_recorded(tmp_p
     state = recover_source(BackupFiles(), folder, keys).state
     names = [key.decode() for table in (USERS, FORMER_USERS) for key in state.keys(table)]
 
-    found = search(folder, Keys(keys))
+    found = search(folder, RestoreKeys(keys))
 
     for node in (1, 2, 3):
         check(found, events_in(tmp_path / f"cluster/node-{node}/events", state, names))
@@ -218,14 +218,14 @@ def test_users_have_the_names_of_that_time(site):
 
 
 def test_backups_under_another_authority_are_not_trusted(site):
-    roots = new_keys(site.identity.cluster_id, site.now_ms).issuing.root_certificate
+    roots = make_new_keys(site.identity.cluster_id, site.now_ms).issuing.root_certificate
     with pytest.raises(DataRefusedError, match="another certificate authority"):
         search(site.share, replace(site.kits[-1][1], roots=roots))
 
 
 def test_a_backup_that_only_names_the_root_is_not_trusted(site):
     """Its forger has the root certificate and the public recovery key, but not the issuing key."""
-    real, own = issuing_key(site.state), new_keys(site.identity.cluster_id, site.now_ms).issuing
+    real, own = issuing_key(site.state), make_new_keys(site.identity.cluster_id, site.now_ms).issuing
     packed = ISSUING_KEY.encode(IssuingKey(own.private_key, own.certificate, real.root_certificate))
     records = [(table, key, packed if table == ISSUING_KEY.name else each) for table, key, each in site.state.records()]
     genuine = site.files()
@@ -306,7 +306,7 @@ def test_many_files_are_read_although_the_cluster_merges_some_meanwhile(site, mo
     for number in range(300):
         site.commit(AddUser(f"late-{number}"))
         paths.append(write_entries(site, site.entries[-3:], site.state.running_digest, site.ring))
-    began, limits = from_backups._Observer.began, resource.getrlimit(resource.RLIMIT_NOFILE)
+    began, limits = from_backups._Observer.on_backup_loaded, resource.getrlimit(resource.RLIMIT_NOFILE)
 
     def merge(*arguments):
         write_entries(site, site.entries[-9:], site.state.running_digest, site.ring)
@@ -314,7 +314,7 @@ def test_many_files_are_read_although_the_cluster_merges_some_meanwhile(site, mo
             os.remove(each)
         began(*arguments)
 
-    monkeypatch.setattr(from_backups._Observer, "began", merge)
+    monkeypatch.setattr(from_backups._Observer, "on_backup_loaded", merge)
     resource.setrlimit(resource.RLIMIT_NOFILE, (len(os.listdir("/proc/self/fd")) + 100, limits[1]))
     try:
         found = site.search(limit=300)
@@ -341,7 +341,11 @@ def test_the_off_site_copies_answer_across_a_gap_and_a_failover(site, tmp_path):
     incoming.mkdir()
     fetched.mkdir()
 
-    assert Fetching(store, keys.opening, Wanted(since_ms=since_ms), incoming, fetched).fetch(keys.cluster_id).skipped
+    assert (
+        OffsiteFetcher(store, keys.opening, RecoveryTarget(since_ms=since_ms), incoming, fetched)
+        .fetch(keys.cluster_id)
+        .skipped
+    )
 
     found = search(fetched, keys, since_ms=since_ms)
     check(found, site.own_events(since_ms=since_ms))

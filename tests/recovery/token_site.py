@@ -112,7 +112,7 @@ class TokenSite(RestoredSite):
         """The recovery point may lie between a user's deletion and its undoing."""
         super().recover_at_random()
         for name in HOLDERS:
-            if self.state.packed(USERS, name.encode()) is None:
+            if self.state.read_packed(USERS, name.encode()) is None:
                 self.commit(RestoreUser(name))
                 self.check_codes()
         self.undo_deletions(self.chance.choice(self.devices))

@@ -24,7 +24,7 @@ import pytest
 import tomli_w
 
 from cluster.state.genesis import FIRST_SETTINGS
-from cluster.state.invariants import violations
+from cluster.state.invariants import find_violations
 from cluster.state.restored_state import Options, Successor, reincarnate
 from cluster.state.tokens.records import TOKENS
 from cluster.state.users.records import DELETED_USERS
@@ -32,10 +32,10 @@ from connectors.directory.configuration import load_configuration
 from connectors.directory.daemon import _new_groups
 from connectors.directory.rule_groups import follow_groups
 from connectors.directory.run import synchronise
-from connectors.lease import under_lease
+from connectors.lease import run_under_lease
 from demo.directory.entries import BASE, SERVICE_ACCOUNT
 from factors.otp import Algorithm, Otp, code_at
-from frontends.site.reading import parsed
+from frontends.site.reading import parse_site_file
 from tests.rules.session_history import SessionHistory
 from tests.support.radius.in_process import written
 from tests.support.rules.consoles import console_of, operator_with_passkey
@@ -46,7 +46,7 @@ from tests.support.state.fixtures import reloaded
 from tests.support.state.restored import MEMBER
 from tools.failover import repeating
 from tools.output import Output
-from tools.restore.differences import differences
+from tools.restore.differences import list_differences
 from watchword.access import AccessContext
 from watchword.errors import FailedPrecondition, InvalidArgument, NotFound
 from watchword.v1.administration_pb2 import TOKEN_TYPE_TOTP, USER_STATE_ENABLED, User
@@ -356,7 +356,7 @@ class AccessHistory:
     async def _read_groups(self) -> bool:
         client = self.org.role("connector")
         if is_due := bool(_new_groups(await self._wanted())):
-            await under_lease(client, "directory", lambda lease: follow_groups(client, self._connector, lease))
+            await run_under_lease(client, "directory", lambda lease: follow_groups(client, self._connector, lease))
         return is_due
 
     @asynccontextmanager
@@ -463,7 +463,7 @@ class AccessHistory:
         await self._run("rules", "apply", self._file({"rules": rules}))
 
     async def apply_site(self, name: str, groups: tuple[str, ...], rules: list[dict[str, Any]] | None) -> None:
-        tables = parsed((await self._operator.get_site()).file)
+        tables = parse_site_file((await self._operator.get_site()).file)
         tables["applications"][name].pop("permitted_groups", None)
         tables["applications"][name] |= {"permitted_groups": list(groups)} if groups else {}
         await self._run("site", "apply", self._file(tables | ({} if rules is None else {"rules": rules})))
@@ -472,7 +472,7 @@ class AccessHistory:
         """Two rules limit an application to a group. Later, a permitted group replaces them."""
         pair = [{"name": "Members", "groups": [group]}, {"name": "Others", "action": "deny"}]
         pair = [each | {"applications": [name]} for each in pair]
-        is_paired = parsed((await self._operator.get_rules()).file).get("rules") == pair
+        is_paired = parse_site_file((await self._operator.get_rules()).file).get("rules") == pair
         await (self.apply_site(name, (group,), []) if is_paired else self.apply_site(name, (), pair))
 
     async def console(self) -> Any:
@@ -520,9 +520,9 @@ class AccessHistory:
         """Returns the kinds of the changes that were repeated. Without `yes`, the operator may confirm gains."""
         old, new = self.old_side, reloaded(self.org.node.state)
         self.rejoined, self.old_side = old, None
-        found = differences(old, new, self.org.node.now_ms)
+        found = list_differences(old, new, self.org.node.now_ms)
         async with self._with_connector(connector_runs):
-            done = (await repeating.offer(self._operator, found, Output(), yes=yes)).done
+            done = (await repeating.offer_to_repeat(self._operator, found, Output(), yes=yes)).done
         self._promise([])
         self._books.grant(() if yes else self._books.entitled)
         restorable = {
@@ -530,7 +530,7 @@ class AccessHistory:
         }
         destroyed = restorable & {*new.keys(TOKENS)} - {*self.org.node.state.keys(TOKENS)}
         assert not destroyed, "a device was destroyed that could have been restored"
-        assert not (broken := list(violations(reloaded(self.org.node.state)))), broken
+        assert not (broken := list(find_violations(reloaded(self.org.node.state)))), broken
         repeated = [each.kind for each, is_done in zip(found, done, strict=True) if is_done]
         self.seen.update(f"repeated {each}" for each in repeated)
         return repeated

@@ -2,7 +2,7 @@
 
 import pytest
 
-from cluster.state.invariants import violations
+from cluster.state.invariants import find_violations
 from tests.support.rules.directory import Connector
 from tests.support.rules.permitting import permit
 from watchword.v1 import disconnects_pb2 as messages
@@ -64,7 +64,7 @@ async def gateways(org):
     await made.connect("ben")
     assert await made.take() == []
     yield made
-    assert not list(violations(org.node.state))
+    assert not list(find_violations(org.node.state))
 
 
 @pytest.fixture

@@ -15,7 +15,7 @@ from cluster.state.core.codec import pack
 from cluster.state.core.records import Role
 from cluster.state.core.results import Code
 from cluster.state.core.store import SINGLE
-from cluster.state.invariants import violations
+from cluster.state.invariants import find_violations
 from cluster.state.mail import outbox
 from cluster.state.members.commands import AddMember, FinishKeyExchange, ReportMember, RotateKeys
 from cluster.state.members.key_rotation import rotation
@@ -40,7 +40,7 @@ from tests.support.services.site import reason
 from tests.support.state.site import needs_of
 from tools.cluster import break_in, break_in_view
 from tools.cluster.break_in_view import next_lines
-from tools.restore.break_in import new_keys
+from tools.restore.break_in import make_new_keys
 from watchword.errors import FailedPrecondition, InvalidArgument, NotAllowed
 from watchword.v1 import administration_pb2 as administration
 from watchword.v1 import console_pb2 as console
@@ -170,7 +170,7 @@ async def case(org, capsys, monkeypatch):
     monkeypatch.setattr(remaining, "PAGE", 2)
     await org.operator.set_settings(Settings(deleted_users_days=30, self_code_alone=1, console_code_alone=1))
     yield Case(org, capsys)
-    assert [*violations(org.node.state)] == []
+    assert [*find_violations(org.node.state)] == []
 
 
 async def test_the_problem_lasts_until_the_link_is_sent_and_a_repeat_touches_nothing_new(case):
@@ -235,7 +235,7 @@ async def test_the_new_issuing_key_enters_no_log_entry_before_the_old_readers_ar
     async def lacks_kit():
         return "kit_missing" in {each.name for each in await org.operator.list_problems()}
 
-    new, proposed, propose = new_keys("new", org.node.now_ms).issuing, [], org.node.propose
+    new, proposed, propose = make_new_keys("new", org.node.now_ms).issuing, [], org.node.propose
     root = new.root_certificate
     monkeypatch.setattr(org.node, "propose", lambda packed, *rest: proposed.append(packed) or propose(packed, *rest))
     await org.operator.activate_site(b"# planted", needs_of(), 0)
@@ -349,7 +349,7 @@ async def test_a_directory_vouches_for_what_it_supplies_once_the_site_is_confirm
     await case.run("break-in confirm site --yes")
     async for page in directory.all_known(org.role("connector"), "directory"):
         for each in page:
-            await put(each.user_id, mail=UserDetails(mail=f"{each.id}@example.org").differing(each.person).mail)
+            await put(each.user_id, mail=UserDetails(mail=f"{each.id}@example.org").find_differences(each.person).mail)
     await put("benny", "ben")
     assert (await case.left("emails"), await case.left("phones")) == (["benny"], ["anna", "benny"])
     await put("anna", phone="+493023125002")

@@ -115,9 +115,9 @@ async def wiki_page(request: Any) -> HTMLResponse:
 async def add_applications(cluster: Cluster, wiki: str, stand_in: StandIn) -> None:
     async with cluster.client() as client:
         site = await client.get_site()
-        entra = reading.parsed(site.file)["applications"]["entra"]
+        entra = reading.parse_site_file(site.file)["applications"]["entra"]
         text = texts.without_application(site.file.decode(), "entra")
-        tables = reading.parsed(text.encode())
+        tables = reading.parse_site_file(text.encode())
         tables["web"] |= {"proxies": ["127.0.0.1", "::1"], "posts_per_second": 1000}
         own = {"name": "Wiki", "secret": "secret:wiki", "redirect_uris": [wiki], "password_checked": True}
         tables["applications"] |= {"microsoft": entra, "wiki": {"kind": "oidc", **own}}

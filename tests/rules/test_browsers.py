@@ -7,7 +7,7 @@ from dataclasses import replace
 
 import pytest
 
-from cluster.services.core.ports import Cause, Unavailable
+from cluster.services.core.ports import Unavailable, UnavailableCause
 from cluster.state.browsers.records import BROWSERS, BROWSERS_MAX, REMEMBER_WITHIN_MS
 from cluster.state.sign_in.records import MAIN_FAILURES
 from tests.rules.revocations import block, delete_another_device, disable
@@ -80,7 +80,7 @@ async def test_a_cookie_is_worth_nothing_elsewhere(org: Organization) -> None:
         replace(ANNA, needs_factor=True),  # as Entra ID asks, which the rule does not name
     ):
         assert await use(org, secret, other) is None, ACCEPTED
-    assert org.node.state.packed(MAIN_FAILURES, b"anna") is None
+    assert org.node.state.read_packed(MAIN_FAILURES, b"anna") is None
     assert await use(org, secret)
 
 
@@ -161,7 +161,7 @@ async def forget_in_the_portal(org: Organization) -> None:
 
 
 async def forget_at_the_helpdesk(org: Organization) -> None:
-    (browser,) = BROWSERS.decode(org.node.state.packed(BROWSERS, b"anna")).browsers
+    (browser,) = BROWSERS.decode(org.node.state.read_packed(BROWSERS, b"anna")).browsers
     with pytest.raises(errors.NotAllowed):
         await org.frontend.forget_browser("anna", browser.id)
     await org.role("helpdesk").forget_browser("anna", browser.id)
@@ -185,7 +185,7 @@ async def test_a_node_that_is_cut_off_accepts_no_browser(org: Organization) -> N
     secret = await remembered(org)
 
     def no_quorum() -> None:
-        raise Unavailable(Cause.NO_QUORUM)
+        raise Unavailable(UnavailableCause.NO_QUORUM)
 
     org.node.before, found = no_quorum, None
     with suppress(errors.Unavailable, TimeoutError):
@@ -195,7 +195,9 @@ async def test_a_node_that_is_cut_off_accepts_no_browser(org: Organization) -> N
 
 async def test_a_restore_ends_browsers(org: Organization) -> None:
     await remembered(org)
-    assert restore(org.node.state, org.node.now_ms).driver.state.packed(BROWSERS, b"anna") is None, "it was restored"
+    assert restore(org.node.state, org.node.now_ms).driver.state.read_packed(BROWSERS, b"anna") is None, (
+        "it was restored"
+    )
 
 
 async def test_the_last_method_is_told_only_after_a_password(org: Organization) -> None:

@@ -74,7 +74,9 @@ async def test_the_site_file_shows_and_takes_the_rules(org: Organization, tmp_pa
 
 def test_rules_that_are_written_inline_stay_rules_in_the_site_file() -> None:
     inline = 'rules = [{name = "One"}]\n'
-    again = texts.written(texts.shown('[organization]\nname = "x"\n', 1, {"a": 1}, inline, 2).encode())
+    again = texts.split_operator_file(
+        texts.format_site_file('[organization]\nname = "x"\n', 1, {"a": 1}, inline, 2).encode()
+    )
     assert texts.have_same_rules(again.rules, inline)
     assert (again.settings, again.rules_revision) == ({"a": 1}, 2)
 

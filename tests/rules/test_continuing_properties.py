@@ -79,7 +79,7 @@ async def test_adding_a_rule_that_only_lists_methods_admits_nothing_new(org: Org
                 groups = index.for_groups([member])
                 user = UserFacts(index.users.free, groups, index.for_groups([maybe]) & ~groups)
                 verdict = decide(index, application, user, address, org.node.now_ms, lenient=lenient)
-                found.append(admitted(org, enforcement.narrowed(verdict, access).rule, asks))
+                found.append(admitted(org, enforcement.narrow_verdict(verdict, access).rule, asks))
             case = (rules, added, application, member, maybe, address, lenient, getattr(access, "methods", None))
             for position, after in enumerate(found[1:]):
                 assert after <= found[0], (after - found[0], position, case)

@@ -14,7 +14,7 @@ from unittest.mock import AsyncMock, Mock
 import pytest
 
 from cluster.state.disconnects import queue
-from connectors.lease import under_lease
+from connectors.lease import run_under_lease
 from frontends import disconnects as delivery
 from frontends.addresses import parse_address
 from frontends.radius import disconnects, packets
@@ -90,7 +90,9 @@ class History:
             PersonChange(user_id=name, source_id=account, former_user_id=former),
             self.org.role("connector"),
         )
-        assert await under_lease(client, "directory", lambda lease: client.put_people([change], lease=lease)) == [None]
+        assert await run_under_lease(client, "directory", lambda lease: client.put_people([change], lease=lease)) == [
+            None
+        ]
 
     async def hire(self, name):
         self.users[account := f"{name}-{len(self.steps)}"] = name

@@ -49,7 +49,7 @@ def apply(org, tmp_path, monkeypatch):
         (file := tmp_path / "site.toml").write_text(SITE.format(group))
         return await org.command("site", "apply", str(file), *options)
 
-    monkeypatch.setattr(changes, "taken", taken)
+    monkeypatch.setattr(changes, "wait_until_applied", taken)
     return run
 
 

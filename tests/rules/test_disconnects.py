@@ -100,7 +100,7 @@ async def test_a_restore_sends_nothing_and_a_trial_never_does(org, gateways):
     backup, now_ms = org.node.state, org.node.now_ms
     org.node.state = restore(backup, now_ms).driver.state
     assert org.node.state.count(DISCONNECTS) == 0, KICKED
-    assert receipts.of_user(org.node.state, "anna", now_ms)[0].result == messages.DISCONNECT_RESULT_NOT_SENT
+    assert receipts.list_receipts(org.node.state, "anna", now_ms)[0].result == messages.DISCONNECT_RESULT_NOT_SENT
     await org.operator.disable_user("anna")
     assert org.node.state.count(DISCONNECTS) == 1, STAYED
     org.node.state = restore(backup, now_ms, Options(trial=Trial(now_ms, ()))).driver.state

@@ -25,7 +25,7 @@ async def test_a_denial_is_an_ordinary_rejection_that_counts_no_failure_and_uses
     denied = await org.frontend.verify("anna", code, application="Vpn")  # as a program of an earlier release asks
     assert denied == await org.frontend.verify("nobody", code, application="vpn")
     assert await org.verify("anna", "vpn", WRONG) == "RULE_DENIED"
-    assert org.node.state.packed(MAIN_FAILURES, b"anna") is None
+    assert org.node.state.read_packed(MAIN_FAILURES, b"anna") is None
     event = org.node.recorded[-1]
     assert (event.kind, event.rule, event.revision) == ("verify", "Others", 1)
     assert await org.verify("anna", "wiki", code) == "ACCEPTED"

@@ -7,7 +7,7 @@ from unittest.mock import AsyncMock
 
 import pytest
 
-from cluster.services.core.ports import Cause, Unavailable
+from cluster.services.core.ports import Unavailable, UnavailableCause
 from frontends.plugins.transactions import REFUSED
 from frontends.radius.first_factor import Authenticated
 from frontends.radius.relay import Relay
@@ -180,7 +180,7 @@ async def test_unknown_names_are_forwarded_by_an_option_but_not_deleted_users_or
         assert [each.user_id for each in await org.operator.list_forwarded()] == ["known"]
 
         def no_quorum() -> None:
-            raise Unavailable(Cause.NO_QUORUM)
+            raise Unavailable(UnavailableCause.NO_QUORUM)
 
         org.node.before = no_quorum
         assert (await asked(port, "nobody", freeradius.PASSWORD)).code == REJECT

@@ -12,7 +12,7 @@ from tests.support.rules.organization import problems
 from tests.support.services.site import CSR, reason
 from tests.support.state.fixtures import reloaded
 from tests.support.state.site import Site
-from tools.restore.revocations import revocations
+from tools.restore.revocations import find_revocations
 from watchword import scopes
 from watchword.v1.administration_pb2 import ROLE_HELPDESK
 from watchword.v1.people_pb2 import HeldLease
@@ -81,12 +81,12 @@ async def test_a_failover_lists_and_repeats_withdrawn_services_scopes_and_protec
     await org.machine("dmz")
     old = await grant(["portal", "ldap"], ["local:A"], "local:Board")
     new = await grant(["portal", "console"], [], "local:Legal")
-    monkeypatch.setattr("tools.restore.revocations.parted_ms", lambda *_: org.node.now_ms + 1000)
-    found = revocations(old, new, org.node.now_ms)
+    monkeypatch.setattr("tools.restore.revocations.last_shared_ms", lambda *_: org.node.now_ms + 1000)
+    found = find_revocations(old, new, org.node.now_ms)
     assert {each.kind for each in found} == {"services_withdrawn", "scope_limited", "groups_protected"}, "not listed"
     for each in found:
         await each.repeat(org.operator)
-    assert revocations(old, org.node.state, org.node.now_ms) == []
+    assert find_revocations(old, org.node.state, org.node.now_ms) == []
     assert org.node.state.read(MACHINES, b"dmz").services == ("portal",)
     assert org.node.state.settings.protected_groups == "local:Legal; local:board"
 
@@ -98,11 +98,11 @@ async def test_a_failover_stops_no_service_that_a_machine_has_taken_over_since(o
         return reloaded(org.node.state)
 
     def listed(old, new):
-        return [(each.kind, bool(each.repeat)) for each in revocations(old, new, org.node.now_ms)]
+        return [(each.kind, bool(each.repeat)) for each in find_revocations(old, new, org.node.now_ms)]
 
     assert Site(org.node.state).activate().value
     common = await after(org.machine("dmz", "portal"))
-    monkeypatch.setattr("tools.restore.revocations.parted_ms", lambda *_: common.position.stamp_ms)
+    monkeypatch.setattr("tools.restore.revocations.last_shared_ms", lambda *_: common.position.stamp_ms)
     new = await after(org.operator.set_machine("dmz", ["portal", "radius"]))
     assert listed(common, new) == []
     assert listed(await after(org.operator.set_machine("dmz", [])), new) == [("services_withdrawn", False)]

@@ -8,7 +8,7 @@ from random import Random
 import pytest
 import tomli_w
 
-from cluster.state.invariants import violations
+from cluster.state.invariants import find_violations
 from cluster.state.sign_in.records import MAIN_FAILURES
 from cluster.state.users.fields import POSSIBLY
 from frontends.site import services
@@ -94,7 +94,7 @@ async def test_a_refusal_counts_no_failure_uses_up_no_code_and_is_in_the_history
     denied = await org.frontend.verify("anna", code, application="Vpn")  # as a program of an earlier release asks
     assert denied == await org.frontend.verify("nobody", code, application="vpn"), OUTSIDER
     assert await org.verify("anna", "vpn", WRONG) == "NOT_PERMITTED"
-    assert org.node.state.packed(MAIN_FAILURES, b"anna") is None
+    assert org.node.state.read_packed(MAIN_FAILURES, b"anna") is None
     assert not getattr(org.node.recorded[-1], "rule", "")
     (problem,) = (await org.operator.explain_person("anna")).hindrances
     assert "NOT_PERMITTED" in str(problem)
@@ -184,7 +184,7 @@ async def test_a_change_waits_until_its_groups_are_read_and_an_outage_changes_no
         *["* -> VPN"] * 2,
         *["VPN -> directory:Sales"] * 2,
     ]
-    assert not list(violations(org.node.state))
+    assert not list(find_violations(org.node.state))
 
 
 async def test_access_follows_a_renamed_user_and_not_the_name(org: Organization) -> None:
@@ -213,7 +213,7 @@ async def test_access_follows_a_renamed_user_and_not_the_name(org: Organization)
 )
 async def test_the_command_and_the_cluster_both_refuse(org: Organization, text: str, words: str) -> None:
     with pytest.raises(SiteError, match=words):
-        services.validated(text.encode())
+        services.validate_site_file(text.encode())
     with pytest.raises(errors.InvalidArgument, match=words):
         await org.manage(text, radius=["vpn"])
 

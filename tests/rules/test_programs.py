@@ -225,7 +225,7 @@ async def test_a_setup_link_is_only_emailed_and_only_as_offered(org, route, opti
         assert answer == RequestSetupLinkResponse(granted=answer.granted and request.by_email)
         granted += [user] * answer.granted
     assert granted == ["new"] * PHONE_TRIES * (options == CHECKED)
-    assert bool(mail_reads.waiting(org.node.state)) == bool(granted)
+    assert bool(mail_reads.count_waiting(org.node.state)) == bool(granted)
     asked = [each.application for each in org.node.recorded[before:] if each.kind == "setup_link_requested"]
     assert asked == ["shop"] * len(granted)
 
@@ -244,7 +244,7 @@ async def test_apply_does_not_rely_on_the_node_that_got_the_request(org):
         )
 
     assert (await propose(Verify("denied", org.code("denied")))).reason is Reason.RULE_DENIED, "apply has trusted it"
-    assert Assess.ANSWER.of(await propose(Assess("intern"))) is None, "apply has trusted it"
+    assert Assess.ANSWER.value_of(await propose(Assess("intern"))) is None, "apply has trusted it"
     call = BeginChallenge("intern", SESSION, Method.PHONE_CALL)
     assert (await propose(call, encode(BeginFacts(bytes(RANDOM_BYTES), ())))).reason is Reason.METHOD_NOT_POSSIBLE, (
         "apply has trusted it"
@@ -286,7 +286,7 @@ async def test_without_a_password_failures_count_apart(org, route):
         request.client.password_checked = True
         assert is_refusal(await shop.call(method, request))
     assert failures(org, "anna") == (0, 2), "a stranger can lock the user out everywhere"
-    assert [*failure_budget.failures(org.node.state, org.node.now_ms)] == [("shop", 2)]
+    assert [*failure_budget.list_failures(org.node.state, org.node.now_ms)] == [("shop", 2)]
 
 
 async def test_after_a_password_rules_exempt_and_phones_ring(org):

@@ -9,7 +9,7 @@ import pytest
 import tomli_w
 
 from cluster.state.core.records import AccessContext
-from cluster.state.invariants import violations
+from cluster.state.invariants import find_violations
 from cluster.state.rules import enforcement
 from cluster.state.rules.records import METHODS
 from cluster.state.rules.requirements import FrontEnd, Outcome, requirement_of
@@ -131,4 +131,4 @@ async def test_rules_follow_users_through_renames_and_end_with_them(org: Organiz
         state = org.node.state
         for each in people:
             assert enforcement.facts_of(state, state.access_rules, each, 0).users == model.rules_for(each), (step, kind)
-    assert not list(violations(reloaded(org.node.state)))
+    assert not list(find_violations(reloaded(org.node.state)))

@@ -14,7 +14,7 @@ import structlog
 from connectors.directory import daemon
 from connectors.directory.configuration import Configuration, load_configuration
 from connectors.directory.run import synchronise
-from connectors.directory.run_state import unpacked
+from connectors.directory.run_state import unpack_memory
 from tests.rules.recipes import recipe
 from tests.support.directory import samba
 from tests.support.directory.servers import ldif, modification
@@ -138,7 +138,7 @@ async def test_a_requested_synchronization_compares_all_users(vpn: Vpn) -> None:
     await until(lambda: any(each.kind == "lease_released" for each in vpn.org.node.recorded))
     assert (await vpn.org.operator.get_user("outsider")).user.source.id
     connector = await vpn.org.operator.get_connector("directory")
-    assert unpacked(connector.memory).requested_ms == connector.requested_ms
+    assert unpack_memory(connector.memory).requested_ms == connector.requested_ms
 
 
 async def test_no_second_factor_in_the_office(vpn: Vpn) -> None:

@@ -2,8 +2,8 @@
 
 import pytest
 
-from cluster.state.core.store import ENDED, OF_A_USER
-from cluster.state.invariants import violations
+from cluster.state.core.store import ENDED, USER_TABLES
+from cluster.state.invariants import find_violations
 from cluster.state.sign_in.failure_budget import is_familiar
 from cluster.state.users.records import FORMER_TIES, USER_DETAILS
 from tests.support.rules.directory import Connector
@@ -59,7 +59,7 @@ async def test_rules_still_restrict_a_returning_user_and_grant_nothing(org, sync
     found = [await org.verify(name, each) for each in ("vpn", "wiki", "mail")]
     assert found == ["RULE_DENIED", "RULE_METHOD", "ACCEPTED"], LIFTED
     assert not (await org.assess(name, "kiosk")).accepted, GAINED
-    assert not [*violations(org.node.state)]
+    assert not [*find_violations(org.node.state)]
 
 
 @pytest.mark.parametrize("condition", ['groups = ["local:Contractors"]', 'users = ["karla"]'])
@@ -153,5 +153,5 @@ async def test_a_lost_phone_makes_no_address_familiar_any_longer(org, sync, is_d
 
 def test_each_table_that_a_revocation_ends_has_a_step_there():
     """To add a table here, give it a step in `revocation.follow`, and a case in tests/state/test_revocation.py."""
-    ended = {each.name for each in OF_A_USER if each.revoked is ENDED}
+    ended = {each.name for each in USER_TABLES if each.revoked is ENDED}
     assert ended == {"browsers", "revoked_sign_ins", "own_access", "user_challenges", "user_mails", "web_sessions"}

@@ -4,10 +4,10 @@ import pytest
 
 from cluster.state.rules import permitted
 from cluster.state.rules.records import BOUND_GROUPS
-from connectors.lease import under_lease
+from connectors.lease import run_under_lease
 from tests.rules.access_history import ACCESS, CODE, EXEMPTION, OUTSIDER, impatient, it, seed
 from tests.support.rules.organization import problems
-from tools.restore.differences import differences
+from tools.restore.differences import list_differences
 from tools.site import changes
 from watchword.errors import FailedPrecondition
 from watchword.v1.administration_pb2 import ROLE_AUDITOR, ROLE_HELPDESK, ROLE_OPERATOR
@@ -92,7 +92,7 @@ async def test_a_console_that_keeps_changing_the_site_does_not_stop_a_revert(it)
     returning = (await operator.get_site(1)).returning
     await console.permit_groups("wiki", ["VPN"], 2)
     assert await changes.activate(operator, first.file.decode(), 2, returning) == 4
-    assert permitted.written(it.org.node.state) == {}
+    assert permitted.written_groups(it.org.node.state) == {}
     with pytest.raises(FailedPrecondition, match="changed"):
         await changes.activate(operator, first.file.decode(), 3, returning)  # a certificate has written revision 4
 
@@ -124,7 +124,7 @@ async def test_a_connector_that_is_in_the_middle_of_a_run_does_not_undo_a_revert
     assert (await it.org.assess(outsider, "wiki")).kind == "DENY", "the namesake's members still count"
     assert "group_gone" not in problems(it.org)
     connector, namesake = it.org.role("connector"), BoundGroup(name="wiki", id=it.directory.groups[-1].id)
-    await under_lease(connector, "directory", lambda lease: connector.bind_groups(lease, [namesake]))
+    await run_under_lease(connector, "directory", lambda lease: connector.bind_groups(lease, [namesake]))
     (bound,) = it.org.node.state.read(BOUND_GROUPS, b"directory")
     assert bound.id == it.directory.groups[1].id, "the namesake was bound again"
 
@@ -142,7 +142,7 @@ async def test_a_rejoin_repeats_the_group_that_the_old_side_meant(it):
     await after_a_failover(it, (it.apply_site, "wiki", ("directory:Wiki",), None), (it.replace_group, "Wiki"))
     assert await it.do(it.rejoin, True) == ["groups_changed"]
     assert (("wiki", ACCESS) in it.decided[member], ("wiki", OUTSIDER) in it.decided[outsider]) == (True, True)
-    left = differences(it.rejoined, it.org.node.state, it.org.node.now_ms)
+    left = list_differences(it.rejoined, it.org.node.state, it.org.node.now_ms)
     assert {each.kind for each in left} <= {"record_differs"}, "the next machine would list it again"
 
 
@@ -164,7 +164,7 @@ async def test_only_an_operator_at_a_terminal_repeats_a_gain(it, monkeypatch):
     name, questions = it.directory.accounts[0].name, []
     await after_a_failover(it, (it.apply_rules, SKIP))
     monkeypatch.setattr("tools.failover.repeating.is_interactive", lambda: True)
-    monkeypatch.setattr("tools.failover.repeating.confirmed", lambda text, yes: not questions.append(text))
+    monkeypatch.setattr("tools.failover.repeating.ask_to_confirm", lambda text, yes: not questions.append(text))
     assert (await it.do(it.rejoin, True), questions) == ([], [])
     it.old_side = it.rejoined
     assert (await it.do(it.rejoin, True, False), questions) == (["rules_changed"], ["Repeat it anyway?"])

@@ -5,7 +5,7 @@ import pytest
 from cluster.services.errors import CallError
 from cluster.services.rules.rule_file import rules_in
 from cluster.state.apply import State
-from cluster.state.invariants import violations
+from cluster.state.invariants import find_violations
 from tests.support.rules.examples import rule
 from tests.support.rules.organization import Organization
 from tests.support.services.site import reason
@@ -69,7 +69,7 @@ async def test_a_list_larger_than_a_request_survives_a_change_of_the_site_and_a_
     org.node.now_ms += 3_600_000
     await org.manage()
     org.node.state = State.load(org.node.state.position, org.node.state.records())
-    assert not list(violations(org.node.state))
+    assert not list(find_violations(org.node.state))
     assert (await org.operator.get_rules()).file.decode() == text
     assert (await org.operator.explain_rules("user-199-39", "vpn")).rule == "199"
 

@@ -92,6 +92,6 @@ async def test_a_group_may_have_a_long_distinguished_name(org: Organization) -> 
 
 
 def test_older_nodes_get_only_rules_that_they_can_read() -> None:
-    assert len(msgspec.msgpack.decode(revisions.packed(rules_in(OTHERS.encode())))[0]) == 11
+    assert len(msgspec.msgpack.decode(revisions.pack_rules(rules_in(OTHERS.encode())))[0]) == 11
     for text in (DAYTIME, rule(f'groups = ["{LONG_GROUP}"]')):
         assert [revisions.are_valid(rules_in(text.encode()), each) for each in (7, 8)] == [False, True]

@@ -145,7 +145,7 @@ async def test_a_page_that_the_previous_release_has_extended_is_refused(
 
     await org.add("new", token=False, mail="new@example.org")
     with monkeypatch.context() as earlier:
-        earlier.setattr(step_pages, "_sealed", sealed_for_a_day)
+        earlier.setattr(step_pages, "_seal_step", sealed_for_a_day)
         page = await wiki.arrive("new")
     org.node.now_ms += 3_600_000
     assert (await wiki.send(page, do="email")).status_code == 410, LET_IN

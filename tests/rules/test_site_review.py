@@ -42,7 +42,7 @@ async def begin(org: Organization, site: str) -> None:
 
 async def reviewed(org: Organization, site: str | None, rules: str | None = None) -> Any:
     file = None if rules is None else rules.encode()
-    return await org.operator.review_change(await changes.proposed(org.operator, site, file))
+    return await org.operator.review_change(await changes.build_proposal(org.operator, site, file))
 
 
 async def applied(org: Organization, folder: Path, text: str, *options: str) -> int:
@@ -162,9 +162,9 @@ async def test_a_name_that_stands_for_another_group_is_a_change(org: Organizatio
     await org.apply(rule('applications = ["vpn"]', 'groups = ["remote"]', 'action = "skip"'))
     await (await Connector.of(org)).store_groups({"karla": ["remote"]}, ["remote"])
     state = org.node.state
-    draft = state.draft()
+    draft = state.begin_draft()
     draft.write(BOUND_NAMES, SINGLE, (BoundName("", "remote", ("directory",)),))
-    found = dry_run.compared(state, state.supposing(draft), org.node.now_ms).changes
+    found = dry_run.compare_states(state, state.with_transaction(draft), org.node.now_ms).changes
     assert [(each.gain, *each.examples) for each in found] == [(False, "lena"), (True, "karla")], "was overlooked"
 
 
@@ -185,6 +185,6 @@ async def test_the_lists_are_written_in_full(org, tmp_path, monkeypatch) -> None
     assert await org.verify("karla", "vpn") == "NOT_PERMITTED"
 
     monkeypatch.setattr(reviewing, "_PAGE_BYTES_MAX", 150)
-    pages = [each async for each in org.operator.list_affected(await changes.proposed(org.operator, VPN))]
+    pages = [each async for each in org.operator.list_affected(await changes.build_proposal(org.operator, VPN))]
     assert [name for each in pages for name in each.user_ids] == sorted(["karla", "lena", *names])
     assert max(each.ByteSize() for each in pages) < 170

@@ -6,7 +6,7 @@ from cluster.services.site import saml_certificates
 from cluster.state.core.records import Role
 from cluster.state.site import upgrades
 from cluster.state.site.records import NEEDS, Application, Details, saml_key_of
-from frontends.site.reading import parsed
+from frontends.site.reading import parse_site_file
 from tests.support.console.desk import SITE, desk, text_of
 from tests.support.saml.documents import ACS, ENTITY, GATEWAY, OTHER_ACS
 from tests.support.state.accounts import CLIENTS
@@ -94,7 +94,7 @@ def test_each_application_has_a_key_that_only_the_saml_service_gets():
     assert [each for each in site.state.keys(NEEDS) if keys.keys() & site.state.read(NEEDS, each).secrets] == [b"saml"]
     assert site.change("vpn", VPN, details=WEB, new_secret=True) == "application_fixed", CHANGED
     assert site.change("vpn", VPN, details=Details(('"],passwordless=true#',))) == "ok"
-    assert parsed(site.file)["applications"]["vpn"]["entity_ids"] == ['"],passwordless=true#']
+    assert parse_site_file(site.file)["applications"]["vpn"]["entity_ids"] == ['"],passwordless=true#']
     assert site.secret(saml_key_of("vpn")) == keys[saml_key_of("vpn")], CHANGED
     assert site.change("vpn", None) == "certificate_needed", CHANGED
     assert (site.change("vpn", None, by=CLIENTS[Role.OPERATOR]), site.secret(saml_key_of("vpn"))) == ("ok", None)
@@ -116,7 +116,7 @@ def test_the_console_writes_nothing_that_an_agent_would_refuse(monkeypatch):
     ):
         site.change("vpn", application, details=web)
         assert site.file == FILE, INVALID
-    monkeypatch.setattr(upgrades, "outdated", lambda *_: ["vpn-2"])
+    monkeypatch.setattr(upgrades, "list_outdated_machines", lambda *_: ["vpn-2"])
     assert site.change("vpn", VPN, details=WEB) == "machine_outdated", INVALID
     assert site.change("vpn", Application("radius", ("::1",))) == "ok"
     assert b"method_in_password" not in site.file, INVALID

@@ -48,7 +48,10 @@ def test_a_reply_url_that_is_marked_as_not_the_default_comes_last():
     ("urls", "taken"), [([SLO, SLO], SLO), ([SLO, f"{SLO}2"], ""), ([SLO, ""], ""), ([PLAIN], ""), ([f"{SLO}/a b"], "")]
 )
 def test_a_sign_out_url_is_taken_only_if_it_is_usable_and_that_of_all_servers(urls, taken):
-    assert importing.imported([ServiceProvider(ENTITY, (ACS,), (0,), slo_url=each) for each in urls]).slo_url == taken
+    assert (
+        importing.import_metadata([ServiceProvider(ENTITY, (ACS,), (0,), slo_url=each) for each in urls]).slo_url
+        == taken
+    )
 
 
 def test_the_command_takes_metadata_or_its_values(tmp_path):
@@ -73,12 +76,12 @@ def test_the_command_takes_metadata_or_its_values(tmp_path):
     ],
 )
 def test_the_name_stays_the_name_id_wherever_it_is_allowed(formats, chosen, name_id, is_met):
-    found = importing.imported([ServiceProvider(ENTITY, (ACS,), (0,), formats)], chosen)
+    found = importing.import_metadata([ServiceProvider(ENTITY, (ACS,), (0,), formats)], chosen)
     assert (found.name_id, not found.unmet) == (name_id, is_met)
 
 
 def test_the_cluster_takes_every_attribute_that_an_import_can_choose():
-    assert AttributeNames().sent() == {each: each for each in ATTRIBUTES}
+    assert AttributeNames().names_to_send() == {each: each for each in ATTRIBUTES}
     for name, option in importing._OPTION_OF.items():
         assert SamlChoices(attributes={option: name}).are_valid(1), name
 
@@ -97,10 +100,12 @@ async def test_both_follow_the_metadata_and_a_later_change_keeps_that(desk, tmp_
     assert FOLLOWED.items() <= stored["one"].items()
 
     text = (await desk.operator.get_site()).file
-    assert "two" in editable.index_of(text, services.validated(text)).editable
-    assert not editable.index_of(text, services.validated(text), keeps=False).editable, "an older node would drop them"
+    assert "two" in editable.index_of(text, services.validate_site_file(text)).editable
+    assert not editable.index_of(text, services.validate_site_file(text), keeps=False).editable, (
+        "an older node would drop them"
+    )
     other = text.replace(b'name_id = "email"', b"name_id='email'")
-    assert not editable.index_of(other, services.validated(other)).editable, "an option was lost"
+    assert not editable.index_of(other, services.validate_site_file(other)).editable, "an option was lost"
 
 
 async def test_a_console_changes_no_name_id_and_writes_no_invalid_choice(desk):

@@ -6,7 +6,7 @@ from urllib.parse import parse_qs, unquote, urlsplit
 import grpc
 import pytest
 
-from cluster.services.core.ports import Cause, Unavailable
+from cluster.services.core.ports import Unavailable, UnavailableCause
 from cluster.state.core.records import Role
 from cluster.state.sign_in.faultless import RETYPED_MS
 from cluster.state.tokens.records import TokenStatus, TokenType
@@ -320,7 +320,7 @@ async def test_reads_go_through_the_log(
     operator: Administrator, node: DirectNode, method: str, fields: dict[str, Any]
 ) -> None:
     def refuse() -> None:
-        raise Unavailable(Cause.NO_QUORUM)
+        raise Unavailable(UnavailableCause.NO_QUORUM)
 
     node.before = refuse
     assert (await error_of(operator(method, **fields))).code() is grpc.StatusCode.UNAVAILABLE

@@ -126,11 +126,11 @@ async def test_a_sign_in_waits_for_a_limited_time(node: Node) -> None:
 async def test_a_caller_that_goes_away_leaves_the_queue(node: Node) -> None:
     node.ask(ANSWERED_MAX + WAITING_MAX)
     await asyncio.sleep(0)
-    assert node.admission.refuses()
+    assert node.admission.is_full()
     for caller in list(node.callers):
         caller.cancel()
     await asyncio.sleep(0.01)
-    assert not node.admission.refuses()
+    assert not node.admission.is_full()
     node.let_in.clear()
     node.ask(ANSWERED_MAX)
     await asyncio.sleep(0)

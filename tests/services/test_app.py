@@ -198,7 +198,7 @@ async def test_a_code_works_once_and_a_repeated_request_has_the_same_answer(
     assert await people.activate(code, made, request_id="once") == first
     assert (await people.activate(code, late.browser.create(too_late))).outcome == ACTIVATED.OUTCOME_CODE
     events: list[Event] = []
-    monkeypatch.setattr(people.node.room, "applied", events.extend)
+    monkeypatch.setattr(people.node.room, "on_events_applied", events.extend)
     assert not await people.begin_activation(code)
     assert not await people.begin_activation(code)
     assert [(each.kind, each.reason) for each in events] == [("app_refused", Reason.REPLAYED)], "one event a minute"

@@ -65,7 +65,7 @@ async def desk(people: People) -> Desk:
     sign_in = console.SignIn, console_pb2.StaffSignInRequest
     desk.by_passkey = (await ask(*sign_in, passkey=browser.get(options))).session
     desk.by_code = (await ask(*sign_in, user_id="anna", passcode=people.code(otp))).session
-    tables = services.validated(FILE)
+    tables = services.validate_site_file(FILE)
     needs = msgspec.json.encode({**services.needs_of(tables), "applications": editable.index_of(FILE, tables)})
     parts = {"file": await desk.upload(FILE), "needs": await desk.upload(needs)}
     await ask(desk.operator.ActivateSite, site_pb2.ActivateSiteRequest, **parts)

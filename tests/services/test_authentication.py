@@ -7,8 +7,8 @@ import grpc
 import pytest
 
 from cluster.services import limits
-from cluster.services.core.ports import Cause, QueueFull, Unavailable
-from cluster.services.core.refusals import refusal
+from cluster.services.core.ports import QueueFull, Unavailable, UnavailableCause
+from cluster.services.core.refusals import error_of_result
 from cluster.services.sign_in.authentication import verify_response
 from cluster.state.core.results import Code, Decision, Reason, Result
 from factors.otp import Algorithm, Otp, code_at, step_at
@@ -152,15 +152,15 @@ async def test_a_name_may_have_emoji(server: RunningServer) -> None:
 @pytest.mark.parametrize(
     ("cause", "reason"),
     [
-        (Cause.NO_QUORUM, "NO_QUORUM"),
-        (Cause.DEADLINE, "OUTCOME_UNKNOWN"),
-        (Cause.STOPPED, "STOPPING"),
-        (Cause.OUT_OF_SERVICE, "OUT_OF_SERVICE"),
-        (Cause.CATCHING_UP, "CATCHING_UP"),
+        (UnavailableCause.NO_QUORUM, "NO_QUORUM"),
+        (UnavailableCause.DEADLINE, "OUTCOME_UNKNOWN"),
+        (UnavailableCause.STOPPED, "STOPPING"),
+        (UnavailableCause.OUT_OF_SERVICE, "OUT_OF_SERVICE"),
+        (UnavailableCause.CATCHING_UP, "CATCHING_UP"),
     ],
 )
 async def test_no_answer_is_unavailable_with_retry_information(
-    server: RunningServer, node: DirectNode, cause: Cause, reason: str
+    server: RunningServer, node: DirectNode, cause: UnavailableCause, reason: str
 ) -> None:
     def refuse() -> None:
         raise Unavailable(cause)
@@ -210,7 +210,7 @@ async def test_the_state_checks_the_roles_again(server: RunningServer, node: Dir
 @pytest.mark.parametrize("code", sorted(set(Code) - {Code.OK}))
 @pytest.mark.parametrize("field", ["", "user_id", "token_id", "secret", "code", "token_status", "tokens_per_user"])
 def test_every_refusal_of_the_state_has_a_status_code(code: Code, field: str) -> None:
-    error = refusal(Result(code, field=field))
+    error = error_of_result(Result(code, field=field))
     assert error is not None
     assert error.status_bytes()
     if code in {Code.CORRUPT, Code.INTERNAL}:
@@ -218,7 +218,7 @@ def test_every_refusal_of_the_state_has_a_status_code(code: Code, field: str) ->
 
 
 def test_ok_is_no_error() -> None:
-    assert refusal(Result(Code.OK)) is None
+    assert error_of_result(Result(Code.OK)) is None
 
 
 @pytest.mark.parametrize("reason", list(Reason))

@@ -123,7 +123,7 @@ async def refused(server: RunningServer, asked: CreateBackupRequest, client: str
 async def test_a_backup_has_every_acknowledged_change(server: RunningServer, stage: Stage) -> None:
     proposals = StateGateway(stage.node)
     for number in range(700):
-        await proposals.answer(AddUser(f"user-{number}-" + "x" * 100), f"add-{number}", client_uri("operator"), 5)
+        await proposals.propose(AddUser(f"user-{number}-" + "x" * 100), f"add-{number}", client_uri("operator"), 5)
     parts = [part for part in await taken(server, request()) if part.WhichOneof("part") != "progress"]
     kinds = [part.WhichOneof("part") for part in parts]
     assert kinds[0] == "description"
@@ -215,9 +215,9 @@ async def test_no_backup_is_sent_before_its_event_is_recorded(server: RunningSer
         nonlocal proposed
         proposed += 1
         if proposed == 2:
-            from cluster.services.core.ports import Cause, Unavailable
+            from cluster.services.core.ports import Unavailable, UnavailableCause
 
-            raise Unavailable(Cause.NO_QUORUM)
+            raise Unavailable(UnavailableCause.NO_QUORUM)
 
     stage.node.before = before
     kinds: set[str | None] = set()
@@ -232,7 +232,7 @@ async def test_a_client_that_does_not_read_is_disconnected(authority: Authority,
     stage.write_s = 0.2
     proposals = StateGateway(stage.node)
     for number in range(3_000):
-        await proposals.answer(AddUser(f"user-{number}-" + "x" * 200), f"add-{number}", client_uri("operator"), 5)
+        await proposals.propose(AddUser(f"user-{number}-" + "x" * 200), f"add-{number}", client_uri("operator"), 5)
     async with run_server(authority, stage.node.roles_of, stage.services, stage.node.is_revoked) as server:
         small = ("grpc.http2.lookahead_bytes", 1_024)
         call = BackupStub(server.channel("operator", small, ("grpc.http2.bdp_probe", 0))).Create(request())
@@ -278,7 +278,7 @@ async def test_only_the_recipients_can_read_exported_tokens(server: RunningServe
     commands += [AddToken("=anna", TokenType.TOTP, pending=True), AddToken("=anna", TokenType.TOTP)]
     for number, command in enumerate(commands):
         generated = bytes([number] * 30)
-        await proposals.answer(command, f"add-{number}", client_uri("operator"), 5, generated)
+        await proposals.propose(command, f"add-{number}", client_uri("operator"), 5, generated)
     key = new_recovery_key(os.urandom)
     asked = ExportTokensRequest(request_id="one", recipients=[recipient_text(key.recipient)])
     before = stage.node.state.position.index

@@ -181,7 +181,7 @@ async def test_a_silent_node_loses_its_stream_and_the_next_one_gets_the_call(nod
         await client.verify("alice", "1")
         client._policy = FailoverPolicy(attempt_s_max=0.3)
         [served], [stream] = node.streams._streams, client._stubs_of(node.server.address).channel._streams
-        served._answer = lambda _result: None
+        served._queue_answer = lambda _result: None
         other.go_on.set()  # the first node stays silent on a new stream, too, if the other is slow to connect
         await client.verify("slow", "1", request_id="r")
         assert (await asyncio.wait({stream.reader}, timeout=10))[0], "calls would pile up"

@@ -1,8 +1,8 @@
 """Cluster.GetStatus: the answer, and what each role sees of it."""
 
-from cluster.services.core.ports import Cause as NoAnswer
 from cluster.services.core.ports import Unavailable
-from cluster.services.members.cluster import shown_to
+from cluster.services.core.ports import UnavailableCause as NoAnswer
+from cluster.services.members.cluster import filter_status
 from cluster.services.roles import LEASES, READERS
 from cluster.state.core.records import Role
 from tests.support.services.direct_node import MEMBER_ID, START_MS, DirectNode
@@ -39,7 +39,7 @@ def test_paths_keys_and_names_of_clients_are_hidden_from_front_ends() -> None:
             last_backup=cluster_pb2.LastBackup(made_by="client/olga"),
             node=cluster_pb2.NodeStatus(problems=[cluster_pb2.Problem(name="x", since=1, text="/var/lib/watchword")]),
         )
-        shown = shown_to(frozenset({role}), whole)
+        shown = filter_status(frozenset({role}), whole)
         reads = role in READERS
         assert (shown.HasField("keys"), shown.HasField("last_backup")) == (reads, reads), role
         assert [(one.name, bool(one.text)) for one in shown.node.problems] == [("x", reads)], role

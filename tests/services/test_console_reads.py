@@ -10,7 +10,7 @@ import grpc
 import pytest
 
 from cluster.services.audit.event_source import EventRecord
-from cluster.services.core.slices import in_slices
+from cluster.services.core.slices import run_in_slices
 from cluster.services.staff import console_reads
 from tests.services.self_service import refused
 from tests.support.services.direct_node import DirectNode
@@ -54,7 +54,7 @@ class Console:
 
     def event(self, index: int, user_id: str = "", **others: Any) -> None:
         given = {"kind": "verify", "decision": "REJECT", "reason": "WRONG", "client": "client/vpn", **others}
-        pseudonym = self.node.state.pseudonyms.of(user_id) if user_id else ""
+        pseudonym = self.node.state.pseudonyms.pseudonym_of(user_id) if user_id else ""
         time = f"2026-12-01T08:00:{index:02}.000Z"
         self.node.events.append(EventRecord(index=index, time=time, pseudonym=pseudonym, number=1, of=1, **given))
 
@@ -210,8 +210,8 @@ async def test_staff_are_users_and_certificates(console: Console) -> None:
 
 
 async def test_reports_from_the_trail_name_present_and_former_users(console: Console) -> None:
-    anna = console.node.state.pseudonyms.of("anna")
-    gone = console.node.state.pseudonyms.of("gone")
+    anna = console.node.state.pseudonyms.pseudonym_of("anna")
+    gone = console.node.state.pseudonyms.pseudonym_of("gone")
     await console.put("gone")
     console.event(3, "ben", kind="bypass_issued", decision="", reason="", subject="INC-7", client=f"person/{anna}")
     console.event(4, "gone", kind="user_deleted", decision="", reason="", client="client/operator")
@@ -242,7 +242,7 @@ async def test_reading_all_users_goes_on_if_the_caller_gives_up(monkeypatch: pyt
                 steps.append(number)
                 yield
 
-    monkeypatch.setattr(console_reads, "in_slices", functools.partial(in_slices, slice_s=0))
+    monkeypatch.setattr(console_reads, "run_in_slices", functools.partial(run_in_slices, slice_s=0))
     reads = console_reads.ConsoleReads(SimpleNamespace(state=None), None, None, lambda: 0)  # type: ignore[arg-type]
     reads._index = Slow()  # type: ignore[assignment]
     caller = asyncio.ensure_future(reads._refresh())

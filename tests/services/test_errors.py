@@ -9,8 +9,8 @@ from google.protobuf.message import Message
 from google.rpc.error_details_pb2 import BadRequest, PreconditionFailure, ResourceInfo
 
 from cluster.services.core.error_reference import reference
-from cluster.services.core.refusals import refusal
-from cluster.services.errors import PLACE, CallError, ErrorKind, invalid
+from cluster.services.core.refusals import error_of_result
+from cluster.services.errors import PLACEHOLDER, CallError, ErrorKind, invalid
 from cluster.state.core.results import Code, Result
 
 ROOT = Path(__file__).parent.parent.parent
@@ -105,7 +105,7 @@ def test_each_reason_has_the_status_code_of_the_first_release() -> None:
 @pytest.mark.parametrize("line", REFUSALS)
 def test_the_answers_of_the_state_keep_reason_and_details(line: str) -> None:
     code, field, reason, subject = line.split()
-    error = refusal(Result(Code[code], field=field), "vpn")
+    error = error_of_result(Result(Code[code], field=field), "vpn")
     assert error is not None
     assert (error.code.name, error.reason) == (code, reason)
     repeated, name = named_in(error.details[1])
@@ -128,7 +128,7 @@ def test_each_place_in_a_text_gets_a_value() -> None:
                 kind, *values = map(ast.unparse, node.args)
                 if kind.startswith("ErrorKind."):
                     row = ErrorKind[kind.removeprefix("ErrorKind.")].value
-                    if len(PLACE.findall(row.text)) != len(values):
+                    if len(PLACEHOLDER.findall(row.text)) != len(values):
                         wrong.append(f"{path.name}:{node.lineno} {kind}")
     assert wrong == []
 

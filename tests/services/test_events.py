@@ -73,7 +73,7 @@ async def node() -> DirectNode:
 async def server(authority: Authority, trail: Trail, node: DirectNode) -> AsyncIterator[RunningServer]:
     def services(gate: Any, log: Any) -> Services:
         made = node.services(gate, log)
-        service = EventsService(trail, node.state.pseudonyms.of, write_s=0.3)
+        service = EventsService(trail, node.state.pseudonyms.pseudonym_of, write_s=0.3)
         return replace(made, events=service)
 
     async with run_server(authority, node.roles_of, services) as opened:
@@ -129,7 +129,7 @@ async def test_a_search_for_a_user_uses_the_pseudonym(server: RunningServer, tra
     )
     await read(server, request, "operator")
     wanted = Wanted(
-        node.state.pseudonyms.of("alice"),
+        node.state.pseudonyms.pseudonym_of("alice"),
         frozenset({"verify"}),
         "REJECT",
         "WRONG",
@@ -148,7 +148,7 @@ async def test_a_search_for_a_user_uses_the_pseudonym(server: RunningServer, tra
 async def test_a_user_in_the_console_is_named_while_the_user_exists(
     server: RunningServer, trail: Trail, node: DirectNode
 ) -> None:
-    anna, gone = node.state.pseudonyms.of("anna"), "0" * 32
+    anna, gone = node.state.pseudonyms.pseudonym_of("anna"), "0" * 32
     trail.known = {anna: "anna"}
     trail.batches = [EventBatch([event(1, client=f"person/{anna}"), event(2, client=f"person/{gone}")])]
     (answer,) = await read(server, MESSAGE(client="person/Anna"))
@@ -266,4 +266,4 @@ def test_the_state_finds_users_by_pseudonym() -> None:
     driver = Driver()
     driver.run(AddUser("alice"))
     assert client_uri("x").startswith("watchword://")
-    assert len(driver.state.pseudonyms.of("alice")) == 32
+    assert len(driver.state.pseudonyms.pseudonym_of("alice")) == 32

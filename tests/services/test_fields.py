@@ -118,10 +118,10 @@ def test_any_typed_text_is_passed_to_the_state(value: str) -> None:
 
 
 def test_numbers_out_of_range_are_refused() -> None:
-    assert fields.within("period", 15, 15, 300) == 15
-    assert fields.within("period", 300, 15, 300) == 300
+    assert fields.check_range("period", 15, 15, 300) == 15
+    assert fields.check_range("period", 300, 15, 300) == 300
     for value in (14, 301):
-        assert "period" in str(refused(partial(fields.within, "period", value, 15, 300)))
+        assert "period" in str(refused(partial(fields.check_range, "period", value, 15, 300)))
 
 
 @pytest.mark.parametrize("typed", ["７５５２２４", "٧٥٥٢٢٤", "۷۵۵۲۲۴", "ｕｂｈｅ05083272755224"])

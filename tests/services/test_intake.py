@@ -17,7 +17,7 @@ from watchword.v1 import administration_pb2_grpc, authentication_pb2_grpc, clust
 from watchword.v1.authentication_pb2 import VerifyRequest, VerifyResponse
 
 __all__ = ["start"]  # a fixture
-REAL = intake._private()
+REAL = intake._import_grpc_internals()
 CHANGES = {
     "a missing name": ("_MethodResolver", None, "AttributeError"),
     "a further argument": ("_handle_rpc", lambda *given, new: None, "TypeError"),
@@ -31,15 +31,15 @@ CHANGES = {
 
 
 async def test_it_works_with_the_pinned_grpcio() -> None:
-    assert await intake.failure() is None
+    assert await intake.find_failure() is None
 
 
 @pytest.mark.parametrize(("name", "changed", "reason"), CHANGES.values(), ids=CHANGES)
 async def test_a_changed_grpcio_is_noticed(monkeypatch, name: str, changed: object, reason: str) -> None:
     names = {key: value for key, value in (vars(REAL) | {name: changed}).items() if value is not None}
-    monkeypatch.setattr(intake, "_private", lambda: SimpleNamespace(**names))
+    monkeypatch.setattr(intake, "_import_grpc_internals", lambda: SimpleNamespace(**names))
     monkeypatch.setattr(intake, "PROBE_S", 1.0)
-    assert reason in await intake.failure()
+    assert reason in await intake.find_failure()
 
 
 async def test_takers_outlast_canceled_calls_leave_room_for_others_and_end_with_the_server(authority, monkeypatch):

@@ -12,12 +12,12 @@ from grpc import aio
 from grpc_health.v1 import health_pb2, health_pb2_grpc
 
 from cluster.services import limits
-from cluster.services.core.ports import Cause, Unavailable
+from cluster.services.core.ports import Unavailable, UnavailableCause
 from cluster.state.clients import reads as client_reads
 from cluster.state.core.codec import pack, pack_group
 from cluster.state.core.commands import VERSION
 from cluster.state.core.records import Role
-from cluster.state.genesis import unfilled
+from cluster.state.genesis import build_joining_state
 from cluster.state.members import reads as member_reads
 from cluster.state.members.commands import SettleMember
 from cluster.state.members.records import INVITATIONS_MAX
@@ -332,7 +332,7 @@ async def test_leadership_needs_another_voter(
 async def test_a_node_without_a_state_sends_clients_to_another_node(node: DirectNode) -> None:
     """It does not know the roles yet, so it must not answer PERMISSION_DENIED."""
     whole = node.state
-    node.state = unfilled(
+    node.state = build_joining_state(
         cluster=whole.identity,
         members=member_reads.members(whole),
         root_certificate=client_reads.issuing_key(whole).root_certificate,
@@ -379,7 +379,7 @@ async def test_an_operator_accepts_a_nodes_clock(node: DirectNode, operator: clu
     assert (again.was_doubted, again.recorded) == (False, True)
 
     def refuse() -> None:
-        raise Unavailable(Cause.NO_QUORUM)
+        raise Unavailable(UnavailableCause.NO_QUORUM)
 
     node.before, node.clock_doubted = refuse, True
     lone = await operator.AcceptClock(messages.AcceptClockRequest(request_id="lone", node="node-1"))

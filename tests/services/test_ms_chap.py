@@ -7,7 +7,7 @@ from cluster.state.settings.records import Rules, Settings
 from cluster.state.sign_in.authentication import NO_TOKEN
 from cluster.state.sign_in.faultless import RETYPED_MS
 from cluster.state.sign_in.records import ATTEMPTS
-from cluster.state.tokens.code_search import HIDDEN_KEPT, codes_around, used_hidden
+from cluster.state.tokens.code_search import HIDDEN_KEPT, codes_around, use_hidden_code
 from cluster.state.tokens.records import TokenType
 from factors.ms_chap import Exchange, authenticator_response, master_key, response_of
 from factors.otp import Algorithm, Otp, code_at, step_at
@@ -138,5 +138,5 @@ def test_a_token_notes_few_positions_and_each_search_is_equally_long() -> None:
     lengths = set()
     for step in range(now - 2000, now + 1, 100):
         lengths.add(len(codes_around(token, START_MS, rules)))
-        token = used_hidden(token, step, step * 30_000)
+        token = use_hidden_code(token, step, step * 30_000)
     assert (len(lengths), len(token.hidden)) == (1, HIDDEN_KEPT)

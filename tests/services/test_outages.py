@@ -100,7 +100,7 @@ def test_servers_are_down_only_while_all_keep_failing():
     assert [after(0, "a"), after(DOWN_S, "a")] == [False, False]
     assert [after(0, "b"), after(DOWN_S, ""), after(DOWN_FRESH_S, "ab")] == [False] * 3, "a slow answer is an outage"
     assert [after(DOWN_S - 1, "ab"), after(1, "ab")] == [False, True]
-    servers.answered("a")
+    servers.record_answer("a")
     assert not after(1, "a")
 
 

@@ -16,7 +16,7 @@ from cluster.state.core import codec
 from cluster.state.core.results import Code, Reason, Result
 from cluster.state.sign_in import attempts, long_locks
 from cluster.state.sign_in import reads as sign_in_reads
-from cluster.state.sign_in.commands import Verify, VerifyApart
+from cluster.state.sign_in.commands import Verify, VerifyWithoutPassword
 from cluster.state.sign_in.faultless import RETYPED_MS
 from cluster.state.sign_in.records import PinHash
 from cluster.state.users import reads as user_reads
@@ -179,7 +179,7 @@ async def test_a_guess_counts_before_its_delay_shows_that_it_is_wrong(
 
 
 @pytest.mark.usefixtures("alice")
-@pytest.mark.parametrize("kind", [Verify, VerifyApart])
+@pytest.mark.parametrize("kind", [Verify, VerifyWithoutPassword])
 @pytest.mark.parametrize("passcode", [PIN + "000000", "1357" + code(3), code(3), "1357ABCD2345"])
 async def test_a_passcode_counts_once_at_nodes_that_have_all_cached_the_pin(
     server: RunningServer, node: DirectNode, kind: type[Verify], passcode: str
@@ -191,7 +191,9 @@ async def test_a_passcode_counts_once_at_nodes_that_have_all_cached_the_pin(
     nodes = [sign_ins.SignIns(StateGateway(node), node.hashes, secrets.token_bytes) for _ in range(3)]
 
     async def reason(at: sign_ins.SignIns, typed: str) -> Reason:
-        origin = sign_ins.Origin(secrets.token_hex(8), client_uri("frontend"), asyncio.get_running_loop().time() + 20)
+        origin = sign_ins.RequestContext(
+            secrets.token_hex(8), client_uri("frontend"), asyncio.get_running_loop().time() + 20
+        )
         return (await at.verify(kind("alice", typed), origin)).reason
 
     assert {await reason(each, PIN + code(number)) for number, each in enumerate(nodes)} == {Reason.ACCEPTED}
@@ -343,7 +345,7 @@ async def test_a_sign_in_starts_anew_if_the_pin_changes_meanwhile(
     def meanwhile() -> None:
         pin = next(sets, None)
         if pin is not None:
-            record = sign_in_reads.pin(node.state, "alice")
+            record = sign_in_reads.get_pin(node.state, "alice")
             assert record is not None
             salt = pin.encode() * 4
             made = PinHash(salt, hashing.pins.hash_pin(pin, salt), *CHEAP)
@@ -454,7 +456,7 @@ def test_every_possible_pin_is_hashed_and_at_least_one(hashes: list[str]) -> Non
         hashes.clear()
         ways = [Split(part, "123456", 6) for part in parts]
         assert hashing.check_splits(ways, kept).right == expected
-        assert len(hashes) == hashing.hashes_of(ways) >= 1
+        assert len(hashes) == hashing.count_hashes(ways) >= 1
         assert hashing.check_splits(ways, None) == ((False,) * len(parts), b"")
 
 
@@ -462,7 +464,7 @@ def test_a_new_pin_is_compared_with_the_whole_history(hashes: list[str]) -> None
     before = [hashing.new_hash(pin, bytes([place] * 16)) for place, pin in enumerate(("1357", "2468", "9753"))]
     hashes.clear()
     for typed, number, found in (("1357", 5, 1), ("8642", 5, 0), ("9753", 2, 0), ("9753", 0, 0)):
-        assert sum(hashing.check(typed, each) for each in hashing.padded(before, number)) == found
+        assert sum(hashing.is_right_pin(typed, each) for each in hashing.pad_history(before, number)) == found
     assert len(hashes) == 5 + 5 + 2
 
 
@@ -501,7 +503,7 @@ async def test_an_imported_pin_is_rehashed_at_its_first_use_and_replaces_none(
     assert (await verify(server, "1111" + code(0), "a")).decision == DECISION_REJECT
 
     def stored() -> tuple[Cost, bool]:
-        pin = sign_in_reads.pin(node.state, "bob")
+        pin = sign_in_reads.get_pin(node.state, "bob")
         assert pin is not None
         return pin.current.cost, pin.imported
 

@@ -10,7 +10,7 @@ from cluster.state.core.records import Role
 from cluster.state.site import acknowledgments
 from cluster.state.site.commands import AcknowledgeProblem
 from cluster.state.site.records import NEEDS, Need
-from connectors.directory.run_state import Memory, packed
+from connectors.directory.run_state import Memory, pack_memory
 from tests.support.services.direct_node import DirectNode
 from tests.support.services.running_server import RunningServer
 from tests.support.state.fixtures import Driver, new_state
@@ -73,16 +73,18 @@ def test_the_number_of_acknowledgments_is_limited(monkeypatch: pytest.MonkeyPatc
 
 def test_an_agent_reports_only_warnings_about_its_own_machine() -> None:
     forged = critical("no_quorum", "text", machine="vpn-1", subject="x", acknowledged=True)
-    assert calls._checked(forged, "dmz") == warning("no_quorum", "text", machine="dmz"), "it speaks for another"
+    assert calls._check_reported_problem(forged, "dmz") == warning("no_quorum", "text", machine="dmz"), (
+        "it speaks for another"
+    )
     for wrong in (warning("a@vpn-1", ""), warning("a", "one\nOK"), warning("a", "x" * 513)):
         with pytest.raises(CallError):
-            calls._checked(wrong, "dmz")
+            calls._check_reported_problem(wrong, "dmz")
 
 
 def test_a_site_with_backups_needs_a_recent_drill() -> None:
     def names(days: int, drill_day: int, *services: str) -> list[str]:
         found = ListMachinesResponse(services=services, last_drill=Drill(at_ms=drill_day * DAY_MS))
-        return [each.name for each in site.of_drill(found, 0, days * DAY_MS)]
+        return [each.name for each in site.find_drill_problems(found, 0, days * DAY_MS)]
 
     assert names(3, 0, "backups") == names(9, 6, "backups") == ["drill_overdue"]
     assert names(2, 0, "backups") == names(9, 8, "backups") == names(9, 0) == []
@@ -94,7 +96,7 @@ def test_copies_that_only_the_kit_can_read_need_their_own_drill(monkeypatch: pyt
     def names(day: int, folder: str, url: str = "sftp://now", step: str = "") -> list[str]:
         nightly, offsite = Drill(at_ms=day * DAY_MS), Drill(at_ms=DAY_MS, offsite_url=url, failed_step=step)
         found = ListMachinesResponse(last_drill=nightly, last_offsite_drill=offsite)
-        return [each.name for each in site.of_offsite_drill(found, {folder, "local"}, day * DAY_MS)]
+        return [each.name for each in site.find_offsite_drill_problems(found, {folder, "local"}, day * DAY_MS)]
 
     assert names(31, "local") == names(99, "shared") == []
     assert names(32, "local") == names(2, "local", "sftp://former") == ["offsite_drill_overdue"]
@@ -104,7 +106,7 @@ def test_copies_that_only_the_kit_can_read_need_their_own_drill(monkeypatch: pyt
 
 def test_an_installed_site_needs_scheduled_backups() -> None:
     found = ListMachinesResponse(kit={"verified": True})
-    assert [len([*site.of_schedule(found, has_archive=each)]) for each in (False, True)] == [1, 0]
+    assert [len([*site.find_schedule_problems(found, has_archive=each)]) for each in (False, True)] == [1, 0]
 
 
 def test_a_connector_of_the_site_must_not_stay_away() -> None:
@@ -120,7 +122,7 @@ def test_a_connector_of_the_site_must_not_stay_away() -> None:
 def test_a_directory_is_judged_by_when_its_next_run_is_due(pause_s, due_s) -> None:
     driver = Driver(new_state(roles={CONNECTOR: [Role.CONNECTOR]}))
     driver.state._store.commit({(NEEDS.name, b"directory"): NEEDS.encode(Need((), ()))})
-    memory = packed(Memory(begun_ms=1, pause_s=pause_s))  # the connector's clock doesn't matter
+    memory = pack_memory(Memory(begun_ms=1, pause_s=pause_s))  # the connector's clock doesn't matter
     for each in (AcquireLease("directory", 10_000), PutConnector("directory", 1, memory), ReleaseLease("directory", 1)):
         driver.run(each, client=CONNECTOR)
     for after_s in (1, due_s, due_s + 110):

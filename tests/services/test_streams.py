@@ -7,7 +7,7 @@ import grpc
 import pytest
 
 from cluster.services import limits
-from cluster.services.core.ports import Cause, QueueFull, Unavailable
+from cluster.services.core.ports import QueueFull, Unavailable, UnavailableCause
 from factors.otp import Algorithm, Otp, code_at, step_at
 from tests.services.stream_client import RawHttp2, Stream, requests
 from tests.services.stream_node import NodeWithStreams, until
@@ -135,8 +135,8 @@ async def test_an_invalid_request_has_an_error_in_its_result(
 @pytest.mark.parametrize(
     ("error", "code"),
     [
-        (Unavailable(Cause.NO_QUORUM), grpc.StatusCode.UNAVAILABLE),
-        (Unavailable(Cause.OUT_OF_SERVICE), grpc.StatusCode.UNAVAILABLE),
+        (Unavailable(UnavailableCause.NO_QUORUM), grpc.StatusCode.UNAVAILABLE),
+        (Unavailable(UnavailableCause.OUT_OF_SERVICE), grpc.StatusCode.UNAVAILABLE),
         (QueueFull(), grpc.StatusCode.RESOURCE_EXHAUSTED),
     ],
 )
@@ -162,7 +162,7 @@ async def test_no_answer_in_time_is_an_error_of_the_request(server: RunningServe
     await stream.send(requests("1"))
     await until(lambda: len(node.held) == 1)
     ((_, answer),) = node.held
-    answer(Unavailable(Cause.DEADLINE))
+    answer(Unavailable(UnavailableCause.DEADLINE))
     assert (await stream.results(1))["1"].error.code == grpc.StatusCode.UNAVAILABLE.value[0]
     stream.cancel()
 

@@ -23,7 +23,7 @@ from cluster.services.staff.user_index import (
     STATES,
     Found,
     UserIndex,
-    wanted,
+    build_search,
 )
 from cluster.state.clients.commands import AcquireLease
 from cluster.state.core.records import Role
@@ -47,7 +47,7 @@ class Search:
 
     def page(self, text: str = "", group: str = "", *states: int, after: str = "", limit: int = 100) -> Found:
         done(self.index.refresh(self.driver.state))
-        search = wanted(text, group, states)
+        search = build_search(text, group, states)
         return done(self.index.find(self.driver.state, search, after, limit, self.driver.now_ms))
 
     def __call__(self, text: str = "", group: str = "", *states: int) -> list[str]:
@@ -193,7 +193,7 @@ def test_names_belong_to_pseudonyms_also_of_later_users(search: Search) -> None:
     search.driver.add_user("dora")
     search.driver.run(DeleteUser("ben"))
     done(search.index.refresh(search.driver.state))
-    of = search.driver.state.pseudonyms.of
+    of = search.driver.state.pseudonyms.pseudonym_of
     assert [search.index.name_of(search.driver.state, of(name)) for name in ("dora", "ben", "x")] == ["dora", "ben", ""]
     search.driver.run(ForgetUser("ben"))
     assert search.index.name_of(search.driver.state, of("ben")) == ""
@@ -235,12 +235,12 @@ def test_samples_give_the_same_dry_run_as_all_users(seed: int) -> None:
                 random.choice(_changes(driver, name, random))()
         state, now_ms = driver.state, driver.now_ms
         done(index.refresh(state))
-        apart = done(traits.apart(state, state, rules, now_ms))
+        apart = done(traits.find_special_users(state, state, rules, now_ms))
         samples = [list(each) for each in index.samples(apart)]
         largest = max(largest, *Counter(alike for batch in samples for _, alike in batch if alike).values())
         alone = [[(key, None) for key in traits.users_after(state, b"")]]
-        present = policies.in_effect(state, now_ms)
-        sides = population.sides_of(present, present.proposing(rules, {}))
+        present = policies.policy_in_effect(state, now_ms)
+        sides = population.sides_of(present, present.with_proposal(rules, {}))
         few, unindexed, every = (
             done(dry_run.try_change(sides, each, now_ms)) for each in (samples, traits.everyone(state, apart), alone)
         )

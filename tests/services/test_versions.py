@@ -43,7 +43,7 @@ async def test_what_is_too_new_is_never_proposed(node: DirectNode) -> None:
     proposals = StateGateway(node)
     index = node.state.position.index
     with pytest.raises(CallError, match="upgrade that node"):
-        await proposals.answer(Greet("anna"), "r", "client", 1.0)
+        await proposals.propose(Greet("anna"), "r", "client", 1.0)
     assert node.state.position.index == index
     assert MEMBER_ID not in told(node.state, VERSION + 1), "names, not ids"
 

@@ -8,7 +8,7 @@ import textwrap
 import pytest
 
 from agent.machine import sealing
-from cluster.services.problems.site import of_kit
+from cluster.services.problems.site import find_kit_problems
 from tests.support.debian_packages import packages, program
 from tests.support.end_to_end.running import Process, free_ports, wait_for
 from tools.install import kit_file
@@ -20,11 +20,11 @@ PASSPHRASE = "0123-4567-89AB-CDEF-GHJK-MNPQ"
 
 
 def opened(data, passphrase=PASSPHRASE):
-    return kit_file.opened("kit", kit_file.body_of("kit", data), passphrase)
+    return kit_file.open_kit("kit", kit_file.body_of("kit", data), passphrase)
 
 
 def test_a_kit_opens_as_users_store_and_type_it():
-    data = kit_file.sealed(KIT, PASSPHRASE, os.urandom)
+    data = kit_file.seal_kit(KIT, PASSPHRASE, os.urandom)
     text = data.decode()
     saved = [data, text.replace("\n", "\r\n").encode("utf-16"), text.replace("\n", " ").encode()]
     assert [opened(each) for each in saved] == [KIT] * 3
@@ -36,7 +36,7 @@ def test_a_kit_opens_as_users_store_and_type_it():
 @pytest.mark.parametrize("padding", range(3))
 def test_a_kit_opens_after_a_trip_through_email(encoding, padding):
     kit = kit_file.Kit("kit", {"kek.key": bytes(2_500 + padding)})
-    text = "Grüße\n" + kit_file.sealed(kit, PASSPHRASE, os.urandom).decode() + "-- \nSent from my phone\n"
+    text = "Grüße\n" + kit_file.seal_kit(kit, PASSPHRASE, os.urandom).decode() + "-- \nSent from my phone\n"
     forms = [
         textwrap.fill(" ".join(text.split()), 72),
         textwrap.fill(text, 17, initial_indent="> > ", subsequent_indent="> > "),
@@ -56,7 +56,7 @@ Setx3n19VGMdV0cx2ITsayWtPTb6qdYejA==
 
 
 def test_a_wrong_passphrase_and_a_cut_file_are_told_apart():
-    data = kit_file.sealed(KIT, PASSPHRASE, os.urandom)
+    data = kit_file.seal_kit(KIT, PASSPHRASE, os.urandom)
     for arguments, reason in [((data, PASSPHRASE[1:]), "WRONG_PASSPHRASE"), ((data[:-60],), "NOT_A_KIT")]:
         with pytest.raises(InvalidArgument) as caught:
             opened(*arguments)
@@ -69,14 +69,14 @@ def test_a_wrong_passphrase_and_a_cut_file_are_told_apart():
 )
 def test_status_says_when_the_kit_needs_attention(changes, words):
     kit = RecoveryKit(**{"kek_id": "now", "until_ms": 10**12, "verified": True} | changes)
-    lines = [each.text for each in of_kit(ListMachinesResponse(kit=kit), "now", 0)]
+    lines = [each.text for each in find_kit_problems(ListMachinesResponse(kit=kit), "now", 0)]
     assert [words in line for line in lines] == [True] * bool(words)
 
 
 def test_in_a_container_status_says_what_to_do_if_the_new_kit_is_gone():
     machines = ListMachinesResponse(kit=RecoveryKit(kek_id="now", until_ms=10**12))
     for in_container in (False, True):
-        (problem,) = of_kit(machines, "now", 0, in_container=in_container)
+        (problem,) = find_kit_problems(machines, "now", 0, in_container=in_container)
         assert problem.text.endswith("make another one: watchword kit create") == in_container
 
 

@@ -9,7 +9,7 @@ from unittest.mock import AsyncMock
 import pytest
 
 from frontends.sign_in import admission
-from frontends.sign_in.admission import Arrival, FrontEndAdmission, TurnedAway, within
+from frontends.sign_in.admission import Arrival, FrontEndAdmission, TurnedAway, deadline_after
 from watchword.names import bare_name
 
 ORDER, BEGAN = "the order is wrong", "work was begun for a caller who has left"
@@ -86,7 +86,7 @@ async def test_after_a_restart_the_cluster_says_which_waiting_names_go_first(cro
 
     asked = []
     monkeypatch.setattr(admission, "ASK_PAUSE_S", 0)
-    async with crowd.admission.asking(SimpleNamespace(find_known_names=find_known_names)):
+    async with crowd.admission.exchange_names_with(SimpleNamespace(find_known_names=find_known_names)):
         await crowd.come("a", "b", "anna", "x" * 129, "new")
         while len(asked) < 2:
             await crowd.settle()
@@ -103,7 +103,7 @@ async def test_all_waiting_names_are_asked_about_in_one_round(crowd, monkeypatch
     calls = []
     monkeypatch.setattr(admission, "NAMES_MAX", 2)
     await crowd.come(*"abcde")
-    async with crowd.admission.asking(SimpleNamespace(find_known_names=find_known_names)):
+    async with crowd.admission.exchange_names_with(SimpleNamespace(find_known_names=find_known_names)):
         await crowd.settle()
     assert calls == [["c", "d"], ["e"]]
 
@@ -124,10 +124,10 @@ async def test_waiting_for_somebody_else_takes_no_place_while_there_is_room(crow
 
 
 async def test_no_work_begins_for_a_caller_who_has_left(crowd):
-    await crowd.come("late", until=within(-1))
-    await crowd.come("late code", until=within(-1), has_begun=True)
+    await crowd.come("late", until=deadline_after(-1))
+    await crowd.come("late code", until=deadline_after(-1), has_begun=True)
     await crowd.come("a", "b")
-    await crowd.come("impatient", until=within(0.01))
+    await crowd.come("impatient", until=deadline_after(0.01))
     await crowd.tasks["impatient"]
     await crowd.come("gone", has_left=AsyncMock(return_value=True))
     assert await crowd.order() == ["a", "b"], BEGAN

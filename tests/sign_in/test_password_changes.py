@@ -6,7 +6,7 @@ from uuid import uuid4
 
 import pytest
 
-from cluster.state.browsers.forgetting import remembered
+from cluster.state.browsers.forgetting import list_remembered
 from cluster.state.first_factor import records
 from frontends.password.options import LdapOptions
 from frontends.radius.options import Prompts
@@ -86,7 +86,7 @@ async def test_an_expired_password_earns_no_exemption_browser_or_enrollment(firm
     assert tab.asks("code"), "it was let in"
     await tab.enter(code=attempt.passcode())
     await change_password(tab, account.password, NEW)
-    assert not remembered(firm.org.node.state, account.name, firm.org.node.now_ms)
+    assert not list_remembered(firm.org.node.state, account.name, firm.org.node.now_ms)
 
     tab = await after_password(new)
     assert not tab.has("//button[@value='enroll']")

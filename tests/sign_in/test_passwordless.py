@@ -7,7 +7,7 @@ import pytest
 import tomli_w
 
 from cluster.node.events.lines import lines_of
-from cluster.services.core.slices import at_once
+from cluster.services.core.slices import run_at_once
 from cluster.services.staff import history
 from cluster.state.rules.known_groups import Membership, Purpose, membership
 from cluster.state.rules.sourced_groups import SourcedGroup
@@ -216,11 +216,12 @@ async def test_a_sign_in_is_counted_once_and_as_successful_only_with_an_acceptan
         assert await paths.saml("saml", Attempt(firm, person, method, person.user))
     state = firm.org.node.state
     counted = {
-        (each.reason.name, each.proof.name): each.number for each in tallies.of_hour(state, state.position.stamp_ms)
+        (each.reason.name, each.proof.name): each.number
+        for each in tallies.list_for_hour(state, state.position.stamp_ms)
     }
     assert counted == {("PASSWORD_NEEDED", "NONE"): 1, ("ACCEPTED", CODE): 1, ("ACCEPTED", CALL): 1}, "miscounted"
     events = [each for each in firm.org.node.recorded if each.kind in history.SIGN_INS]
-    listed = at_once(history.sign_ins_among(state, lines_of(1, 0, events, str, ""), ""))
+    listed = run_at_once(history.sign_ins_among(state, lines_of(1, 0, events, str, ""), ""))
     assert [each.kind for each in listed] == ["sign_in_refused", *["sign_in_accepted"] * 2], "miscounted"
 
 

@@ -170,7 +170,7 @@ async def test_the_preview_of_an_import_shows_the_values_that_it_would_replace(o
     monkeypatch.setattr(import_preview, "REPLACED_IN_PLAN_MAX", 1)
     monkeypatch.setattr("tools.users.import_dialog.is_interactive", lambda: True)
     monkeypatch.setattr("tools.users.import_dialog.is_terminal", lambda: True)
-    monkeypatch.setattr("tools.users.import_dialog.confirmed", lambda _question, _yes: False)
+    monkeypatch.setattr("tools.users.import_dialog.ask_to_confirm", lambda _question, _yes: False)
     assert await org.command(*command) == 1
     plan = capsys.readouterr()
     assert "+491712233441" in plan.out

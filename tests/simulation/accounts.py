@@ -24,7 +24,7 @@ from cluster.state.sign_in.commands import (
     Verify,
     VerifyPin,
 )
-from cluster.state.sign_in.one_time_codes import issued
+from cluster.state.sign_in.one_time_codes import split_generated
 from cluster.state.sign_in.records import PinHash
 from cluster.state.tokens.commands import AddToken, ConfirmToken, DeleteToken, DisableToken, EnableToken, ResyncToken
 from cluster.state.tokens.records import TokenType
@@ -186,10 +186,10 @@ class Accounts:
                 self._set_pin(stamp_ms, user_id, generated, must_change=must_change)
             case IssueRecoveryCodes(user_id):
                 account = self._accounts[user_id]
-                account.salt, fingerprints = issued(generated)
+                account.salt, fingerprints = split_generated(generated)
                 account.recovery = set(fingerprints)
             case IssueBypass(user_id, seconds):
-                salt, (only,) = issued(generated)
+                salt, (only,) = split_generated(generated)
                 account = self._accounts[user_id]
                 if not account.enabled:
                     raise Violation(f"a bypass for {user_id}, who is disabled")

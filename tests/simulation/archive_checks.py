@@ -4,12 +4,12 @@ import re
 from dataclasses import dataclass
 
 from cluster.node.errors import DataRefusedError, DirectoryError, NewerDataError
-from cluster.node.restore.histories import NO_CHOICE, Choice
-from cluster.node.restore.source import Recovered, from_archive
+from cluster.node.restore.histories import NO_CHOICE, HistorySelector
+from cluster.node.restore.source import RecoveredState, recover_from_archive
 from cluster.node.storage.replay import Until
 from cluster.raft import entries as envelopes
 from datastore.archive import read_archive
-from datastore.backups.listing import ArchiveFile, IncarnationFiles, bridged_at, find_gaps, list_directory
+from datastore.backups.listing import ArchiveFile, IncarnationFiles, find_bridging_index, find_gaps, list_directory
 from tests.simulation.backups import Vault
 from tests.simulation.mount import BACKUPS
 from tests.simulation.world import Violation
@@ -23,7 +23,7 @@ class Archives:
     """`found`: the state that a restore from the archive would give, if there is one."""
 
     vault: Vault
-    found: Recovered | None = None
+    found: RecoveredState | None = None
 
     def check(self) -> None:
         """Raises Violation for an uncommitted entry, a lasting gap, or an acknowledged request that is missing."""
@@ -32,7 +32,7 @@ class Archives:
         for process in filter(None, (each.process for each in vault.cluster.machines)):
             if process.node_backups is not None and process.node_backups.archiver.is_stopped:
                 raise Violation("a node takes its own cluster's archive for another history")
-        holding = list_directory(vault.mount, BACKUPS).of(identity)
+        holding = list_directory(vault.mount, BACKUPS).files_of(identity)
         for archive in holding.archives:
             self._check_archive(archive)
         for backup in holding.backups:
@@ -78,7 +78,7 @@ class Archives:
     def _open_gaps(self, holding: IncarnationFiles) -> list[float]:
         """When each gap was seen first, in archiving time."""
         known, now_s = self.vault.gaps, self.vault.archiving_time.sum_s
-        gaps = [gap for gap in find_gaps(holding.archives) if bridged_at(gap, holding.backups) is None]
+        gaps = [gap for gap in find_gaps(holding.archives) if find_bridging_index(gap, holding.backups) is None]
         return [known.get((gap.first_index, gap.last_index), now_s) for gap in gaps]
 
     @property
@@ -86,10 +86,10 @@ class Archives:
         """Whether a backup is due by now. After a failure of the mount, the next one waits longer than a history."""
         return self.vault.mount.was_always_well and self.vault.incarnation_archiving_s >= BRIDGED_S
 
-    def _recovered(self, holding: IncarnationFiles, choice: Choice = NO_CHOICE) -> Recovered | None:
+    def _recovered(self, holding: IncarnationFiles, choice: HistorySelector = NO_CHOICE) -> RecoveredState | None:
         vault = self.vault
         try:
-            return from_archive(vault.mount, BACKUPS, vault.keys, choice=choice)
+            return recover_from_archive(vault.mount, BACKUPS, vault.keys, choice=choice)
         except NewerDataError:
             if not vault.may_be_newer:
                 raise
@@ -99,13 +99,13 @@ class Archives:
             if "ran side by side" in str(error) and vault.world.counts["woken up"] and choice is NO_CHOICE:
                 vault.world.counts["incarnations chosen"] += 1
                 listed = re.findall(r"((\d+)-\w+) \(", str(error))
-                return self._recovered(holding, Choice(max(listed, key=lambda each: int(each[1]))[0]))
+                return self._recovered(holding, HistorySelector(max(listed, key=lambda each: int(each[1]))[0]))
             named = re.search(r"--index (\d+)", str(error))
             newer = vault.may_be_newer and "newer version" in str(error)
             if self._is_backup_due and not newer and not (named and self._open_gaps(holding)):
                 raise Violation(f"nothing can be restored from the archive: {error}") from error
             if named:  # restore up to the gap, as the error message advises
                 vault.world.counts["restored up to a gap"] += 1
-                return from_archive(vault.mount, BACKUPS, vault.keys, Until(index=int(named[1])), choice=choice)
+                return recover_from_archive(vault.mount, BACKUPS, vault.keys, Until(index=int(named[1])), choice=choice)
             vault.world.counts["archives that lead nowhere"] += 1
         return None

@@ -9,10 +9,10 @@ from typing import NamedTuple
 from cluster.node.directory import journal_directory
 from cluster.node.errors import ClockError, NewerDataError
 from cluster.node.restore.restored_node import Restoration, begin_incarnation
-from cluster.node.restore.source import Recovered, from_file, from_node
+from cluster.node.restore.source import RecoveredState, recover_from_file, recover_from_node
 from cluster.node.storage.replay import Until
 from cluster.raft import entries as envelopes
-from cluster.state.invariants import violations
+from cluster.state.invariants import find_violations
 from cluster.state.members.records import Member
 from cluster.state.restored_state import COUNTER_JUMP, Options
 from cluster.state.users.commands import RestoreUser, UnlockUser
@@ -47,7 +47,7 @@ class RestorePoint(NamedTuple):
     journal, which no machine had applied.
     """
 
-    recovered: Recovered
+    recovered: RecoveredState
     incarnation: Incarnation
     from_index: int
     tail: tuple[Step, ...] = ()
@@ -113,7 +113,7 @@ class ClusterLoss:
         self._world.counts[f"restored from {kind}"] += found is not None
         return found
 
-    def _in_archive(self, recovered: Recovered | None) -> RestorePoint | None:
+    def _in_archive(self, recovered: RecoveredState | None) -> RestorePoint | None:
         if recovered is None:
             return None
         incarnation = self._incarnations.of(recovered.identity.incarnation_counter)
@@ -125,13 +125,13 @@ class ClusterLoss:
         if not kept:
             return None
         chosen = kept[-1] if self._random.random() < 0.7 else self._random.choice(kept)
-        recovered = from_file(self._vault.files, chosen.path, self._vault.keys)
+        recovered = recover_from_file(self._vault.files, chosen.path, self._vault.keys)
         return RestorePoint(recovered, chosen.incarnation, chosen.index)
 
     def _on_machine(self, machine: Machine) -> RestorePoint:
         """Restores everything in the machine's journal, committed or not. Other machines may have acknowledged more."""
         keys, incarnation, world = self._vault.keys, self._incarnations.now, self._world
-        recovered = from_node(machine.files, DIRECTORY, keys)
+        recovered = recover_from_node(machine.files, DIRECTORY, keys)
         reached = recovered.state.position
         log = read_log(machine.files, journal_directory(DIRECTORY), recovered.identity, keys)
         if reached.index < max(machine.synced_index, log.last[0]):
@@ -145,7 +145,7 @@ class ClusterLoss:
             self._vault.check_state(f"the directory of {machine.name}", common, reached.running_digest)
             return RestorePoint(recovered, incarnation, common)
         world.counts["uncommitted entries restored"] += reached.index - common
-        state = from_node(machine.files, DIRECTORY, keys, Until(index=common)).state
+        state = recover_from_node(machine.files, DIRECTORY, keys, Until(index=common)).state
         self._vault.check_state(f"the directory of {machine.name}", common, state.running_digest)
         tail = []
         for entry in log.entries[common - log.base_index :]:
@@ -170,7 +170,7 @@ class ClusterLoss:
         world, cluster, incarnations = self._world, self._cluster, self._incarnations
         name = cluster.founding.name()
         made = self._begin(found.recovered, name)
-        problem = next(violations(made.state), None)
+        problem = next(find_violations(made.state), None)
         if problem is not None:
             raise Violation(f"the restored state is inconsistent: {problem}")
         at, self._highest = made.state.position, made.identity.incarnation_counter
@@ -198,7 +198,7 @@ class ClusterLoss:
                     authenticator.position += jump  # the manual tells the user to skip that many codes
         self._replay()
 
-    def _begin(self, recovered: Recovered, name: str) -> Restoration:
+    def _begin(self, recovered: RecoveredState, name: str) -> Restoration:
         """Begins the new incarnation on a machine with a correct clock. If the lost cluster's time was ahead, waits."""
         clock = self._cluster.machines[0].clock
         clock.set_off(self._random.randint(-100, 100))

@@ -16,7 +16,7 @@ from cluster.node import fence_files, fence_rules
 from cluster.node.consensus.proposer import QueueFull, Unavailable
 from cluster.node.fencing import AGAIN_S
 from cluster.node.restore.restored_node import begin_incarnation
-from cluster.node.restore.source import from_node
+from cluster.node.restore.source import recover_from_node
 from cluster.raft import fence_notice
 from cluster.raft.fence_notice import Notice
 from cluster.state.core.codec import pack
@@ -141,7 +141,9 @@ class FailoverHistory:
             [each for each in side.machines if self._location(each) == location and each.holds_something]
         )
         directory = self._directory(machine)
-        planned = fence_rules.takeover(fence_files.read_fence(directory), fence_files.lifted(directory))
+        planned = fence_rules.plan_takeover(
+            fence_files.read_fence(directory), fence_files.read_lifted_fences(directory)
+        )
         options = Options(failover=True, further_peers=planned.further_peers)
         new = self._restore(machine, options, planned.incarnation, self._address(machine))
         side.ended.add(machine.name)
@@ -154,7 +156,7 @@ class FailoverHistory:
         """Begin a new side from the files of a machine, which is stopped for that."""
         machine.crash()
         name, keys = self._founding.name(), OpeningKeys(machine.keks)
-        recovered = from_node(machine.files, DIRECTORY, keys)
+        recovered = recover_from_node(machine.files, DIRECTORY, keys)
         member = Member(name, address or f"{name}:2", f"{name}:1")
         made = begin_incarnation(
             recovered, member, incarnation, options, self._random.randbytes, machine.clock.wall_ms()
@@ -242,7 +244,9 @@ class FailoverHistory:
             certified, state.identity.cluster_id, lambda member_id: member_reads.was_removed(state, member_id)
         ):
             self._count("notices refused")
-        elif fence := fence_rules.fence_for(notice, state, machine.member_id, fence_files.lifted(directory)):
+        elif fence := fence_rules.fence_for(
+            notice, state, machine.member_id, fence_files.read_lifted_fences(directory)
+        ):
             self._count("fenced")
             self.world.note("fenced", machine.name, notice.counter)
             fence_files.write_fence(directory, fence)

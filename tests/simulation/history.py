@@ -260,7 +260,9 @@ class History:
         leaders = [machine.name for machine in machines if machine.is_leader()]
         if len(leaders) != 1:
             raise Violation(f"there must be one leader after the faults, but there are {leaders}")
-        doubted = [machine.name for machine in machines if machine.process and not machine.process.node_clock.trusted()]
+        doubted = [
+            machine.name for machine in machines if machine.process and not machine.process.node_clock.is_trusted()
+        ]
         if doubted:
             raise Violation(f"the clocks of {doubted} are right again, but not trusted")
         states = [machine.process.state.now for machine in machines if machine.process]

@@ -19,7 +19,7 @@ from cluster.state.core.results import Code, Decision, Result
 from cluster.state.members.commands import FinishKeyExchange, Invite, Join, RaiseVersion
 from cluster.state.settings.commands import SetSettings
 from cluster.state.settings.records import Settings
-from cluster.state.sign_in.commands import Verify, WithPin
+from cluster.state.sign_in.commands import PinCommand, Verify
 from cluster.state.users.commands import DeleteUser
 from tests.simulation.accounts import PEOPLE, Accounts
 from tests.simulation.checks import Applied, Results
@@ -142,7 +142,7 @@ class Ledger:
         match command:
             case AcquireLease() | RenewLease() | ReleaseLease():
                 self.leases.take(stamp_ms, command, envelope.client, result)
-            case Verify() | WithPin() if result.code is Code.OK and self.site.is_refused_by_rule(
+            case Verify() | PinCommand() if result.code is Code.OK and self.site.is_refused_by_rule(
                 command.user_id, result
             ):
                 pass  # it counts no failure and uses up no code, so the model of the accounts stays as it is
@@ -178,4 +178,4 @@ class Ledger:
 
 
 def _without_pin(command: Command) -> Command:
-    return replace(command, splits=()) if isinstance(command, WithPin) else command
+    return replace(command, splits=()) if isinstance(command, PinCommand) else command

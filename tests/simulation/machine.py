@@ -14,7 +14,7 @@ from cluster.node.errors import DataRefusedError
 from cluster.raft.errors import RemovedFromCluster, RolledBack
 from cluster.state.apply import State
 from cluster.state.core.results import Result
-from cluster.state.core.vocabulary import Vocabulary
+from cluster.state.core.vocabulary import CommandRegistry
 from cluster.state.handlers import CURRENT
 from datastore.errors import Damaged, ForeignFile, StorageFailed
 from datastore.keys import KeyEncryptionKey
@@ -112,11 +112,11 @@ class Machine:
         self.world.after(CLOCK_CHECK_S, self._check_clock, self.process)
         self.network.connect_all(self.name)
 
-    def install(self, vocabulary: Vocabulary) -> None:
+    def install(self, vocabulary: CommandRegistry) -> None:
         """Installs another program, newer or older. It runs from the next start on."""
         self.vocabulary = vocabulary
 
-    def run_program(self, vocabulary: Vocabulary) -> None:
+    def run_program(self, vocabulary: CommandRegistry) -> None:
         """Installs another program and restarts the machine."""
         self.install(vocabulary)
         if self.process is not None:
@@ -127,7 +127,7 @@ class Machine:
         """Sets the key-encryption keys in the machine's configuration, and reloads it."""
         self.keks = keks
         if self.process is not None:
-            self.process.own_keys.hold(keks)
+            self.process.own_keys.hold_keks(keks)
 
     def retire(self) -> None:
         """The node learned that it was removed, and stops for good."""

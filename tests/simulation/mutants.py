@@ -58,13 +58,13 @@ def count_the_leaders_unsynced_self(patch: pytest.MonkeyPatch) -> None:
             return
         self.core.acknowledge(peer, None if alive_only or not match else match, heard=heard)
 
-    patch.setattr(Replication, "_tell_engine", from_memory)
-    patch.setattr(Replication, "_committed", property(lambda self: self.core.commit_index))
+    patch.setattr(Replication, "_report_progress", from_memory)
+    patch.setattr(Replication, "_durable_commit_index", property(lambda self: self.core.commit_index))
 
 
 def commit_with_one_follower(patch: pytest.MonkeyPatch) -> None:
     """An acknowledgement of one follower counts for all of them."""
-    tell = Replication._tell_engine
+    tell = Replication._report_progress
 
     def for_all(self: Replication, peer: str, *, alive_only: bool = False, heard: bool = True) -> None:
         tell(self, peer, alive_only=alive_only, heard=heard)
@@ -73,7 +73,7 @@ def commit_with_one_follower(patch: pytest.MonkeyPatch) -> None:
             if match and not alive_only and peer in self._membership.other_voters:
                 self.core.acknowledge(other, match, heard=heard)
 
-    patch.setattr(Replication, "_tell_engine", for_all)
+    patch.setattr(Replication, "_report_progress", for_all)
 
 
 def take_out_two_members_at_once(patch: pytest.MonkeyPatch) -> None:
@@ -81,11 +81,11 @@ def take_out_two_members_at_once(patch: pytest.MonkeyPatch) -> None:
         voters = [voter for voter in self.voters if voter != member_id]
         return Configuration(tuple(voters[:-1] if len(voters) > 1 else voters), self.learners)
 
-    patch.setattr(Configuration, "without", without)
-    patch.setattr(membership_change, "objection", lambda current, new: None)
+    patch.setattr(Configuration, "without_member", without)
+    patch.setattr(membership_change, "find_objection", lambda current, new: None)
     patch.setattr(
         MembershipChanges,
-        "_objection",
+        "_find_objection",
         lambda self, new: None if self.core.is_leader else "this node is not the leader",
     )
 
@@ -111,7 +111,7 @@ def remove_a_tail_that_nobody_contradicted(patch: pytest.MonkeyPatch) -> None:
 
 
 def stamp_with_the_own_clock_alone(patch: pytest.MonkeyPatch) -> None:
-    patch.setattr(EntryBuilder, "_stamp", lambda self: self._clock.wall_ms())
+    patch.setattr(EntryBuilder, "_choose_stamp", lambda self: self._clock.wall_ms())
 
 
 def forget_request_ids(patch: pytest.MonkeyPatch) -> None:
@@ -119,16 +119,16 @@ def forget_request_ids(patch: pytest.MonkeyPatch) -> None:
 
 
 def leave_the_counter_where_it_is(patch: pytest.MonkeyPatch) -> None:
-    used = code_search.used
+    used = code_search.use_code
     patch.setattr(
-        code_search, "used", lambda token, position, now_ms: replace(used(token, position, now_ms), counter=0)
+        code_search, "use_code", lambda token, position, now_ms: replace(used(token, position, now_ms), counter=0)
     )
 
 
 def leave_the_step_open(patch: pytest.MonkeyPatch) -> None:
-    used = code_search.used
+    used = code_search.use_code
     patch.setattr(
-        code_search, "used", lambda token, position, now_ms: replace(used(token, position, now_ms), last_step=-1)
+        code_search, "use_code", lambda token, position, now_ms: replace(used(token, position, now_ms), last_step=-1)
     )
 
 
@@ -160,13 +160,13 @@ def rename_without_syncing_the_directory(patch: pytest.MonkeyPatch) -> None:
 
 
 def answer_any_group_that_waits(patch: pytest.MonkeyPatch) -> None:
-    applied = Proposer.applied
+    applied = Proposer.on_group_applied
 
     def careless(self: Proposer[Result], group_id: bytes, results: Sequence[Result]) -> None:
         fitting = [name for name, group in self._groups.items() if len(group.commands) == len(results)]
         applied(self, group_id if group_id in self._groups or not fitting else fitting[0], results)
 
-    patch.setattr(Proposer, "applied", careless)
+    patch.setattr(Proposer, "on_group_applied", careless)
 
 
 def acknowledge_the_own_tail_unmatched(patch: pytest.MonkeyPatch) -> None:
@@ -180,7 +180,7 @@ def acknowledge_the_own_tail_unmatched(patch: pytest.MonkeyPatch) -> None:
 
 
 def install_a_snapshot_behind_the_commit(patch: pytest.MonkeyPatch) -> None:
-    patch.setattr(SnapshotReceiver, "_has", lambda self, meta: False)
+    patch.setattr(SnapshotReceiver, "_log_includes", lambda self, meta: False)
 
 
 def count_a_vote_twice(patch: pytest.MonkeyPatch) -> None:
@@ -194,19 +194,19 @@ def count_a_vote_twice(patch: pytest.MonkeyPatch) -> None:
 
 
 def hand_a_group_over_only_once(patch: pytest.MonkeyPatch) -> None:
-    give = Proposer._give
+    give = Proposer._send_group
 
     def once(self: Proposer[Any], group: Any, now: float) -> None:
         if not group.wait_s:
             give(self, group, now)
             group.wait_s = max(group.wait_s, 0.001)
 
-    patch.setattr(Proposer, "_give", once)
-    patch.setattr(Proposer, "_give_all_again", lambda self: None)
+    patch.setattr(Proposer, "_send_group", once)
+    patch.setattr(Proposer, "_resend_all_groups", lambda self: None)
 
 
 def let_them_wait_past_the_deadline(patch: pytest.MonkeyPatch) -> None:
-    patch.setattr(Proposer, "_expire", lambda self, now: None)
+    patch.setattr(Proposer, "_expire_commands", lambda self, now: None)
 
 
 def read_without_asking_the_others(patch: pytest.MonkeyPatch) -> None:

@@ -128,7 +128,7 @@ class NodeBackups:
             monotonic=monotonic,
             wall_ms=wall_ms,
             is_own_since=self.archiver.is_own_since,
-            done=self.archiver.backup_ended,
+            done=self.archiver.on_backup_ended,
             log=log,
         )
         self.backups = OnDemandBackups(

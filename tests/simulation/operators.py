@@ -7,7 +7,7 @@ from cluster.state.handlers import CURRENT
 from cluster.state.members import joining
 from cluster.state.members import reads as member_reads
 from cluster.state.members.commands import AddMember, RemoveMember
-from cluster.state.members.key_rotation import behind, rotation
+from cluster.state.members.key_rotation import list_members_behind, rotation
 from cluster.state.members.records import INVITATION_MS_MIN, MEMBER_ID_BYTES, Member
 from tests.simulation.clients import Call, CallBook, Client
 from tests.simulation.cluster import Cluster
@@ -74,7 +74,7 @@ class Operator:
         wanted, kek_id = rotation(state), ""
         if len(founding.keks) > 1:
             newest = founding.keks[-1]
-            if wanted.kek_id == newest.id and not wanted.previous_kek_id and not behind(state):
+            if wanted.kek_id == newest.id and not wanted.previous_kek_id and not list_members_behind(state):
                 founding.retire_keks(self._random)
                 self._configure_keks()
                 self._world.counts["keks retired"] += 1

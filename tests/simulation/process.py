@@ -10,17 +10,16 @@ from structlog.typing import FilteringBoundLogger
 from cluster.node.clock import NodeClock
 from cluster.node.consensus.compaction import compaction_index
 from cluster.node.consensus.file_keys import FileKeys
-from cluster.node.consensus.journal_syncs import JournalSyncing
-from cluster.node.consensus.members import LOOK_S, Members
+from cluster.node.consensus.journal_syncs import JournalSyncer
+from cluster.node.consensus.members import CHECK_S, Members
 from cluster.node.consensus.node_commands import NodeCommands
-from cluster.node.consensus.proposer import Cause, Proposer, ProposerLimits, Unavailable
+from cluster.node.consensus.proposer import Proposer, ProposerLimits, Unavailable, UnavailableCause
 from cluster.node.consensus.state_machine import StateMachineAdapter
-from cluster.node.consensus.versions import Versions
+from cluster.node.consensus.versions import VersionReporter
 from cluster.node.problems import Problems
 from cluster.node.storage.data_files import DataFiles
 from cluster.node.storage.opened_node import OpenedNode
-from cluster.raft.engine import Applied as AppliedPosition
-from cluster.raft.engine import Engine, Group, RaftSettings
+from cluster.raft.engine import AppliedPosition, Engine, Group, RaftSettings
 from cluster.raft.errors import FrameRefused
 from cluster.raft.handshake import Introduction, RefusedError, check_introduction
 from cluster.raft.links import PeerAddress
@@ -72,9 +71,9 @@ class Process:
         )
         self.state = ObservedState(opened.state, machine)
         self.replica: StateMachineAdapter[Result] = StateMachineAdapter(
-            self.state, on_results=self.proposer.applied, on_newer_command=self._newer_command
+            self.state, on_results=self.proposer.on_group_applied, on_newer_command=self._newer_command
         )
-        self.syncing = JournalSyncing(
+        self.syncing = JournalSyncer(
             self.journal, Worker(machine, self, machine.sync_delay_s), self._synced, _fail_stop
         )
         file_worker = Worker(machine, self, lambda: machine.random.uniform(*FILE_S))
@@ -109,8 +108,8 @@ class Process:
             settings=RaftSettings(snapshot_chunk_bytes=machine.odds.chunk_bytes),
             log_event=TraceLog(machine).warning,
         )
-        self.engine.on_leader_changed = self.proposer.leader_changed
-        self.engine.on_group_refused = self.proposer.refused
+        self.engine.on_leader_changed = self.proposer.on_leader_changed
+        self.engine.on_group_refused = self.proposer.on_group_refused
         self._wire_upkeep(opened, file_worker)
         self._compact()
 
@@ -136,8 +135,8 @@ class Process:
             problems=Problems(machine.clock.wall_ms),
             log=log,
         )
-        self.own_keys.hold(machine.keks)
-        self.versions = Versions(
+        self.own_keys.hold_keks(machine.keks)
+        self.versions = VersionReporter(
             own,
             proposals,
             state=lambda: self.current_state,
@@ -156,14 +155,14 @@ class Process:
         self._connected.add(peer)
         if self._is_foreign(peer):
             self._is_refused_by_name(peer)
-        self.engine.connected(self._member_ids[peer])
+        self.engine.on_peer_connected(self._member_ids[peer])
 
     def disconnected(self, peer: str) -> None:
         self._connected.discard(peer)
-        self.engine.disconnected(self._member_ids[peer])
+        self.engine.on_peer_disconnected(self._member_ids[peer])
 
     def gone(self, peer: str) -> None:
-        self.engine.gone(self._member_ids[peer])
+        self.engine.on_peer_gone(self._member_ids[peer])
 
     def receive(self, peer: str, frame: bytes) -> None:
         """Handles a frame as the node's links do: a removed peer is ignored, and a refused frame disconnects."""
@@ -186,7 +185,7 @@ class Process:
         """Raises QueueFull. Exceptions of `resolve` are raised by this step, since the proposer would swallow them."""
         if self.engine.is_behind():  # the same rule as in `cluster.node.consensus.local_state`
             self._machine.world.counts["refused while catching up"] += 1
-            self._soon.append(partial(resolve, Unavailable(Cause.CATCHING_UP)))
+            self._soon.append(partial(resolve, Unavailable(UnavailableCause.CATCHING_UP)))
             return
         deadline_s = self._machine.clock.monotonic() + within_s
         self._taken += 1
@@ -203,7 +202,7 @@ class Process:
         self._deadlines_s[number] = deadline_s
 
     def _pack(self, commands: Sequence[bytes]) -> bytes:
-        return self.current_state.group(commands)
+        return self.current_state.pack_group(commands)
 
     def tick(self) -> None:
         self.proposer.tick()
@@ -221,7 +220,7 @@ class Process:
     def _look(self) -> None:
         """Tells connected peers that they were removed. In a node, the links do that when such a peer connects."""
         now = self._machine.clock.monotonic()
-        if now - self._looked_at >= LOOK_S:
+        if now - self._looked_at >= CHECK_S:
             self._looked_at = now
             for peer in sorted(self._connected):
                 if member_reads.was_removed(self.state.now, self._member_ids[peer]) and not self._is_foreign(peer):
@@ -268,7 +267,7 @@ class Process:
         """Compares the clocks, as a node does once a second."""
         voters = self.engine.configuration.voters
         peers = [peer for peer in self.engine.status().peers if peer.member_id in voters]
-        self.node_clock.agree([peer.clock_offset_ms for peer in peers], len(peers) + 1)
+        self.node_clock.compare_with_voters([peer.clock_offset_ms for peer in peers], len(peers) + 1)
 
     def transfer_leadership(self) -> None:
         self.engine.transfer_leadership()
@@ -321,8 +320,8 @@ class Process:
         return taken
 
     def _synced(self) -> None:
-        self.engine.synced()
-        self.data_files.journal_synced(self.journal.synced)
+        self.engine.on_journal_synced()
+        self.data_files.on_journal_synced(self.journal.synced)
         self._turn()
 
     def _take_state(self, state: State) -> None:
@@ -332,7 +331,7 @@ class Process:
         self.replica.replace(self.state)
         self._machine.world.counts["installs"] += 1
         self._machine.checks.installed(self._machine, state.position.index, state.running_digest)
-        self._soon.append(self.proposer.snapshot_installed)
+        self._soon.append(self.proposer.on_snapshot_installed)
 
     def _data_file_published(self, oldest_index: int) -> None:
         self._machine.world.counts["data files"] += 1

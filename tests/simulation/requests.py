@@ -228,7 +228,7 @@ class _PinRequest:
         self._looks_back = False
 
     def pack(self, node: ServingNode, request_id: str, identity: str, random: Random) -> bytes | None:
-        pin = sign_in_reads.pin(node.current_state, self.user_id)
+        pin = sign_in_reads.get_pin(node.current_state, self.user_id)
         found = self._command(node, pin, self._kept(node, pin), random)
         if found is None:
             return None
@@ -243,15 +243,15 @@ class _PinRequest:
         """If the first try was decided with an earlier PIN, the request is built again with that PIN."""
         self._looks_back = self._by_pin and result.code is Code.REQUEST_ID_REUSED
         self._reused += self._looks_back
-        return self._looks_back and self._reused < sign_ins.LOOKS_MAX
+        return self._looks_back and self._reused < sign_ins.STALE_TRIES_MAX
 
     def _kept(self, node: ServingNode, pin: Pin | None) -> PinHash | None:
         """The present PIN; an earlier one if the first try was decided with it."""
         kept = pin.current if pin else None
         if self._looks_back:
-            candidates = sign_ins.candidates(pin, node.current_state.position.stamp_ms)
-            kept = next((each for each in candidates if sign_ins.version(each) not in self._tried), kept)
-        self._tried.add(sign_ins.version(kept))
+            candidates = sign_ins.list_pins_for_retry(pin, node.current_state.position.stamp_ms)
+            kept = next((each for each in candidates if sign_ins.version_of_hash(each) not in self._tried), kept)
+        self._tried.add(sign_ins.version_of_hash(kept))
         return kept
 
     def _command(
@@ -277,7 +277,7 @@ class SignInRequest(_PinRequest):
         right = [is_pin(way.pin, kept) for way in ways]
         generated = sign_ins.add_passcode_facts(
             node.current_state,
-            PinGenerated(sign_ins.version(kept)),
+            PinGenerated(sign_ins.version_of_hash(kept)),
             whole(normalise(self.passcode), kept),
             self.user_id,
             ways[0].code,
@@ -302,10 +302,10 @@ class ChangePinRequest(_PinRequest):
     ) -> tuple[Command, PinGenerated | None] | None:
         lengths = pin_state.code_lengths(node.current_state, self.user_id, "")
         right = is_pin(self._old_pin, kept)
-        recent = any(is_pin(self.new_pin, each) for each in sign_ins.used_before(pin))
+        recent = any(is_pin(self.new_pin, each) for each in sign_ins.list_pin_history(pin))
         made = quick_hash(self.new_pin, random.randbytes(SALT_BYTES))
         command = ChangePin(self.user_id, sign_ins.loggable_code(self.code, lengths, right))
-        generated = PinGenerated(sign_ins.version(kept), made, recent)
+        generated = PinGenerated(sign_ins.version_of_hash(kept), made, recent)
         return command, sign_ins.add_passcode_facts(
             node.current_state, generated, whole(self._old_pin + self.code, kept), self.user_id, self.code
         )
@@ -324,6 +324,6 @@ class SetPinRequest(_PinRequest):
     def _command(
         self, node: ServingNode, pin: Pin | None, kept: PinHash | None, random: Random
     ) -> tuple[Command, PinGenerated | None] | None:
-        recent = any(is_pin(self.new_pin, each) for each in sign_ins.used_before(pin))
+        recent = any(is_pin(self.new_pin, each) for each in sign_ins.list_pin_history(pin))
         made = quick_hash(self.new_pin, random.randbytes(SALT_BYTES))
-        return SetPin(self.user_id, self._must_change), PinGenerated(sign_ins.version(kept), made, recent)
+        return SetPin(self.user_id, self._must_change), PinGenerated(sign_ins.version_of_hash(kept), made, recent)

@@ -16,26 +16,26 @@ from cluster.state.sign_in.records import BYPASSES, RECOVERY_CODES
 from cluster.state.tokens.records import Token
 from tests.simulation import backups, process
 
-_Work = restored_state._Work
+_Work = restored_state._StateConverter
 
 
 def leave_the_steps_of_the_present_open(patch: pytest.MonkeyPatch) -> None:
-    patch.setattr(_Work, "_time_based", lambda self, key, token: token)
+    patch.setattr(_Work, "_close_time_steps", lambda self, key, token: token)
 
 
 def leave_the_counters_where_they_were(patch: pytest.MonkeyPatch) -> None:
     def where_it_was(self: _Work, key: bytes, token: Token) -> Token:
         return token
 
-    patch.setattr(_Work, "_event_based", where_it_was)
+    patch.setattr(_Work, "_close_counters", where_it_was)
 
 
 def leave_recovery_codes_and_bypasses_open(patch: pytest.MonkeyPatch) -> None:
     def kept(table: str) -> Callable[[Any, bytes, bytes], Iterator[Record]]:
         return lambda self, key, packed: iter([(table, key, packed)])
 
-    patch.setattr(_Work, "_recovery_codes", kept(RECOVERY_CODES.name))
-    patch.setattr(_Work, "_bypass", kept(BYPASSES.name))
+    patch.setattr(_Work, "_convert_recovery_codes", kept(RECOVERY_CODES.name))
+    patch.setattr(_Work, "_convert_bypass", kept(BYPASSES.name))
 
 
 def give_epochs_anew(patch: pytest.MonkeyPatch) -> None:

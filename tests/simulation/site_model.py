@@ -9,7 +9,7 @@ import msgspec
 from cluster.state.apply import State
 from cluster.state.core.commands import Command
 from cluster.state.core.results import Code, Decision, Reason, Result
-from cluster.state.invariants import violations
+from cluster.state.invariants import find_violations
 from cluster.state.rules.commands import ReplaceRules
 from cluster.state.rules.records import Action, Rule
 from cluster.state.sessions.records import Proof
@@ -123,7 +123,7 @@ class SiteModel:
         )
         if state.access_rules.revision != len(self._lists):
             raise Violation("the state has other access rules than the committed commands made")
-        damage = next((each for each in violations(state) if each.table.startswith(("site", "machine"))), None)
+        damage = next((each for each in find_violations(state) if each.table.startswith(("site", "machine"))), None)
         if damage is not None or _site_of(state) != wanted:
             raise Violation(f"the state has another site than the committed commands made: {damage}")
 

@@ -12,13 +12,13 @@ from random import Random
 from typing import TYPE_CHECKING, Any, NamedTuple, TypeVar
 
 from cluster.node.directory import DATA_FILE, journal_directory
-from cluster.node.repair_at_start import open_repairing
+from cluster.node.repair_at_start import open_with_repair
 from cluster.node.storage.opened_node import OpenedNode, open_node
 from cluster.state.apply import State, client_prefix
 from cluster.state.clients.records import IssuingKey
 from cluster.state.core.commands import VERSION
 from cluster.state.core.records import COMMAND_VERSION_FIRST, SCHEMA_VERSION, ClusterIdentity, Role
-from cluster.state.genesis import genesis, unfilled
+from cluster.state.genesis import build_joining_state, genesis
 from cluster.state.members.records import Member
 from cluster.state.settings.records import Settings
 from datastore.datafile import Position, write_data_file
@@ -111,7 +111,7 @@ class Founding:
 
     def unfilled(self, members: dict[str, Member]) -> State:
         """The empty state of a machine that joins."""
-        return unfilled(cluster=self.state.identity, members=members, root_certificate=b"")
+        return build_joining_state(cluster=self.state.identity, members=members, root_certificate=b"")
 
     def write(self, machine: "Machine", state: State) -> None:
         """Writes a node's first files durably."""
@@ -158,7 +158,7 @@ def open_again(machine: "Machine") -> OpenedNode:
         others,
     )
     keys = OpeningKeys(machine.keks)
-    opened, copy = open_repairing(open_files, machine.files, DIRECTORY, keys, machine.clock.wall_ms())
+    opened, copy = open_with_repair(open_files, machine.files, DIRECTORY, keys, machine.clock.wall_ms())
     if copy is not None:
         if not machine.damage:
             raise Violation(f"{machine.name} has replaced its data file, which no fault had damaged")

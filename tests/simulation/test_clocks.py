@@ -27,7 +27,7 @@ def five_nodes() -> tuple[History, list[Machine]]:
 def after(history: History, machines: Sequence[Machine], seconds: float) -> list[bool]:
     """Runs for some seconds, then returns for each machine whether it trusts its own clock."""
     history.world.run_until(history.world.now + seconds)
-    return [machine.process is not None and machine.process.node_clock.trusted() for machine in machines]
+    return [machine.process is not None and machine.process.node_clock.is_trusted() for machine in machines]
 
 
 def test_a_follower_believes_its_clock_again_once_it_is_set_right() -> None:

@@ -92,7 +92,7 @@ def test_a_bit_that_rots_is_found_at_the_next_start_and_the_machine_is_replaced(
     scene.add_users()
     path = str(DIRECTORY / DATA_FILE) if place == "data file" else newest_segment(scene.machine)
     if place == "data file":  # with a good copy, the node would repair itself
-        for copy in Generations(scene.machine.files, str(DIRECTORY)).older():
+        for copy in Generations(scene.machine.files, str(DIRECTORY)).list_older():
             flip_a_bit(copy.path)(scene.machine)
     with pytest.raises(Violation, match="could not start: Damaged"):
         scene.start_again(flip_a_bit(path))
@@ -130,7 +130,7 @@ def test_machines_repair_their_data_files_and_no_code_works_twice_after_a_restor
 
     def once_there_are_copies(self: disk_damage.DiskDamage, rot=disk_damage.DiskDamage.rot) -> bool:
         disks = [each.files for each in self._cluster.active if each.holds_something]
-        return all(Generations(each, str(DIRECTORY)).older() for each in disks) and rot(self)
+        return all(Generations(each, str(DIRECTORY)).list_older() for each in disks) and rot(self)
 
     monkeypatch.setattr(disk_damage.DiskDamage, "rot", once_there_are_copies)
     monkeypatch.setattr(disk_damage.DiskDamage, "_somewhere", end_of_the_data_file)

@@ -4,7 +4,7 @@ from itertools import count
 
 import pytest
 
-from cluster.node.consensus.versions import Versions
+from cluster.node.consensus.versions import VersionReporter
 from cluster.state.members import locations
 from cluster.state.users.commands import AddUser
 from tests.simulation import process
@@ -58,11 +58,13 @@ def test_leadership_stays_unless_a_majority_is_faster(sync_s, fast):
 
 def test_the_preferred_location_takes_leadership_back_only_when_its_disk_has_recovered(monkeypatch):
     monkeypatch.setattr(
-        process, "Versions", lambda key, *more, **named: Versions(key, *more, **named, location=lambda: key)
+        process,
+        "VersionReporter",
+        lambda key, *more, **named: VersionReporter(key, *more, **named, location=lambda: key),
     )
     scene = Scene(4)
     preferred = scene.cluster.leader()
-    monkeypatch.setattr(locations, "preferred", lambda _: preferred.member_id)
+    monkeypatch.setattr(locations, "preferred_location", lambda _: preferred.member_id)
     preferred.slow_disk_s = 0.35
     assert len(scene.leaders(40)) == 2, "not exactly one handover"
     preferred.slow_disk_s = 0.0

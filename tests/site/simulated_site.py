@@ -70,7 +70,7 @@ class Clock(selectors.SelectSelector):
     def wall_ms(self):
         return START_MS + self.seconds * 1000
 
-    def trusted(self):
+    def is_trusted(self):
         return True
 
 
@@ -126,8 +126,8 @@ class Node(DirectNode):
 
     def cluster_status(self):
         status = super().cluster_status()
-        status.node.archive.CopyFrom(view._archive(self.backups, None, self.state))
-        for each in self.problems.all():
+        status.node.archive.CopyFrom(view._make_archive_status(self.backups, None, self.state))
+        for each in self.problems.list_all():
             status.node.problems.add(name=each.name, text=each.text)
         return status
 
@@ -193,7 +193,7 @@ class SimulatedSite:
             monkeypatch.setattr(module, "time", own_time)
         monkeypatch.setattr(automatic_backups, "WorkerThread", lambda _: Worker())
         monkeypatch.setattr(automatic_backups, "BackupFiles", lambda: files)
-        monkeypatch.setattr(alerts, "reporting", nullcontext)
+        monkeypatch.setattr(alerts, "report_in_background", nullcontext)
         for module in (alerts, daemon):
             monkeypatch.setattr(module, "cluster_client", lambda name, **_: nullcontext(self._program(name)))
         monkeypatch.setattr(run, "compare", self._compare)

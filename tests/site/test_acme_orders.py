@@ -9,7 +9,7 @@ import pytest
 import structlog
 
 from agent import acme, renewal
-from agent.account_keys import encoded
+from agent.account_keys import encode_base64url
 from agent.checks import Checks
 from agent.children import Children
 from agent.directory import profile_path
@@ -55,7 +55,9 @@ async def test_a_new_machine_or_a_check_ends_the_pause(monkeypatch):
     running = asyncio.create_task(renewing.run())
     try:
         for news in ({"web_machines": 1}, {"web_machines": 2}, {"check_ms": 5}):
-            assert checks.noted(SiteProgress(**news)) == SiteProgress(), "it looks like a change of the site"
+            assert checks.extract_check_fields(SiteProgress(**news)) == SiteProgress(), (
+                "it looks like a change of the site"
+            )
             await asyncio.wait_for(orders.get(), 60)
     finally:
         running.cancel()
@@ -65,7 +67,7 @@ async def test_a_new_machine_or_a_check_ends_the_pause(monkeypatch):
 
 async def test_a_ca_that_asks_for_a_pause_gets_it(monkeypatch, capsys):
     async def limited(_file):
-        acme._accepted(httpx.Response(429, headers={"Retry-After": "7200"}))
+        acme._check_response(httpx.Response(429, headers={"Retry-After": "7200"}))
 
     monkeypatch.setattr(acme, "_value", limited)
     assert await asyncio.to_thread(acme.order, None) == 1
@@ -84,7 +86,7 @@ async def test_a_ca_that_asks_for_a_pause_gets_it(monkeypatch, capsys):
 def test_the_first_machine_does_not_spend_an_attempt_on_its_own_start():
     checks = Checks(list, None)
     before = checks.occasion()
-    checks.noted(SiteProgress(web_machines=1))
+    checks.extract_check_fields(SiteProgress(web_machines=1))
     assert checks.occasion() == before
 
 
@@ -94,7 +96,7 @@ def test_half_a_binding_is_refused():
 
 async def test_a_ca_that_requires_external_account_binding(tmp_path, capsys):
     program("haproxy", "haproxy")
-    port, key = free_udp_ports(), encoded(bytes(range(224, 256)))
+    port, key = free_udp_ports(), encode_base64url(bytes(range(224, 256)))
     machine = MachineOptions(haproxy=True, web_listen=(f"127.0.0.1:{port}",), http_listen=(f"127.0.0.1:{port + 1}",))
     required = {"externalAccountBindingRequired": True, "externalAccountMACKeys": {"customer": key}}
 
@@ -106,7 +108,9 @@ async def test_a_ca_that_requires_external_account_binding(tmp_path, capsys):
 
     async def order(name, secret):
         (tmp_path / name).mkdir()
-        write_files(tmp_path / name, renewal.served_of(delivered(secret), machine)[0].order.files, tmp_path)
+        write_files(
+            tmp_path / name, renewal.list_served_certificates(delivered(secret), machine)[0].order.files, tmp_path
+        )
         return await asyncio.to_thread(acme.order, tmp_path / name / OPTIONS_FILE)
 
     with pebble(tmp_path / "ca", port + 1, **required) as ca:

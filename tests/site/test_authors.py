@@ -2,7 +2,7 @@
 
 import pytest
 
-from cluster.state.invariants import violations
+from cluster.state.invariants import find_violations
 from cluster.state.site.contents import content_of
 from cluster.state.site.records import SECRETS
 from tests.support.rules.consoles import console_of, operator_with_passkey
@@ -70,12 +70,12 @@ async def test_revert_undoes_any_number_of_changes_in_the_console(org, console):
     assert await org.command("site", "revert", "1", "--dry-run") == 0, "it can't be undone"
     assert (await org.operator.get_site(1)).kept.secrets == ["vpn"], "the console's own secrets are kept"
     org.node.now_ms += 3_600_000
-    assert list(violations(reloaded(org.node.state))) == []
+    assert list(find_violations(reloaded(org.node.state))) == []
     assert await org.command("site", "revert", "1") == 0
     assert ((await org.operator.get_site()).file, secret_of(org)) == (file, secret)
     assert not org.node.state.access_rules.rules, "the console's rules stay"
     assert not (await org.operator.get_site()).HasField("kept")
-    assert list(violations(reloaded(org.node.state))) == []
+    assert list(find_violations(reloaded(org.node.state))) == []
 
 
 async def test_revert_works_even_if_the_restored_rules_shut_out_the_operators(org, console):

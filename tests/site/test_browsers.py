@@ -15,7 +15,7 @@ from agent.browser_certificates import Issued, issued_pem, report_of
 from agent.children import Children
 from agent.plans import plans_of
 from agent.processes import Supervised
-from agent.renewal import served_of
+from agent.renewal import list_served_certificates
 from agent.units import instance_of, unit_of
 from frontends.site import services
 from frontends.site.machine_options import MachineOptions
@@ -102,7 +102,9 @@ def test_a_stored_certificate_is_used_only_if_it_fits():
     def stored(site, directory, key_of):
         pem, key = (behind_haproxy(delivery(each))["haproxy"].files[CERTIFICATE].decode() for each in (site, key_of))
         value = msgspec.json.encode(Issued(directory, key, pem))
-        return served_of(delivery(ACME, ["portal"], **{"watchword.web-certificate": value}), BEHIND)[0].chain
+        return list_served_certificates(delivery(ACME, ["portal"], **{"watchword.web-certificate": value}), BEHIND)[
+            0
+        ].chain
 
     elsewhere = changed({"web.address": "https://other.example.org"}, TEMPORARY)
     assert stored(TEMPORARY, "https://ca.example/dir", TEMPORARY)
@@ -123,7 +125,7 @@ def test_no_stored_value_ends_the_agent():
 
 @pytest.mark.parametrize(("days", "left", "is_soon"), [(365, 31, False), (365, 29, True), (8, 3, False), (8, -1, True)])
 def test_a_certificate_is_reported_before_it_expires(days, left, is_soon):
-    (served,) = served_of(delivery(WHOLE, ["portal"]), BEHIND)
+    (served,) = list_served_certificates(delivery(WHOLE, ["portal"]), BEHIND)
     chain = Authority().leaf(valid_for=timedelta(days=days)).certificate_pem
     report = report_of(served.entrance, chain, datetime.now(UTC) + timedelta(days=days - left))
     assert (report.source, report.temporary, report.expires_soon) == ("file", False, is_soon)
@@ -242,9 +244,9 @@ async def test_haproxy_answers_the_challenge_of_an_order(tmp_path):
         haproxy = Supervised(plans_of(delivered, machine, tmp_path)[-1], launcher, log)
         try:
             assert await haproxy.start() == ""
-            lines, problem = await Supervised(served_of(delivered, machine)[0].order, launcher, log).run_job(
-                "acme", 200
-            )
+            lines, problem = await Supervised(
+                list_served_certificates(delivered, machine)[0].order, launcher, log
+            ).run_job("acme", 200)
         finally:
             await haproxy.stop()
     assert problem == ""

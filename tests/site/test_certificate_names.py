@@ -9,7 +9,7 @@ from cluster.state.site.certificate_names import NAMES_MAX
 from frontends.site import services
 from frontends.site.reading import SiteError
 from tests.support.rules.organization import organization
-from tools.restore.addresses import changes_for
+from tools.restore.addresses import list_address_changes
 from tools.site import changes
 from watchword.errors import FailedPrecondition, InvalidArgument
 from watchword.v1.site_pb2 import MachineReport
@@ -28,9 +28,11 @@ async def org(tmp_path):
 
 def test_names_are_spelled_as_in_certificates():
     file = file_with("LB.example.org", "lb.example.org", "lb", "192.0.2.40", "2001:DB8:0::1").encode()
-    services.validated(file)
+    services.validate_site_file(file)
     assert site_names_in(file) == ("192.0.2.40", "2001:db8::1", "lb", "lb.example.org")
-    assert "load balancer or the DNS records of 192.0.2.40, 2001:db8::1, lb," in str(changes_for(file, "vpn-1:7400"))
+    assert "load balancer or the DNS records of 192.0.2.40, 2001:db8::1, lb," in str(
+        list_address_changes(file, "vpn-1:7400")
+    )
 
 
 @pytest.mark.parametrize(
@@ -43,14 +45,14 @@ def test_names_are_spelled_as_in_certificates():
 )
 def test_what_is_no_name_of_a_host_is_refused(name):
     with pytest.raises(SiteError, match=r"nodes\.certificate_names: .* is not the DNS name or IP address"):
-        services.validated(file_with("lb.example.org", name).encode())
+        services.validate_site_file(file_with("lb.example.org", name).encode())
 
 
 async def test_the_node_checks_the_names_itself(org):
     many = [f"lb-{number}.example.org" for number in range(NAMES_MAX + 1)]
     for text in (file_with("*.example.org"), file_with(*many), "nodes = 1", "nodes.certificate_names = [1]"):
         with pytest.raises(SiteError, match="nodes"):
-            services.validated(text.encode())
+            services.validate_site_file(text.encode())
         with pytest.raises(InvalidArgument, match=r"of hosts in nodes\.certificate_names"):
             await org.manage(text)
         assert site_names_in(text.encode()) == ()

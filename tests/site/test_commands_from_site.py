@@ -149,14 +149,14 @@ async def test_entra_accounts_are_bound_in_the_sites_secret(org, capsys, monkeyp
     async def bind(user):
         await org.operator.add_user(user)
         microsoft = Graph(f"https://mfa.example.org{DISCOVERY}", accounts={user: ""})
-        monkeypatch.setattr(graph, "connected", partial(graph.connected, transport=microsoft.transport()))
+        monkeypatch.setattr(graph, "connect_to_graph", partial(graph.connect_to_graph, transport=microsoft.transport()))
         monkeypatch.setattr("sys.stdin", io.StringIO(f"{SECRET}\n"))
         return await org.command("web", "entra", "people", "--application", "an id", "--bind")
 
     async def taken(*_):  # no agent runs
         pass
 
-    monkeypatch.setattr(changes, "taken", taken)
+    monkeypatch.setattr(changes, "wait_until_applied", taken)
     site = f"""
 web.address = "https://mfa.example.org"
 [applications.entra]

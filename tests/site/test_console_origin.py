@@ -4,7 +4,7 @@ import json
 
 import pytest
 
-from agent.renewal import served_of
+from agent.renewal import list_served_certificates
 from cluster.services.tokens import passkeys
 from cluster.state.settings.declarations import unsafe_settings
 from tests.site.console_origins import ADMIN, APART, SHARED, WEB
@@ -40,8 +40,8 @@ async def test_a_challenge_works_only_for_the_service_that_asked(org):
 
 
 async def test_a_challenge_from_a_node_of_the_previous_release_works(org, monkeypatch):
-    browser, challenge = await operator_with_passkey(org), passkeys.Passkeys._challenge
-    monkeypatch.setattr(passkeys.Passkeys, "_challenge", lambda self, purpose, _mark: challenge(self, purpose))
+    browser, challenge = await operator_with_passkey(org), passkeys.Passkeys._make_challenge
+    monkeypatch.setattr(passkeys.Passkeys, "_make_challenge", lambda self, purpose, _mark: challenge(self, purpose))
     assert await accepting(org, browser) == {"portal", "console", "frontend"}
 
 
@@ -124,7 +124,11 @@ def test_only_the_console_gets_the_key_of_console_url(site):
     assert [service for service, secrets in needs(site)["secrets"].items() if keys & {*secrets}] == ["console"]
     found = behind_haproxy(delivery(site))
     hosts = [each["host"] for each in options_of(found["haproxy"])["hosts"] if "console" in each["services"]]
-    assert hosts == [each.entrance.host for each in served_of(delivery(site, ["console"]), BEHIND)] == [ADMIN[8:]]
+    assert (
+        hosts
+        == [each.entrance.host for each in list_served_certificates(delivery(site, ["console"]), BEHIND)]
+        == [ADMIN[8:]]
+    )
     assert (options_of(found["console"])["base"], options_of(found["portal"])["base"]) == (ADMIN, WEB)
 
 

@@ -57,7 +57,7 @@ def test_a_service_for_sign_ins_must_run_elsewhere(other, expected):
     services = ["radius", "syslog"]
     machine = {"services": services, "report": {"programs": [{"services": services}]}}
     found = ListMachinesResponse(machines=[machine | {"name": "a"}, machine | {"name": "b"} | other])
-    assert dict(drain.stopping(found, "a")) == expected
+    assert dict(drain.list_services_that_would_stop(found, "a")) == expected
 
 
 async def machine(org, folder, name):
@@ -98,7 +98,7 @@ async def test_a_machine_that_keeps_the_floating_address_is_not_spared(org, tmp_
     monkeypatch.setattr(drain.network, "is_own", lambda _: True)
     one = replace(await machine(org, tmp_path, "one"), floating=("192.0.2.10",))
     with pytest.raises(drain.Unavailable, match="no other machine takes the floating address"):
-        await drain._until_spared(one, drain.Output(), 0, 900)
+        await drain._wait_until_drained(one, drain.Output(), 0, 900)
     assert (is_drained(one.host.agent), (await org.operator.get_status()).drained_machine) == (False, "")
 
 

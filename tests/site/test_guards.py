@@ -11,7 +11,7 @@ import pytest
 from agent.plans import fallback
 from connectors.errors import ConfigurationError
 from frontends.site import folders, schema, services, texts
-from frontends.site.reading import SiteError, parsed
+from frontends.site.reading import SiteError, parse_site_file
 from tests.support.site.documents import (
     EXAMPLE,
     WHOLE,
@@ -102,9 +102,9 @@ def test_a_folder_is_packed_without_hidden_files(tmp_path):
     (tmp_path / "en").mkdir()
     (tmp_path / "en/a.txt").write_text("a")
     (tmp_path / "en/.hidden").write_text("b")
-    assert folders.unpacked("it", folders.packed(tmp_path)) == {"en/a.txt": b"a"}
+    assert folders.unpack_folder("it", folders.pack_folder(tmp_path)) == {"en/a.txt": b"a"}
     with pytest.raises(SiteError, match="not a folder"):
-        folders.unpacked("it", b"a password")
+        folders.unpack_folder("it", b"a password")
 
 
 def test_a_secret_cannot_be_both_a_file_and_a_folder():
@@ -152,15 +152,15 @@ def test_a_text_reaches_its_program_as_a_text(text, tmp_path):
 def test_rewriting_a_site_file_turns_no_text_into_an_option(text):
     options = {"kind": "radius", "addresses": ["192.0.2.11"], "secret": "secret:new", "application": text}
     added = texts.with_application(EXAMPLE, "new", options)
-    assert parsed(added.encode())["applications"]["new"] == options, "a text has changed its meaning"
+    assert parse_site_file(added.encode())["applications"]["new"] == options, "a text has changed its meaning"
     assert "# once: for sync" in added
     earlier = fallback(delivery(added.encode()), delivery(texts.without_application(added, "vpn").encode()))
-    assert parsed(earlier.file)["applications"] == {"new": options}
-    assert texts.written(texts.shown(EXAMPLE, 1, {"a": text}).encode()).settings == {"a": text}
+    assert parse_site_file(earlier.file)["applications"] == {"new": options}
+    assert texts.split_operator_file(texts.format_site_file(EXAMPLE, 1, {"a": text}).encode()).settings == {"a": text}
 
 
 def test_a_comment_hides_no_option_from_the_diff():
-    stored = texts.written(f"{EXAMPLE}# a note\u2028require_token = false\n".encode()).text
+    stored = texts.split_operator_file(f"{EXAMPLE}# a note\u2028require_token = false\n".encode()).text
     assert "+require_token = false" in texts.difference(EXAMPLE, stored)
 
 
@@ -170,7 +170,7 @@ def test_no_value_adds_to_the_sip_configuration(end):
     values = {f"calls.trunk.{option}": value for option, value in (values | {"caller_id": "100"}).items()}
     for path, value in (values | {"calls.caller_id_by_country.DE": "100"}).items():
         site = file_of(changed({path: "TEXT"}, {"calls": WHOLE["calls"]}))
-        services.validated(site.replace(b'"TEXT"', msgspec.json.encode(value)))
+        services.validate_site_file(site.replace(b'"TEXT"', msgspec.json.encode(value)))
         assert refusal(site.replace(b'"TEXT"', msgspec.json.encode(value + end))).startswith("calls.")
 
 
@@ -331,9 +331,9 @@ COMMENTED = f'# Größe matters\n{EXAMPLE}\n# --- Email ---\n\n# Ask Anna first.
 @pytest.mark.parametrize("line_end", ["\n", "\r\n"])
 def test_show_edit_and_apply_keep_comments(encoding, line_end):
     settings = {"lockout": 5, "table": {"a": 1}}
-    edited = texts.shown(COMMENTED, 7, settings).replace("Example Ltd", "Other Ltd").replace("\n", line_end)
+    edited = texts.format_site_file(COMMENTED, 7, settings).replace("Example Ltd", "Other Ltd").replace("\n", line_end)
     expected = (COMMENTED.replace("Example Ltd", "Other Ltd"), settings, 7, texts.digest_of(settings))
-    assert texts.written(edited.encode(encoding)) == texts.Written(*expected)
+    assert texts.split_operator_file(edited.encode(encoding)) == texts.Written(*expected)
 
 
 def test_adding_and_removing_applications_keeps_the_other_comments():
@@ -347,13 +347,15 @@ def test_adding_and_removing_applications_keeps_the_other_comments():
 
 def test_a_header_inside_a_text_is_no_table():
     text = '[organization]\ncontact = """\n[settings]\nrevision = 3\n"""\n'
-    assert parsed(texts.written(texts.shown(text, 1, {}).encode()).text.encode()) == parsed(text.encode())
+    assert parse_site_file(
+        texts.split_operator_file(texts.format_site_file(text, 1, {}).encode()).text.encode()
+    ) == parse_site_file(text.encode())
 
 
 def test_a_failed_change_brings_back_no_removed_application():
     failed = delivery(changed({"applications.wiki": None, "organization.name": "Other"}), ["radius", "oidc"])
     earlier = fallback(delivery(WHOLE), failed)
-    assert parsed(earlier.file) == changed({"applications.wiki": None}), "the removed application is back"
+    assert parse_site_file(earlier.file) == changed({"applications.wiki": None}), "the removed application is back"
     assert plans(earlier).keys() == {"radius"}, "a removed service is back"
 
 
@@ -367,7 +369,7 @@ def test_a_failed_change_brings_back_no_replaced_secret(name, tmp_path):
 def test_a_failed_change_brings_back_no_removed_address():
     wide = {"applications.vpn.addresses": ["192.0.2.0/24"], "applications.vpn.exempt_networks": ["10.0.0.0/8"]}
     earlier = fallback(delivery(changed(wide)), delivery(changed({"organization.name": "Other"})))
-    assert parsed(earlier.file) == WHOLE, "a removed address is back"
+    assert parse_site_file(earlier.file) == WHOLE, "a removed address is back"
 
 
 @pytest.mark.parametrize(("host", "is_sent"), [("smtp.example.org", True), ("other.example.org", False)])
@@ -379,7 +381,7 @@ def test_after_a_failed_change_a_new_password_goes_only_to_its_own_server(host, 
 
 def test_a_failed_change_gives_an_application_no_other_secret():
     failed = delivery(changed({"mail": None, "alerts": None, "applications.vpn.secret": "secret:smtp"}))
-    assert parsed(fallback(delivery(WHOLE), failed).file) == WHOLE
+    assert parse_site_file(fallback(delivery(WHOLE), failed).file) == WHOLE
 
 
 def test_an_unreadable_change_leaves_the_last_good_revision():
@@ -389,7 +391,7 @@ def test_an_unreadable_change_leaves_the_last_good_revision():
 
 
 def test_replacing_a_table_keeps_the_other_comments():
-    tables = changed({"web.address": "https://other.example"}, parsed(COMMENTED.encode()))
+    tables = changed({"web.address": "https://other.example"}, parse_site_file(COMMENTED.encode()))
     replaced = texts.with_tables(COMMENTED, tables)
-    assert parsed(replaced.encode()) == tables
+    assert parse_site_file(replaced.encode()) == tables
     assert "# Ask Anna" in replaced

@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from frontends.site.reading import parsed
+from frontends.site.reading import parse_site_file
 from tests.support.site.documents import EXAMPLE, delivery, loaded, plans
 from tools.site.applications import _new_options
 
@@ -31,7 +31,7 @@ def merged(site, excerpt):
 
 def sites_of(page):
     """The site after each excerpt on the page."""
-    site = parsed(EXAMPLE.encode())
+    site = parse_site_file(EXAMPLE.encode())
     if page.startswith("gateways/"):
         site["applications"] = {}
     if page == "oidc":  # its reader has added this application in the console
@@ -41,7 +41,7 @@ def sites_of(page):
             _, name, kind, peer = step.groups()
             site = merged(site, {"applications": {name: _new_options(name, kind, [peer], site)}})
             continue
-        excerpt = parsed(textwrap.dedent(step["toml"]).encode())
+        excerpt = parse_site_file(textwrap.dedent(step["toml"]).encode())
         if "certificate_file" in excerpt.get("web", {}):
             site["web"].pop("acme")  # the page's other way to get a certificate
         site = merged(site, excerpt)

@@ -19,21 +19,21 @@ TWO_DOCUMENTS = '[[rules]]\nname = "BÃ¼ro KÃ¶ln"\n'  # repaired only if all 
 
 
 def test_a_pasted_file_is_stored_as_exact_toml_with_its_comments():
-    given = texts.written((PASTED_SITE + PASTED_RULES).encode())
+    given = texts.split_operator_file((PASTED_SITE + PASTED_RULES).encode())
     assert (given.text, given.rules) == (PASTED_SITE.replace("\u00a0", " "), PASTED_RULES.replace("\u00a0", " "))
 
 
 def test_a_link_inside_a_link_is_not_repaired_twice():
     pasted = '[web]\norganisation = "abcd<abcd><abcd<abcd>>"\n'
-    stored = texts.repaired(pasted)
-    assert tomllib.loads(stored) == reading.parsed(stored.encode()) == reading.parsed(pasted.encode())
+    stored = texts.repair_text(pasted)
+    assert tomllib.loads(stored) == reading.parse_site_file(stored.encode()) == reading.parse_site_file(pasted.encode())
 
 
 def test_text_that_an_earlier_release_stored_keeps_its_meaning():
-    assert reading.parsed(PASTED_SITE.encode()) == {"web": {"organisation": "Example Ltd"}}
-    again = texts.written(texts.shown(PASTED_SITE, 1, {}, PASTED_RULES, 1).encode())
+    assert reading.parse_site_file(PASTED_SITE.encode()) == {"web": {"organisation": "Example Ltd"}}
+    again = texts.split_operator_file(texts.format_site_file(PASTED_SITE, 1, {}, PASTED_RULES, 1).encode())
     assert tomllib.loads(again.text) == {"web": {"organisation": "Example Ltd"}}
-    moved = rule_texts.edited(PASTED_RULES.encode(), rule_texts.Edit(1, 0, 0, None))
+    moved = rule_texts.apply_edit(PASTED_RULES.encode(), rule_texts.Edit(1, 0, 0, None))
     assert rules_in(again.rules.encode())[0].groups == rules_in(moved)[0].groups == ("field staff",)
 
 
@@ -46,14 +46,16 @@ def test_a_node_does_not_repair_rules():
 @pytest.mark.parametrize("comment", ["", "# für alle\n"])
 def test_no_part_of_a_shown_file_changes_the_meaning_of_another(issuer, comment):
     rules = comment + TWO_DOCUMENTS
-    given = texts.written(texts.shown("[web]\n", 1, {"issuer": issuer}, rules, 1).encode())
-    assert reading.parsed(given.rules.encode()) == reading.parsed(rules.encode()), "the rules have changed"
+    given = texts.split_operator_file(texts.format_site_file("[web]\n", 1, {"issuer": issuer}, rules, 1).encode())
+    assert reading.parse_site_file(given.rules.encode()) == reading.parse_site_file(rules.encode()), (
+        "the rules have changed"
+    )
     assert (given.text, given.settings) == ("[web]\n", {"issuer": issuer})
 
 
 def test_a_users_new_name_is_not_repaired():
     file = with_names(b'[[rules]]\nname = "No"\nusers = ["old"]\n', {"old": "anna<anna>"})
-    assert reading.parsed(file)["rules"][0]["users"] == ["anna<anna>"]
+    assert reading.parse_site_file(file)["rules"][0]["users"] == ["anna<anna>"]
 
 
 def test_the_node_uses_the_backup_folder_that_the_agent_has_checked(tmp_path):

@@ -28,4 +28,4 @@ def test_two_applications_at_one_address(kind, first, second, is_valid):
         for n, each in enumerate((first, second))
     )
     with nullcontext() if is_valid else pytest.raises(SiteError, match="is taken"):
-        services.validated(FILE + "".join(tables).encode())
+        services.validate_site_file(FILE + "".join(tables).encode())

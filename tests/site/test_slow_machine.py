@@ -10,11 +10,11 @@ import pytest
 import structlog
 
 from agent import processes
-from cluster.services.problems.site import of_site
+from cluster.services.problems.site import find_site_problems
 from frontends.site.running import services_of
 from tests.support.end_to_end.running import wait_for
 from tests.support.site.machines import Site
-from tools.site.changes import taken
+from tools.site.changes import wait_until_applied
 from watchword.errors import FailedPrecondition
 from watchword.machines import STILL_STARTING
 from watchword.v1.site_pb2 import ListMachinesResponse
@@ -66,7 +66,7 @@ def test_a_slow_start_is_reported_as_such():
     program = {"name": "radius", "services": ["radius"], "problem": STILL_STARTING}
     report = {"problem": f"radius: {STILL_STARTING}", "programs": [program]}
     found = ListMachinesResponse(machines=[{"name": "a", "services": ["radius"], "report": report}])
-    assert [each.name for each in of_site(found)] == ["service_slow"]
+    assert [each.name for each in find_site_problems(found)] == ["service_slow"]
     assert [each["state"] for each in services_of(found)] == ["starting"]
 
 
@@ -76,7 +76,7 @@ async def test_a_failed_change_names_the_machines_that_run_it():
         return ListMachinesResponse(revision=2, machines=[{"name": k, "report": v} for k, v in reports.items()])
 
     with pytest.raises(FailedPrecondition, match=r"has failed on b: no port; it is in effect on a\b(?!,)"):
-        await taken(SimpleNamespace(list_machines=list_machines), None)
+        await wait_until_applied(SimpleNamespace(list_machines=list_machines), None)
 
 
 @pytest.mark.long

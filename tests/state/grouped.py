@@ -55,7 +55,7 @@ class Grouped(Recorder):
         self.as_connector(BindGroups, groups, lease=lease)
 
     def apply(self, rules, *, at_once=False):
-        parts = self.upload(b"# rules"), self.upload(revisions.packed(rules))
+        parts = self.upload(b"# rules"), self.upload(revisions.pack_rules(rules))
         self.ok(ReplaceRules(revisions.latest(self.state).revision, *parts, at_once))
 
     def upgrade(self):
@@ -72,7 +72,7 @@ class Grouped(Recorder):
         return " ".join((each.action if each else Action.REQUIRE).name for each in rules)
 
     def membership(self, text, name, purpose=Purpose.ACCESS):
-        return known_groups.membership(self.state, SourcedGroup.of(text), name, self.now_ms, purpose).name
+        return known_groups.membership(self.state, SourcedGroup.parse(text), name, self.now_ms, purpose).name
 
     def state_of(self, text):
-        return known_groups.of(self.state, self.now_ms).state_of(self.state, SourcedGroup.of(text)).name
+        return known_groups.current_view(self.state, self.now_ms).state_of(self.state, SourcedGroup.parse(text)).name

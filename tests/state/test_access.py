@@ -58,11 +58,11 @@ def test_every_command_as_each_role_against_staff_protected_users_and_users_outs
 
     def passes(command, client):
         reached.clear()
-        result = company.state.trial(company.packed(command, client=client))
+        result = company.state.dry_run(company.packed(command, client=client))
         assert reached or result.code is Code.PERMISSION_DENIED, type(command)
         return bool(reached)
 
-    company.state.vocabulary = CURRENT.watched(watch)
+    company.state.vocabulary = CURRENT.with_wrapped_handlers(watch)
     for command, _ in CURRENT.rows.values():
         blank, access, name = sample(inspect.type_info(command)), command.ACCESS, command.__name__
         fields = USER_FIELDS.intersection(command.__struct_fields__)

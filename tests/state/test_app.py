@@ -11,11 +11,11 @@ from hypothesis import strategies as st
 from cluster.state.app.commands import Activate, OpenVisit
 from cluster.state.app.records import ACTIVATIONS, ACTIVATIONS_OF_A_USER_MAX, APP_DEVICES, Answer, Answered, is_listed
 from cluster.state.challenges.commands import ReportJob
-from cluster.state.challenges.reads import get_challenge, paused_until_ms, standing
+from cluster.state.challenges.reads import get_challenge, paused_until_ms, standing_of
 from cluster.state.challenges.records import Expected
 from cluster.state.clients.commands import AcquireLease
 from cluster.state.core.results import Code, Decision, Reason, Result
-from cluster.state.invariants import violations
+from cluster.state.invariants import find_violations
 from cluster.state.sessions.commands import OpenByCall
 from cluster.state.sessions.records import OWN_ACCESS, SESSIONS
 from cluster.state.settings.commands import SetSettings
@@ -32,7 +32,7 @@ from tests.support.state.restored import restore
 
 def decision(app: App, question: str) -> Decision:
     challenge = get_challenge(app.state, bytes.fromhex(question), FRONTEND)
-    return Decision.REJECT if challenge is None else standing(app.state, challenge, app.now_ms).decision
+    return Decision.REJECT if challenge is None else standing_of(app.state, challenge, app.now_ms).decision
 
 
 def kinds(result: Result) -> list[str]:
@@ -108,7 +108,7 @@ def test_an_approval_costs_two_commands() -> None:
     assert app.state.position.index == index + 2
     (latest, *_) = list_attempts(app.state, "anna")
     assert (latest.token_id, latest.reason, latest.application) == (device, Reason.ACCEPTED, "vpn")
-    assert list(violations(reloaded(app.state))) == []
+    assert list(find_violations(reloaded(app.state))) == []
 
 
 def test_the_same_answer_has_the_same_result() -> None:
@@ -456,9 +456,9 @@ def test_the_invariants_hold_whatever_users_do(steps: list[tuple[str, str]]) -> 
                 app.pass_time(45)
             case "later":
                 app.pass_time(1_000)
-    assert list(violations(app.state)) == []
+    assert list(find_violations(app.state)) == []
     assert reloaded(app.state).running_digest == app.state.running_digest
-    assert list(violations(restore(app.state, app.now_ms).driver.state)) == []
+    assert list(find_violations(restore(app.state, app.now_ms).driver.state)) == []
 
 
 def test_a_restore_keeps_devices_and_drops_codes_and_questions() -> None:
@@ -467,7 +467,7 @@ def test_a_restore_keeps_devices_and_drops_codes_and_questions() -> None:
     app.issue()
     after = restore(app.state, app.now_ms).driver
     assert [after.state.count(table) for table in (APP_DEVICES, ACTIVATIONS)] == [1, 0]
-    assert list(violations(after.state)) == []
+    assert list(find_violations(after.state)) == []
     restored = App()
     restored.state, restored.visits, restored.now_ms, restored.requests = after.state, app.visits, after.now_ms, 10**6
     restored.drawn = 10**6

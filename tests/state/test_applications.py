@@ -14,7 +14,7 @@ from cluster.state.site.commands import ActivateSite, PutPart, SetSecret
 from cluster.state.site.records import NEEDS, Application, options_of
 from cluster.state.staff.commands import OpenConsoleByCode
 from cluster.state.staff.records import PROOF_MS
-from frontends.site.reading import parsed
+from frontends.site.reading import parse_site_file
 from frontends.web_applications import is_return_url
 from tests.support.state.accounts import CONSOLE, person
 from tests.support.state.applications import FILE, INVALID, VPN, WIKI, Desk
@@ -125,7 +125,7 @@ def test_a_redirect_uri_stays_a_value() -> None:
     wrapped = "https://eur01.safelinks.protection.outlook.com/?url=https%3A%2F%2Fb.example&data=1"
     uris = (wrapped, "https://a.example/?a=[c](d)", "http://127.0.0.1:8080/{`}")
     assert desk.change("wiki", Application("oidc", uris)) == "ok"
-    assert parsed(desk.file)["applications"]["wiki"]["redirect_uris"] == list(uris), "a value was changed"
+    assert parse_site_file(desk.file)["applications"]["wiki"]["redirect_uris"] == list(uris), "a value was changed"
 
 
 def test_no_change_makes_the_site_invalid() -> None:
@@ -173,7 +173,7 @@ APPLICATIONS = st.one_of(
 @settings(max_examples=15, deadline=None)
 @given(st.lists(st.tuples(NAMES, APPLICATIONS), max_size=8))
 def test_the_file_has_exactly_the_changes(changes) -> None:
-    desk, expected = Desk().sign_in(), parsed(FILE)
+    desk, expected = Desk().sign_in(), parse_site_file(FILE)
     for name, application in changes:
         if desk.change(name, application) == "ok":
             before = expected["applications"].pop(name, None)
@@ -182,7 +182,7 @@ def test_the_file_has_exactly_the_changes(changes) -> None:
                 expected["applications"][name]["method_in_password"] = True
             if application and application.kind == "oidc":
                 expected["applications"][name]["token_lifetime_s"] = 3600
-    assert parsed(desk.file) == expected
+    assert parse_site_file(desk.file) == expected
     desk.check()
 
 
@@ -191,7 +191,7 @@ def test_only_new_gateways_take_a_method_in_the_password() -> None:
     for name, address in (("vpn", "203.0.113.1"), ("vpn", "203.0.113.2"), ("berlin", "192.0.2.9")):
         assert desk.change(name, Application("radius", (address,))) == "ok"
     assert desk.change("paris", VPN) != "ok", "the change would have lost the option"
-    found = parsed(desk.file)["applications"]
+    found = parse_site_file(desk.file)["applications"]
     assert [name for name, each in found.items() if each.get("method_in_password")] == ["paris", "vpn"]
     desk.check()
 

@@ -338,9 +338,11 @@ def test_a_trial_gives_the_result_of_apply_and_changes_nothing() -> None:
     driver = Driver()
     add = AddUser("alice")
     before = driver.state.snapshot()
-    assert driver.state.trial(driver.packed(add)).code is Code.OK
-    assert driver.state.trial(driver.packed(add, client=STRANGER)).code is Code.PERMISSION_DENIED
-    assert driver.state.trial(b"garbage").code is Code.CORRUPT
+    assert driver.state.dry_run(driver.packed(add)).code is Code.OK
+    assert driver.state.dry_run(driver.packed(add, client=STRANGER)).code is Code.PERMISSION_DENIED
+    assert driver.state.dry_run(b"garbage").code is Code.CORRUPT
     assert list(driver.state.records()) == list(before.records())
     assert driver.run(add, request_id="once").code is Code.OK, "its id was not used"
-    assert driver.state.trial(driver.packed(add, request_id="once")).code is Code.ALREADY_EXISTS, "nor is it looked up"
+    assert driver.state.dry_run(driver.packed(add, request_id="once")).code is Code.ALREADY_EXISTS, (
+        "nor is it looked up"
+    )

@@ -6,7 +6,7 @@ import factors.otp
 from cluster.state.core import features
 from cluster.state.core.results import Code, Decision, Reason
 from cluster.state.settings.records import Settings
-from cluster.state.sign_in.commands import Verify, VerifyApart
+from cluster.state.sign_in.commands import Verify, VerifyWithoutPassword
 from cluster.state.sign_in.reads import list_attempts
 from cluster.state.sign_in.records import TALLIES
 from cluster.state.tokens.commands import AddToken, DisableToken
@@ -242,7 +242,7 @@ def test_failures_without_a_password_lock_only_such_sign_ins(driver: Driver) -> 
     driver.add_hotp("anna")
 
     def apart(passcode: str) -> Reason:
-        return driver.run(VerifyApart("anna", passcode), client=FRONTEND).reason
+        return driver.run(VerifyWithoutPassword("anna", passcode), client=FRONTEND).reason
 
     assert [apart(f"{number:06}") for number in range(5)] == [Reason.WRONG] * 5
     assert apart(hotp(0)) is Reason.LOCKED

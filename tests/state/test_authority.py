@@ -4,7 +4,7 @@ from cluster.state.clients import authority
 from cluster.state.clients import reads as client_reads
 from cluster.state.clients.commands import CertifyHolder, ReportHolder, StepAuthority
 from cluster.state.clients.records import IssuedCertificate, IssuingKey, Step
-from cluster.state.invariants import violations
+from cluster.state.invariants import find_violations
 from cluster.state.members.records import INVITATIONS, JOIN_CODES, Member
 from cluster.state.restored_state import Options, Successor, reincarnate
 from tests.state.members import NODE, PREFIX, invite, joined, outcome, with_code
@@ -51,7 +51,7 @@ def test_each_step_waits_for_every_node() -> None:
     assert client_reads.issuing_key(driver.state).root_certificate == b"root"
     assert [step(driver, Step.DONE), step(driver, Step.TRUST)] == ["accepted"] * 2
     assert client_reads.issuing_key(reloaded(driver.state)) == IssuingKey(b"new key", b"new certificate", ROOT)
-    assert (authority.replacement(driver.state).step, list(violations(driver.state))) == (Step.DONE, [])
+    assert (authority.replacement(driver.state).step, list(find_violations(driver.state))) == (Step.DONE, [])
     assert step(driver, Step.TRUST, b"root") == "root_certificate", "a replaced root came back"
 
 

@@ -8,7 +8,7 @@ from cluster.state.core.codec import pack
 from cluster.state.core.commands import VERSION
 from cluster.state.core.records import AccessContext
 from cluster.state.core.results import Code, Reason
-from cluster.state.invariants import violations
+from cluster.state.invariants import find_violations
 from cluster.state.sign_in.bound_codes import CODES_KEPT
 from cluster.state.sign_in.commands import Verify
 from cluster.state.sign_in.records import BOUND_CODES, MAIN_FAILURES
@@ -41,7 +41,7 @@ def test_repeated_codes_are_refused_without_a_failure():
         assert not office.has_failures
         assert office.bind(hotp(counter)) is Reason.ACCEPTED
     assert len(office.state.read(BOUND_CODES, b"anna")) == CODES_KEPT
-    assert list(violations(reloaded(office.state))) == []
+    assert list(find_violations(reloaded(office.state))) == []
 
 
 def test_a_display_name_does_not_make_repetitions_count():

@@ -5,7 +5,7 @@ from msgspec.msgpack import encode
 
 from cluster.state.core.records import Role
 from cluster.state.core.results import Code, Decision, Reason
-from cluster.state.invariants import violations
+from cluster.state.invariants import find_violations
 from cluster.state.sessions.records import SESSIONS
 from cluster.state.settings.records import OathPin
 from cluster.state.sign_in.commands import PinGenerated, PinSplit
@@ -46,7 +46,7 @@ def test_the_word_is_good_once_for_one_check_and_signs_nobody_in():
     assert not desk.hears(""), "wrongly verified"
     code = desk.code("anna")
     word = desk.prove(code=code).value
-    assert list(violations(reloaded(desk.state))) == []
+    assert list(find_violations(reloaded(desk.state))) == []
     assert not desk.prove(code=code).value, "wrongly verified"
     assert not desk.prove("ben").value
     desk.ask("ben")

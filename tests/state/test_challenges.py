@@ -6,7 +6,7 @@ import pytest
 
 from cluster.state import invariants
 from cluster.state.challenges.commands import ReturnLease
-from cluster.state.challenges.reads import get_challenge, standing
+from cluster.state.challenges.reads import get_challenge, standing_of
 from cluster.state.challenges.records import CHALLENGES
 from cluster.state.clients.commands import AcquireLease, ReleaseLease
 from cluster.state.core.results import Code, Decision, Next, Reason, Result
@@ -26,7 +26,9 @@ from tests.support.state.user_details import Desk
 def decision(network: Network, challenge_id: str, client: str = FRONTEND) -> tuple[Decision, Reason]:
     state = network.driver.state
     challenge = get_challenge(state, bytes.fromhex(challenge_id), client)
-    return (Decision.REJECT, Reason.EXPIRED) if challenge is None else standing(state, challenge, network.driver.now_ms)
+    return (
+        (Decision.REJECT, Reason.EXPIRED) if challenge is None else standing_of(state, challenge, network.driver.now_ms)
+    )
 
 
 def test_a_call_with_hash_signs_in_and_costs_two_commands() -> None:
@@ -42,7 +44,7 @@ def test_a_call_with_hash_signs_in_and_costs_two_commands() -> None:
     assert decision(network, begun.token_id, OPERATOR) == (Decision.REJECT, Reason.EXPIRED), "told to its client only"
     network.pass_time(61)
     assert decision(network, begun.token_id) == (Decision.REJECT, Reason.EXPIRED), "an acceptance is told for a minute"
-    assert list(invariants.violations(reloaded(network.driver.state))) == []
+    assert list(invariants.find_violations(reloaded(network.driver.state))) == []
 
 
 def test_a_busy_phone_is_followed_by_the_backup_phone() -> None:
@@ -321,7 +323,7 @@ def test_a_deleted_user_leaves_nothing() -> None:
     network.begin("anna")
     assert network.driver.run(DeleteUser("anna")).code is Code.OK
     assert network.driver.state.count(CHALLENGES) == 0
-    assert list(invariants.violations(network.driver.state)) == []
+    assert list(invariants.find_violations(network.driver.state)) == []
 
 
 def test_challenges_are_forgotten() -> None:

@@ -16,7 +16,7 @@ from cluster.state.site.records import APPLICATION_INDEX, LOGO, Application, Bra
 from connectors.look import LOGO_BYTES_MAX
 from frontends.entra.options import EntraOptions
 from frontends.site import editable, services
-from frontends.site.reading import parsed
+from frontends.site.reading import parse_site_file
 from tests.support.state.accounts import CLIENTS, person
 from tests.support.state.applications import FILE, INVALID, PNG, TENANT, VPN, WIKI, Desk
 
@@ -42,7 +42,7 @@ def brand(desk, logo=None, further=(), **fields):
 
 def test_any_order_of_changes_gives_what_a_certificate_would_have_stored():
     for seed, file in enumerate((FILE, BRANDED)):
-        desk, random, expected = Desk(file).sign_in(), Random(seed), parsed(file)
+        desk, random, expected = Desk(file).sign_in(), Random(seed), parse_site_file(file)
         changes = [
             ("berlin", VPN, Details(display_name=TEXTS[0])),
             ("nas", NAS, Details(display_name=TEXTS[1], service_accounts=TEXTS)),
@@ -59,7 +59,7 @@ def test_any_order_of_changes_gives_what_a_certificate_would_have_stored():
             desk.check()
         expected["applications"]["wiki"]["token_lifetime_s"] = 3600
         expected["organization"] = expected.get("organization", {}) | {"name": text, "logo": f"secret:{LOGO}"}
-        assert parsed(desk.file) == expected
+        assert parse_site_file(desk.file) == expected
         assert desk.change("berlin", VPN, details=Details()) == desk.change("berlin", VPN) == "ok"
         assert desk.change("wiki", None) == desk.change("nas", None) == "ok"
         desk.check()
@@ -83,7 +83,7 @@ def test_only_a_new_application_gets_single_sign_on_and_later_changes_keep_it():
         "ok",
         "application_fixed",
     )
-    shared = {name for name, each in parsed(desk.file)["applications"].items() if each.get("single_sign_on")}
+    shared = {name for name, each in parse_site_file(desk.file)["applications"].items() if each.get("single_sign_on")}
     assert shared == {"wiki", "intranet"}
     desk.check()
 
@@ -97,7 +97,7 @@ def test_branding_takes_only_text_colors_and_raster_images(monkeypatch):
     assert {brand(desk, name=each) for each in ("a\nb", "a" * 101, ".a" * 40, "file:a\\b")} == {"name"}, "it was stored"
     desk.set_secret(LOGO, b"a password")
     assert brand(desk, PNG) == "branding_fixed", "it was stored"
-    monkeypatch.setattr(upgrades, "outdated", lambda *_: ["vpn-2"])
+    monkeypatch.setattr(upgrades, "list_outdated_machines", lambda *_: ["vpn-2"])
     assert brand(desk, logo_has_name=True) == "machine_outdated", "it was stored"
     assert brand(Desk(b'organization.name = "A"\n').sign_in()) == "branding_fixed", "it was stored"
 
@@ -138,7 +138,7 @@ def test_an_entity_id_that_looks_like_a_path_is_refused():
 
 def test_older_nodes_get_an_index_that_they_can_read():
     file = FILE + b'application = "Paris"\n'
-    index = editable.index_of(file, services.validated(file), extended=False)
+    index = editable.index_of(file, services.validate_site_file(file), extended=False)
     assert (list(index.editable), sorted(index.offers)) == (["berlin"], ["oidc", "plugin", "radius"])
     assert len(msgspec.msgpack.decode(APPLICATION_INDEX.encode(index))) == 5
 

@@ -14,7 +14,7 @@ from tests.support.state.populated import busy
 
 
 def add(state, *names):
-    packed = state.packed(USERS, state.keys(USERS)[0])
+    packed = state.read_packed(USERS, state.keys(USERS)[0])
     record = USERS.encode(replace(USERS.decode(packed), token_ids=()))
     state._store.commit({(USERS.name, each): record for each in names})
 

@@ -8,7 +8,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from cluster.state.core.copy_on_write import (
-    PIECE,
+    RECORDS_PER_PIECE,
     SORTED_AT_ONCE,
     CopyOnWriteDict,
     _sorted_parts,
@@ -39,20 +39,20 @@ def test_pauses_come_before_the_first_record() -> None:
         shards.put(key, b"")
     breaths: list[None] = []
     next(sorted_items(shards.freeze(), lambda: breaths.append(None)))
-    assert len(breaths) >= RECORDS // (SORTED_AT_ONCE + 4 * PIECE)
+    assert len(breaths) >= RECORDS // (SORTED_AT_ONCE + 4 * RECORDS_PER_PIECE)
 
 
 @pytest.mark.parametrize("stored", [sorted, list])
 def test_no_part_takes_long_to_sort(stored: Callable[[list[bytes]], list[bytes]]) -> None:
     """The event loop waits meanwhile. Keys that come from a data file are in order in each piece."""
-    loaded = CopyOnWriteDict.of(stored(keys()), keys())
-    assert max(len(list(part)) for part in _sorted_parts(loaded.freeze(), no_pause)) < 20 * PIECE
+    loaded = CopyOnWriteDict.from_columns(stored(keys()), keys())
+    assert max(len(list(part)) for part in _sorted_parts(loaded.freeze(), no_pause)) < 20 * RECORDS_PER_PIECE
 
 
 def test_pauses_come_while_digests_are_sorted() -> None:
     breaths: list[None] = []
     assert list(sorted_digests(keys(), lambda: breaths.append(None))) == sorted(keys())
-    assert len(breaths) >= RECORDS // (SORTED_AT_ONCE + PIECE)
+    assert len(breaths) >= RECORDS // (SORTED_AT_ONCE + RECORDS_PER_PIECE)
 
 
 def test_no_piece_grows_with_the_table(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -63,5 +63,5 @@ def test_no_piece_grows_with_the_table(monkeypatch: pytest.MonkeyPatch) -> None:
         shards.put(key, b"")
         shards.put(key, b"again")
     assert len(shards) == RECORDS
-    assert max(map(len, shards.freeze())) < 4 * PIECE
+    assert max(map(len, shards.freeze())) < 4 * RECORDS_PER_PIECE
     assert all(shards.get(key) == b"again" for key in keys())

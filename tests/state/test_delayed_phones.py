@@ -4,7 +4,7 @@ import pytest
 
 from cluster.state.core.records import Role
 from cluster.state.core.results import Code, Reason
-from cluster.state.invariants import violations
+from cluster.state.invariants import find_violations
 from cluster.state.sign_in import working_factors
 from cluster.state.sign_in.problems import Kind, Remedy, explain
 from cluster.state.staff.commands import ApproveDevices, SetUserRole
@@ -15,7 +15,7 @@ from cluster.state.users.records import PHONE_DELAY_MS, Method
 from tests.support.state.accounts import CLIENTS, Accounts, person
 from tests.support.state.fixtures import FRONTEND, reloaded
 from tests.support.state.restored import restore
-from tools.restore.revocations import revocations
+from tools.restore.revocations import find_revocations
 
 OLD, NEW, OTHER, SPARE = (f"+49171392001{digit}" for digit in range(4))
 
@@ -63,7 +63,7 @@ def test_a_confirmed_number_counts_at_once_and_goes_on_following_the_directory(s
 
     site.from_directory("anna", phone=OTHER)
     assert (get_details(site.state, "anna").phone, in_effect(site)) == (OTHER, (NEW,))
-    assert list(violations(site.state)) == []
+    assert list(find_violations(site.state)) == []
 
 
 def test_after_a_confirmed_removal_no_code_is_sent_and_the_user_still_counts_as_enrolled(site):
@@ -181,8 +181,8 @@ def test_a_restore_that_undoes_a_confirmation_lists_the_former_number(site):
     site.from_directory("anna", phone=NEW)
     restored = restore(reloaded(site.state), site.now_ms).driver.state
     parted_ms = site.now_ms
-    assert revocations(site.state, restored, site.now_ms, parted_ms) == []
+    assert find_revocations(site.state, restored, site.now_ms, parted_ms) == []
     site.ok(ConfirmPhones("anna", (NEW,)))
     assert get_details(restored, "anna").phones_at(site.now_ms) == (OLD,)
-    (listed,) = revocations(site.state, restored, site.now_ms, parted_ms)
+    (listed,) = find_revocations(site.state, restored, site.now_ms, parted_ms)
     assert (listed.kind, listed.subject) == ("phone_changed", "anna")

@@ -11,8 +11,8 @@ from cluster.state.clients.records import CONNECTORS
 from cluster.state.codes_used_later import LaterTokenUse
 from cluster.state.core.records import Role
 from cluster.state.core.results import Code, Reason
-from cluster.state.core.store import DISCARDED, OF_A_USER, TABLES
-from cluster.state.invariants import violations
+from cluster.state.core.store import DISCARDED, TABLES, USER_TABLES
+from cluster.state.invariants import find_violations
 from cluster.state.mail.records import MAILS
 from cluster.state.rules import named_users, revisions
 from cluster.state.rules.commands import PutMemberships, ReplaceRules
@@ -128,7 +128,7 @@ def live(site, name, draw):
 
 
 def test_deleting_and_restoring_changes_only_the_declared_tables():
-    discarded, moved = {each.name for each in OF_A_USER if each.of_user is DISCARDED}, set()
+    discarded, moved = {each.name for each in USER_TABLES if each.of_user is DISCARDED}, set()
     for draw in map(random.Random, range(25)):
         site, names = Company(), ["anna", "ben", "carla"]
         for name in names:
@@ -141,7 +141,7 @@ def test_deleting_and_restoring_changes_only_the_declared_tables():
         for name in chosen:
             site.ok(DeleteUser(name))
         site.state = reloaded(site.state)
-        assert not [*violations(site.state)]
+        assert not [*find_violations(site.state)]
         moved |= {table for table, _ in before.keys() - site.records().keys()}
         for name in draw.sample(chosen, 2):
             site.ok(RestoreUser(name))
@@ -150,7 +150,7 @@ def test_deleting_and_restoring_changes_only_the_declared_tables():
             is_ended = table in ENDED and (table, key) not in after
             assert is_ended or table in TRACES or (table in discarded and key.decode() in chosen), f"{table} changed"
         assert not {(table, name.encode()) for table in NEVER_RESTORED for name in chosen} & after.keys(), "returned"
-        assert not [*violations(reloaded(site.state))]
+        assert not [*find_violations(reloaded(site.state))]
     assert moved >= {
         "pins",
         "passkeys",

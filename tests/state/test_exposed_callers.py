@@ -3,7 +3,7 @@
 import msgspec
 import pytest
 
-from cluster.node.consensus.versions import rise_due
+from cluster.node.consensus.versions import find_due_version_rise
 from cluster.state.break_in import callers
 from cluster.state.break_in.commands import ChangeBreakIn, Step
 from cluster.state.core.context import Context
@@ -11,7 +11,7 @@ from cluster.state.core.records import Role
 from cluster.state.core.results import Decision, Refused
 from cluster.state.handlers import CURRENT
 from cluster.state.members.commands import ReportMember
-from cluster.state.members.key_rotation import behind, rotation
+from cluster.state.members.key_rotation import list_members_behind, rotation
 from cluster.state.sessions.commands import CloseSession, ShowLink
 from cluster.state.staff.commands import OpenConsoleByCode
 from cluster.state.users.commands import AddUser, BlockUser, DisableUser, EnableUser
@@ -39,7 +39,7 @@ def allowed(site, client, is_offered, session=b""):
         values = {each.name: "" for each in msgspec.structs.fields(kind) if each.required}
         command = kind(**values | ({"session": site.session} if "session" in kind.__struct_fields__ else {}))
         try:
-            callers.check(site.state, site.state.draft(), command, context)
+            callers.check(site.state, site.state.begin_draft(), command, context)
         except Refused:
             continue
         names.add(kind.__name__)
@@ -74,10 +74,10 @@ def test_the_rise_replaces_the_data_keys_once_and_cleans_nothing():
     site.ok(AddUser("new"), client=person("olga"))
     site.ok(ShowLink("new"))
     site.ok(ReportMember(12, "test"), client=NODE)
-    before, rise = {*site.state.records()}, rise_due(site.state)
+    before, rise = {*site.state.records()}, find_due_version_rise(site.state)
     for _ in range(2):
         site.ok(rise, client=NODE)
-        assert (rotation(site.state).number, len(behind(site.state))) == (1, 1)
+        assert (rotation(site.state).number, len(list_members_behind(site.state))) == (1, 1)
     changed = {table for table, _, _ in before ^ {*site.state.records()} if "request" not in table}
     assert changed == {"identity", "key_rotations"}
     assert site.run(AddUser("next"), client=person("olga")).field == "proof_exposed"

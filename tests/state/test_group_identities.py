@@ -255,7 +255,7 @@ def at_random(version, seed):
 
 def is_reported(site, name):
     """A group whose members were stored, but which was not reported before the upgrade, counts as a later one."""
-    reports = known_groups.of(site.state, site.now_ms).reports
+    reports = known_groups.current_view(site.state, site.now_ms).reports
     stored = known_groups.account_of(site.state, name.encode()).stored
     found = (reports.get(SourcedGroup(lease, each)) for lease, names in stored for each in names if each in NAMES)
     return all(each and (each.exists or not each.is_known) for each in found)
@@ -289,10 +289,13 @@ def test_the_rules_of_a_user_are_those_that_the_membership_of_each_group_gives(s
         site.ok(SetLocal("unmatched", seed % 3 == 0))
         site.bind(BoundGroup("a", "1", misses=seed % 3), BoundGroup("b", "2", foreign=("x",)))
         site.members(OTHER, other=(foreign_name(SourcedGroup("directory", "b")), "a")[: seed % 3])
-        index, known = site.state.access_rules, known_groups.of(site.state, site.now_ms)
+        index, known = site.state.access_rules, known_groups.current_view(site.state, site.now_ms)
         for account in (known_groups.account_of(site.state, each.encode()) for each in USERS):
             best = [
-                max((known.membership(known.in_rule(each), account) for each in rule.groups), default=Membership.YES)
+                max(
+                    (known.membership(known.parse_rule_group(each), account) for each in rule.groups),
+                    default=Membership.YES,
+                )
                 for rule in index.rules
             ]
             expected = [sum((each is it) << n for n, each in enumerate(best)) for it in (Membership(2), Membership(1))]

@@ -8,7 +8,7 @@ from cluster.state.challenges.commands import VerifyCaller
 from cluster.state.challenges.records import CHALLENGES
 from cluster.state.core.records import Role
 from cluster.state.core.results import Code, Decision, Reason
-from cluster.state.invariants import violations
+from cluster.state.invariants import find_violations
 from cluster.state.sessions.commands import ReportSignIn
 from cluster.state.sign_in.records import ATTEMPTS
 from cluster.state.tokens.commands import ReportLost
@@ -61,7 +61,7 @@ def test_an_approval_needs_the_number_and_yields_to_sign_ins() -> None:
     assert len(cluster.state.read(CHALLENGES, asked).answer) == 2
     assert cluster.begin("anna", FRONTEND, Method.APP).token_id
     assert verify_caller(cluster, "anna", Method.APP).reason is Reason.CONTESTED, "the user's sign-in was replaced"
-    assert list(violations(cluster.state)) == []
+    assert list(find_violations(cluster.state)) == []
 
 
 def test_reports_from_the_app_the_portal_and_a_page_wait_for_a_review() -> None:

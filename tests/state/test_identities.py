@@ -5,7 +5,7 @@ import pytest
 from cluster.state.clients.commands import AcquireLease
 from cluster.state.core.records import Role
 from cluster.state.core.results import Code, Reason
-from cluster.state.invariants import violations
+from cluster.state.invariants import find_violations
 from cluster.state.users.commands import BindAccount, DeleteUser, Presence, PutUser, ReleaseAccount
 from cluster.state.users.identities import SIGNED_IN_WITHIN_MS, permanent_id, user_of
 from cluster.state.users.records import PERMANENT_IDS
@@ -36,11 +36,11 @@ class Site(Driver):
 
     def bind(self, name: str, account: str, client: str = FRONTEND) -> bool:
         result = self.run(BindAccount(name, account), client=client)
-        assert list(violations(self.state)) == []
+        assert list(find_violations(self.state)) == []
         return result.code is Code.OK
 
     def user_of(self, account: str, named: str) -> str:
-        assert list(violations(self.state)) == []
+        assert list(find_violations(self.state)) == []
         return user_of(reloaded(self.state), account, named, "client/frontend")
 
 

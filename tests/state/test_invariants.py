@@ -7,8 +7,8 @@ from cluster.state.apply import State
 from cluster.state.clients.records import LEASES, ROLES, Lease, Roles
 from cluster.state.core.records import ClusterIdentity
 from cluster.state.core.store import IDENTITY, SINGLE, Table
-from cluster.state.genesis import unfilled
-from cluster.state.invariants import violations
+from cluster.state.genesis import build_joining_state
+from cluster.state.invariants import find_violations
 from cluster.state.mail.records import UNWELCOMED, USER_MAILS
 from cluster.state.members.records import MEMBERS, Member
 from cluster.state.sign_in.records import ATTEMPTS, MAIN_FAILURES, Attempt, Failures
@@ -20,9 +20,9 @@ from tests.support.state.populated import busy, with_record
 
 def test_a_state_that_commands_have_made_has_no_violations() -> None:
     driver = busy()
-    assert list(violations(driver.state)) == []
-    assert list(violations(reloaded(driver.state))) == []
-    assert list(violations(new_state())) == []
+    assert list(find_violations(driver.state)) == []
+    assert list(find_violations(reloaded(driver.state))) == []
+    assert list(find_violations(new_state())) == []
 
 
 def token_of(state: State, **changed: object) -> tuple[bytes, Token]:
@@ -62,7 +62,7 @@ MEMBER = Member("node-9", "h:1", "h:2")
     ],
 )
 def test_a_violation_names_the_table(table: Table[object], key: bytes, record: object) -> None:
-    found = list(violations(with_record(busy().state, table, key, record)))
+    found = list(find_violations(with_record(busy().state, table, key, record)))
     assert table.name in {each.table for each in found}
     assert not any("alice" in str(each) or "nobody" in str(each) for each in found)
 
@@ -73,17 +73,17 @@ def test_a_violation_names_the_table(table: Table[object], key: bytes, record: o
 def test_a_token_out_of_its_ranges_is_named(changed: dict[str, object]) -> None:
     state = busy().state
     key, token = token_of(state, **changed)
-    assert [each.table for each in violations(with_record(state, TOKENS, key, token))] == ["tokens"]
+    assert [each.table for each in find_violations(with_record(state, TOKENS, key, token))] == ["tokens"]
 
 
 def test_the_state_of_a_node_without_data_is_a_violation() -> None:
     identity = ClusterIdentity(CLUSTER_ID, 1, "1c" * 16, 0)
-    state = unfilled(cluster=identity, members={"0a" * 16: MEMBER}, root_certificate=b"")
-    assert any("was not filled yet" in each.what for each in violations(state))
+    state = build_joining_state(cluster=identity, members={"0a" * 16: MEMBER}, root_certificate=b"")
+    assert any("was not filled yet" in each.what for each in find_violations(state))
 
 
 def test_roles_that_are_out_of_order_are_found() -> None:
     from cluster.state.core.records import Role
 
     state = with_record(busy().state, ROLES, OPERATOR.encode(), Roles((Role.OPERATOR, Role.AUDITOR)))
-    assert [each.table for each in violations(state)] == ["roles"]
+    assert [each.table for each in find_violations(state)] == ["roles"]

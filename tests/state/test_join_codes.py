@@ -7,7 +7,7 @@ from cluster.state.clients import reads as client_reads
 from cluster.state.clients.commands import AddClient, RevokeClient
 from cluster.state.core.records import Role
 from cluster.state.core.results import Code
-from cluster.state.invariants import violations
+from cluster.state.invariants import find_violations
 from cluster.state.members.commands import AddNodeOperator, CreateJoinCode, RedeemJoinCode, RemoveMember, RevokeJoinCode
 from cluster.state.members.records import (
     INVITATION_KEPT_MS,
@@ -62,7 +62,7 @@ def test_a_code_admits_its_number_of_machines(with_node: bool) -> None:
     assert [redeem(driver, number) for number in (1, 1, 2, 1)] == ["accepted"] * 4, "a repetition takes no place"
     assert redeem(driver, 3) == "join_code_used", "one machine too many was admitted"
     assert redeem(driver, 3, OTHER_CODE) == "join_code"
-    assert list(violations(reloaded(driver.state))) == []
+    assert list(find_violations(reloaded(driver.state))) == []
 
 
 def test_a_code_and_its_invitation_expire_after_an_hour() -> None:
@@ -169,7 +169,7 @@ def renewal(driver: Driver, identity: str, member: str = member_id(1), expired_m
 
 
 def agent_of(driver: Driver, name: str) -> str:
-    return f"{PREFIX}machine/{name}/{AddMachine.ANSWER.of(driver.run(AddMachine(name, ())))}"
+    return f"{PREFIX}machine/{name}/{AddMachine.ANSWER.value_of(driver.run(AddMachine(name, ())))}"
 
 
 def test_a_node_renews_only_its_own_expired_profiles() -> None:

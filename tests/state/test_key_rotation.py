@@ -6,7 +6,7 @@ from cluster.state.core.commands import VERSION
 from cluster.state.core.results import ChangeEvent, Code, Result
 from cluster.state.members import reads as member_reads
 from cluster.state.members.commands import AddMember, FinishKeyExchange, RemoveMember, ReportMember, RotateKeys
-from cluster.state.members.key_rotation import behind, rotation, without_kek
+from cluster.state.members.key_rotation import list_members_behind, rotation, without_kek
 from cluster.state.members.reads import key_status
 from tests.state.node_names import FIRST, SECOND, node
 from tests.support.state.fixtures import FRONTEND, OPERATOR, Driver, new_state, reloaded
@@ -52,11 +52,11 @@ def test_a_new_data_key_is_a_number_that_every_member_follows(pair: Driver) -> N
     latest = rotation(pair.state)
     assert (latest.number, latest.kek_id, latest.previous_kek_id) == (1, OLD, "")
     assert (latest.asked_by, latest.asked_ms) == ("client/operator", pair.now_ms)
-    assert set(behind(pair.state)) == {FIRST, SECOND}
+    assert set(list_members_behind(pair.state)) == {FIRST, SECOND}
     tell(pair, FIRST, 1, OLD)
-    assert behind(pair.state) == (SECOND,)
+    assert list_members_behind(pair.state) == (SECOND,)
     tell(pair, SECOND, 1, OLD)
-    assert behind(pair.state) == ()
+    assert list_members_behind(pair.state) == ()
     assert rotation(reloaded(pair.state)) == latest
 
 
@@ -78,7 +78,7 @@ def test_a_node_that_is_gone_for_good_is_waited_for_until_it_is_removed(pair: Dr
     tell(pair, FIRST, 1, OLD)
     assert said(rotate(pair)) == (Code.FAILED_PRECONDITION, "rotation_pending")
     assert pair.run(RemoveMember(SECOND)).code is Code.OK
-    assert behind(pair.state) == ()
+    assert list_members_behind(pair.state) == ()
     assert rotate(pair).code is Code.OK
 
 
@@ -107,7 +107,9 @@ def test_a_kek_is_exchanged_in_two_steps(pair: Driver) -> None:
     assert subjects(finish(pair, 1)) == [("kek_exchanged", NEW)]
     latest = rotation(pair.state)
     assert (latest.number, latest.kek_id, latest.previous_kek_id, latest.retired_kek_id) == (2, NEW, "", OLD)
-    assert set(behind(pair.state)) == {FIRST, SECOND}, "nothing is over before files are sealed under the new one alone"
+    assert set(list_members_behind(pair.state)) == {FIRST, SECOND}, (
+        "nothing is over before files are sealed under the new one alone"
+    )
     assert not key_status(pair.state, OLD).done
     for member_id in (FIRST, SECOND):
         tell(pair, member_id, 2, NEW)
@@ -157,7 +159,7 @@ def test_a_rotation_also_waits_for_a_node_that_joins_meanwhile() -> None:
     rotate(driver, NEW)
     driver.run(AddMember(SECOND, "node-2", "127.0.0.2:7001", "127.0.0.2:7000"))
     tell(driver, FIRST, 1, OLD, NEW)
-    assert behind(driver.state) == (SECOND,)
+    assert list_members_behind(driver.state) == (SECOND,)
     assert [node.name for node in key_status(driver.state, OLD).nodes if not node.done] == ["node-2"]
     assert said(finish(driver, 1)) == (Code.FAILED_PRECONDITION, "rotation_pending")
     assert SECOND in member_reads.members(driver.state)

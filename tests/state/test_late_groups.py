@@ -44,7 +44,7 @@ def test_a_request_is_not_done_again_when_its_answer_is_forgotten(driver: Driver
 
 
 def test_a_group_says_when_it_was_made(driver: Driver) -> None:
-    packed = unpack_group(driver.state.group([pack(Barrier())]))
+    packed = unpack_group(driver.state.pack_group([pack(Barrier())]))
     assert split_head(packed) == (driver.state.position.stamp_ms, [pack(Barrier())])
 
 

@@ -144,7 +144,7 @@ def test_the_defaults_are_those_that_were_promised() -> None:
 def test_it_behaves_as_a_dict_and_copies_do_not_change(steps: list[tuple[str, bytes, bytes]]) -> None:
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr("cluster.state.core.copy_on_write.PIECES_MIN", 1)
-        patch.setattr("cluster.state.core.copy_on_write.PIECE", 2)
+        patch.setattr("cluster.state.core.copy_on_write.RECORDS_PER_PIECE", 2)
         _play(steps)
 
 

@@ -7,7 +7,7 @@ from cluster.state.users.commands import DeleteUser, PutUser, SetMembership
 from cluster.state.users.reads import get_details
 from tests.state.company import SCOPED, Company
 from tests.support.state.fixtures import reloaded
-from tools.restore.revocations import revocations
+from tools.restore.revocations import find_revocations
 
 
 def groups(company, user_id):
@@ -44,7 +44,7 @@ def test_a_local_membership_gives_nothing_that_is_tied_to_a_directorys_group():
         company.ok(SetMembership("outside", name, True))
     assert (company.unlocks("outside", SCOPED), company.unlocks("outside")) == ("outside_scope", "OK")
     for text, expected in (("directory:Berlin", Membership.NO), ("local:Berlin", Membership.YES)):
-        assert membership(company.state, SourcedGroup.of(text), "outside", company.now_ms, Purpose.CLAIM) is expected
+        assert membership(company.state, SourcedGroup.parse(text), "outside", company.now_ms, Purpose.CLAIM) is expected
     company.ok(SetMembership("outside", "Board", True))
     assert company.unlocks("outside") == "protected_user"
 
@@ -54,9 +54,9 @@ def test_a_failover_lists_a_removal_that_it_has_lost(monkeypatch):
     company.ok(SetMembership("inside", "VPN", True))
     new = reloaded(company.state)
     company.ok(SetMembership("inside", "VPN", False))
-    monkeypatch.setattr("tools.restore.revocations.parted_ms", lambda *_: new.position.stamp_ms)
-    assert [each.kind for each in revocations(company.state, new, new.position.stamp_ms)] == ["group_left"]
-    assert [each.kind for each in revocations(new, company.state, new.position.stamp_ms)] == ["group_joined"]
+    monkeypatch.setattr("tools.restore.revocations.last_shared_ms", lambda *_: new.position.stamp_ms)
+    assert [each.kind for each in find_revocations(company.state, new, new.position.stamp_ms)] == ["group_left"]
+    assert [each.kind for each in find_revocations(new, company.state, new.position.stamp_ms)] == ["group_joined"]
 
 
 def test_wrong_names_and_too_many_groups_are_refused():

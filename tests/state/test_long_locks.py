@@ -8,7 +8,7 @@ from cluster.state.core.results import Next, Reason
 from cluster.state.mail.records import LOCKOUT_NOTICES, MAILS, MailKind
 from cluster.state.settings.commands import SetSettings
 from cluster.state.sign_in import attempts, long_locks
-from cluster.state.sign_in.commands import IssueBypass, Verify, VerifyApart
+from cluster.state.sign_in.commands import IssueBypass, Verify, VerifyWithoutPassword
 from cluster.state.staff.commands import ApproveDevices, SetUserRole
 from cluster.state.tokens.commands import DeleteToken, DisableToken, ReportLost
 from cluster.state.users.commands import UnlockUser
@@ -62,7 +62,7 @@ def test_other_methods_work_and_clear_only_the_short_count(site):
     passkey = site.add_passkey(site.by_code("anna")).token_id
     site.ok(SetUserRole("anna", Role.HELPDESK))
     site.ok(ApproveDevices("anna", (passkey,)))
-    site.guess(30, VerifyApart)
+    site.guess(30, VerifyWithoutPassword)
     site.guess(20)
     assert not site.by_code("anna")
     assert site.in_console(passkey)
@@ -111,7 +111,7 @@ def test_a_repeated_passcode_counts_once_across_locks_and_stays_refused(site):
     assert (site.totp(), site.enter(later), site.total) == (later, Reason.WRONG, 13), "a repeated guess"
 
 
-@pytest.mark.parametrize("kind", [Verify, VerifyApart])
+@pytest.mark.parametrize("kind", [Verify, VerifyWithoutPassword])
 def test_a_strangers_long_lock_spares_sign_ins_with_a_password(site, kind):
     site.guess(30, kind, password=False)
     assert site.enter(site.code("anna"), kind, password=False) is Reason.LOCKED
@@ -144,9 +144,9 @@ def test_a_long_lock_without_a_password_leaves_the_daily_warning(site):
         mails = (site.state.read(MAILS, key) for key in site.state.keys(MAILS))
         return [each.changed for each in mails if each.kind is MailKind.LOCKED_OUT]
 
-    site.guess(14, VerifyApart)
+    site.guess(14, VerifyWithoutPassword)
     assert sent() == []
-    site.guess(6, VerifyApart)
+    site.guess(6, VerifyWithoutPassword)
     site.guess(5)
     assert sent() == [("without_password",), ()]
 

@@ -10,9 +10,9 @@ from hypothesis import strategies as st
 from cluster.state.clients.commands import AcquireLease
 from cluster.state.core.records import Role
 from cluster.state.core.results import Code, Result
-from cluster.state.invariants import violations
+from cluster.state.invariants import find_violations
 from cluster.state.mail.commands import FinishMail, Outcome, RetryMail, TakeMail
-from cluster.state.mail.reads import begun_by, list_mails
+from cluster.state.mail.reads import list_begun_by, list_mails
 from cluster.state.mail.records import Mail
 from cluster.state.sign_in.records import PinHash
 from cluster.state.users.commands import DeleteUser, InitialPin, Presence, PutUser
@@ -76,7 +76,7 @@ class Directory:
         """Take one mail. It is sent, or given up and tried again later."""
         request_id = f"take-{self.driver.requests}"
         assert self.driver.run(TakeMail("mail", 1, 1), client=CONNECTOR, request_id=request_id).code is Code.OK
-        for key, mail in begun_by(self.driver.state, request_id, 1):
+        for key, mail in list_begun_by(self.driver.state, request_id, 1):
             person = self.whose(mail)
             assert mail.pin == f"{person:06d}"
             outcome = Outcome.SENT if name == other else Outcome.FAILED
@@ -120,7 +120,7 @@ def test_each_mail_reaches_its_user(history: list[tuple[str, str, str]]) -> None
     for step, name, other in history:
         getattr(play, f"do_{step}")(name, other)
         play.check()
-    assert list(violations(play.driver.state)) == []
+    assert list(find_violations(play.driver.state)) == []
 
 
 @pytest.mark.parametrize("address", ["berta@b", ""])
@@ -131,6 +131,6 @@ def test_a_pin_never_goes_to_the_next_owner_of_an_address(address: str) -> None:
     play.put("berta", 1, former="anna", address=address)
     play.put("anna", 2, address="anna@b")
     play.driver.run(TakeMail("mail", 1, 9), client=CONNECTOR, request_id="take")
-    taken = {(mail.user_id, mail.to, mail.pin) for _, mail in begun_by(play.driver.state, "take", 1)}
+    taken = {(mail.user_id, mail.to, mail.pin) for _, mail in list_begun_by(play.driver.state, "take", 1)}
     assert taken == {("anna", "anna@b", "000002")} | ({("berta", address, "000001")} if address else set())
-    assert list(violations(play.driver.state)) == []
+    assert list(find_violations(play.driver.state)) == []

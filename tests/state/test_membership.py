@@ -7,7 +7,7 @@ from hypothesis import strategies as st
 from cluster.state.apply import State
 from cluster.state.clients import reads as client_reads
 from cluster.state.core.results import ChangeEvent, Code, Result
-from cluster.state.genesis import unfilled
+from cluster.state.genesis import build_joining_state
 from cluster.state.members import reads as member_reads
 from cluster.state.members.commands import AcceptClock, Invite, Join, RemoveMember, SettleMember, TransferLeadership
 from cluster.state.members.records import (
@@ -204,7 +204,7 @@ def test_former_members_are_bounded(driver: Driver) -> None:
 def test_the_first_state_of_a_joining_node_has_no_secrets() -> None:
     whole = new_state()
     members = {FIRST: Member("node-1", "a:2", "a:1"), member_id(1): Member("node-2", "b:2", "b:1", voter=False)}
-    state = unfilled(cluster=whole.identity, members=members, root_certificate=b"root")
+    state = build_joining_state(cluster=whole.identity, members=members, root_certificate=b"root")
     assert member_reads.configuration(state) == ((FIRST,), (member_id(1),))
     assert state.position.index == 0
     assert state.roles_of(OPERATOR) == frozenset()

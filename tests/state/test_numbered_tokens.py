@@ -9,7 +9,7 @@ from cluster.state.core.codec import pack, pack_group
 from cluster.state.core.errors import DamagedState
 from cluster.state.core.records import Role
 from cluster.state.core.results import Code, Reason, Result
-from cluster.state.invariants import violations
+from cluster.state.invariants import find_violations
 from cluster.state.settings.records import Settings
 from cluster.state.tokens.commands import AssignToken, DeleteToken, PutToken, UnassignToken
 from cluster.state.tokens.reads import find_token, list_tokens, list_unassigned_tokens
@@ -39,7 +39,7 @@ def put(driver: Driver, serial: str = "", user: str = "", secret: bytes = SECRET
     driver.requests += 1
     command = PutToken(user, TokenType.HOTP, period_s=0, secret=secret, serial=serial, **more)
     result = driver.run(command, generated=driver.requests.to_bytes(10, "big"))
-    assert list(violations(driver.state)) == []
+    assert list(find_violations(driver.state)) == []
     return result
 
 
@@ -69,7 +69,7 @@ def test_a_token_is_kept_given_used_and_taken_back(driver: Driver) -> None:
     assert driver.verify("ben", hotp(5)).reason is Reason.ACCEPTED
     again = reloaded(driver.state)
     assert list(again.records()) == list(driver.state.records())
-    assert list(violations(again)) == []
+    assert list(find_violations(again)) == []
 
 
 def test_a_serial_number_belongs_to_one_token(driver: Driver) -> None:
@@ -129,7 +129,7 @@ def test_a_deleted_users_numbered_token_stays_and_others_go(driver: Driver) -> N
     driver.run(DeleteUser("anna"))
     assert owner(driver, "1") == ""
     assert driver.state.count(TOKENS) == 1
-    assert list(violations(reloaded(driver.state))) == []
+    assert list(find_violations(reloaded(driver.state))) == []
 
 
 def test_a_deleted_token_frees_its_number(driver: Driver) -> None:

@@ -9,7 +9,7 @@ from hypothesis import strategies as st
 
 from cluster.state.core.records import Role
 from cluster.state.core.results import Code, Reason
-from cluster.state.invariants import violations
+from cluster.state.invariants import find_violations
 from cluster.state.sessions.commands import (
     CloseSession,
     ConfirmOwnApp,
@@ -82,7 +82,7 @@ def test_the_invariants_hold_whatever_users_do(steps: list[tuple[str, str]]) -> 
                 portal.pass_time(31)
             case "later":
                 portal.pass_time(8 * 24 * 3600)
-    assert list(violations(portal.state)) == []
+    assert list(find_violations(portal.state)) == []
     assert reloaded(portal.state).running_digest == portal.state.running_digest
 
 
@@ -144,7 +144,7 @@ def test_a_restore_drops_links_and_sessions() -> None:
     assert portal.press(portal.link_of("anna"))
     after = restore(portal.state, portal.now_ms).driver.state
     assert [after.count(table) for table in (SESSIONS, LINKS, OWN_ACCESS)] == [0, 0, 0]
-    assert list(violations(after)) == []
+    assert list(find_violations(after)) == []
 
 
 @pytest.mark.parametrize("client", [OPERATOR, MAILER])

@@ -11,7 +11,7 @@ from cluster.state.sessions import sessions
 from cluster.state.sessions.commands import CountPassword, OpenByCall, OpenByCode, PasswordStep
 from cluster.state.sessions.records import SESSIONS
 from cluster.state.sign_in import failure_budget
-from cluster.state.sign_in.commands import VerifyApart
+from cluster.state.sign_in.commands import VerifyWithoutPassword
 from cluster.state.sign_in.records import FAILURE_BUDGETS
 from cluster.state.users.records import Method
 from factors.challenge import Outcome
@@ -122,7 +122,7 @@ def test_guessing_across_users_ends_with_the_budget():
     cluster = exhausted()
     assert not cluster.by_code("dora", ELSEWHERE), "a code was examined beyond the budget"
     assert not cluster.by_code("dora", HOME), "the address is another user's"
-    assert dict(failure_budget.failures(cluster.state, cluster.now_ms)) == {"portal": 5}
+    assert dict(failure_budget.list_failures(cluster.state, cluster.now_ms)) == {"portal": 5}
     cluster.pass_time(3600)
     assert cluster.by_code("dora", ELSEWHERE), "the refused code was not used up"
     cluster.by_code("dora", code="000001")
@@ -145,7 +145,7 @@ def test_passkeys_passwords_known_addresses_and_other_applications_still_work():
     text = cluster.network.challenge(cluster.begin("carla", method=Method.TEXT_MESSAGE).token_id)
     assert cluster.by_code("carla", ELSEWHERE, text.answer), "a text message after the password"
     assert cluster.verify("dora", cluster.code("dora")).decision is Decision.ACCEPT
-    other = VerifyApart("dora", cluster.code("dora"), "", "wiki", ELSEWHERE)
+    other = VerifyWithoutPassword("dora", cluster.code("dora"), "", "wiki", ELSEWHERE)
     assert cluster.ok(other, client=FRONTEND).decision is Decision.ACCEPT
 
 

@@ -9,15 +9,15 @@ from tests.support.state.fixtures import new_state, reloaded
 
 def test_a_pseudonym_depends_on_the_name_and_the_clusters_key_and_shows_neither() -> None:
     one, other = Pseudonyms(bytes(32)), Pseudonyms(b"\1" * 32)
-    assert one.of("alice") == one.of("alice") == one.digest(b"alice").hex()
-    assert len({one.of("alice"), one.of("bob"), other.of("alice")}) == 3
-    assert len(one.of("alice")) == 32
-    assert "alice" not in one.of("alice")
+    assert one.pseudonym_of("alice") == one.pseudonym_of("alice") == one.digest(b"alice").hex()
+    assert len({one.pseudonym_of("alice"), one.pseudonym_of("bob"), other.pseudonym_of("alice")}) == 3
+    assert len(one.pseudonym_of("alice")) == 32
+    assert "alice" not in one.pseudonym_of("alice")
 
 
 def test_it_stays_over_a_snapshot() -> None:
     state = new_state()
-    assert reloaded(state).pseudonyms.of("alice") == state.pseudonyms.of("alice")
+    assert reloaded(state).pseudonyms.pseudonym_of("alice") == state.pseudonyms.pseudonym_of("alice")
 
 
 def test_an_event_with_a_subject_leaves_the_packing_of_the_others_as_it_was() -> None:

@@ -7,8 +7,8 @@ import pytest
 from msgspec.structs import replace
 
 from cluster.services.break_in import remaining
-from cluster.services.core.slices import at_once
-from cluster.services.problems.destinations import unconfirmed
+from cluster.services.core.slices import run_at_once
+from cluster.services.problems.destinations import warn_of_unconfirmed
 from cluster.services.site.file_facts import facts_of
 from cluster.state.api_keys.records import API_KEYS
 from cluster.state.app.records import APP_DEVICES
@@ -21,7 +21,7 @@ from cluster.state.clients.commands import StepAuthority
 from cluster.state.clients.records import CONNECTORS, ISSUING_KEY, Connector, IssuingKey, Step
 from cluster.state.core.results import Code
 from cluster.state.core.store import REQUEST_KEY, SINGLE, TABLES
-from cluster.state.invariants import violations
+from cluster.state.invariants import find_violations
 from cluster.state.rekeyed_state import NewKeys, rekey, signing_keys
 from cluster.state.site import contents, saml_keys
 from cluster.state.site.commands import AcknowledgeProblem, ChangeSamlKey, RecordKit
@@ -73,7 +73,7 @@ def with_records(driver, *records):
 
 def rekeyed(driver):
     site = Site(rekey(restore(driver.state, driver.now_ms).driver.state, NEW))
-    assert [*violations(site.state)] == []
+    assert [*find_violations(site.state)] == []
     return site
 
 
@@ -142,14 +142,17 @@ def test_no_revision_sends_data_to_a_destination_that_is_not_confirmed(site):
     after = rekeyed(site)
 
     assert not after.stores(PLANTED.encode()), "a revert brings the recipient back"
-    assert [after.state.packed(NEEDS, each) for each in (b"offsite", b"syslog")] == [None, None], "it would run"
+    assert [after.state.read_packed(NEEDS, each) for each in (b"offsite", b"syslog")] == [None, None], "it would run"
     assert [each[:8] for each in after.files().values()] == [b"# first\n", b"# second"]
     for file in after.files().values():
-        running = set(services.services_in(services.validated(file)))
+        running = set(services.services_in(services.validate_site_file(file)))
         assert running == set(needs(WITH_ACME)["roles"]) - {"offsite", "syslog"}, "it would run"
-        assert [each.subject for each in unconfirmed(file)] == ["backups.offsite", "syslog"]
+        assert [each.subject for each in warn_of_unconfirmed(file)] == ["backups.offsite", "syslog"]
     confirmed = file.replace(b"confirmed = false", b"confirmed = true")
-    assert (services.needs_of(services.validated(confirmed)), unconfirmed(confirmed)) == (needs(WITH_ACME), [])
+    assert (services.needs_of(services.validate_site_file(confirmed)), warn_of_unconfirmed(confirmed)) == (
+        needs(WITH_ACME),
+        [],
+    )
     assert [each.partition("=")[0] for each in facts_of(file, confirmed).added] == [
         "backups.offsite.url",
         "syslog.server",
@@ -165,7 +168,7 @@ def test_no_revision_sends_data_to_a_destination_that_is_not_confirmed(site):
     ],
 )
 def test_no_spelling_keeps_a_destination(file):
-    tables = reading.parsed(cleaned := break_in.clean_site_file(file.encode()))
+    tables = reading.parse_site_file(cleaned := break_in.clean_site_file(file.encode()))
     assert b"planted" not in cleaned
     assert (tables["backups"]["offsite"]["confirmed"], tables["syslog"]["confirmed"]) == (False, False)
 
@@ -176,7 +179,7 @@ def test_a_broken_site_file_does_not_prevent_the_restore(file):
     site.activate(file or b"#")
     assert [*rekeyed(site).files().values()] == [file or b"#"]
     assert break_in_report.lines_of(break_in_report.report_of(site.state, file, site.now_ms))
-    assert addresses.changes_for(file, "node:7400")
+    assert addresses.list_address_changes(file, "node:7400")
 
 
 def test_no_machine_client_or_api_key_has_a_role(site):
@@ -217,7 +220,7 @@ def test_the_report_lists_every_secret_that_stays(site):
         "file": {"ca.pem", "syslog.pem", "logo.svg", "dictionary", "templates", "prompts", "people"},
     }
     after = rekeyed(site).state
-    left = at_once(remaining.of_site(after, open_break_in(after)))
+    left = run_at_once(remaining.list_site_items(after, open_break_in(after)))
     staying = {name for name in (*needs(WITH_ACME)["uses"], "spare") if name.removeprefix(GENERATED) not in INTERNAL}
     assert staying == {each.name for each in left if each.kind in (Kind.SECRETS, Kind.SIGNING_KEYS)}
     text = "\n".join((*break_in_report.lines_of(report), *(each.detail for each in left)))
@@ -238,7 +241,9 @@ def test_a_secret_stays_on_the_list_while_its_stolen_value_works(site):
     after = with_operator(rekeyed(site), site)
 
     def is_left(name):
-        return name in {each.name for each in at_once(remaining.of_site(after.state, open_break_in(after.state)))}
+        return name in {
+            each.name for each in run_at_once(remaining.list_site_items(after.state, open_break_in(after.state)))
+        }
 
     def stays(name, value):
         assert after.set_secret(name, value).code is Code.OK
@@ -265,18 +270,18 @@ def test_root_hides_nothing_from_the_list():
 
     after = rekeyed(before).state
 
-    assert at_once(remaining.counted(after, open_break_in(after)))[Kind.APPS] == 2, "it is off the list"
+    assert run_at_once(remaining.count_items(after, open_break_in(after)))[Kind.APPS] == 2, "it is off the list"
 
 
 def test_new_keys_are_random():
-    one, other = (break_in.new_keys("c1" * 16, Driver().now_ms, Random(seed).randbytes) for seed in (1, 2))
+    one, other = (break_in.make_new_keys("c1" * 16, Driver().now_ms, Random(seed).randbytes) for seed in (1, 2))
     assert one.issuing.root_certificate != other.issuing.root_certificate
     assert len({one.request_key, other.request_key, *(each.value_of("watchword.x") for each in (one, other))}) == 4
 
 
 def test_the_advice_for_other_addresses_names_what_this_site_has():
     def advice(changes, is_in_subnet=None):
-        return " ".join(addresses.changes_for(file_of(changed(changes, WHOLE)), "new:7400", is_in_subnet))
+        return " ".join(addresses.list_address_changes(file_of(changed(changes, WHOLE)), "new:7400", is_in_subnet))
 
     floating = {"web.floating_addresses": ["192.0.2.30"]}
     for expected in ("RADIUS servers in these applications: vpn", "Point app.example.org, mfa.example.org", "new:7400"):

@@ -51,7 +51,7 @@ def signing_in(version: int, seed: int) -> Recorder:
         site.user(name, group="; ".join(random.sample(GROUPS, random.randint(0, 2))))
     site.add_user(NAMES[3])
     for revision in range(2):  # the events of the second one have the old and new values
-        rules = revisions.packed([random_rule(random, each) for each in range(random.randint(2, 5))])
+        rules = revisions.pack_rules([random_rule(random, each) for each in range(random.randint(2, 5))])
         site.ok(ReplaceRules(revision, site.upload(b"# rules"), site.upload(rules)))
     for number, (name, application) in enumerate(product(NAMES, APPLICATIONS)):
         access, is_entra = AccessContext(application, random.choice(ADDRESSES), True), application == "entra"

@@ -17,7 +17,7 @@ from cluster.state.core.codec import pack, pack_group
 from cluster.state.core.commands import Barrier, Command
 from cluster.state.core.records import Role
 from cluster.state.core.results import Decision, Result
-from cluster.state.invariants import violations
+from cluster.state.invariants import find_violations
 from cluster.state.settings.commands import SetSettings
 from cluster.state.settings.records import Settings
 from cluster.state.sign_in.commands import (
@@ -168,7 +168,7 @@ def test_a_log_split_by_a_snapshot_anywhere_gives_the_same(log: list[Entry], at:
     tail, _ = apply(second, log[at:], now_ms)
     assert head + tail == expected
     assert second.position == whole.position
-    assert list(violations(whole)) == []
+    assert list(find_violations(whole)) == []
     records = list(whole.records())
     assert list(second.records()) == records
     places = [(table, key) for table, key, _ in records]

@@ -5,10 +5,10 @@ import pytest
 from cluster.state.clients.commands import AcquireLease, RenewLease
 from cluster.state.clients.reads import get_lease
 from cluster.state.core.commands import VERSION
-from cluster.state.core.digest import reincarnated
+from cluster.state.core.digest import begin_incarnation
 from cluster.state.core.records import Role
 from cluster.state.core.results import Code, Decision, Reason
-from cluster.state.invariants import violations
+from cluster.state.invariants import find_violations
 from cluster.state.members import reads as member_reads
 from cluster.state.members.commands import Invite, ReportMember, RotateKeys, TransferLeadership
 from cluster.state.members.joining import INVITE_GENERATED_BYTES
@@ -42,7 +42,7 @@ def test_the_restored_state_is_another_incarnation_at_the_same_index(driver: Dri
     state, _ = reincarnate(driver.state, successor(driver.now_ms + 5), Options())
     assert list(driver.state.records()) == before, "the source stays as it is"
     assert (state.position.index, state.position.term, state.position.stamp_ms) == (at.index, at.term, START_MS + 5)
-    assert state.running_digest == reincarnated(at.running_digest, 2, INCARNATION_ID) != at.running_digest
+    assert state.running_digest == begin_incarnation(at.running_digest, 2, INCARNATION_ID) != at.running_digest
     assert state.identity.cluster_id == identity.cluster_id
     assert (state.identity.incarnation_counter, state.identity.incarnation_id) == (2, INCARNATION_ID)
     assert state.identity.command_version == VERSION
@@ -62,7 +62,7 @@ def test_the_new_node_is_the_only_member_and_earlier_ones_are_removed(driver: Dr
     assert not state.count(INVITATIONS)
     assert not state.count(TRANSFERS)
     assert not state.count(MEMBER_REPORTS)
-    assert not list(violations(state))
+    assert not list(find_violations(state))
     assert (restored.closed.former_members, restored.closed.invitations) == (["node-1"], 1)
     again = restore(state, driver.now_ms)
     assert {key.decode() for key in again.driver.state.keys(FORMER_MEMBERS)} == {OLD_MEMBER, MEMBER_ID}

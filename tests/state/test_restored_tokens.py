@@ -9,7 +9,7 @@ from cluster.state.break_in.records import BREAK_IN, BreakIn
 from cluster.state.core.records import Role
 from cluster.state.core.results import Code, Reason
 from cluster.state.core.store import SINGLE
-from cluster.state.invariants import violations
+from cluster.state.invariants import find_violations
 from cluster.state.mail.records import MAILS, MailKind
 from cluster.state.restored_state import Options
 from cluster.state.sessions.commands import RemoveDevice, SendEnrollment
@@ -87,7 +87,7 @@ class Company(Accounts):
 def site():
     site = Company()
     yield site
-    assert list(violations(reloaded(site.state))) == []
+    assert list(find_violations(reloaded(site.state))) == []
 
 
 def test_the_token_returns_as_it_was_and_its_used_codes_stay_used(site):

@@ -56,7 +56,7 @@ def test_a_revocation_ends_sessions_and_activation_codes_for_good(version, is_we
         cluster.set_pin("olga")
     survived = (cluster.is_open(portal), cluster.is_open(bytes.fromhex(console)), bool(cluster.activate(activation)))
     assert survived == (is_weak,) * 3, "something survived the revocation"
-    assert not list(invariants.violations(cluster.state))
+    assert not list(invariants.find_violations(cluster.state))
 
 
 @BOTH
@@ -161,7 +161,7 @@ def test_an_unsent_link_ends_with_a_revocation(version, is_weak, is_taken):
     cluster.ok(BlockUser("anna", 0, "stolen"))
     cluster.ok(UnblockUser("anna"))
     assert any(mail.link for mail in cluster.mails()) is is_weak, "a link was sent after the revocation"
-    assert not list(invariants.violations(cluster.state))
+    assert not list(invariants.find_violations(cluster.state))
 
 
 @BOTH

@@ -28,7 +28,7 @@ from cluster.state.sessions.second_proof import SecondProof
 from cluster.state.settings.commands import SetSettings
 from cluster.state.sign_in.commands import IssueBypass, VerifyPasskey
 from cluster.state.sign_in.records import ATTEMPTS, PinHash
-from cluster.state.staff.approvals import unapproved
+from cluster.state.staff.approvals import list_unapproved
 from cluster.state.staff.commands import ApproveDevices, OpenConsoleByCode, SetUserRole
 from cluster.state.tokens.commands import AssignToken, PutToken
 from cluster.state.tokens.records import TOKENS, AddedBy, TokenType
@@ -46,7 +46,7 @@ def upgrade(cluster):
     transaction = Transaction(cluster.state._store)
     transaction.write(IDENTITY, SINGLE, replace(cluster.state.identity, command_version=7))
     cluster.state._store.commit(transaction.writes)
-    cluster.state._refresh()
+    cluster.state._refresh_caches()
 
 
 def added_by(cluster, token_id):
@@ -67,7 +67,7 @@ def choose_pin(cluster, session):
 
 def by_shown_link(cluster, user_id):
     key = bytes.fromhex(cluster.ok(ShowLink(user_id), request_id=f"show-{user_id}").token_id)
-    secret = key[:4] + links.drawn_for(cluster.state, OPERATOR, f"show-{user_id}", user_id)
+    secret = key[:4] + links.derive_secret(cluster.state, OPERATOR, f"show-{user_id}", user_id)
     return bytes.fromhex(cluster.ok(OpenByLink(expiring.key_of(secret), bytes(16)), client=PORTAL).token_id)
 
 
@@ -88,7 +88,7 @@ def test_a_passkey_that_one_code_added_stays_one_proof():
     assert not cluster.state.read(SESSIONS, session).confirmed, "it counts as two proofs"
     second = cluster.add_passkey(session).token_id
     assert not cluster.in_console(weak), "it opens the console"
-    assert unapproved(cluster.state, b"olga") == [weak, second]
+    assert list_unapproved(cluster.state, b"olga") == [weak, second]
     assert choose_pin(cluster, session).field == "password_needed", "one proof made a second one"
     cluster.ok(ApproveDevices("olga", (weak,)))
     assert (cluster.in_console(weak), cluster.in_console(second)) == (True, False)

@@ -14,7 +14,7 @@ from cluster.state.sessions.records import LINKS
 from cluster.state.settings.commands import SetSettings
 from cluster.state.sign_in.commands import IssueBypass
 from cluster.state.sign_in.one_time_codes import BYPASS_GENERATED_BYTES
-from cluster.state.sign_in.problems import UNUSED_MS, Explained, Kind, Remedy, explain
+from cluster.state.sign_in.problems import UNUSED_MS, Diagnosis, Kind, Remedy, explain
 from cluster.state.tokens.commands import DeleteToken, DisableToken, EnableToken, PutToken, ResyncToken
 from cluster.state.tokens.records import TokenType
 from cluster.state.users.commands import (
@@ -42,7 +42,7 @@ def country_of(number: str) -> str:
     return "DE" if number.startswith("+49") else "XX"
 
 
-def found(driver: Driver, user_id: str = "anna", *, has_quorum: bool = True) -> Explained:
+def found(driver: Driver, user_id: str = "anna", *, has_quorum: bool = True) -> Diagnosis:
     return explain(driver.state, user_id, driver.now_ms, country_of, has_quorum=has_quorum)
 
 
@@ -61,7 +61,7 @@ def driver() -> Driver:
 
 
 def test_who_can_sign_in_has_no_problem(driver: Driver) -> None:
-    assert found(driver) == Explained((), (Method.OATH_TOKEN,))
+    assert found(driver) == Diagnosis((), (Method.OATH_TOKEN,))
 
 
 def test_the_reason_of_a_lock_says_where_the_wrong_codes_came_from(driver: Driver) -> None:

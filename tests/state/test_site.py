@@ -10,7 +10,7 @@ from cluster.state.clients.commands import AcquireLease, ReleaseLease, RenewLeas
 from cluster.state.core.records import Role
 from cluster.state.core.results import Code, Result
 from cluster.state.core.store import SINGLE, Table
-from cluster.state.invariants import violations
+from cluster.state.invariants import find_violations
 from cluster.state.site import contents, machines, revisions
 from cluster.state.site.commands import (
     ActivateSite,
@@ -72,7 +72,7 @@ def test_the_last_twenty_revisions_are_kept() -> None:
     assert numbers == [str(number) for number in range(1, 24)]
     assert site.files() == {number: b"file %d." % number for number in range(4, 24)}, "another history"
     assert not site.stores(b"file 3.")
-    assert list(violations(reloaded(site.state))) == []
+    assert list(find_violations(reloaded(site.state))) == []
 
 
 def test_the_second_of_two_operators_is_told(site: Site) -> None:
@@ -171,7 +171,7 @@ def test_unused_parts_and_old_values_are_deleted(site: Site) -> None:
     assert refusal(site.run(RemoveSecret("vpn"))) == "accepted"
     assert not site.stores(b"another value"), "a removed value is kept"
     assert refusal(site.run(RemoveSecret("vpn"))) == "site_secret"
-    assert (set(site.state.keys(PARTS)), site.state.count(UPLOADS)) == (contents.in_use(site.state), 0)
+    assert (set(site.state.keys(PARTS)), site.state.count(UPLOADS)) == (contents.parts_in_use(site.state), 0)
 
 
 def test_a_generated_key_keeps_one_previous_value(site: Site) -> None:
@@ -314,9 +314,9 @@ def test_a_node_does_not_enroll_its_removed_machine_until_an_operator_has(site: 
 def test_a_failed_change_holds_the_other_machines_until_the_next_change(site: Site) -> None:
     agent, _ = site.add_machine("one"), site.add_machine("two")
     site.run(ReportMachine(MachineReport(site.changed_ms, problem="the port is in use")), client=agent)
-    assert [machines.held_by(site.state, name) for name in ("one", "two")] == ["", "one"]
+    assert [machines.find_holding_machine(site.state, name) for name in ("one", "two")] == ["", "one"]
     site.activate(needs=needs_of(directory=["bind"]))
-    assert machines.held_by(site.state, "two") == "", "an old failure holds a new change"
+    assert machines.find_holding_machine(site.state, "two") == "", "an old failure holds a new change"
 
 
 def test_one_machine_runs_syslog(site: Site) -> None:
@@ -359,8 +359,8 @@ SECRET = Secret((bytes(32),), 1, 0, "")
 )
 def test_a_violation_names_the_table(site: Site, table: Table[object], key: bytes, record: object) -> None:
     site.run(ReportMachine(MachineReport()), client=site.add_machine("one"))
-    assert list(violations(site.state)) == []
-    assert table.name in {each.table for each in violations(with_record(site.state, table, key, record))}
+    assert list(find_violations(site.state)) == []
+    assert table.name in {each.table for each in find_violations(with_record(site.state, table, key, record))}
 
 
 def test_version_seven_refuses_an_index_that_older_nodes_cannot_read() -> None:

@@ -6,7 +6,7 @@ from cluster.state.clients.commands import AddClient
 from cluster.state.core.commands import Command
 from cluster.state.core.records import Role
 from cluster.state.core.results import Code, Decision, Reason
-from cluster.state.invariants import violations
+from cluster.state.invariants import find_violations
 from cluster.state.sessions.commands import AddOwnApp, CloseSession, OpenByCode
 from cluster.state.sessions.records import OWN_ACCESS, SESSIONS
 from cluster.state.settings.commands import SetSettings
@@ -199,7 +199,7 @@ def test_a_name_can_not_pass_for_a_client() -> None:
 def test_a_role_is_stored_and_goes_with_the_user() -> None:
     desk = Desk()
     session = desk.session("anna")
-    assert list(violations(desk.state)) == []
+    assert list(find_violations(desk.state)) == []
     assert reloaded(desk.state).roles_of(person("anna")) == {Role.HELPDESK}
     desk.run(DeleteUser("anna"))
     desk.run(AddUser("anna"))

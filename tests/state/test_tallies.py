@@ -4,7 +4,7 @@ import pytest
 from msgspec.msgpack import encode
 
 from cluster.services.audit.event_source import EventRecord
-from cluster.services.core.slices import at_once
+from cluster.services.core.slices import run_at_once
 from cluster.services.staff.history import sign_ins_among
 from cluster.state.challenges.commands import BeginFacts, TryPhone
 from cluster.state.core.results import Reason
@@ -12,7 +12,7 @@ from cluster.state.sessions.records import Proof
 from cluster.state.sign_in import tallies
 from cluster.state.sign_in.commands import Verify
 from cluster.state.sign_in.records import TALLIES
-from cluster.state.sign_in.tallies import HOURS_KEPT, Tally, hours_kept, of_hour
+from cluster.state.sign_in.tallies import HOURS_KEPT, Tally, hours_kept, list_for_hour
 from cluster.state.users.commands import AddUser
 from cluster.state.users.records import Method
 from factors.challenge import Outcome
@@ -24,7 +24,7 @@ FIRST_MS = START_MS // HOUR_MS * HOUR_MS
 
 
 def kept(driver: Driver) -> list[Tally]:
-    return [each for hour_ms in hours_kept(driver.now_ms) for each in of_hour(driver.state, hour_ms)]
+    return [each for hour_ms in hours_kept(driver.now_ms) for each in list_for_hour(driver.state, hour_ms)]
 
 
 def counts(driver: Driver) -> list[tuple[Reason, Proof, str, int]]:
@@ -76,7 +76,7 @@ def test_verifying_a_phone_number_is_no_sign_in() -> None:
         EventRecord(1, "", "challenge_ended", reason="ACCEPTED", pseudonym=user, application=application)
         for user, application in (("", ""), ("aa", "helpdesk"), ("aa", "vpn"))
     ]
-    assert at_once(sign_ins_among(network.driver.state, ended, "")) == ended[2:]
+    assert run_at_once(sign_ins_among(network.driver.state, ended, "")) == ended[2:]
 
 
 def test_former_hours_go() -> None:

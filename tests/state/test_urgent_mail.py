@@ -3,7 +3,7 @@
 import msgspec
 import pytest
 
-from cluster.services.problems.services import _of_mail
+from cluster.services.problems.services import _find_mail_problems
 from cluster.state.clients.commands import AcquireLease, PutConnector
 from cluster.state.clients.leases import ALERTS
 from cluster.state.core.codec import pack
@@ -36,7 +36,7 @@ def lock_out(cluster, user_id="anna", password=True, client=CLIENTS[Role.FRONTEN
 def send_next(cluster):
     epoch, request_id, client = cluster.network.epochs["mail"], cluster.draw(4).hex(), CLIENTS[Role.CONNECTOR]
     cluster.ok(TakeMail("mail", epoch, 1), client=client, generated=cluster.draw(32), request_id=request_id)
-    ((key, mail),) = reads.begun_by(cluster.state, request_id, epoch)
+    ((key, mail),) = reads.list_begun_by(cluster.state, request_id, epoch)
     cluster.ok(FinishMail("mail", epoch, key, Outcome.SENT), client=client)
     return mail.kind
 
@@ -65,7 +65,7 @@ def test_invitations_can_be_left_in_the_queue():
     cluster = during_a_rollout(9)
     epoch = cluster.network.epochs["mail"]
     cluster.ok(TakeUrgentMail("mail", epoch, 50), client=CLIENTS[Role.CONNECTOR], request_id="urgent")
-    taken = [mail.kind for _, mail in reads.begun_by(cluster.state, "urgent", epoch)]
+    taken = [mail.kind for _, mail in reads.list_begun_by(cluster.state, "urgent", epoch)]
     assert taken == [MailKind.CONFIRMATION, MailKind.LOCKED_OUT]
 
 
@@ -73,7 +73,7 @@ def test_invitations_that_wait_for_the_daily_limit_are_no_problem():
     def problems(memory, minutes=0):
         command = PutConnector("mail", cluster.network.epochs["mail"], msgspec.json.encode(memory))
         cluster.ok(command, client=CLIENTS[Role.CONNECTOR])
-        return [each.name for each in _of_mail(cluster.state, cluster.now_ms + (20 + minutes) * 60_000)]
+        return [each.name for each in _find_mail_problems(cluster.state, cluster.now_ms + (20 + minutes) * 60_000)]
 
     cluster, paced = during_a_rollout(9), Memory("", {0: 8}, is_holding=True)
     assert problems(paced) == ["mail_waits"], "urgent email waits"

@@ -272,10 +272,10 @@ def test_mail_is_taken_once_and_taken_again_by_the_next_holder(driver: Driver) -
         driver.now_ms += 1
         put(driver, name, welcome=True, mail="a@b", phone=PHONE)
     assert as_mailer(driver, TakeMail("mail", 1, 2), "first").code is Code.OK
-    taken = mail_reads.begun_by(driver.state, "first", 1)
+    taken = mail_reads.list_begun_by(driver.state, "first", 1)
     assert [mail.user_id for _, mail in taken] == ["anna", "berta"], "the oldest"
     as_mailer(driver, TakeMail("mail", 1, 2), "second")
-    assert [mail.user_id for _, mail in mail_reads.begun_by(driver.state, "second", 1)] == ["carl"]
+    assert [mail.user_id for _, mail in mail_reads.list_begun_by(driver.state, "second", 1)] == ["carl"]
     assert as_mailer(driver, FinishMail("mail", 1, taken[0][0], Outcome.SENT)).events[0].kind == "mail_sent"
     late = FinishMail("mail", 1, taken[0][0], Outcome.SENT)
     assert refused(as_mailer(driver, late)) == (Code.NOT_FOUND, "mail_id")
@@ -285,7 +285,7 @@ def test_mail_is_taken_once_and_taken_again_by_the_next_holder(driver: Driver) -
     assert [event.kind for event in driver.run(DeleteUser("carl")).events] == ["user_deleted"], "it may have been sent"
     again = as_mailer(driver, TakeMail("mail", 2, 5), "third")
     assert [event.kind for event in again.events] == ["mail_repeated"]
-    assert [mail.user_id for _, mail in mail_reads.begun_by(driver.state, "third", 2)] == ["berta"]
+    assert [mail.user_id for _, mail in mail_reads.list_begun_by(driver.state, "third", 2)] == ["berta"]
 
 
 def test_removed_users_get_no_mail_and_one_user_cannot_fill_the_outbox(driver: Driver) -> None:
@@ -312,7 +312,7 @@ def test_a_mail_never_has_a_pin_that_was_replaced(driver: Driver, another_since:
         )
         assert driver.run(SetPin("anna"), generated=generated).code is Code.OK
     as_mailer(driver, TakeMail("mail", 1, 1), "take")
-    ((_, mail),) = mail_reads.begun_by(driver.state, "take", 1)
+    ((_, mail),) = mail_reads.list_begun_by(driver.state, "take", 1)
     assert mail.pin == ("" if another_since else PIN.pin)
 
 
@@ -322,18 +322,18 @@ def test_a_failed_mail_is_tried_again_until_it_is_given_up(driver: Driver) -> No
     (key,) = driver.state.keys(MAILS)
     as_mailer(driver, FinishMail("mail", 1, key, Outcome.RETRY, 10_000, "no answer"))
     as_mailer(driver, TakeMail("mail", 1, 1), "early")
-    assert not mail_reads.begun_by(driver.state, "early", 1)
+    assert not mail_reads.list_begun_by(driver.state, "early", 1)
     driver.now_ms += 10_000
     as_mailer(driver, TakeMail("mail", 1, 1), "due")
-    assert mail_reads.begun_by(driver.state, "due", 1)
+    assert mail_reads.list_begun_by(driver.state, "due", 1)
     failed = as_mailer(driver, FinishMail("mail", 1, key, Outcome.FAILED, error="refused"))
     assert failed.events[0].kind == "mail_failed"
-    assert (mail_reads.waiting(driver.state), mail_reads.failed(driver.state)) == (0, 1)
+    assert (mail_reads.count_waiting(driver.state), mail_reads.count_failed(driver.state)) == (0, 1)
     put(driver, mail="corrected@b")
     assert driver.run(RetryMail()).code is Code.OK
-    assert (mail_reads.waiting(driver.state), mail_reads.failed(driver.state)) == (1, 0)
+    assert (mail_reads.count_waiting(driver.state), mail_reads.count_failed(driver.state)) == (1, 0)
     as_mailer(driver, TakeMail("mail", 1, 1), "again")
-    ((_, mail),) = mail_reads.begun_by(driver.state, "again", 1)
+    ((_, mail),) = mail_reads.list_begun_by(driver.state, "again", 1)
     assert (mail.to, mail.attempts, mail.error) == ("corrected@b", 0, "refused")
 
 
@@ -347,7 +347,7 @@ def test_a_mail_with_an_unknown_result_is_repeated_with_an_event(driver: Driver)
     driver.now_ms += 1
     again = as_mailer(driver, TakeMail("mail", 1, 1), "due")
     assert [event.kind for event in again.events] == ["mail_repeated"]
-    ((_, mail),) = mail_reads.begun_by(driver.state, "due", 1)
+    ((_, mail),) = mail_reads.list_begun_by(driver.state, "due", 1)
     assert mail.attempts == 1
 
 

@@ -16,7 +16,7 @@ from cluster.state.core.store import Table
 from cluster.state.handlers import CURRENT
 from cluster.state.members.commands import RaiseVersion, ReportMember
 from cluster.state.members.versions import needed_version
-from cluster.state.migrations import MIGRATIONS, Record, migrated
+from cluster.state.migrations import MIGRATIONS, Record, migrate_records
 from cluster.state.settings.commands import SetSettings
 from cluster.state.settings.declarations import SETTINGS_SINCE
 from cluster.state.settings.records import Settings
@@ -117,15 +117,15 @@ def test_an_older_state_goes_through_every_step_in_order() -> None:
     driver.add_user("anna")
     old = [("persons" if table == "users" else table, key, packed) for table, key, packed in driver.state.records()]
     steps = {1: renamed, 2: later}
-    state = State.load(driver.state.position, migrated(old, 1, steps, 3))
+    state = State.load(driver.state.position, migrate_records(old, 1, steps, 3))
     user, before = state.read(USERS, b"anna"), driver.state.read(USERS, b"anna")
     assert user is not None
     assert before is not None
     assert user.created_ms == before.created_ms + 1
-    assert list(migrated(driver.state.records(), 3, steps, 3)) == list(driver.state.records()), "nothing to do"
+    assert list(migrate_records(driver.state.records(), 3, steps, 3)) == list(driver.state.records()), "nothing to do"
 
 
 def test_a_newer_schema_is_refused_by_name() -> None:
     with pytest.raises(NewerState, match=r"schema 7, and this program knows schemas up to 1; upgrade this node"):
-        migrated([], 7, {}, 1)
+        migrate_records([], 7, {}, 1)
     assert migrations.SCHEMA_VERSION == SCHEMA_VERSION

@@ -150,9 +150,9 @@ def test_a_deletion_neither_ends_it_nor_makes_it_a_decision_of_staff(site):
 def test_an_enabled_account_in_another_directory_counts_until_that_is_removed(site):
     site.report(ENABLED, "directory-b")
     assert site.report(DISABLED)
-    draft = site.state.draft()
+    draft = site.state.begin_draft()
     draft.write(DIRECTORY_REPORTS, b"directory-b", DirectoryReport(0, ()))
-    assert watched_accounts.bars(draft, watched_accounts.of(draft, b"anna"))
+    assert watched_accounts.bars(draft, watched_accounts.read_record(draft, b"anna"))
     assert not site.report(MISSING, "directory-b")
 
 
@@ -201,7 +201,7 @@ def test_a_successor_inherits_nothing_and_does_not_enable_the_restored_leaver(si
 )
 def test_without_an_id_only_an_older_disabled_account_is_learned(site, found, age_ms, is_learned):
     site.report(DISABLED, account="")
-    since_ms = watched_accounts.of(site.state, b"anna").since_ms
+    since_ms = watched_accounts.read_record(site.state, b"anna").since_ms
     assert (site.put("id-anna"), site.put("new", Presence.REMOVED)) == ("disabled_namesake", "source")
     assert not site.report(found, created_ms=0 if age_ms is None else since_ms - age_ms), LEAVER
     assert site.report(ENABLED) == is_learned, LEAVER

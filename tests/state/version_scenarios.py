@@ -18,7 +18,7 @@ from cluster.state.disconnects.commands import RecordSignedIn, TakeDisconnects
 from cluster.state.disconnects.records import DISCONNECTS, NAMES_MAX, Progress
 from cluster.state.rules.commands import Assess, BindGroups, PutMemberships, ReplaceRules
 from cluster.state.rules.records import MISSES_UNTIL_GONE, Action, BoundGroup, Rule, Unenrolled
-from cluster.state.rules.revisions import packed
+from cluster.state.rules.revisions import pack_rules
 from cluster.state.sessions.commands import ReportSignIn, ShowLink
 from cluster.state.sessions.records import Proof
 from cluster.state.settings.commands import SetSettings
@@ -85,7 +85,7 @@ class Recorder(Site, Accounts):
         return super().raw(*payloads)
 
     def set_rule(self, rule):
-        self.ok(ReplaceRules(0, self.upload(b"# rules"), self.upload(packed([rule]))))
+        self.ok(ReplaceRules(0, self.upload(b"# rules"), self.upload(pack_rules([rule]))))
 
 
 def a_machine_without_services_takes_the_turn(site):
@@ -149,7 +149,7 @@ def the_console_changes_an_application_many_times(site):
     site.confirm_by_pin(session := site.by_code("olga"), "olga")
     assert site.in_console(site.add_passkey(session).token_id)
     file = SITE_FILE % METHOD_LINE
-    tables = services.validated(file)
+    tables = services.validate_site_file(file)
     needs = services.needs_of(tables)
     for name in needs["uses"]:
         site.set_secret(name, b"the value of a secret")
@@ -163,7 +163,7 @@ def the_console_changes_an_application_many_times(site):
 def an_application_with_a_token_lifetime_is_changed(site):
     file = b'[web]\naddress = "https://mfa.example.org"\n[applications.wiki]\nkind = "oidc"\nsecret = "secret:wiki"\n'
     file += b'redirect_uris = ["https://wiki.example.org"]\ntoken_lifetime_s = 600\n'
-    tables = services.validated(file)
+    tables = services.validate_site_file(file)
     needs = services.needs_of(tables)
     for name in needs["uses"]:
         site.set_secret(name, b"the value of a secret")
@@ -213,7 +213,7 @@ def a_user_with_a_familiar_address_is_disabled(site):
 
 
 def a_rule_continues(site):
-    site.run(ReplaceRules(0, site.upload(b"# rules"), site.upload(packed([Rule("rule", continues=True)]))))
+    site.run(ReplaceRules(0, site.upload(b"# rules"), site.upload(pack_rules([Rule("rule", continues=True)]))))
 
 
 def an_api_key_asks_what_the_rules_require(site):

@@ -23,4 +23,4 @@ def greet(transaction: Transaction, command: Greet, context: Context) -> Result:
     return add_user(transaction, AddUser(command.user_id), context)
 
 
-NEXT = CURRENT.next(Greet, greet)
+NEXT = CURRENT.with_next_version(Greet, greet)

@@ -128,7 +128,7 @@ def test_a_truncated_backup_is_not_good_because_of_its_name(tmp_path: Path) -> N
     note(newest)
     newest.write_bytes(newest.read_bytes()[:-100])
     assert removed_of(tmp_path) == set()
-    assert [each.how for each in list_backups(BackupFiles(), tmp_path)] == [None, "opened"]
+    assert [each.verification_method for each in list_backups(BackupFiles(), tmp_path)] == [None, "opened"]
 
 
 def test_with_a_key_the_newest_backup_is_opened(tmp_path: Path) -> None:

@@ -13,12 +13,12 @@ from tests.support.datastore.memory_files import MemoryFiles
 from tests.support.node.backups import CREATED_MS, PATH, new_files, new_ring, write_backup
 from tests.support.state.fixtures import Driver
 from tests.support.state.populated import busy
-from tools.backup.receiving import Receiving, Target, target_of
+from tools.backup.receiving import BackupTarget, IncomingBackup, target_of
 from watchword.errors import AlreadyExists, InvalidArgument, Unexpected, WatchwordError
 from watchword.v1.backup_pb2 import BackupDescription, BackupEnd, BackupProgress, CreateBackupResponse
 
 KEYS = new_ring()
-TARGET = Target(Path("/node"), "it.backup")
+TARGET = BackupTarget(Path("/node"), "it.backup")
 
 
 def parts() -> list[CreateBackupResponse]:
@@ -56,12 +56,15 @@ def new_disk(seed: int = 1) -> MemoryFiles:
 
 
 def receive(
-    files: MemoryFiles, target: Target = TARGET, sent: list[CreateBackupResponse] | None = None, keys: object = KEYS
+    files: MemoryFiles,
+    target: BackupTarget = TARGET,
+    sent: list[CreateBackupResponse] | None = None,
+    keys: object = KEYS,
 ) -> Path:
-    receiving = Receiving(files, target, "unique")
+    receiving = IncomingBackup(files, target, "unique")
     try:
         for part in PARTS if sent is None else sent:
-            receiving.take(part)
+            receiving.take_message(part)
         receiving.verify(keys)  # type: ignore[arg-type]
         return receiving.give_name()
     finally:
@@ -79,7 +82,10 @@ def test_a_complete_backup_gets_its_name(keys: object) -> None:
 def test_in_a_directory_the_name_has_cluster_and_log_index() -> None:
     files = new_disk()
     index = PARTS[1].description.index
-    assert receive(files, Target(Path("/node"), None)).name == f"watchword-c0c0c0c0-1-{index}-20231114T221500Z.backup"
+    assert (
+        receive(files, BackupTarget(Path("/node"), None)).name
+        == f"watchword-c0c0c0c0-1-{index}-20231114T221500Z.backup"
+    )
 
 
 def changed(number: int, data: bytes) -> list[CreateBackupResponse]:
@@ -132,9 +138,9 @@ def test_a_wrong_key_is_refused_and_the_right_one_named() -> None:
 
 def test_a_disk_that_changes_bytes_is_noticed() -> None:
     files = new_disk()
-    receiving = Receiving(files, TARGET, "unique")
+    receiving = IncomingBackup(files, TARGET, "unique")
     for part in PARTS:
-        receiving.take(part)
+        receiving.take_message(part)
     path = "/node/.watchword-unique.part"
     data = files.contents(path)
     files.overwrite(path, data[:-1] + bytes([data[-1] ^ 1]))
@@ -179,7 +185,7 @@ def test_after_a_kill_there_is_the_old_or_the_new_backup(replaces: bool, end: st
         stop_at(files, cut)
         done = True
         try:
-            receive(files, Target(Path("/node"), "it.backup", replace=replaces))
+            receive(files, BackupTarget(Path("/node"), "it.backup", replace=replaces))
         except InterruptedError:
             done = False
         files.before = None
@@ -229,7 +235,7 @@ def test_a_world_writable_directory_is_refused_unless_it_is_sticky(tmp_path: Pat
         with pytest.raises(InvalidArgument, match="every user"):
             target_of(str(target))
     place.chmod(0o1777)
-    assert target_of(str(place)) == Target(place, None)
+    assert target_of(str(place)) == BackupTarget(place, None)
 
 
 def test_an_existing_file_is_replaced_only_with_replace(tmp_path: Path) -> None:
@@ -237,7 +243,7 @@ def test_an_existing_file_is_replaced_only_with_replace(tmp_path: Path) -> None:
     path.touch()
     with pytest.raises(AlreadyExists):
         target_of(str(path))
-    assert target_of(str(path), replace=True) == Target(tmp_path, "it.backup", replace=True)
+    assert target_of(str(path), replace=True) == BackupTarget(tmp_path, "it.backup", replace=True)
 
 
 @pytest.mark.parametrize("make", [lambda path: path / "none" / "it", lambda path: path / "file" / "it"])
@@ -250,13 +256,13 @@ def test_a_target_that_cannot_be_written_is_refused(tmp_path: Path, make: Callab
 def test_a_name_that_ends_with_a_slash_must_be_an_existing_directory(tmp_path: Path) -> None:
     with pytest.raises(InvalidArgument, match="not an existing directory"):
         target_of(f"{tmp_path}/backups/")
-    assert target_of(f"{tmp_path}/backups") == Target(tmp_path, "backups")
-    assert target_of(f"{tmp_path}/") == Target(tmp_path, None)
+    assert target_of(f"{tmp_path}/backups") == BackupTarget(tmp_path, "backups")
+    assert target_of(f"{tmp_path}/") == BackupTarget(tmp_path, None)
 
 
 def test_in_a_directory_no_existing_file_is_replaced() -> None:
     files = new_disk()
-    target = Target(Path("/node"), None)
+    target = BackupTarget(Path("/node"), None)
     path = receive(files, target)
     before = files.contents(str(path))
     with pytest.raises(AlreadyExists):

@@ -9,7 +9,7 @@ import pytest
 
 from cluster.services.errors import CallError, ErrorKind, invalid
 from tests.support.client.fake_cluster import FakeCluster, FakeNode
-from tools.cluster.settings import for_display
+from tools.cluster.settings import format_for_display
 from tools.main import run
 from watchword.v1 import administration_pb2 as administration
 from watchword.v1 import app_pb2, codes_pb2, settings_pb2
@@ -175,8 +175,8 @@ def test_a_terminal_shows_settings_as_users_write_them(
     monkeypatch: pytest.MonkeyPatch, terminal: bool, shown: str
 ) -> None:
     monkeypatch.setattr("tools.cluster.settings.is_terminal", lambda: terminal)
-    assert for_display("lockout_duration_ms", 900_000) == shown
-    assert for_display("lockout_failures", 5) == "5"
+    assert format_for_display("lockout_duration_ms", 900_000) == shown
+    assert format_for_display("lockout_failures", 5) == "5"
 
 
 def test_settings_are_set_several_at_a_time(watchword: Run, node: FakeNode) -> None:

@@ -100,7 +100,7 @@ def test_only_a_silent_member_is_replaced() -> None:
 
 
 async def test_peers_answer_only_with_the_same_secret_and_key() -> None:
-    secret, kek, heard = b"s" * 32, KeyEncryptionKey.of(b"k" * 32), []
+    secret, kek, heard = b"s" * 32, KeyEncryptionKey.from_key(b"k" * 32), []
 
     async def answer(line: bytes, _host: str) -> bytes:
         heard.append(line)
@@ -110,8 +110,11 @@ async def test_peers_answer_only_with_the_same_secret_and_key() -> None:
     listening.setblocking(False)
     host, port = listening.getsockname()
     peer = Address(host, port - PEERS_PORT_OFFSET)
-    async with LineServer(peer_context(secret, kek, is_server=True), answer).serving(listening), asyncio.timeout(60):
-        for other in ((b"t" * 32, kek), (secret, KeyEncryptionKey.of(b"l" * 32))):
+    async with (
+        LineServer(peer_context(secret, kek, is_server=True), answer).accept_connections(listening),
+        asyncio.timeout(60),
+    ):
+        for other in ((b"t" * 32, kek), (secret, KeyEncryptionKey.from_key(b"l" * 32))):
             assert "another secret" in str(await ask(peer, peer_context(*other, is_server=False), Question(), 60))
         with pytest.raises(OSError):
             await exchange((host, port), tls_context(is_server=False), b"{}")
@@ -156,4 +159,4 @@ def test_a_drill_uses_the_data_volume_and_is_skipped_if_that_is_too_small(tmp_pa
     this_host().use_scratch()
     assert tempfile.gettempdir() == f"{tmp_path}/watchword/tmp"
     with pytest.raises(FailedPrecondition, match=r"enlarge the volume of .*watchword/tmp"):
-        memory.check(1 << 50, Output())
+        memory.check_memory_and_disk(1 << 50, Output())

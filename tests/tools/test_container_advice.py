@@ -7,8 +7,8 @@ from pathlib import Path
 
 import pytest
 
-from cluster.node.backup.problems import describe
-from cluster.services.problems.site import of_site
+from cluster.node.backup.problems import describe_backup_error
+from cluster.services.problems.site import find_site_problems
 from datastore.errors import InsecurePermissions, StorageFailed
 from frontends.site.published_ports import PublishedPort, find_published_port
 from tools.backup import creation
@@ -57,7 +57,7 @@ def test_each_topic_of_setup_names_other_steps(topic, capsys):
 @pytest.mark.parametrize("in_container", [False, True])
 def test_a_container_that_has_not_joined_gets_no_advice_for_machines(in_container):
     machines = ListMachinesResponse(machines=[Machine(name="pod-1", silent_ms=600_000)])
-    (silent,) = of_site(machines, in_container=in_container)
+    (silent,) = find_site_problems(machines, in_container=in_container)
     (unshared,) = of_node(NodeStatus(in_container=in_container, archive=ArchiveStatus(folder="local")))
     assert ("delete its pod" in silent.text) == in_container
     assert ("machine remove" in silent.text) != in_container
@@ -66,9 +66,9 @@ def test_a_container_that_has_not_joined_gets_no_advice_for_machines(in_containe
 
 def test_a_volume_that_everyone_can_write_to_needs_mount_options(tmp_path, monkeypatch):
     error = InsecurePermissions("/backups/watchword", 0o777, 0o755)
-    assert describe(error) == str(error)
+    assert describe_backup_error(error) == str(error)
     monkeypatch.setenv("WATCHWORD_PEERS", "pod-0")
-    assert MOUNT_OPTIONS in describe(error)
+    assert MOUNT_OPTIONS in describe_backup_error(error)
     tmp_path.chmod(0o777)
     with pytest.raises(InvalidArgument, match=MOUNT_OPTIONS):
         target_of(str(tmp_path), replace=False)
@@ -79,6 +79,6 @@ async def test_a_backup_on_a_read_only_volume_names_no_option_of_systemd(monkeyp
     def fail(*_arguments):
         raise StorageFailed("/backups", "create", OSError(errno.EROFS, ""), of_backups=True)
 
-    monkeypatch.setattr(creation, "Receiving", fail)
+    monkeypatch.setattr(creation, "IncomingBackup", fail)
     with pytest.raises(NotStored, match="mount the volume writable, or use"):
         await creation.create(None, None, (), None)

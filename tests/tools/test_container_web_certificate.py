@@ -177,7 +177,7 @@ async def test_agents_wait_until_both_secrets_are_renewed(tmp_path, cluster, mon
         yield
         cluster.writes.append("released")
 
-    monkeypatch.setattr(web_certificate, "holding", holding)
+    monkeypatch.setattr(web_certificate, "hold_lease", holding)
     for name in BOTH:
         cluster.secrets[name] = SecretSummary(name=name, version=1, services=["portal"])
     mount(tmp_path / "tls", AUTHORITY.leaf())

@@ -69,11 +69,11 @@ def test_the_first_failure_ends_the_steps_and_is_reported() -> None:
 
 
 def test_the_directory_is_private_and_removed_at_the_end(place: Path) -> None:
-    with drill_place.new_place() as made:
+    with drill_place.temporary_drill_directory() as made:
         assert made.parent == place
         assert made.stat().st_mode & 0o777 == 0o700
         (made / "deep").mkdir()
-    with pytest.raises(KeyboardInterrupt), drill_place.new_place() as made:
+    with pytest.raises(KeyboardInterrupt), drill_place.temporary_drill_directory() as made:
         raise KeyboardInterrupt
     assert not list(place.iterdir())
 
@@ -88,7 +88,7 @@ def test_the_next_drill_removes_only_what_a_killed_drill_left(place: Path, tmp_p
     for name in ("old", "held"):
         os.utime(place / f"{drill_place.PREFIX}{name}", (0, 0))
     os.utime(tmp_path / "elsewhere", (0, 0))
-    with drill_place.new_place():
+    with drill_place.temporary_drill_directory():
         pass
     held.release()
     left = {path.name.removeprefix(drill_place.PREFIX) for path in place.iterdir()}
@@ -97,15 +97,15 @@ def test_the_next_drill_removes_only_what_a_killed_drill_left(place: Path, tmp_p
 
 
 def test_a_signal_ends_the_drill_but_not_its_removal() -> None:
-    with drill_place.ended_in_order(), drill_place.uninterrupted():
+    with drill_place.interrupt_on_signals(), drill_place.ignore_signals():
         os.kill(os.getpid(), signal.SIGTERM)
         os.kill(os.getpid(), signal.SIGINT)
-    with pytest.raises(KeyboardInterrupt), drill_place.ended_in_order():
+    with pytest.raises(KeyboardInterrupt), drill_place.interrupt_on_signals():
         os.kill(os.getpid(), signal.SIGTERM)
     assert signal.getsignal(signal.SIGTERM) is signal.SIG_DFL
 
 
-@pytest.mark.parametrize("number", drill_place.ENDING)
+@pytest.mark.parametrize("number", drill_place.STOP_SIGNALS)
 def test_a_signal_cancels_a_coroutine_only_where_it_waits(number: int) -> None:
     """gRPC crashes if it is interrupted while it opens a channel."""
     passed = []
@@ -119,8 +119,8 @@ def test_a_signal_cancels_a_coroutine_only_where_it_waits(number: int) -> None:
             await asyncio.sleep(0)
             passed.append("closed")
 
-    with pytest.raises(KeyboardInterrupt), drill_place.ended_in_order():
-        drill_place.awaited(work())
+    with pytest.raises(KeyboardInterrupt), drill_place.interrupt_on_signals():
+        drill_place.run_interruptibly(work())
     assert passed == ["opened", "closed"]
 
 
@@ -130,13 +130,13 @@ def test_a_second_signal_does_not_wait() -> None:
             signal.raise_signal(signal.SIGINT)
         pytest.fail("it went on")
 
-    with pytest.raises(KeyboardInterrupt), drill_place.ended_in_order():
-        drill_place.awaited(work())
+    with pytest.raises(KeyboardInterrupt), drill_place.interrupt_on_signals():
+        drill_place.run_interruptibly(work())
 
 
 def test_a_signal_during_a_destructor_ends_the_drill_too() -> None:
     def drill() -> None:
-        with drill_place.ended_in_order(), contextlib.suppress(KeyboardInterrupt):  # as Python does
+        with drill_place.interrupt_on_signals(), contextlib.suppress(KeyboardInterrupt):  # as Python does
             os.kill(os.getpid(), signal.SIGINT)
 
     with pytest.raises(KeyboardInterrupt):
@@ -302,11 +302,11 @@ def test_a_code_works_once(
     async def frontend(*_: object) -> None:
         pass
 
-    monkeypatch.setattr(drill_canary, "_frontend", frontend)
+    monkeypatch.setattr(drill_canary, "_add_frontend", frontend)
     answers = Answers(*accepted)
     monkeypatch.setattr(IsolatedNode, "client", lambda *_: answers)
-    isolated = IsolatedNode(Path(), drill_node.new_node(), Path())
-    operator = drill_canary.node_credentials(node.state_at(2), 1_790_000_000_000)
+    isolated = IsolatedNode(Path(), drill_node.make_loopback_node(), Path())
+    operator = drill_canary.issue_node_credentials(node.state_at(2), 1_790_000_000_000)
     attempt = drill_canary.sign_in(isolated, operator, node.state_at(2))
     if what:
         with pytest.raises(RestoreDiffers, match=what):
@@ -317,7 +317,7 @@ def test_a_code_works_once(
 
 
 def test_the_restored_node_has_its_own_loopback_address() -> None:
-    nodes = [drill_node.new_node() for _ in range(20)]
+    nodes = [drill_node.make_loopback_node() for _ in range(20)]
     assert all(node.client.host.startswith("127.") and node.client != node.peer for node in nodes)
     assert len({node.client for node in nodes}) == 20
 
@@ -332,9 +332,9 @@ def test_a_signal_during_the_start_leaves_no_process_behind(
         return sleeper
 
     monkeypatch.setattr(subprocess, "Popen", started)
-    isolated = IsolatedNode(tmp_path, drill_node.new_node(), tmp_path / "words")
-    with pytest.raises(KeyboardInterrupt), drill_place.ended_in_order():
-        isolated.start(drill_canary.node_credentials(node.state_at(2), 1_790_000_000_000))
+    isolated = IsolatedNode(tmp_path, drill_node.make_loopback_node(), tmp_path / "words")
+    with pytest.raises(KeyboardInterrupt), drill_place.interrupt_on_signals():
+        isolated.start(drill_canary.issue_node_credentials(node.state_at(2), 1_790_000_000_000))
     isolated.stop()
     assert sleeper.poll() == -signal.SIGTERM
 

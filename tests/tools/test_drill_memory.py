@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from cluster.node.restore.histories import Choice
+from cluster.node.restore.histories import HistorySelector
 from cluster.state.apply import State
 from tests.support.console.verdicts import console_verdict
 from tests.support.end_to_end.fixtures import start
@@ -15,7 +15,7 @@ from tests.support.node.stopped import Stopped
 from tests.tools.drills import Run, node, place, reached, watchword
 from tools.main import run
 from tools.restore import memory
-from tools.restore.memory import FIXED_BYTES, MIB, available_bytes, backup_bytes, needed_bytes
+from tools.restore.memory import FIXED_BYTES, MIB, available_bytes, largest_backup_bytes, needed_bytes
 
 __all__ = ["node", "place", "start", "watchword"]  # fixtures
 
@@ -76,8 +76,8 @@ def test_the_newest_backup_of_the_running_incarnation_decides(node: Stopped, tmp
     node.backup(newest := share / "1.backup", 9)
     node.backup(older := share / "2.backup", 3)
     assert older.stat().st_size != newest.stat().st_size
-    assert backup_bytes(share, Choice(node.identity.name)) == newest.stat().st_size
-    assert backup_bytes(share, Choice("2-other")) == 0
+    assert largest_backup_bytes(share, HistorySelector(node.identity.name)) == newest.stat().st_size
+    assert largest_backup_bytes(share, HistorySelector("2-other")) == 0
 
 
 @pytest.fixture

@@ -31,7 +31,7 @@ VALUE = b"the-secret-of-the-gateway"
 
 def state_with(node: Stopped, file: bytes, needs_from: bytes = b"") -> State:
     """A state with this site file. The cluster doesn't read it, and takes the needs of `needs_from` on trust."""
-    needs = services.needs_of(services.validated(needs_from or file))
+    needs = services.needs_of(services.validate_site_file(needs_from or file))
     commands: list[Command] = []
 
     def uploaded(data: bytes) -> tuple[bytes, ...]:

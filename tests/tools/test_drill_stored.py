@@ -7,23 +7,31 @@ from pathlib import Path
 import pytest
 
 from cluster.node.backup.sharing import check_folder
-from cluster.node.restore.state_copy import Recovered
+from cluster.node.restore.state_copy import RecoveredState
 from cluster.state.apply import Position
 from tests.support.node.stopped import KEYS, stopped_node
 from tools.output import Output
 from tools.restore.drill_steps import RestoreDiffers
-from tools.restore.drill_stored import Stored, check_not_stopped, read_for_drill, running, stored_in
-from tools.restore.fetching import Wanted
-from tools.restore.keys import Keys
-from tools.restore.request import Request
+from tools.restore.drill_stored import (
+    StoredCopies,
+    check_not_stopped,
+    choose_running_history,
+    find_stored_copies,
+    read_for_drill,
+)
+from tools.restore.fetching import RecoveryTarget
+from tools.restore.keys import RestoreKeys
+from tools.restore.request import RestoreRequest
 from watchword.errors import FailedPrecondition
 from watchword.v1.cluster_pb2 import ArchiveStatus, GetStatusResponse, Incarnation, NodeStatus
 
 HOUR_MS = 3_600_000
 
 
-def recovered_from(stored: Stored) -> Recovered:
-    request = Request(stored.folder, Keys(KEYS), Wanted(choice=running(stored.incarnation)))
+def recovered_from(stored: StoredCopies) -> RecoveredState:
+    request = RestoreRequest(
+        stored.folder, RestoreKeys(KEYS), RecoveryTarget(choice=choose_running_history(stored.incarnation))
+    )
     return read_for_drill(request, Output(), 0, stored.index)
 
 
@@ -34,7 +42,7 @@ def test_damaged_incomplete_and_foreign_copies_fail(tmp_path: Path) -> None:
     node.backup(share / "1.backup", 3)
     node.backup(newest := share / "2.backup", 6)
     node.archive(share, 2, 9)
-    stored = Stored(share, Incarnation(counter=1, id=node.identity.incarnation_id), 9)
+    stored = StoredCopies(share, Incarnation(counter=1, id=node.identity.incarnation_id), 9)
     assert recovered_from(stored).state.position.index == 9
     for wrong in (replace(stored, index=10), replace(stored, incarnation=Incarnation(counter=1, id="other"))):
         with pytest.raises(RestoreDiffers):
@@ -51,10 +59,10 @@ def test_a_local_folder_does_not_stand_in_for_the_share(tmp_path: Path) -> None:
         check_folder(str(tmp_path / name), name, [], 0)
         node = NodeStatus(member_id=name, archive=ArchiveStatus(folder=name, archived_index=index))
         statuses.append(GetStatusResponse(node=node))
-    assert stored_in(tmp_path / "shared", statuses).index == 7
-    assert not stored_in(tmp_path / "local", statuses[:1]).is_shared
+    assert find_stored_copies(tmp_path / "shared", statuses).index == 7
+    assert not find_stored_copies(tmp_path / "local", statuses[:1]).is_shared
     with pytest.raises(FailedPrecondition):
-        stored_in(tmp_path / "local", statuses)
+        find_stored_copies(tmp_path / "local", statuses)
 
 
 @pytest.mark.parametrize(
@@ -73,4 +81,4 @@ def test_backups_have_stopped_if_they_are_behind_and_old_although_a_node_has_run
     archive = ArchiveStatus(archived_index=9, idle=idle, schedule_ms=HOUR_MS, running_ms=running_h * HOUR_MS)
     status = GetStatusResponse(node=NodeStatus(applied_index=applied, archive=archive), wall_ms=age_h * HOUR_MS)
     with pytest.raises(RestoreDiffers, match="have stopped") if fails else nullcontext():
-        check_not_stopped(Stored(Path(), Incarnation(), statuses=[status]), Position(9, 1, 0, b""))
+        check_not_stopped(StoredCopies(Path(), Incarnation(), statuses=[status]), Position(9, 1, 0, b""))

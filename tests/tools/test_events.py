@@ -181,7 +181,7 @@ def directory(tmp_path: Path) -> Path:
     path = tmp_path / "events"
     trail = open_trail(RealFiles(), str(path))
     for index in range(2, 5):
-        trail.append(lines_of(index, NOW_MS, [sign_in(), locked()], PSEUDONYMS.of, PREFIX))
+        trail.append(lines_of(index, NOW_MS, [sign_in(), locked()], PSEUDONYMS.pseudonym_of, PREFIX))
         trail.rotate()
     trail.close()
     return path
@@ -221,7 +221,7 @@ def test_a_chain_value_from_elsewhere_reveals_a_rewritten_trail(
     def write(name: str, users: tuple[str, ...]) -> str:
         trail = open_trail(RealFiles(), str(tmp_path / name))
         for index, user in enumerate(users, 2):
-            trail.append(lines_of(index, NOW_MS, [sign_in(user)], PSEUDONYMS.of, PREFIX))
+            trail.append(lines_of(index, NOW_MS, [sign_in(user)], PSEUDONYMS.pseudonym_of, PREFIX))
         trail.close()
         return trail.chain.hex()
 

@@ -8,7 +8,7 @@ import pytest
 
 from tests.tools.process import watchword
 from tools.main import run
-from tools.output import indented, wrapped
+from tools.output import indent_sentence, wrap_line
 from tools.words import name_user
 from watchword.errors import NotFound
 from watchword.version import __version__
@@ -76,9 +76,9 @@ def test_advice_fits_the_terminal_and_its_command_can_be_copied(monkeypatch: pyt
     monkeypatch.setenv("COLUMNS", "30")
     monkeypatch.setattr(sys.stdout, "isatty", lambda: True)
     assert (
-        wrapped("it is off: run `watchword setup backups`", sys.stdout) == "it is off: run\n`watchword setup backups`"
+        wrap_line("it is off: run `watchword setup backups`", sys.stdout) == "it is off: run\n`watchword setup backups`"
     )
-    assert indented("the entry does not match its filter") == ["  the entry does not match its", "    filter"]
+    assert indent_sentence("the entry does not match its filter") == ["  the entry does not match its", "    filter"]
 
 
 def test_a_program_without_a_command_gets_an_error_and_no_help() -> None:

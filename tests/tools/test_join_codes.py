@@ -66,7 +66,7 @@ async def server(own: Credential, shown_root: bytes) -> AsyncIterator[tuple[int,
     listening = socket.create_server(("127.0.0.1", 0))
     listening.setblocking(False)
     context = tls_context(is_server=True, identity_pem=own.key_pem + own.chain_pem)
-    async with LineServer(context, answer).serving(listening):
+    async with LineServer(context, answer).accept_connections(listening):
         yield listening.getsockname()[1], secrets
 
 

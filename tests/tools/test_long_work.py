@@ -12,7 +12,7 @@ import pytest
 
 from agent.machine.host import NODE, Host
 from cluster.node.directory import PROGRESS
-from cluster.node.progress import Patience, ProgressFile, read_progress
+from cluster.node.progress import ProgressDeadline, ProgressFile, read_progress
 from tests.support.setup.hosts import Terminal
 from tools.install import starting
 from tools.long_work import showing_node_progress
@@ -34,14 +34,14 @@ def slow_node(directory):
 )
 async def test_a_join_waits_only_while_the_node_gets_further(tmp_path, monkeypatch, percentages, is_served):
     report, left = slow_node(tmp_path), list(percentages)
-    monkeypatch.setattr(starting, "Patience", partial(Patience, monotonic=lambda: -60 * len(left)))
+    monkeypatch.setattr(starting, "ProgressDeadline", partial(ProgressDeadline, monotonic=lambda: -60 * len(left)))
     monkeypatch.setattr(starting, "POLL_S", 0)
 
     async def serves():
         report(left.pop(0), 100, "receiving")
         return not left
 
-    waiting = starting.until(serves, "the node has not begun to serve", "", node=tmp_path)
+    waiting = starting.wait_until(serves, "the node has not begun to serve", "", node=tmp_path)
     if is_served:
         assert await waiting
     else:
@@ -52,7 +52,7 @@ async def test_a_join_waits_only_while_the_node_gets_further(tmp_path, monkeypat
 def test_what_a_killed_node_has_left_does_not_hide_the_progress_of_the_next(tmp_path):
     report, now_s = slow_node(tmp_path), 0
     report(99, 100, "reading")
-    patience = Patience(tmp_path, 10, lambda: now_s)
+    patience = ProgressDeadline(tmp_path, 10, lambda: now_s)
     for now_s in range(50):
         assert not patience.has_run_out()
         report(now_s, 100, "reading")
@@ -99,7 +99,7 @@ import os, time
 from tools import long_work
 from tools.output import Output
 long_work.STALLED_S, long_work.WORKING_SHARE = 1.0, 0.01
-with long_work.exiting_if_stalled(Output(as_json=True), 4), open("/dev/zero", "rb", buffering=0) as file:
+with long_work.exit_if_stalled(Output(as_json=True), 4), open("/dev/zero", "rb", buffering=0) as file:
     for _ in range(6):
         time.sleep(0.3)
         {work}

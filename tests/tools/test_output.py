@@ -5,7 +5,7 @@ from pathlib import Path
 
 import pytest
 
-from tools.output import FIRST_PYTHON_WITHOUT_CALLS, Output, wrapped
+from tools.output import FIRST_PYTHON_WITHOUT_CALLS, Output, wrap_line
 from tools.table import table_lines
 from tools.times import moment
 
@@ -76,9 +76,9 @@ class Terminal(io.StringIO):
 def test_notes_are_wrapped_between_words_and_commands_stay_whole(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("COLUMNS", "20")
     note, command = "there is no such user: look for it", "  watchword node join --token -"
-    assert wrapped(note, Terminal()) == "there is no such\nuser: look for it"
-    assert wrapped(command, Terminal()) == command
-    assert wrapped(note, io.StringIO()) == note
+    assert wrap_line(note, Terminal()) == "there is no such\nuser: look for it"
+    assert wrap_line(command, Terminal()) == command
+    assert wrap_line(note, io.StringIO()) == note
 
 
 @pytest.mark.usefixtures("_terminal")

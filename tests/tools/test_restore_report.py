@@ -14,7 +14,7 @@ from datastore.keys import key_text, write_kek_file
 from tests.support.node.stopped import KEK, NOW, SECOND, stopped_node, write_copy
 from tools.main import run
 from tools.restore import restore_report, restore_run, statements
-from tools.restore.differences import Change
+from tools.restore.differences import UndoneChange
 
 AT = "2026-09-21T14:13:29Z"
 NEW_USERS = [f"new-{number:02}" for number in range(30)]
@@ -131,7 +131,7 @@ def row_of(change):
 
 
 def test_machines_that_left_are_no_changes_to_repeat_but_the_others_are_named():
-    changes = [Change("machine_removed", name, f"the machine {name} was removed") for name in ("vpn-1", "vpn-2")]
+    changes = [UndoneChange("machine_removed", name, f"the machine {name} was removed") for name in ("vpn-1", "vpn-2")]
     document = {"name": "vpn-1", "undone": [row_of(change) for change in changes]}
 
     (task,) = statements.list_change_tasks(document)
@@ -143,7 +143,7 @@ def test_machines_that_left_are_no_changes_to_repeat_but_the_others_are_named():
 def test_later_data_from_another_place_is_never_denied(entries_lost):
     document = {
         "name": "vpn-1",
-        "undone": [row_of(Change("user_disabled", "bob", "disabled", "bob"))],
+        "undone": [row_of(UndoneChange("user_disabled", "bob", "disabled", "bob"))],
         "compared_until": NOW,
         "entries_lost": entries_lost,
     }

@@ -54,7 +54,7 @@ async def test_it_names_the_affected_users_and_makes_only_confirmed_changes(org,
     assert await org.command("tighten") == 2
     assert await org.command("tighten", "ring_ms", "--yes") == 2
     assert unsafe(org) == before
-    monkeypatch.setattr(tighten, "confirmed", lambda question, yes: yes or "lenient_directory" not in question)
+    monkeypatch.setattr(tighten, "ask_to_confirm", lambda question, yes: yes or "lenient_directory" not in question)
     assert await org.command("tighten") == 1
     assert unsafe(org) == ["lenient_directory"]
     assert await org.command("tighten", "lenient_directory", "--yes") == 0

@@ -7,7 +7,7 @@ import pytest
 from cluster.services.errors import invalid
 from tests.support.client.fake_cluster import FakeNode
 from tests.tools.in_process import Run, node, watchword
-from tools.words import in_words
+from tools.words import use_command_line_name
 
 __all__ = ["node", "watchword"]  # fixtures
 
@@ -38,4 +38,4 @@ def test_an_error_names_the_option_and_its_json_the_field(watchword: Run, node: 
     ],
 )
 def test_only_the_fields_own_name_is_translated(field: str, text: str, told: str) -> None:
-    assert in_words(field, text) == told
+    assert use_command_line_name(field, text) == told

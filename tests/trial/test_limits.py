@@ -27,7 +27,7 @@ from frontends.web.pages import templates
 from tests.support.ldap_proxy import messages
 from tests.support.radius.asking import SECRET, access_request
 from tests.support.site.documents import changed, delivery, loaded, options_of
-from tools.restore.trial import networks_in
+from tools.restore.trial import parse_allowed_networks
 from watchword.errors import InvalidArgument
 
 MACHINE = MachineOptions(haproxy=True)
@@ -56,7 +56,7 @@ def launched(delivered):
     guarded, found = Guarded(mock.Mock(launch_of=lambda plan: plan)), {}
     guarded.note(delivered)
     guarded.note(type(delivered)())  # as when the site file is gone
-    others = [each.order for each in renewal.served_of(delivered, MACHINE) if each.order]
+    others = [each.order for each in renewal.list_served_certificates(delivered, MACHINE) if each.order]
     others.append(floating.Plan("keepalived", "keepalived", (), (), {}))
     for plan in (*plans_of(delivered, MACHINE, PurePath()), *others):
         try:
@@ -136,7 +136,7 @@ def test_the_ldap_proxy_passes_on_no_password_change(data, is_passed_on):
     decided = requests.decide(request, is_private=True, is_bound=True)
 
     assert decided is requests.Action.PASS_ON
-    assert (requests.in_trial(request, decided) is decided) == is_passed_on
+    assert (requests.restrict_for_rehearsal(request, decided) is decided) == is_passed_on
 
 
 @pytest.mark.usefixtures("in_trial")
@@ -168,7 +168,7 @@ def test_every_page_is_made_from_the_template_with_the_notice():
 
 
 def test_the_addresses_are_normalized_and_limited():
-    assert networks_in(["192.0.2.7", "192.0.2.7/32", "2001:DB8::/64"]) == ("192.0.2.7/32", "2001:db8::/64")
+    assert parse_allowed_networks(["192.0.2.7", "192.0.2.7/32", "2001:DB8::/64"]) == ("192.0.2.7/32", "2001:db8::/64")
     for wrong in (["laptop"], ["192.0.2.7/24"], ["0.0.0.0/0"], ["::/0"], [f"192.0.2.{each}" for each in range(17)]):
         with pytest.raises(InvalidArgument):
-            networks_in(wrong)
+            parse_allowed_networks(wrong)

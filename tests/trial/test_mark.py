@@ -10,7 +10,7 @@ from cluster.node.errors import DataRefusedError
 from cluster.node.restore.checks import check_restore
 from cluster.services.core.state_gateway import StateGateway
 from cluster.services.errors import CallError
-from cluster.services.members.trials import trial_message, unexpected
+from cluster.services.members.trials import select_unexpected, trial_message
 from cluster.state.members.commands import Invite, RecordBackup
 from cluster.state.members.records import Trial
 from cluster.state.restored_state import Options
@@ -49,7 +49,7 @@ def test_a_trials_agent_gets_only_the_front_ends_and_their_secrets():
 async def test_a_trial_takes_no_node_and_makes_no_backup(command):
     async def answer(trial):
         node = mock.Mock(state=restored(trial).state, propose=mock.AsyncMock(return_value="proposed"))
-        return await StateGateway(node).answer(command, "request", f"{PREFIX}client/operator", 1)
+        return await StateGateway(node).propose(command, "request", f"{PREFIX}client/operator", 1)
 
     assert await answer(None) == "proposed"
     with pytest.raises(CallError, match="is a rehearsal"):
@@ -65,8 +65,8 @@ def test_a_trials_data_begins_no_other_cluster(tmp_path):
 def test_only_a_trial_hides_the_problems_that_follow_from_its_limits():
     problems = [critical("floating_address_unheld", ""), warning("service_failed", ""), warning("backups_off", "")]
 
-    assert [*unexpected(restored(None).state, problems)] == problems
-    assert [each.name for each in unexpected(restored(TRIAL).state, problems)] == ["service_failed"]
+    assert [*select_unexpected(restored(None).state, problems)] == problems
+    assert [each.name for each in select_unexpected(restored(TRIAL).state, problems)] == ["service_failed"]
 
 
 def test_the_machine_is_free_again_only_when_the_trial_is_erased(tmp_path):

@@ -85,7 +85,7 @@ def test_users_are_registered_at_microsoft(
         refused={"id-dora@example.org"},
         busy=3,
     )
-    monkeypatch.setattr(graph, "connected", partial(graph.connected, transport=microsoft.transport()))
+    monkeypatch.setattr(graph, "connect_to_graph", partial(graph.connect_to_graph, transport=microsoft.transport()))
     config = ("people", "--config", str(tmp_path / "web.toml"), "--application", "an id")
 
     code, out, err = watchword("entra", *config, "--json", stdin=f"{SECRET}\n")

@@ -363,13 +363,13 @@ def test_a_new_key_is_published_for_two_days_first(tmp_path: Path) -> None:
         at_s = (now + later).timestamp()
         return signing.SigningKeys.load([f"file:{each}.pem" for each in files], tmp_path, "signing_keys", lambda: at_s)
 
-    old, new = (keys(timedelta(0), each).signing().key.kid for each in ("old", "new"))
+    old, new = (keys(timedelta(0), each).current_key().key.kid for each in ("old", "new"))
     assert old != new, "a key that stands alone signs at once"
     for files in (("old", "new"), ("new", "old")):
         both = keys(timedelta(days=2, seconds=-1), *files)
-        assert {key["kid"] for key in both.published()["keys"]} == {old, new}
-        assert both.signing().key.kid == old
-        assert keys(timedelta(days=2), *files).signing().key.kid == new
+        assert {key["kid"] for key in both.public_key_set()["keys"]} == {old, new}
+        assert both.current_key().key.kid == old
+        assert keys(timedelta(days=2), *files).current_key().key.kid == new
 
 
 @pytest.mark.parametrize("cloud", HOSTS)

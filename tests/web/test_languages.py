@@ -15,17 +15,17 @@ from tests.support.console.fake import FakeConsoleCluster
 from tests.support.site import documents
 from tests.support.web.in_process import web
 from tools.generate_reference.languages import template
-from tools.web.languages import missing, missing_pages
+from tools.web.languages import find_missing_texts, missing_pages
 
 
 def test_no_language_lacks_anything() -> None:
     """If this fails, run `python -m tools.generate_reference`, and write what `watchword web languages` lists."""
     assert (LANGUAGES / "pages.pot").read_text("utf-8") == template()
-    assert missing() == {"de": [], "fr": []}
+    assert find_missing_texts() == {"de": [], "fr": []}
 
 
 def test_a_further_language_lacks_everything() -> None:
-    lacks = missing("it")["it"]
+    lacks = find_missing_texts("it")["it"]
     for each in (
         "pages.po: Sign in",
         "texts.toml: code",

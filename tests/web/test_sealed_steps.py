@@ -50,7 +50,7 @@ CONTEXT = SimpleNamespace(site=SimpleNamespace(forms=FORMS), purpose="oidc", now
 
 
 def opened(field, sealed):
-    return step_pages.opened(CONTEXT, {field: sealed})[0]
+    return step_pages.unseal_step(CONTEXT, {field: sealed})[0]
 
 
 def test_every_step_has_a_case():
@@ -59,7 +59,7 @@ def test_every_step_has_a_case():
 
 @pytest.mark.parametrize(("field", "step", "as_released"), CASES)
 def test_a_step_passes_between_releases(field, step, as_released):
-    sealed, (purpose, kind) = step_pages._sealed(CONTEXT, field, step, 60), RELEASED[field]
+    sealed, (purpose, kind) = step_pages._seal_step(CONTEXT, field, step, 60), RELEASED[field]
     assert opened(field, sealed) == step
     assert opened(field, FORMS.seal(purpose, FORMS.open(purpose, sealed, kind), 60)) == (as_released or step)
     question, *_, own = FORMS.open(purpose, sealed, list[Any])
@@ -67,7 +67,7 @@ def test_a_step_passes_between_releases(field, step, as_released):
 
 
 def test_a_step_of_single_sign_on_opens_only_in_this_release():
-    sealed = step_pages._sealed(CONTEXT, "step", FINDING, 60)
+    sealed = step_pages._seal_step(CONTEXT, "step", FINDING, 60)
     assert (opened("step", sealed), FORMS.open("oidc step", sealed, released_steps._ReleasedStep)) == (FINDING, None)
 
 

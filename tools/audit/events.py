@@ -16,13 +16,13 @@ from tools.kek_source import KekOption
 from tools.output import ExitCode, is_terminal, json_text, terminal_width
 from tools.restore.commands import RecoveryKeyFilesOption, StoredBeforeOption
 from tools.session import Command, EndpointOption, Session, command, group
-from tools.short_names import NOT_LOOKED_UP, completed
+from tools.short_names import NOT_LOOKED_UP, complete_names
 from tools.times import moment_ms
 from watchword.errors import FailedPrecondition, InvalidArgument, NotFound, one_line
 
 if TYPE_CHECKING:
     from tools.cluster.history import Found, Read
-    from tools.restore.keys import Keys
+    from tools.restore.keys import RestoreKeys
     from watchword.client import Client
     from watchword.v1 import events_pb2
 
@@ -122,13 +122,13 @@ async def tail(
 
     With --json: one object per line, as described in docs/command-line.md
     """
-    from tools.cluster.history import joined, missing_line
+    from tools.cluster.history import merge_periods, missing_line
     from watchword.v1 import events_pb2
 
     request = events_pb2.ReadEventsRequest(limit=lines, follow=follow, only_new=lines == 0, whole_history=True)
     async with session.client(endpoint=endpoint) as client:
         async for response in client.read_events(request):
-            for period in joined((each.since_ms, each.until_ms) for each in response.missing.periods):
+            for period in merge_periods((each.since_ms, each.until_ms) for each in response.missing.periods):
                 session.output.note(missing_line(period))
             for document in (*map(gap_document, response.gaps), *map(document_of, response.events)):
                 print(json_text(document, sys.stdout) if session.output.as_json else line_of(document), flush=True)
@@ -199,7 +199,11 @@ def search(
         return session.output.wrong_use("--trace follows one credential", "add --client NAME")
     if conflict := copies.conflict(endpoint):
         return session.output.wrong_use(*conflict)
-    return _in_backups(session, request, copies, trace) if backups or kit else _live(session, request, endpoint, trace)
+    return (
+        _search_in_backups(session, request, copies, trace)
+        if backups or kit
+        else _live(session, request, endpoint, trace)
+    )
 
 
 class _Copies(NamedTuple):
@@ -224,29 +228,35 @@ class _Copies(NamedTuple):
             return "an option for off-site copies is given with --backups", "leave out one of them"
         return None
 
-    def keys(self, session: Session) -> "Keys":
+    def keys(self, session: Session) -> "RestoreKeys":
         from tools.install import kits
         from tools.restore import keys
 
-        return keys.of_kit(kits.read(self.kit, session.output)) if self.kit else keys.of_command(session, self.keks)
+        return (
+            keys.keys_from_kit(kits.read(self.kit, session.output))
+            if self.kit
+            else keys.keys_for_command(session, self.keks)
+        )
 
 
-def _in_backups(session: Session, request: "events_pb2.ReadEventsRequest", copies: _Copies, trace: bool) -> ExitCode:
+def _search_in_backups(
+    session: Session, request: "events_pb2.ReadEventsRequest", copies: _Copies, trace: bool
+) -> ExitCode:
     from cluster.node.errors import NodeError
-    from cluster.node.restore.histories import Choice
+    from cluster.node.restore.histories import HistorySelector
     from datastore.errors import DatastoreError
     from tools.audit import from_backups
     from tools.nodes.errors import print_node_error
-    from tools.restore.fetching import Wanted
-    from tools.restore.request import Request
+    from tools.restore.fetching import RecoveryTarget
+    from tools.restore.request import RestoreRequest
 
-    wanted = Wanted(
+    wanted = RecoveryTarget(
         stored_before_ms=moment_ms("stored-before", copies.stored_before, zone=True) or None,
-        choice=Choice(copies.incarnation),
+        choice=HistorySelector(copies.incarnation),
         recovery_key_files=copies.recovery_key_files,
     )
     try:
-        backups = Request(copies.folder, copies.keys(session), wanted)
+        backups = RestoreRequest(copies.folder, copies.keys(session), wanted)
         found = from_backups.search(backups, request, session.output, trace=trace)
     except (NodeError, DatastoreError) as error:
         return ExitCode(print_node_error(error, session.output, ExitCode.REJECTED))
@@ -259,17 +269,17 @@ def _live(session: Session, request: "events_pb2.ReadEventsRequest", endpoint: s
 
     from tools.cluster import history
 
-    read: Read = history.of_node if endpoint else partial(history.of_site, session)
+    read: Read = history.read_from_node if endpoint else partial(history.read_from_site, session)
     if trace:
-        from tools.audit.selection import traced
+        from tools.audit.selection import trace_client
 
-        read = partial(traced, read)
+        read = partial(trace_client, read)
 
     async def ask() -> "Found":
         async with session.client(endpoint=endpoint) as client:
-            return await searched(client, request, read)
+            return await search_with_warnings(client, request, read)
 
-    if names := completed([request.user_id], "accept", session.client, session.output):
+    if names := complete_names([request.user_id], "accept", session.client, session.output):
         request.user_id = names[0]
     print_found(session, asyncio.run(ask()), request.address, TRY_BACKUPS)
     if names is None:
@@ -315,7 +325,7 @@ def _print_narrow(session: Session, rows: list[tuple[str, ...]]) -> None:
         print(wrapper.fill("  ".join(map(one_line, filter(None, (*cells, source and f"({source})"))))))
 
 
-async def searched(client: "Client", request: "events_pb2.ReadEventsRequest", read: "Read") -> "Found":
+async def search_with_warnings(client: "Client", request: "events_pb2.ReadEventsRequest", read: "Read") -> "Found":
     """Search the nodes' trails, and add warnings if nothing is found.
 
     The texts are first taken as they are: the trail also has names that no user has, and addresses of other forms.
@@ -502,7 +512,7 @@ def change_text(change: dict[str, Any]) -> str:
 
 def subject_of(kind: str, subject: str) -> str:
     """The subject with a setting's value as `settings show` prints it, and not as the number in the trail."""
-    from tools.cluster.settings import as_text, shown
+    from tools.cluster.settings import as_text, to_json_value
     from watchword.v1.settings_pb2 import Settings
 
     name, _, value = subject.partition("=")
@@ -510,12 +520,12 @@ def subject_of(kind: str, subject: str) -> str:
     if kind != "settings_changed" or field is None or not value.isdecimal():
         return subject
     known = field.enum_type is None or int(value) + 1 in field.enum_type.values_by_number
-    return f"{name}={as_text(shown(field, int(value) + (field.enum_type is not None)))}" if known else subject
+    return f"{name}={as_text(to_json_value(field, int(value) + (field.enum_type is not None)))}" if known else subject
 
 
 def recorded_subject(text: str) -> str:
     """Convert a subject such as `oath_pin=required` to its recorded numeric form. Other values are unchanged."""
-    from tools.cluster.settings import parsed
+    from tools.cluster.settings import parse_value
     from watchword.v1.settings_pb2 import Settings
 
     name, _, value = text.partition("=")
@@ -523,7 +533,7 @@ def recorded_subject(text: str) -> str:
     if field is None or not value:
         return text
     try:
-        return f"{name}={int(parsed(field, value)) - (field.enum_type is not None)}"
+        return f"{name}={int(parse_value(field, value)) - (field.enum_type is not None)}"
     except ValueError:
         return text
 

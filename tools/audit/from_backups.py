@@ -6,7 +6,7 @@ from typing import Final
 
 from cluster.node.events.addresses import key_for_writing, key_of
 from cluster.node.events.lines import lines_of
-from cluster.node.events.pages import matched
+from cluster.node.events.pages import match_line
 from cluster.services.audit.event_source import Wanted
 from cluster.services.audit.events import event_message
 from cluster.state.apply import State
@@ -15,11 +15,11 @@ from cluster.state.core.results import Result
 from cluster.state.users import former_users
 from cluster.state.users.records import NOBODY, USER_DETAILS, USERS
 from tools.audit.selection import Selection, filter_of
-from tools.cluster.history import Found, joined
+from tools.cluster.history import Found, merge_periods
 from tools.output import Output
 from tools.progress import Progress
 from tools.restore import preparation
-from tools.restore.request import Request
+from tools.restore.request import RestoreRequest
 from tools.times import moment
 from watchword.errors import NotFound
 from watchword.names import normalised_name
@@ -30,7 +30,7 @@ from watchword.v1.events_pb2 import ReadEventsRequest
 _ENDING_A_NAME: Final = frozenset({"user_deleted", "user_renamed", "user_forgotten"})
 
 
-def search(backups: Request, request: ReadEventsRequest, output: Output, *, trace: bool = False) -> Found:
+def search(backups: RestoreRequest, request: ReadEventsRequest, output: Output, *, trace: bool = False) -> Found:
     """Raises NodeError, DatastoreError and WatchwordError."""
     backups = backups.for_period(request.since_ms, request.until_ms)
     with preparation.open_source(backups, output) as source:
@@ -39,7 +39,7 @@ def search(backups: Request, request: ReadEventsRequest, output: Output, *, trac
             with Progress("replaying") as progress:
                 new_observer = partial(_Observer, request, progress, trace=trace)
                 done, warnings = preparation.read_period(source, backups, new_observer, output)
-            found = done.observer.selection.found(joined(done.missing))
+            found = done.observer.selection.build_result(merge_periods(done.missing))
             found.warnings += warnings
             return found, done.observer.meant
 
@@ -70,12 +70,13 @@ class _Observer:
         self._first_ms = 0
         self._last_ms = 0
 
-    def began(self, state: State, last_ms: int) -> None:
-        self._wanted = filter_of(self.selection.needed, state.pseudonyms.of)  # a break-in restore changes their key
+    def on_backup_loaded(self, state: State, last_ms: int) -> None:
+        # A break-in restore changes their key.
+        self._wanted = filter_of(self.selection.needed, state.pseudonyms.pseudonym_of)
         self._first_ms = state.position.stamp_ms
         self._last_ms = last_ms
 
-    def applied(self, state: State, stamp_ms: int, results: Sequence[Sequence[Result]]) -> None:
+    def on_entry_applied(self, state: State, stamp_ms: int, results: Sequence[Sequence[Result]]) -> None:
         self._progress.part(max(0, stamp_ms - self._first_ms), self._last_ms - self._first_ms, moment(stamp_ms))
         events = [event for group in results for result in group for event in result.events]
         if not events or stamp_ms < self._wanted.since_ms:
@@ -84,7 +85,7 @@ class _Observer:
         names = dict[str, str]()
 
         def pseudonym_of(user_id: str) -> str:
-            pseudonym = state.pseudonyms.of(user_id)
+            pseudonym = state.pseudonyms.pseudonym_of(user_id)
             # An unknown name that was typed at a sign-in may be a password, so it is never shown.
             if user_id in ended or former_users.is_named(state, user_id.encode()):
                 names[pseudonym] = user_id
@@ -93,10 +94,10 @@ class _Observer:
         prefix = client_prefix(state.identity.cluster_id)
         key = key_of(state)
         for line in lines_of(state.position.index, stamp_ms, events, pseudonym_of, prefix, key_for_writing(state)):
-            if record := matched(line, b"", self._wanted, key):
+            if record := match_line(line, b"", self._wanted, key):
                 self.selection.take(event_message(record, names, node=""))
 
-    def ended(self, state: State) -> None:
+    def on_history_end(self, state: State) -> None:
         if not self._user:
             return
         if former_users.is_named(state, (name := normalised_name(self._user)).encode()):

@@ -17,7 +17,7 @@ from cluster.node.events.scan import scan
 from cluster.node.events.trail import DIRECTORY, file_name, number_of
 from cluster.services.audit.event_source import FilePart
 from datastore.files import RealFiles
-from datastore.folder_owner import as_owner
+from datastore.folder_owner import call_as_owner
 from tools.progress import Progress
 from tools.session import Session
 from watchword.errors import FailedPrecondition, InvalidArgument, NotFound
@@ -61,7 +61,7 @@ class Importer:
             path = self._directory / imported_name(begin) / DIRECTORY / file_name(begin.file)
             if found.problem:
                 self.warnings.append(f"{path}, line {found.lines + 1}, {found.problem}")
-            as_owner(self._directory.stat(), partial(self._store, path, data))
+            call_as_owner(self._directory.stat(), partial(self._store, path, data))
 
     def _store(self, path: Path, data: bytes) -> None:
         present = path.read_bytes() if path.exists() else b""

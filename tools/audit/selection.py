@@ -9,7 +9,7 @@ from cluster.services.audit.events import wanted_events
 from cluster.services.errors import CallError
 from cluster.state.core.names import STAFF_USER
 from tools.audit.tracing import Trace
-from tools.cluster.history import EventKey, Found, Period, Read, in_parts, joined, key_of
+from tools.cluster.history import EventKey, Found, Period, Read, key_of, merge_periods, read_in_parts
 from tools.progress import Progress
 from watchword.client import Client
 from watchword.errors import InvalidArgument
@@ -51,7 +51,7 @@ class Selection:
             if len(self._events) > 2 * self._request.limit:
                 self._trim()
 
-    def found(self, missing: list[Period]) -> Found:
+    def build_result(self, missing: list[Period]) -> Found:
         self._trim()
         warnings = self._trace.warnings() if self._trace else []
         if self._trace and self._is_cut:
@@ -75,7 +75,7 @@ class Selection:
         )
 
 
-async def traced(read: Read, client: Client, request: ReadEventsRequest) -> Found:
+async def trace_client(read: Read, client: Client, request: ReadEventsRequest) -> Found:
     """Trace the request's client through the trails of running nodes."""
     request = copy(request)
     if request.client.startswith(STAFF_USER):  # once a user is renamed, nodes show a pseudonym for the former name
@@ -85,9 +85,9 @@ async def traced(read: Read, client: Client, request: ReadEventsRequest) -> Foun
     missing = list[Period]()
     count = 0
     with Progress("events read") as progress:
-        async for part in in_parts(read, client, selection.needed):
+        async for part in read_in_parts(read, client, selection.needed):
             missing += [(0, 0)] if part.missing is None else part.missing
             for event in part.events:
                 selection.take(event)
             progress.count(count := count + len(part.events))
-    return selection.found(joined(missing))
+    return selection.build_result(merge_periods(missing))

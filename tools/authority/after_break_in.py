@@ -6,7 +6,7 @@ from typing import Final
 from cluster.state.break_in.commands import FinishNewKeys
 from frontends.site.cleaning import clean_site_file
 from tools.output import Output
-from tools.prompt import confirmed, is_interactive
+from tools.prompt import ask_to_confirm, is_interactive
 from tools.site import changes
 from watchword.client import Client
 from watchword.errors import FailedPrecondition, InvalidArgument
@@ -31,7 +31,7 @@ async def announce(client: Client, output: Output, *, yes: bool) -> bool:
         raise FailedPrecondition(problem, reason="CLUSTER_VERSION", advice="finish the upgrade of all nodes first")
     for line in _STOPPING:
         output.note(line)
-    return confirmed("Is the new key-encryption key stored away from the machines?", yes or not is_interactive())
+    return ask_to_confirm("Is the new key-encryption key stored away from the machines?", yes or not is_interactive())
 
 
 async def clean_revisions(client: Client) -> dict[int, bytes]:

@@ -6,10 +6,16 @@ from typing import Final
 
 from agent.machine import host as hosts
 from agent.machine.client_files import CA
-from agent.machine.ownership import handing_over
-from agent.machine.profiles import held_by, write_held
+from agent.machine.ownership import hand_over_on_exit
+from agent.machine.profiles import read_held_certificates, write_held
 from cluster.node.certificates.checks import fingerprint, is_under
-from cluster.node.certificates.replacement import DONE, due, leaf_of, report, request_fingerprint
+from cluster.node.certificates.replacement import (
+    DONE,
+    leaf_of,
+    make_holder_report,
+    plan_certificate_files,
+    request_fingerprint,
+)
 from tools.authority.view import state_of
 from tools.nodes.node_operator import write_operator_profile
 from tools.output import ExitCode
@@ -31,12 +37,12 @@ _NEXT: Final = {
 async def follow(client: Client, profile: Profile) -> GetAuthorityResponse:
     """Do what is due for the client's profile, and return the status after that."""
     status = await client.get_authority()
-    held = held_by(profile)
-    if (wanted := due(status, held, now_ms())) != held:
-        with handing_over(profile.certificate_file.parent):
+    held = read_held_certificates(profile)
+    if (wanted := plan_certificate_files(status, held, now_ms())) != held:
+        with hand_over_on_exit(profile.certificate_file.parent):
             write_held(profile, wanted)
         client.use_credentials(load_credentials(profile, datetime.now(UTC)))
-    if request := report(status, wanted, now_ms()):
+    if request := make_holder_report(status, wanted, now_ms()):
         await client.report_holder(request)
         return await client.get_authority()
     return status
@@ -44,11 +50,11 @@ async def follow(client: Client, profile: Profile) -> GetAuthorityResponse:
 
 async def follow_command(session: Session) -> ExitCode:
     profile = session.profile()
-    before = held_by(profile)
+    before = read_held_certificates(profile)
     await _renew_root_profile(profile)
     async with session.client() as client:
         status = await follow(client, profile)
-    after = held_by(profile)
+    after = read_held_certificates(profile)
     state = state_of(status.own)
     if status.step == DONE and state == "silent":
         state = "done"  # the profile is younger than the replacement

@@ -17,7 +17,7 @@ from typing import Final
 
 import msgspec
 
-from agent.machine.profiles import held_by
+from agent.machine.profiles import read_held_certificates
 from cluster.node.certificates import x509
 from cluster.node.certificates.checks import UNREADABLE, roots_in
 from cluster.node.certificates.replacement import DONE, RETIRE, SWITCH, TRUST, leaf_of, request_fingerprint
@@ -26,10 +26,10 @@ from cluster.state.clients.records import IssuingKey
 from datastore.private_files import replace_file
 from tools.authority import after_break_in
 from tools.authority.following import follow
-from tools.authority.view import described, kind_of, show, state_of
+from tools.authority.view import describe_holder, kind_of, show, state_of
 from tools.cluster.break_in_view import KEPT_KEYS
 from tools.output import ExitCode
-from tools.prompt import confirmed, is_interactive
+from tools.prompt import ask_to_confirm, is_interactive
 from tools.session import Session
 from tools.times import now_ms
 from watchword.client import Client
@@ -74,7 +74,7 @@ async def replace_authority(session: Session, asked: Asked) -> ExitCode:
         for line in KEPT_KEYS:
             session.output.note(line)
         is_again = before.step == DONE and not key_file.exists()
-        is_wanted = not is_again or confirmed("The last replacement is complete. Begin another one?", asked.yes)
+        is_wanted = not is_again or ask_to_confirm("The last replacement is complete. Begin another one?", asked.yes)
         if is_wanted and before.after_break_in:
             is_wanted = await after_break_in.announce(client, session.output, yes=asked.yes)
         if not is_wanted:
@@ -128,7 +128,7 @@ def _key_for(status: GetAuthorityResponse, file: Path, *, start_over: bool) -> I
     return key
 
 
-def signed(key: IssuingKey, holder: CertificateHolder) -> list[bytes] | None:
+def sign_certificates(key: IssuingKey, holder: CertificateHolder) -> list[bytes] | None:
     """New certificates for a request. None if it has one that is unreadable or of another identity."""
     issuing = x509.Credential(key.certificate, key.private_key)
     now = now_ms()
@@ -136,7 +136,7 @@ def signed(key: IssuingKey, holder: CertificateHolder) -> list[bytes] | None:
     try:
         for certificate in holder.certificates:
             identity = x509.identity_of(certificate)
-            public_key = x509.parsed(certificate).public_key()
+            public_key = x509.parse_certificate(certificate).public_key()
             if identity is None:
                 return None
             path = f"{identity.kind}/{identity.name}"
@@ -176,20 +176,20 @@ class _Run:
         """Raises _Waiting, or WatchwordError."""
         await self._step(TRUST)
         if self.status.step == TRUST:
-            await self._until(self._certify)
+            await self._repeat_until_done(self._certify)
             if not self._may_cut_off():
                 return ExitCode.REJECTED
             await self._step(SWITCH)
         if self.status.step == SWITCH:
-            await self._until(lambda: self._behind(SWITCH, "node"))
+            await self._repeat_until_done(lambda: self._holders_before_step(SWITCH, "node"))
             await self._step(RETIRE)
         if self.status.step == RETIRE:
-            await self._until(self._hand_over)
+            await self._repeat_until_done(self._hand_over)
         await follow(self._client, self._profile)
         if self.is_recovery:
             await after_break_in.resume_site(self._client, self._output)
         with suppress(_Waiting):  # the table shows them
-            await self._until(lambda: self._behind(RETIRE, "machine"))
+            await self._repeat_until_done(lambda: self._holders_before_step(RETIRE, "machine"))
         forget_key()
         return ExitCode.OK
 
@@ -203,10 +203,10 @@ class _Run:
             advice = "find out who did with `watchword events`, before you run this command with --start-over"
             raise FailedPrecondition("another replacement was begun", reason="AUTHORITY_CHANGED", advice=advice)
 
-    def _of(self, *kinds: str) -> list[CertificateHolder]:
+    def _holders_of_kind(self, *kinds: str) -> list[CertificateHolder]:
         return [each for each in self.status.holders if kind_of(each) in kinds]
 
-    async def _until(self, attempt: Callable[[], Awaitable[list[CertificateHolder]]]) -> None:
+    async def _repeat_until_done(self, attempt: Callable[[], Awaitable[list[CertificateHolder]]]) -> None:
         """Repeat the attempt until it returns no holder that it waits for."""
         until = time.monotonic() + self._asked.wait_s
         told = ""
@@ -216,25 +216,29 @@ class _Run:
                 await self._look()
                 if not (waiting := await attempt()):
                     return
-                names = ", ".join(map(described, waiting))
+                names = ", ".join(map(describe_holder, waiting))
             if time.monotonic() >= until:
                 raise _Waiting(f"Still waiting for {names}. Start what is offline, and remove what is lost or stolen.")
             if names != told and not self._output.as_json:
                 self._output.note(f"waiting for {(told := names)}")
             await asyncio.sleep(LOOK_S)
 
-    async def _behind(self, step: int, kind: str) -> list[CertificateHolder]:
-        return [each for each in self._of(kind) if each.step < step]
+    async def _holders_before_step(self, step: int, kind: str) -> list[CertificateHolder]:
+        return [each for each in self._holders_of_kind(kind) if each.step < step]
 
     async def _certify(self) -> list[CertificateHolder]:
         """Sign the confirmed requests. Nodes, machines and this profile must follow, and are never cut off."""
-        if silent := await self._behind(TRUST, "node"):
+        if silent := await self._holders_before_step(TRUST, "node"):
             return silent
-        self._confirmed.add(request_fingerprint([leaf_of(held_by(self._profile).chains[0])]))
+        self._confirmed.add(request_fingerprint([leaf_of(read_held_certificates(self._profile).chains[0])]))
         own = (await follow(self._client, self._profile)).own.holder
         await self._look()
         for holder in self.status.holders:
-            if state_of(holder) == "unconfirmed" and (chains := signed(self._key, holder)) and self._confirms(holder):
+            if (
+                state_of(holder) == "unconfirmed"
+                and (chains := sign_certificates(self._key, holder))
+                and self._confirms(holder)
+            ):
                 await self._client.certify_holder(self._root, holder.holder, chains)
                 holder.chains.extend(chains)
         needed = [each for each in self.status.holders if kind_of(each) != "client" or each.holder == own]
@@ -254,26 +258,26 @@ class _Run:
         if fingerprint in self._declined or not is_interactive():
             return False
         self._output.note(f"The {kind} {holder.name} asks for a new certificate, with the fingerprint {fingerprint}.")
-        is_same = confirmed(f"Is it the same as {_WHERE[kind]}?", yes=False)
+        is_same = ask_to_confirm(f"Is it the same as {_WHERE[kind]}?", yes=False)
         (self._confirmed if is_same else self._declined).add(fingerprint)
         return is_same
 
     def _may_cut_off(self) -> bool:
-        if not (behind := [each for each in self._of("client") if each.step < SWITCH]):
+        if not (behind := [each for each in self._holders_of_kind("client") if each.step < SWITCH]):
             return True
         self._output.note("These clients have no new certificate yet. If you go on, they are cut off and revoked:")
         for holder in behind:
-            self._output.note(f"  {described(holder)}")
+            self._output.note(f"  {describe_holder(holder)}")
         self._output.note(
             "To keep a client, run `watchword authority follow` with its profile first. The clients root@… and"
             " recovery-kit-… are made anew afterward."
         )
-        return (self._asked.yes or is_interactive()) and confirmed("Cut them off?", self._asked.yes)
+        return (self._asked.yes or is_interactive()) and ask_to_confirm("Cut them off?", self._asked.yes)
 
     async def _hand_over(self) -> list[CertificateHolder]:
         """Give the key to the cluster once each node has said itself that it trusts only the new root."""
         credentials = replace(load_credentials(self._profile, datetime.now(UTC)), ca=self._root)
-        nodes = self._of("node")
+        nodes = self._holders_of_kind("node")
         retired = set()
         for node in nodes:
             async with Client(self._profile.at(node.address), credentials=credentials, timeout_s=3) as client:
@@ -284,10 +288,12 @@ class _Run:
         async with Client(self._profile, credentials=credentials) as client:
             # A node may have been added while the others were asked.
             self.status = await client.get_authority(with_holders=True)
-            if waiting := [each for each in self._of("node") if each.holder not in retired or each.step < RETIRE]:
+            if waiting := [
+                each for each in self._holders_of_kind("node") if each.holder not in retired or each.step < RETIRE
+            ]:
                 return waiting
             if self.status.after_break_in and (
-                waiting := [holder for holder in self._of("node") if not holder.has_no_recipients]
+                waiting := [holder for holder in self._holders_of_kind("node") if not holder.has_no_recipients]
             ):
                 return waiting
             cleaned = await after_break_in.clean_revisions(client) if self.is_recovery else None

@@ -29,7 +29,7 @@ def state_of(holder: CertificateHolder) -> str:
     return "issued" if holder.chains else "unconfirmed" if holder.certificates else "silent"
 
 
-def described(holder: CertificateHolder) -> str:
+def describe_holder(holder: CertificateHolder) -> str:
     return f"{kind_of(holder)} {holder.name} ({_WORDS[state_of(holder)]})"
 
 

@@ -24,7 +24,7 @@ Directory = Annotated[
     ),
 ]
 COLUMNS = ("INCARNATION", "BACKUPS", "FROM INDEX", "TO INDEX", "ARCHIVES", "GAPS", "OLDEST BACKUP", "LAST WRITTEN")
-CORE = ("INCARNATION", "BACKUPS", "GAPS", "OLDEST BACKUP", "LAST WRITTEN")
+CORE_COLUMNS = ("INCARNATION", "BACKUPS", "GAPS", "OLDEST BACKUP", "LAST WRITTEN")
 
 
 def register(app: typer.Typer) -> None:
@@ -41,7 +41,7 @@ def list_(session: Session, directory: Directory) -> ExitCode:
     With --json: {"incarnations": [{"incarnation", "backups", "archives", "first_index", "last_index", "oldest_backup",
     "newest_backup", "oldest_backup_ms", "last_written_ms", "gaps": [{"first_index", "last_index", "bridged_at"}]}]}
     """
-    incarnations = listed(directory)
+    incarnations = list_incarnations(directory)
     if session.output.as_json:
         session.output.answer({"incarnations": incarnations})
     elif incarnations:
@@ -54,7 +54,7 @@ def list_(session: Session, directory: Directory) -> ExitCode:
 def print_archives(session: Session, incarnations: list[dict[str, Any]]) -> None:
     """Print the archives as a table, unless there are none."""
     if incarnations:
-        session.output.table(COLUMNS, [_row(each) for each in incarnations], CORE)
+        session.output.table(COLUMNS, [_format_row(each) for each in incarnations], CORE_COLUMNS)
 
 
 @command(archives, "verify")
@@ -100,19 +100,19 @@ def verify_directory(session: Session, directory: Path, kek: list[Path] | None) 
     for incarnation in checked:
         fields = {name: value for name, value in asdict(incarnation).items() if name != "prefix"}
         documents.append({"ok": incarnation.ok, **fields})
-    session.output.answer({"ok": ok, "incarnations": documents}, *_lines(directory, checked))
+    session.output.answer({"ok": ok, "incarnations": documents}, *_describe_checks(directory, checked))
     return VerifyCode.GOOD if ok else VerifyCode.NOT_GOOD
 
 
 def _print_refusal(session: Session, code: int, word: str, error: Exception) -> int:
-    from tools.backup.error_messages import advised
+    from tools.backup.error_messages import format_with_advice
 
-    document = {"ok": False, "incarnations": [], "error": word, "message": advised(error)}
-    session.output.answer(document, f"not good: {advised(error)}")
+    document = {"ok": False, "incarnations": [], "error": word, "message": format_with_advice(error)}
+    session.output.answer(document, f"not good: {format_with_advice(error)}")
     return code
 
 
-def _lines(directory: Path, checked: "list[CheckedIncarnation]") -> list[str]:
+def _describe_checks(directory: Path, checked: "list[CheckedIncarnation]") -> list[str]:
     if not checked:
         return [f"not good: {directory} has neither backups nor archives"]
     lines = []
@@ -132,7 +132,7 @@ def _lines(directory: Path, checked: "list[CheckedIncarnation]") -> list[str]:
     return [*lines, "good" if all(each.ok for each in checked) else "not good"]
 
 
-def listed(directory: Path) -> list[dict[str, Any]]:
+def list_incarnations(directory: Path) -> list[dict[str, Any]]:
     """List the directory's contents by incarnation, from file names and headers.
 
     Raises:
@@ -151,7 +151,7 @@ def listed(directory: Path) -> list[dict[str, Any]]:
 
 def _describe_holding(holding: "IncarnationFiles") -> dict[str, Any]:
     """Describe the files of one incarnation, as a row of `archive list --json`."""
-    from datastore.backups.listing import bridged_at, find_gaps
+    from datastore.backups.listing import find_bridging_index, find_gaps
 
     backups = holding.backups
     archives = holding.archives
@@ -167,7 +167,7 @@ def _describe_holding(holding: "IncarnationFiles") -> dict[str, Any]:
         "newest_backup": backups[-1].index if backups else None,
         "oldest_backup_ms": min(filter(None, backup_times), default=None),
         "last_written_ms": max(filter(None, backup_times + last_archive_times), default=None),
-        "gaps": [{**asdict(gap), "bridged_at": bridged_at(gap, backups)} for gap in find_gaps(archives)],
+        "gaps": [{**asdict(gap), "bridged_at": find_bridging_index(gap, backups)} for gap in find_gaps(archives)],
     }
 
 
@@ -178,11 +178,11 @@ def _written_ms(path: str) -> int | None:
 
     if name := parse_backup_name(Path(path).name):
         return name.created_ms
-    stamp = BackupFiles().stamp(path)
+    stamp = BackupFiles().read_version(path)
     return stamp.modified_ns // 1_000_000 if stamp else None
 
 
-def _row(incarnation: dict[str, Any]) -> tuple[str, ...]:
+def _format_row(incarnation: dict[str, Any]) -> tuple[str, ...]:
     known = [index for index in (incarnation["oldest_backup"], incarnation["first_index"]) if index is not None]
     last = [index for index in (incarnation["newest_backup"], incarnation["last_index"]) if index is not None]
     gaps = ", ".join(f"{gap['first_index']}-{gap['last_index']}" for gap in incarnation["gaps"]) or "none"

@@ -14,7 +14,7 @@ from watchword.plurals import counted
 
 if TYPE_CHECKING:
     from datastore.backups.files import BackupFiles
-    from tools.backup.listing import Listed, Plan
+    from tools.backup.listing import DirectoryPruningPlan, ListedBackup
 
 backups = group("backup", "Create, verify, list and prune backups.")
 
@@ -119,7 +119,7 @@ def verify(
     from datastore.errors import DatastoreError
     from datastore.folder_owner import is_folder
     from tools.backup.archives import verify_directory
-    from tools.backup.verification import note_verification, verdict_of
+    from tools.backup.verification import note_verification, verify_backup
     from tools.kek_source import required_keys
     from tools.times import moment
 
@@ -127,7 +127,7 @@ def verify(
         return verify_directory(session, file, kek)
     keys = required_keys(session, kek)
     try:
-        verdict = verdict_of(file, keys)
+        verdict = verify_backup(file, keys)
     except DatastoreError as error:
         raise InvalidArgument(str(error), field="FILE", advice="") from error
     document = verdict.document()
@@ -160,7 +160,7 @@ DirectoryArgument = Annotated[
     ),
 ]
 COLUMNS = ("FILE", "AGE", "ENTRY", "CLUSTER", "INCARNATION", "BYTES", "VERIFIED", "CREATED")
-CORE = ("FILE", "AGE", "VERIFIED")
+CORE_COLUMNS = ("FILE", "AGE", "VERIFIED")
 
 
 @command(backups, "list", has_table=True)
@@ -184,19 +184,19 @@ def list_(
     With --json: {"directory", "backups": [{"file", "cluster_id", "incarnation", "index", "created", "age_seconds",
     "size_bytes", "verified", "verified_ms"}], "archives": what `watchword archive list` answers}
     """
-    from tools.backup.archives import listed, print_archives
+    from tools.backup.archives import list_incarnations, print_archives
     from tools.backup.listing import list_backups
     from tools.times import duration, moment, now_ms
 
     if directory is None:
-        from tools.backup.default_folder import find_for_listing
+        from tools.backup.default_folder import find_folder_for_listing
 
-        directory = find_for_listing(session)
+        directory = find_folder_for_listing(session)
     now = now_ms()
-    backups_found = list_backups(_files_of(directory), directory)
+    backups_found = list_backups(_open_directory(directory), directory)
     if session.output.as_json:
         documents = [each.document(now) for each in backups_found]
-        archives = [each for each in listed(directory) if each["archives"]]
+        archives = [each for each in list_incarnations(directory) if each["archives"]]
         session.output.answer({"directory": str(directory), "backups": documents, "archives": archives})
         return ExitCode.OK
     rows = [
@@ -207,25 +207,25 @@ def list_(
             backup.identity.cluster_id[:8],
             str(backup.identity.incarnation_counter),
             str(backup.size_bytes),
-            _verified(backup, now),
+            _describe_verification(backup, now),
             moment(backup.made_ms),
         )
         for backup in backups_found
     ]
-    session.output.table(COLUMNS, rows, CORE, empty=f"no backups in {directory.absolute()}")
-    print_archives(session, [each for each in listed(directory) if each["archives"]])
+    session.output.table(COLUMNS, rows, CORE_COLUMNS, empty=f"no backups in {directory.absolute()}")
+    print_archives(session, [each for each in list_incarnations(directory) if each["archives"]])
     return ExitCode.OK
 
 
-def _verified(backup: "Listed", now_ms: int) -> str:
+def _describe_verification(backup: "ListedBackup", now_ms: int) -> str:
     """Describe how and when a backup was verified. The text is shorter on a terminal, so that file names fit."""
     from tools.times import duration, moment
 
-    if not backup.how:
+    if not backup.verification_method:
         return ""
     at_ms = backup.verified_ms or 0
     when = f"{duration(max(0, now_ms - at_ms))} ago" if is_terminal() else moment(at_ms)
-    return f"{backup.how} {when}"
+    return f"{backup.verification_method} {when}"
 
 
 PruneKekOption = Annotated[
@@ -270,7 +270,7 @@ def prune(
     from tools.backup import listing
     from tools.backup.receiving import NotStored
     from tools.kek_source import required_keys
-    from tools.long_work import exiting_if_stalled
+    from tools.long_work import exit_if_stalled
     from tools.times import now_ms
 
     given = (keep_hourly, keep_daily, keep_weekly, keep_monthly)
@@ -278,13 +278,13 @@ def prune(
     keep = KeepNumbers() if uses_defaults else KeepNumbers(*(number or 0 for number in given))
     keys = required_keys(session, kek) if kek else None
     try:
-        with exiting_if_stalled(session.output, ExitCode.UNEXPECTED):
-            files = _files_of(directory)
+        with exit_if_stalled(session.output, ExitCode.UNEXPECTED):
+            files = _open_directory(directory)
             listed = listing.list_backups(files, directory)
             plan = listing.plan_directory(files, directory, listed, keep, keys)
             if not dry_run:
                 delete_planned(files, str(directory), plan.reasons)
-                for path in listing.left_overs(files, directory, now_ms()):
+                for path in listing.find_leftover_files(files, directory, now_ms()):
                     files.remove(path)
     except DatastoreError as error:
         raise NotStored(str(error)) from error
@@ -292,7 +292,9 @@ def prune(
     return ExitCode.OK
 
 
-def _print_pruning(session: Session, directory: Path, listed: "list[Listed]", plan: "Plan", *, dry_run: bool) -> None:
+def _print_pruning(
+    session: Session, directory: Path, listed: "list[ListedBackup]", plan: "DirectoryPruningPlan", *, dry_run: bool
+) -> None:
     from datastore.backups.listing import BACKUP_SUFFIX
     from datastore.backups.retention import Reason
 
@@ -331,7 +333,7 @@ def _print_pruning(session: Session, directory: Path, listed: "list[Listed]", pl
         )
 
 
-def _files_of(directory: Path) -> "BackupFiles":
+def _open_directory(directory: Path) -> "BackupFiles":
     """Check that a directory can be listed, and return the access to its files. Raises InvalidArgument."""
     from datastore.backups.files import BackupFiles
     from datastore.errors import DatastoreError, StorageFailed

@@ -15,10 +15,10 @@ from cluster.node.backup.problems import remedy_for
 from datastore.backups.files import BackupFiles
 from datastore.errors import DatastoreError, NotFound, StorageFailed
 from datastore.recipients import OpeningKeys, load_recipient, recipient_text
-from datastore.wrapping import Opens
-from tools.backup.receiving import NotStored, Receiving, Target
+from datastore.wrapping import KeyUnwrapper
+from tools.backup.receiving import BackupTarget, IncomingBackup, NotStored
 from tools.backup.verification import note_verification
-from tools.long_work import exiting_if_stalled, note_progress
+from tools.long_work import exit_if_stalled, note_progress
 from tools.output import ExitCode, Output
 from tools.progress import Progress
 from watchword.client import Client
@@ -71,17 +71,17 @@ async def check_keys(client: Client, keys: OpeningKeys) -> None:
 
 
 async def back_up(
-    client: Client, target: Target | None, recipients: Sequence[str], keys: OpeningKeys | None, output: Output
+    client: Client, target: BackupTarget | None, recipients: Sequence[str], keys: OpeningKeys | None, output: Output
 ) -> None:
     """Do the work of `watchword backup create`. Without a target, the backup goes to standard output."""
     if keys is not None:
         await check_keys(client, keys)
     if target is None:
-        document = await _to_standard_output(client, recipients, keys, output)
+        document = await _create_on_standard_output(client, recipients, keys, output)
     else:
-        with exiting_if_stalled(output, ExitCode.UNEXPECTED):
+        with exit_if_stalled(output, ExitCode.UNEXPECTED):
             document = await create(client, target, recipients, keys)
-    await _confirm(client, document, output)
+    await _confirm_to_cluster(client, document, output)
     lines = (
         (
             f"{document['file']}: {counted(document['users'], 'user')},"
@@ -101,9 +101,9 @@ async def back_up(
 
 async def create(
     client: Client,
-    target: Target,
+    target: BackupTarget,
     recipients: Sequence[str],
-    keys: Opens | None,
+    keys: KeyUnwrapper | None,
     check_size: Callable[[int], None] = lambda _bytes: None,
 ) -> dict[str, Any]:
     """Make a backup, and return the document of `backup create --json`. Raises NotStored if the disk fails.
@@ -111,7 +111,7 @@ async def create(
     `check_size` may refuse the backup by its size, before its data arrives. The cluster does not count this backup.
     """
     try:
-        receiving = Receiving(BackupFiles(), target, os.urandom(8).hex())
+        receiving = IncomingBackup(BackupFiles(), target, os.urandom(8).hex())
         try:
             return await _receive(client, receiving, recipients, keys, check_size)
         finally:
@@ -124,19 +124,19 @@ async def create(
         raise NotStored(str(error)) from error
 
 
-async def _to_standard_output(
-    client: Client, recipients: Sequence[str], keys: Opens | None, output: Output
+async def _create_on_standard_output(
+    client: Client, recipients: Sequence[str], keys: KeyUnwrapper | None, output: Output
 ) -> dict[str, Any]:
     """Make a backup, and print it. It is verified in a temporary folder first, so a reader never gets a bad one."""
     this_host().use_scratch()
     with tempfile.TemporaryDirectory(prefix="watchword-backup-") as folder:
-        with exiting_if_stalled(output, ExitCode.UNEXPECTED):
-            document = await create(client, Target(Path(folder), None), recipients, keys)
-        _write_out(Path(document["file"]))  # without a limit, since the reader may wait for a person
+        with exit_if_stalled(output, ExitCode.UNEXPECTED):
+            document = await create(client, BackupTarget(Path(folder), None), recipients, keys)
+        _copy_to_standard_output(Path(document["file"]))  # without a limit, since the reader may wait for a person
     return document | {"file": "standard output"}
 
 
-def _write_out(path: Path) -> None:
+def _copy_to_standard_output(path: Path) -> None:
     try:
         with path.open("rb") as file, open(sys.stdout.fileno(), "wb", closefd=False) as out:
             shutil.copyfileobj(file, out)
@@ -148,7 +148,7 @@ def _write_out(path: Path) -> None:
         raise NotStored(what, advice="discard it, and check the program or the disk that receives it") from error
 
 
-async def _confirm(client: Client, document: dict[str, Any], output: Output) -> None:
+async def _confirm_to_cluster(client: Client, document: dict[str, Any], output: Output) -> None:
     """Tell the cluster that the backup is stored. The backup is good even if that fails."""
     try:
         await client.confirm_backup(document["index"], bytes.fromhex(document["digest"]))
@@ -159,15 +159,15 @@ async def _confirm(client: Client, document: dict[str, Any], output: Output) -> 
 
 async def _receive(
     client: Client,
-    receiving: Receiving,
+    receiving: IncomingBackup,
     recipients: Sequence[str],
-    keys: Opens | None,
+    keys: KeyUnwrapper | None,
     check_size: Callable[[int], None],
 ) -> dict[str, Any]:
     with Progress("backup") as progress:
         async for part in client.create_backup(recipients, needs_confirmation=True):
             note_progress()
-            receiving.take(part)
+            receiving.take_message(part)
             if part.HasField("description"):
                 check_size(part.description.size_bytes)
             _show_progress(part, receiving, progress)
@@ -179,7 +179,7 @@ async def _receive(
     return backup_document(path, description, opened=keys is not None)
 
 
-def _show_progress(part: messages.CreateBackupResponse, receiving: Receiving, progress: Progress) -> None:
+def _show_progress(part: messages.CreateBackupResponse, receiving: IncomingBackup, progress: Progress) -> None:
     if part.HasField("progress"):
         progress.part(part.progress.done, part.progress.of, "writing")
     elif receiving.description is not None:

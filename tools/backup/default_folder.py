@@ -5,7 +5,7 @@ import os
 from contextlib import suppress
 from pathlib import Path
 
-from cluster.node.backup.mounts import mounts_for
+from cluster.node.backup.mounts import read_mounts
 from datastore.backups.files import BackupFiles
 from datastore.backups.listing import list_directory
 from datastore.errors import DatastoreError
@@ -17,7 +17,7 @@ from watchword.client import Client
 from watchword.errors import InvalidArgument, WatchwordError
 
 
-def find_for_listing(session: Session) -> Path:
+def find_folder_for_listing(session: Session) -> Path:
     """Return the current directory if it has backups or the site's folder can't be found, and else that folder."""
     with suppress(DatastoreError):
         if list_backups(BackupFiles(), Path()) or list_directory(BackupFiles(), ".").holdings:
@@ -43,13 +43,13 @@ async def find_site_folder(session: Session, endpoint: str | None = None) -> Pat
 
 
 async def folder_in_site_file(client: Client) -> Path | None:
-    named = reading.parsed((await client.get_site()).file).get("backups", {}).get("directory")
+    named = reading.parse_site_file((await client.get_site()).file).get("backups", {}).get("directory")
     return Path(named) if named else None
 
 
 def _resolve_mounted(folder: Path) -> Path:
     resolved = Path(os.path.realpath(folder))
-    if not is_folder(resolved) or mounts_for(resolved).missing_for(resolved):
+    if not is_folder(resolved) or read_mounts(resolved).find_missing_mount(resolved):
         what = f"the site's backup folder {folder} is not available on this machine"
         raise InvalidArgument(what, advice="mount it, or name another folder")
     return resolved

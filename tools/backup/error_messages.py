@@ -6,7 +6,7 @@ from datastore.errors import Damaged, DatastoreError, ForeignFile, WrongKey
 from tools.output import reason_of
 
 
-def advised(error: Exception, key_advice: str = "name the right key with --kek") -> str:
+def format_with_advice(error: Exception, key_advice: str = "name the right key with --kek") -> str:
     """Format the error and its advice as one line."""
     match error:
         case Damaged() if os.path.isdir(error.path):

@@ -23,7 +23,7 @@ from datastore.files import Files
 from datastore.generations import data_file_place
 from datastore.header import Identity
 from datastore.recipients import OpeningKeys
-from datastore.wrapping import Opens
+from datastore.wrapping import KeyUnwrapper
 from tools.backup.receiving import TEMPORARY_PREFIX, TEMPORARY_SUFFIX
 
 NODE_FILE_PREFIX = "mfa.data"  # a node's data files, which are never listed or removed
@@ -31,7 +31,7 @@ LEFT_OVER_MS = 24 * 3600 * 1000
 
 
 @dataclass(frozen=True, slots=True)
-class Listed:
+class ListedBackup:
     """A backup, as its header and name describe it. `made_ms` comes from the name, or else from the file's time."""
 
     path: str
@@ -44,12 +44,12 @@ class Listed:
     changed: bool = False  # the size differs from that of the verified file
 
     @property
-    def place(self) -> tuple[int, int, int]:
+    def sort_key(self) -> tuple[int, int, int]:
         """The sort key. The log index takes precedence over the time, since clocks can go backward."""
         return self.identity.incarnation_counter, self.index, self.made_ms
 
     @property
-    def how(self) -> str | None:
+    def verification_method(self) -> str | None:
         """How it was verified: `opened`, `compared`, `made` (known only from its name), or None."""
         if self.record is not None:
             return "opened" if self.record.opened else "compared"
@@ -59,7 +59,7 @@ class Listed:
     def verified_ms(self) -> int | None:
         if self.record is not None:
             return self.record.verified_ms
-        return self.made_ms if self.how else None
+        return self.made_ms if self.verification_method else None
 
     def document(self, now_ms: int) -> dict[str, Any]:
         return {
@@ -70,23 +70,23 @@ class Listed:
             "created": self.made_ms,
             "age_seconds": max(0, now_ms - self.made_ms) // 1000,
             "size_bytes": self.size_bytes,
-            "verified": self.how,
+            "verified": self.verification_method,
             "verified_ms": self.verified_ms,
         }
 
 
 @reads_again_if_stale
-def list_backups(files: Files, directory: Path) -> list[Listed]:
+def list_backups(files: Files, directory: Path) -> list[ListedBackup]:
     """List the backups by cluster, the newest first. Raises NotFound if there is no such directory."""
     names = [name for name in files.list(str(directory)) if not name.startswith((NODE_FILE_PREFIX, "."))]
-    backups = filter(None, (_listed(files, directory / name) for name in names))
-    newest_first = sorted(backups, key=lambda backup: backup.place, reverse=True)
+    backups = filter(None, (_describe_backup(files, directory / name) for name in names))
+    newest_first = sorted(backups, key=lambda backup: backup.sort_key, reverse=True)
     return sorted(newest_first, key=lambda backup: backup.identity.cluster_id)
 
 
-def _listed(files: Files, path: Path) -> Listed | None:
+def _describe_backup(files: Files, path: Path) -> ListedBackup | None:
     try:
-        stamp = files.stamp(str(path))
+        stamp = files.read_version(str(path))
         if stamp is None or not stat.S_ISREG(stamp.mode):
             return None
         identity, index = data_file_place(files, str(path))
@@ -97,11 +97,11 @@ def _listed(files: Files, path: Path) -> Listed | None:
     changed = record is not None and record.size_bytes != stamp.size_bytes
     made_ms = name.created_ms if name is not None else stamp.modified_ns // 1_000_000
     valid_record = None if changed else record
-    return Listed(str(path), identity, index, stamp.size_bytes, made_ms, name is not None, valid_record, changed)
+    return ListedBackup(str(path), identity, index, stamp.size_bytes, made_ms, name is not None, valid_record, changed)
 
 
 @dataclass(frozen=True, slots=True)
-class Plan:
+class DirectoryPruningPlan:
     """What `plan_folder` has decided for all clusters in a directory."""
 
     reasons: dict[str, Reason]
@@ -112,10 +112,10 @@ class Plan:
 
 @reads_again_if_stale
 def plan_directory(
-    files: Files, directory: Path, listed: Sequence[Listed], keep: KeepNumbers, keys: Opens | None
-) -> Plan:
+    files: Files, directory: Path, listed: Sequence[ListedBackup], keep: KeepNumbers, keys: KeyUnwrapper | None
+) -> DirectoryPruningPlan:
     """Plan the pruning of each cluster's files."""
-    plan = Plan({}, [], [], [])
+    plan = DirectoryPruningPlan({}, [], [], [])
     is_valid = partial(_has_valid_records, files, keys)
     for cluster_id in dict.fromkeys(each.identity.cluster_id for each in listed):
         inventory = Inventory(files, str(directory), cluster_id, lambda: keys or OpeningKeys(()))
@@ -137,7 +137,7 @@ def plan_directory(
     return plan
 
 
-def _has_valid_records(files: Files, keys: Opens | None, path: str) -> bool:
+def _has_valid_records(files: Files, keys: KeyUnwrapper | None, path: str) -> bool:
     """Whether a backup opens and has a valid state. Without keys, this can't be checked, and counts as true."""
     try:
         if keys is not None:
@@ -148,13 +148,13 @@ def _has_valid_records(files: Files, keys: Opens | None, path: str) -> bool:
 
 
 @reads_again_if_stale
-def left_overs(files: Files, directory: Path, now_ms: int) -> list[str]:
+def find_leftover_files(files: Files, directory: Path, now_ms: int) -> list[str]:
     """List the incomplete files of interrupted `backup create` runs, and verification records without a backup."""
     left_over = []
     for name in files.list(str(directory)):
         path = str(directory / name)
         is_unfinished = name.startswith(TEMPORARY_PREFIX) and name.endswith(TEMPORARY_SUFFIX)
-        stamp = files.stamp(path) if is_unfinished else None
+        stamp = files.read_version(path) if is_unfinished else None
         if stamp is not None and now_ms - stamp.modified_ns // 1_000_000 >= LEFT_OVER_MS:
             left_over.append(path)
         elif name.endswith(f".backup{SUFFIX}") and not files.exists(path.removesuffix(SUFFIX)):

@@ -16,11 +16,11 @@ from datastore.backups.names import backup_name
 from datastore.backups.verification_record import remove_record, sha256_of
 from datastore.errors import DatastoreError, StorageFailed, WrongKey
 from datastore.files import File, Files
-from datastore.folder_owner import at, mode_of
+from datastore.folder_owner import call_as_folder_owner, mode_of
 from datastore.header import Identity
 from datastore.sealed import append_to_large_file
-from datastore.wrapping import Opens
-from tools.backup.error_messages import advised
+from datastore.wrapping import KeyUnwrapper
+from tools.backup.error_messages import format_with_advice
 from watchword.errors import AlreadyExists, InvalidArgument, Unexpected, WatchwordError
 from watchword.v1 import backup_pb2 as messages
 
@@ -36,7 +36,7 @@ class NotStored(WatchwordError):
 
 
 @dataclass(frozen=True, slots=True)
-class Target:
+class BackupTarget:
     """Where the backup is stored: a directory, and the file's name if one was given."""
 
     directory: Path
@@ -44,7 +44,7 @@ class Target:
     replace: bool = False
 
 
-def target_of(named: str, *, replace: bool = False) -> Target:
+def target_of(named: str, *, replace: bool = False) -> BackupTarget:
     """Resolve the FILE or DIR argument. A name that ends with / must be an existing directory.
 
     Raises:
@@ -62,9 +62,9 @@ def target_of(named: str, *, replace: bool = False) -> Target:
     is_directory = stat.S_ISDIR(given_mode)
     if named.endswith("/") and not is_directory:
         raise wrong("is not an existing directory", f"make it first: mkdir {given}")
-    target = Target(given, None, replace) if is_directory else Target(given.parent, given.name, replace)
+    target = BackupTarget(given, None, replace) if is_directory else BackupTarget(given.parent, given.name, replace)
     try:
-        mode = at(target.directory, os.stat).st_mode
+        mode = call_as_folder_owner(target.directory, os.stat).st_mode
     except OSError as error:
         raise wrong("is in a directory that does not exist or cannot be used", "make the directory first") from error
     if not stat.S_ISDIR(mode):
@@ -81,10 +81,10 @@ def target_of(named: str, *, replace: bool = False) -> Target:
     return target
 
 
-class Receiving:
+class IncomingBackup:
     """A backup file that is being received. `close` removes it, unless `give_name` was called."""
 
-    def __init__(self, files: Files, target: Target, unique: str) -> None:
+    def __init__(self, files: Files, target: BackupTarget, unique: str) -> None:
         self._files = files
         self._target = target
         self._path = str(target.directory / f"{TEMPORARY_PREFIX}{unique}{TEMPORARY_SUFFIX}")
@@ -95,7 +95,7 @@ class Receiving:
         self._ended = False
         self._named = False
 
-    def take(self, part: messages.CreateBackupResponse) -> None:
+    def take_message(self, part: messages.CreateBackupResponse) -> None:
         """Process one message from the node. Raises Unexpected if the messages do not form a valid backup."""
         match part.WhichOneof("part"):
             case "description" if self.description is None:
@@ -103,29 +103,29 @@ class Receiving:
             case "data" if self.description is not None and not self._ended and len(part.data) <= PART_BYTES_MAX:
                 self._take_data(part.data)
             case "end" if self.description is not None and not self._ended:
-                self._end(part.end.sha256)
+                self._take_end(part.end.sha256)
             case "progress" if self.description is None:
                 pass
             case _:
-                raise _incomplete("the node sent an unexpected message")
+                raise _incomplete_error("the node sent an unexpected message")
 
     def _take_data(self, data: bytes) -> None:
         assert self._file is not None, "the file is open until the last message"
         assert self.description is not None, "data comes after the description"
         self.received += len(data)
         if self.received > self.description.size_bytes:
-            raise _incomplete("the node sent more data than it had announced")
+            raise _incomplete_error("the node sent more data than it had announced")
         self._sha256.update(data)
         append_to_large_file(self._file, data, self.received)
 
-    def _end(self, sha256: bytes) -> None:
+    def _take_end(self, sha256: bytes) -> None:
         assert self.description is not None, "the end comes after the description"
         received_sha256 = self._sha256.digest()
         if self.received != self.description.size_bytes or not received_sha256 == sha256 == self.description.sha256:
-            raise _incomplete("the data differs from what the node had verified")
+            raise _incomplete_error("the data differs from what the node had verified")
         self._ended = True
 
-    def verify(self, keys: Opens | None, on_progress: OnProgress = no_progress) -> None:
+    def verify(self, keys: KeyUnwrapper | None, on_progress: OnProgress = no_progress) -> None:
         """Sync the file to the disk, read it again, and compare it with what the node sent; with keys, open it too.
 
         Raises:
@@ -133,16 +133,16 @@ class Receiving:
             InvalidArgument: the keys do not open it.
         """
         if not self._ended or self.description is None or self._file is None:
-            raise _incomplete("the connection ended too early")
+            raise _incomplete_error("the connection ended too early")
         self._file.sync()
         self._file.close()
         self._file = None
         if sha256_of(self._files, self._path) != self.description.sha256.hex():
-            raise _incomplete("the data read back from the disk differs from what was written; check this disk")
+            raise _incomplete_error("the data read back from the disk differs from what was written; check this disk")
         if keys is not None:
-            self._open(keys, on_progress)
+            self._check_contents(keys, on_progress)
 
-    def _open(self, keys: Opens, on_progress: OnProgress) -> None:
+    def _check_contents(self, keys: KeyUnwrapper, on_progress: OnProgress) -> None:
         assert self.description is not None, "the backup was received"
         try:
             checked = check_backup(self._files, self._path, keys, on_progress)
@@ -156,12 +156,12 @@ class Receiving:
         except StorageFailed:
             raise
         except (DatastoreError, NodeError) as error:
-            raise _incomplete(f"the node sent a backup that is not good: {advised(error)}") from error
+            raise _incomplete_error(f"the node sent a backup that is not good: {format_with_advice(error)}") from error
         summary = checked.summary
         description = self.description
         actual = (summary.position.index, summary.digest, summary.identity.cluster_id)
         if actual != (description.index, description.digest, description.cluster_id):
-            raise _incomplete("it is not the backup that the node described")
+            raise _incomplete_error("it is not the backup that the node described")
 
     def give_name(self) -> Path:
         """Rename the verified file to the backup's name, and return its path. Raises AlreadyExists."""
@@ -191,5 +191,5 @@ class Receiving:
                 self._files.remove(self._path)
 
 
-def _incomplete(what: str) -> Unexpected:
+def _incomplete_error(what: str) -> Unexpected:
     return Unexpected(f"no backup was made: {what}", advice="try again, or ask another node", reason="BACKUP_NOT_WHOLE")

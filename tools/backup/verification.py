@@ -11,9 +11,9 @@ from cluster.node.errors import DataRefusedError, NewerDataError
 from datastore.backups.files import BackupFiles
 from datastore.backups.verification_record import VerificationRecord, read_record, record_path, sha256_of, write_record
 from datastore.errors import DatastoreError, NewerFormat, NotFound, StorageFailed, WrongKey
-from datastore.folder_owner import at
-from datastore.wrapping import Opens
-from tools.backup.error_messages import advised, file_reason_of
+from datastore.folder_owner import call_as_folder_owner
+from datastore.wrapping import KeyUnwrapper
+from tools.backup.error_messages import file_reason_of, format_with_advice
 from tools.progress import Progress
 from tools.times import now_ms
 
@@ -31,7 +31,7 @@ class VerifyCode(IntEnum):
 
 
 @dataclass(frozen=True, slots=True)
-class Verdict:
+class VerificationResult:
     """The result of a verification. `reason` is a stable code and `what` a message; both are empty on success."""
 
     code: VerifyCode
@@ -62,7 +62,7 @@ def document_of(checked: CheckedBackup) -> dict[str, Any]:
     }
 
 
-def verdict_of(path: Path, keys: Opens) -> Verdict:
+def verify_backup(path: Path, keys: KeyUnwrapper) -> VerificationResult:
     """Verify a backup by reading the whole file.
 
     Raises:
@@ -75,14 +75,14 @@ def verdict_of(path: Path, keys: Opens) -> Verdict:
         except (NotFound, StorageFailed):
             raise
         except WrongKey as error:
-            return Verdict(VerifyCode.WRONG_KEY, "WRONG_KEY", advised(error))
+            return VerificationResult(VerifyCode.WRONG_KEY, "WRONG_KEY", format_with_advice(error))
         except (NewerFormat, NewerDataError) as error:
-            return Verdict(VerifyCode.NEWER, "NEWER_FORMAT", str(error))
+            return VerificationResult(VerifyCode.NEWER, "NEWER_FORMAT", str(error))
         except DataRefusedError as error:
-            return Verdict(VerifyCode.NOT_GOOD, "DATA_REFUSED", str(error))
+            return VerificationResult(VerifyCode.NOT_GOOD, "DATA_REFUSED", str(error))
         except DatastoreError as error:
-            return Verdict(VerifyCode.NOT_GOOD, file_reason_of(error), advised(error))
-    return Verdict(VerifyCode.GOOD, checked=checked)
+            return VerificationResult(VerifyCode.NOT_GOOD, file_reason_of(error), format_with_advice(error))
+    return VerificationResult(VerifyCode.GOOD, checked=checked)
 
 
 def note_verification(path: Path, digest: str, *, opened: bool, sha256: str | None = None) -> bool:
@@ -95,7 +95,9 @@ def note_verification(path: Path, digest: str, *, opened: bool, sha256: str | No
         before = read_record(files, str(path))
         # The record keeps what says why the backup was made.
         origin = (before.scheduled, before.requested, before.takeovers) if before else (False, False, ())
-        record = VerificationRecord(digest, sha256, at(path, os.stat).st_size, now_ms(), opened, *origin)
+        record = VerificationRecord(
+            digest, sha256, call_as_folder_owner(path, os.stat).st_size, now_ms(), opened, *origin
+        )
         write_record(files, str(path), record, os.urandom(8).hex())
     except (DatastoreError, OSError):
         return False

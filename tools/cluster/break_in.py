@@ -9,7 +9,7 @@ import typer
 from tools.cluster import break_in_view as view
 from tools.output import ExitCode
 from tools.progress import Progress
-from tools.prompt import confirmed
+from tools.prompt import ask_to_confirm
 from tools.session import Session, command, group
 from tools.times import moment, moment_ms, now_ms
 from watchword.break_in import NOUNS, REVIEWS, listed, summary_of
@@ -89,7 +89,7 @@ async def record(
         " is sent to an email address until it is reviewed. Until their review, staff and API keys can change nothing"
         " except to disable and block. Any earlier recovery starts over."
     )
-    if not confirmed("Record a break-in?", yes):
+    if not ask_to_confirm("Record a break-in?", yes):
         session.output.answer({"recorded": False}, UNCHANGED)
         return ExitCode.REJECTED
     async with session.client() as client:
@@ -148,7 +148,7 @@ async def confirm(
             view.print_items(output, items)
             output.answer({}, "", view.BEFORE_CONFIRMING[kind])
         what = listed({kind: len(items)})
-        if not confirmed(f"Confirm {what}?", yes):
+        if not ask_to_confirm(f"Confirm {what}?", yes):
             output.answer({"list": kind, "confirmed": []}, UNCHANGED)
             return ExitCode.REJECTED
         if version:
@@ -195,7 +195,7 @@ async def replace(
         due = [each.owner for each in plan if each.outcome in view.CHANGES]
         if not output.as_json:
             output.answer({}, *view.plan_lines(plan))
-        if dry_run or not due or not confirmed("Replace these secrets?", yes):
+        if dry_run or not due or not ask_to_confirm("Replace these secrets?", yes):
             output.answer(view.plan_document(plan, replaced=False), UNCHANGED)
             return ExitCode.REJECTED if due and not dry_run else ExitCode.OK
         done = {each.owner: each for each in plan}
@@ -222,7 +222,7 @@ async def accept(session: Session, yes: YesOption = False) -> ExitCode:
         if left:
             session.output.note(f"Still to do: {summary_of(left)}.")
             session.output.note("If you accept this, Watchword trusts all of it again, and no longer lists it.")
-        if is_accepted := confirmed("End the recovery?", yes):
+        if is_accepted := ask_to_confirm("End the recovery?", yes):
             await client.change_break_in("accept")
     line = "The recovery has ended." if is_accepted else UNCHANGED
     session.output.answer({"accepted": is_accepted, "left": left}, line)

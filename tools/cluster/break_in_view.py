@@ -66,13 +66,13 @@ def _steps(found: "GetBreakInResponse") -> Iterator[tuple[str, list[str]]]:
             yield heading, [_COMMANDS[kind]] if kind in _COMMANDS else [*own]
 
 
-def _next(found: "GetBreakInResponse") -> str | None:
+def _next_command(found: "GetBreakInResponse") -> str | None:
     return next((commands[0] for _, commands in _steps(found)), None)
 
 
 def next_lines(found: "GetBreakInResponse") -> list[str]:
     kept = KEPT_KEYS if found.keys_ms != found.recorded_ms else ()  # a restore records both at once
-    return ["Next, run:", f"  {command}"] if (command := _next(found)) else ["Nothing is left to do.", *kept]
+    return ["Next, run:", f"  {command}"] if (command := _next_command(found)) else ["Nothing is left to do.", *kept]
 
 
 def report_lines(found: "GetBreakInResponse") -> list[str]:
@@ -101,7 +101,7 @@ def item_document(item: "BreakInItem") -> dict[str, Any]:
 
 def document_of(found: "GetBreakInResponse", items: "Sequence[BreakInItem]") -> dict[str, Any]:
     times = {name: getattr(found, name) or None for name in ("recorded_ms", "began_ms", "keys_ms")}
-    return times | {"next": _next(found), "items": [*map(item_document, items)]}
+    return times | {"next": _next_command(found), "items": [*map(item_document, items)]}
 
 
 def print_items(output: Output, items: "Sequence[BreakInItem]") -> None:
@@ -134,7 +134,7 @@ def _list_ids(owners: "Sequence[ExposedOwner]") -> str:
     return f"{', '.join(names[:3])} and {len(names) - 3:,} more (--json lists all)"
 
 
-def _retired(owners: "Sequence[ExposedOwner]", *outcomes: str) -> str:
+def _list_retired_kinds(owners: "Sequence[ExposedOwner]", *outcomes: str) -> str:
     return listed(Counter(kind for each in owners if each.outcome in outcomes for kind in each.covered))
 
 
@@ -145,7 +145,7 @@ def _outcome_lines(owners: "Sequence[ExposedOwner]", texts: dict[str, str]) -> I
 
 
 def plan_lines(plan: "Sequence[ExposedOwner]") -> Iterator[str]:
-    yield f"The plan retires {_retired(plan, *CHANGES) or 'nothing'}."
+    yield f"The plan retires {_list_retired_kinds(plan, *CHANGES) or 'nothing'}."
     yield from _outcome_lines(plan, CHANGES | _LEFT_ALONE)
     for kind, count in Counter(kind for each in plan for kind in each.kept).items():
         owners = _list_ids([each for each in plan if kind in each.kept])
@@ -163,7 +163,7 @@ def plan_lines(plan: "Sequence[ExposedOwner]") -> Iterator[str]:
 
 
 def result_lines(done: "Sequence[ExposedOwner]") -> Iterator[str]:
-    if retired := _retired(done, "retired", "without-method"):
+    if retired := _list_retired_kinds(done, "retired", "without-method"):
         yield f"Retired {retired}."
     if links := sum(each.outcome == "link" for each in done):
         yield f"Queued {counted(links, 'setup link')}. `watchword mail status` shows the progress."

@@ -275,11 +275,11 @@ async def renew(
         from tools.cluster.renewal import renew_installed
 
         async def renew_one(profile: Path) -> str:
-            client = await _renewed(Session(Common(profile)))
+            client = await _renew_own_certificate(Session(Common(profile)))
             return f"renewed {client.name}, valid until {moment(valid_until_ms(client) or 0)}"
 
         return await renew_installed(session.output, renew_one)
-    client = await _renewed(session)
+    client = await _renew_own_certificate(session)
     until = moment(valid_until_ms(client) or 0)
     session.output.answer(client_document(client, now_ms()), f"renewed {client.name}, valid until {until}")
     session.output.note(
@@ -288,12 +288,12 @@ async def renew(
     return ExitCode.OK
 
 
-async def _renewed(session: Session) -> "administration.Client":
+async def _renew_own_certificate(session: Session) -> "administration.Client":
     from agent.machine.client_files import check_replaceable, replace_certificate, request_of
-    from agent.machine.ownership import handing_over
+    from agent.machine.ownership import hand_over_on_exit
 
     profile = session.profile()
-    with handing_over(profile.certificate_file.parent):
+    with hand_over_on_exit(profile.certificate_file.parent):
         async with session.client() as client:
             check_replaceable(profile.certificate_file)
             answer = await client.renew_client(request_of(profile.key_file))

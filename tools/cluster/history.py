@@ -38,33 +38,33 @@ def key_of(event: AuditEvent) -> EventKey:
     return event.at_ms, event.index, event.number, event.request_id
 
 
-async def of_node(client: Client, request: ReadEventsRequest) -> Found:
+async def read_from_node(client: Client, request: ReadEventsRequest) -> Found:
     found = Found()
     async for response in client.read_events(request):
         found.events += response.events
         found.gaps += response.gaps
         if response.HasField("missing"):
-            found.missing = joined((each.since_ms, each.until_ms) for each in response.missing.periods)
+            found.missing = merge_periods((each.since_ms, each.until_ms) for each in response.missing.periods)
             found.edges = {at_ms for each in response.missing.periods for at_ms in (each.since_ms, each.until_ms)}
     return found
 
 
-async def of_site(session: Session, client: Client, request: ReadEventsRequest) -> Found:
+async def read_from_site(session: Session, client: Client, request: ReadEventsRequest) -> Found:
     """Ask one node. If it may lack something, add what the others have."""
-    first = await of_node(client, request)
+    first = await read_from_node(client, request)
     if not first.missing:
         return first
 
     async def ask(endpoint: str) -> Found:
         with suppress(WatchwordError):
             async with session.client(endpoint=endpoint, timeout_s=0.1) as other:  # don't wait for a node to return
-                return await of_node(other, request)
+                return await read_from_node(other, request)
         return Found()
 
-    return merged([first, *await asyncio.gather(*map(ask, session.profile().endpoints))], request.limit)
+    return merge_answers([first, *await asyncio.gather(*map(ask, session.profile().endpoints))], request.limit)
 
 
-async def in_parts(read: Read, client: Client, request: ReadEventsRequest) -> AsyncIterator[Found]:
+async def read_in_parts(read: Read, client: Client, request: ReadEventsRequest) -> AsyncIterator[Found]:
     """All events that match, oldest first. A period with too many events for one answer is divided."""
     periods = [(request.since_ms, request.until_ms)]
     request = copy(request)
@@ -82,7 +82,7 @@ async def in_parts(read: Read, client: Client, request: ReadEventsRequest) -> As
             periods += [(cut_ms, until_ms), (since_ms, cut_ms)]
 
 
-def merged(answers: Sequence[Found], limit: int) -> Found:
+def merge_answers(answers: Sequence[Found], limit: int) -> Found:
     """The latest events of all answers, and the periods that all of them lack."""
     events = {key_of(e): e for each in reversed(answers) for e in each.events}
     missing = [(0, _NEVER_MS)]
@@ -92,11 +92,11 @@ def merged(answers: Sequence[Found], limit: int) -> Found:
     return Found(
         [events[key] for key in sorted(events)][-limit:],
         answers[0].gaps if missing else [],
-        joined(missing),
+        merge_periods(missing),
     )
 
 
-def joined(periods: Iterable[Period]) -> list[Period]:
+def merge_periods(periods: Iterable[Period]) -> list[Period]:
     """The same times in periods that don't overlap, oldest first."""
     found: list[Period] = []
     for since_ms, until_ms in sorted((each[0], each[1] or _NEVER_MS) for each in periods):
@@ -108,10 +108,10 @@ def joined(periods: Iterable[Period]) -> list[Period]:
 
 
 def missing_line(period: Period) -> str:
-    return f"events may be missing{when(period)}"
+    return f"events may be missing{describe_period(period)}"
 
 
-def when(period: Period) -> str:
+def describe_period(period: Period) -> str:
     """The period as the end of a sentence, with a space before it. It is empty if both ends are open."""
     since, until = map(moment, period)
     if since:

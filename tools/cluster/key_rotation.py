@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Annotated
 
 import typer
 
-from cluster.services.problems.nodes import rotation_line, waiting_for
+from cluster.services.problems.nodes import describe_awaited_nodes, rotation_line
 from tools.cluster.key_view import key_document
 from tools.output import ExitCode
 from tools.progress import Progress
@@ -117,7 +117,7 @@ async def rotate(
     async with session.client() as client:
         keys = await client.rotate_keys(kek_id)
         session.output.note(f"started: {rotation_line(keys) or 'every node uses the new key'}")
-        keys = await _followed(client, keys, wait)
+        keys = await _wait_for_rotation(client, keys, wait)
     if keys.done:
         done = f"every node uses data key {keys.number}"
         if kek_id:
@@ -128,13 +128,13 @@ async def rotate(
         return ExitCode.OK
     session.output.answer(
         key_document(keys),
-        f"not complete: it waits for {waiting_for(keys)}, and continues by itself once all nodes run",
+        f"not complete: it waits for {describe_awaited_nodes(keys)}, and continues by itself once all nodes run",
     )
     session.output.note("start the nodes that are down, or remove those that are lost; `watchword key list` shows them")
     return ExitCode.NO_ANSWER
 
 
-async def _followed(client: "Client", keys: "KeyStatus", wait_s: int) -> "KeyStatus":
+async def _wait_for_rotation(client: "Client", keys: "KeyStatus", wait_s: int) -> "KeyStatus":
     """Wait until every node uses the new key or the timeout expires, and return the status."""
     until = time.monotonic() + wait_s
     with Progress("nodes with the new key") as progress:

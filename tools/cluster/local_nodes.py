@@ -12,7 +12,7 @@ from cluster.node.bootstrap import CONFIGURATION_FILE
 from cluster.node.configuration.options import load_configuration
 from cluster.node.errors import NodeError
 from cluster.node.fence_files import fence_advice
-from cluster.node.recovery_advice import changed_address, expired_certificate, older_copy
+from cluster.node.recovery_advice import advise_on_changed_address, advise_on_expired_certificate, advise_on_older_copy
 from watchword.profile import Profile
 
 PACKAGED_NODE: Final = Path("/var/lib/watchword/node")
@@ -31,7 +31,12 @@ async def local_problems(profile: Profile, answered: Collection[str], now_ms: in
             if node.options.name in answered or node.ca_file.read_bytes() != profile.ca_file.read_bytes():
                 continue
             fenced = fence_advice(node.directory)
-            if problem := fenced or older_copy(node) or expired_certificate(node, now_ms) or changed_address(node):
+            if (
+                problem := fenced
+                or advise_on_older_copy(node)
+                or advise_on_expired_certificate(node, now_ms)
+                or advise_on_changed_address(node)
+            ):
                 found[node.options.name] = problem
             elif directory == PACKAGED_NODE and (
                 stopped := why_stopped(await systemd.properties(NODE), node.options.name, directory)

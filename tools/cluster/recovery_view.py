@@ -41,7 +41,7 @@ def _period_lines(period: Period | None, *, is_brief: bool) -> Iterator[str]:
     if period is None:
         yield "restorable period: none is known"
         return
-    yield f"restorable period: {_between(period.from_ms, period.until_ms)}"
+    yield f"restorable period: {_format_period(period.from_ms, period.until_ms)}"
     if is_brief and len(period.gaps) > GAPS_SHOWN:
         yield f"  except for {len(period.gaps)} gaps, which --verbose shows"
     else:
@@ -50,7 +50,7 @@ def _period_lines(period: Period | None, *, is_brief: bool) -> Iterator[str]:
         yield f"  times before {moment(period.earlier_kit_before_ms + 999)} need an earlier recovery kit or key"
 
 
-def _between(from_ms: int, until_ms: int) -> str:
+def _format_period(from_ms: int, until_ms: int) -> str:
     """Both ends are rounded inward, so that --at takes them as they are printed."""
     return f"{moment(from_ms + 999)} to {moment(max(until_ms, from_ms + 999))}"
 

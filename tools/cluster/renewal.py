@@ -35,7 +35,7 @@ class Installed:
     unit: str
 
 
-def installed(root: Path = ROOT) -> Iterator[Installed]:
+def find_installed_profiles(root: Path = ROOT) -> Iterator[Installed]:
     for place, unit in PLACES.items():
         for profile in sorted(root.glob(f"{place}/client.toml")):
             yield Installed(profile, unit.format(profile.parent.name))
@@ -45,7 +45,7 @@ async def renew_installed(output: Output, renew: Callable[[Path], Awaitable[str]
     """Renew the certificates that expire soon. A failure sets the exit code, but does not stop the other renewals."""
     code = ExitCode.OK
     found = []
-    for program in installed(ROOT):
+    for program in find_installed_profiles(ROOT):
         document = {"profile": str(program.profile), "unit": program.unit or None, "renewed": False}
         found.append(document)
         try:

@@ -3,7 +3,7 @@
 from collections.abc import Iterator
 from typing import Any, Final
 
-from cluster.services.problems.site import of_site
+from cluster.services.problems.site import find_site_problems
 from frontends.site.running import services_of
 from tools.times import duration
 from watchword.machines import SILENT_MS, holders_of, is_pending, is_silent, offsite_url, web_certificates
@@ -54,7 +54,7 @@ def floating_lines(found: ListMachinesResponse) -> Iterator[str]:
 
 def problems_of(found: ListMachinesResponse) -> Iterator[str]:
     """What needs a repair after a change of the site, with what to do."""
-    return (each.text for each in of_site(found) if needs_attention(each))
+    return (each.text for each in find_site_problems(found) if needs_attention(each))
 
 
 def summary_of(services: list[dict[str, Any]]) -> str:

@@ -29,10 +29,10 @@ def register(app: typer.Typer) -> None:
 
 def settings_document(found: "Settings") -> dict[str, int | str | bool]:
     """All settings by name: numbers, true or false, and `oath_pin` as a word."""
-    return {field.name: shown(field, getattr(found, field.name)) for field in found.DESCRIPTOR.fields}
+    return {field.name: to_json_value(field, getattr(found, field.name)) for field in found.DESCRIPTOR.fields}
 
 
-def shown(field: "FieldDescriptor", value: int | str) -> int | str | bool:
+def to_json_value(field: "FieldDescriptor", value: int | str) -> int | str | bool:
     """Convert a field's value to its --json form."""
     if field.enum_type is None:
         return bool(value) if field.type == field.TYPE_BOOL else value
@@ -51,7 +51,7 @@ def as_text(value: int | str | bool) -> str:
     return str(value)
 
 
-def changed(words: list[str]) -> "Settings":
+def parse_changes(words: list[str]) -> "Settings":
     """Parse NAME VALUE or NAME=VALUE arguments into a message. Raises InvalidArgument."""
     from watchword.v1.settings_pb2 import Settings
 
@@ -71,9 +71,11 @@ def changed(words: list[str]) -> "Settings":
         if name in words[: 2 * place : 2]:
             raise InvalidArgument(f"{name} is given twice", field=name, advice="give it once")
         try:
-            setattr(message, name, parsed(field, word))
+            setattr(message, name, parse_value(field, word))
         except ValueError:
-            raise InvalidArgument(f"{name} cannot be {word}", field=name, advice=allowed(field)) from None
+            raise InvalidArgument(
+                f"{name} cannot be {word}", field=name, advice=describe_allowed_values(field)
+            ) from None
     return message
 
 
@@ -86,7 +88,7 @@ def split_pairs(words: list[str]) -> list[str]:
     return found
 
 
-def parsed(field: "FieldDescriptor", word: str) -> int | str:
+def parse_value(field: "FieldDescriptor", word: str) -> int | str:
     """Parse a setting's value. Raises ValueError if `word` is not valid for the setting."""
     if field.enum_type is not None:
         known = field.enum_type.values_by_name.get(f"{prefix_of(field)}{word.upper()}")
@@ -106,7 +108,7 @@ def parsed(field: "FieldDescriptor", word: str) -> int | str:
     return int(word)
 
 
-def allowed(field: "FieldDescriptor") -> str:
+def describe_allowed_values(field: "FieldDescriptor") -> str:
     if field.enum_type is not None:
         names = (value.name.removeprefix(prefix_of(field)).lower() for value in field.enum_type.values[1:])
         return f"write {' or '.join(names)}"
@@ -115,7 +117,7 @@ def allowed(field: "FieldDescriptor") -> str:
     return "write on or off" if field.type == field.TYPE_BOOL else "write a whole number"
 
 
-def for_display(name: str, value: int | str | bool) -> str:
+def format_for_display(name: str, value: int | str | bool) -> str:
     """Format a value. Durations are shown with units on a terminal, and in milliseconds otherwise."""
     return as_written(value) if name.endswith("_ms") and isinstance(value, int) and is_terminal() else as_text(value)
 
@@ -134,7 +136,7 @@ async def show(session: Session) -> ExitCode:
         session.output.answer(document)
     else:
         session.output.table(
-            ("SETTING", "VALUE"), [(name, for_display(name, value)) for name, value in document.items()]
+            ("SETTING", "VALUE"), [(name, format_for_display(name, value)) for name, value in document.items()]
         )
     return ExitCode.OK
 
@@ -166,7 +168,7 @@ async def set_(
 
     For example: watchword settings set lockout_failures 10 lockout_duration_ms 15m issuer="Example Ltd"
     """
-    message = changed(words)
+    message = parse_changes(words)
     async with session.client() as client:
         await warn_of_groups(client, [*filter(None, message.protected_groups.split(";"))], session.output.note)
         lost = await client.set_settings(message, lose_passkeys=lose_passkeys)

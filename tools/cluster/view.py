@@ -133,16 +133,18 @@ def view_of(answers: Mapping[str, Answer]) -> ClusterView:
         nodes=_nodes(best if leads else None, believed, silent),
         command_version=max(status.command_version for status in believed) or None,
         leases=_leases(believed),
-        keys=_keys(_best(believed)),
-        last_backup=_last_backup(_best(believed)),
-        locations=_locations(best or _best(believed)),
-        preferred_location=(best or _best(believed)).preferred_location or None,
+        keys=_keys(_most_advanced_status(believed)),
+        last_backup=_last_backup(_most_advanced_status(believed)),
+        locations=_locations(best or _most_advanced_status(believed)),
+        preferred_location=(best or _most_advanced_status(believed)).preferred_location or None,
         leader_answered=leads,
-        trial=_trial(_best(believed)),
-        in_containers=_best(believed).node.in_container,
+        trial=_trial(_most_advanced_status(believed)),
+        in_containers=_most_advanced_status(believed).node.in_container,
         failed_servers=_failed_servers(believed),
-        waiting_changes=_best(believed).waiting_changes,
-        unsafe_settings=tuple({"name": each.name, "text": each.text} for each in _best(believed).unsafe_settings),
+        waiting_changes=_most_advanced_status(believed).waiting_changes,
+        unsafe_settings=tuple(
+            {"name": each.name, "text": each.text} for each in _most_advanced_status(believed).unsafe_settings
+        ),
     )
 
 
@@ -216,7 +218,7 @@ def _locations(best: cluster.GetStatusResponse) -> tuple[dict[str, Any], ...]:
 
 def _leases(believed: list[cluster.GetStatusResponse]) -> tuple[dict[str, Any], ...]:
     """Return the leases as reported by the most up-to-date node."""
-    return tuple(lease_document(lease) for lease in _best(believed).leases)
+    return tuple(lease_document(lease) for lease in _most_advanced_status(believed).leases)
 
 
 def _failed_servers(believed: list[cluster.GetStatusResponse]) -> tuple[dict[str, Any], ...]:
@@ -235,7 +237,7 @@ def _last_backup(best: cluster.GetStatusResponse) -> dict[str, Any] | None:
     return {"made_ms": last.made_ms, "made_by": last.made_by, "index": last.index, "age_ms": age_ms}
 
 
-def _best(believed: list[cluster.GetStatusResponse]) -> cluster.GetStatusResponse:
+def _most_advanced_status(believed: list[cluster.GetStatusResponse]) -> cluster.GetStatusResponse:
     return max(believed, key=lambda status: status.node.applied_index)
 
 

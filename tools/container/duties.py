@@ -136,16 +136,16 @@ async def run_unit(
     layout: Layout, unit: str, *arguments: str, beside: Callable[[], Awaitable[None]] = asyncio.Future
 ) -> int | None:
     """Run a `watchword` command, and return its exit code; None if a command has stopped it. `beside` ends first."""
-    if layout.stopped(unit).exists():
+    if layout.stopped_mark(unit).exists():
         return None
-    layout.running(unit).touch()
+    layout.running_mark(unit).touch()
     try:
-        if layout.stopped(unit).exists():  # the command may have missed the mark
+        if layout.stopped_mark(unit).exists():  # the command may have missed the mark
             return None
         async with _child(*arguments) as process:
             other = asyncio.ensure_future(beside())
             try:
-                while process.returncode is None and not layout.stopped(unit).exists() and not other.done():
+                while process.returncode is None and not layout.stopped_mark(unit).exists() and not other.done():
                     await asyncio.wait({other}, timeout=POLL_S)
             finally:
                 other.cancel()
@@ -154,7 +154,7 @@ async def run_unit(
                 other.result()
             return process.returncode
     finally:
-        layout.running(unit).unlink()
+        layout.running_mark(unit).unlink()
 
 
 @contextlib.asynccontextmanager

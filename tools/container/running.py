@@ -27,7 +27,7 @@ from cluster.node.container import CONTROL_VARIABLE, LAST_ERROR, SERVICES_STARTI
 from cluster.node.directory import READY, RECOVERING, DirectoryLock
 from cluster.node.errors import EXIT_REMOVED, EXIT_STOPPED, EXIT_UNEXPECTED
 from cluster.node.line_server import LineServer
-from cluster.node.logs import make_logger, take_standard_logs
+from cluster.node.logs import make_logger, redirect_standard_logs
 from cluster.node.metrics.responder import HttpResponder, Page
 from cluster.node.signals import handling_signals
 from cluster.state.core.commands import VERSION
@@ -61,7 +61,7 @@ async def run(layout: Layout, secret_files: SecretFiles, *, may_found: bool, wai
     lock = DirectoryLock.take(layout.home)
     os.environ[CONTROL_VARIABLE] = str(layout.control)
     log = make_logger(sys.stderr, "info")
-    take_standard_logs(log)
+    redirect_standard_logs(log)
     container = Container(layout, secret_files, secret, log, may_found=may_found, waits_for_repair=waits_for_repair)
     working = asyncio.ensure_future(container.run())
     with handling_signals(lambda: working.cancelling() or working.cancel(), log):
@@ -108,11 +108,11 @@ class Container:
         async with contextlib.AsyncExitStack() as stack:
             if len(self._layout.peers) > 1 and not self._host.is_trial:
                 port = listen(self._port(PEERS_PORT_OFFSET), "the port for other containers")
-                await stack.enter_async_context(self._server.serving(port))
+                await stack.enter_async_context(self._server.accept_connections(port))
             self._end_stops()
             stack.callback(asyncio.ensure_future(self._keep_ending_stops()).cancel)
             while True:
-                if self._why_held() or not self._layout.config.exists():
+                if self._find_reason_to_wait() or not self._layout.config.exists():
                     async with self._answering_probes():
                         await self._get_node()
                 code = await self._run_node()
@@ -138,7 +138,7 @@ class Container:
 
     def _is_being_changed(self) -> bool:
         with self._host.trying_lock() as is_free:
-            return not is_free or self._layout.stopped(NODE).exists()
+            return not is_free or self._layout.stopped_mark(NODE).exists()
 
     async def _keep_ending_stops(self) -> None:
         while True:
@@ -150,9 +150,9 @@ class Container:
         with self._host.trying_lock() as is_free:
             if is_free:
                 for unit in (NODE, AGENT):
-                    self._layout.stopped(unit).unlink(missing_ok=True)
+                    self._layout.stopped_mark(unit).unlink(missing_ok=True)
                 if "break-in" in self._host.unfinished:
-                    self._layout.stopped(AGENT).touch()
+                    self._layout.stopped_mark(AGENT).touch()
 
     def _port(self, offset: int) -> Address:
         return Address(self._options.node.listen or self._layout.own.host, self._layout.own.port + offset)
@@ -194,9 +194,9 @@ class Container:
 
     # Getting a node
 
-    def _why_held(self) -> str:
+    def _find_reason_to_wait(self) -> str:
         """Why the container may neither start a node nor get one by itself, or ""."""
-        if self._layout.stopped(NODE).exists():
+        if self._layout.stopped_mark(NODE).exists():
             return "a command has stopped the node"
         if (self._host.node / RECOVERING / READY).exists():
             return "`watchword failover` or `watchword rejoin` was interrupted; repeat it in this container"
@@ -251,10 +251,10 @@ class Container:
         while True:
             if self._waits_for_repair:
                 self._look_for_repair()
-            if not (reason := self._why_held()) and not self._layout.config.exists():
+            if not (reason := self._find_reason_to_wait()) and not self._layout.config.exists():
                 with self._host.trying_lock() as is_free:
                     reason = await self._try_to_get_node() if is_free else "a command is changing this container"
-            if self._layout.config.exists() and not self._why_held():
+            if self._layout.config.exists() and not self._find_reason_to_wait():
                 return
             if reason != self._waiting_for:
                 if reason == self._find_needed_repair():

@@ -18,7 +18,7 @@ import msgspec
 from structlog.typing import FilteringBoundLogger
 
 from agent.directory import profile_path
-from agent.leases import holding
+from agent.leases import hold_lease
 from agent.machine.container import Layout
 from agent.machine.host import ContainerHost
 from cluster.state.site.records import TURN
@@ -45,7 +45,7 @@ class Receipt(msgspec.Struct, frozen=True):
     set_ms: int
 
     @classmethod
-    def of(cls, value: bytes, secret: SecretSummary) -> "Receipt":
+    def from_secret(cls, value: bytes, secret: SecretSummary) -> "Receipt":
         return cls(sha256(value).hexdigest(), secret.version, secret.set_ms)
 
 
@@ -86,7 +86,9 @@ class WebCertificate:
     async def _store_changed(self, client: Client, values: Mapping[str, bytes]) -> None:
         stored = await _list_secrets(client, values)
         changed = [
-            name for name, value in values.items() if self._receipts.get(name) != Receipt.of(value, stored[name])
+            name
+            for name, value in values.items()
+            if self._receipts.get(name) != Receipt.from_secret(value, stored[name])
         ]
         if not changed:
             return
@@ -97,7 +99,7 @@ class WebCertificate:
         after = await _list_secrets(client, values)
         for name in changed:
             if after[name].version == stored[name].version + 1:  # otherwise, an operator has set it meanwhile
-                self._receipts[name] = Receipt.of(values[name], after[name])
+                self._receipts[name] = Receipt.from_secret(values[name], after[name])
         self._log.info("web_certificate_stored", secrets=changed)
         replace_file(self._receipts_file, msgspec.json.encode(self._receipts))
 
@@ -114,7 +116,7 @@ async def _keeping_agents_waiting(layout: Layout) -> AsyncIterator[None]:
 
     Such an attempt would stop nothing, but it would be reported as a failed change. Only an agent can have the turn.
     """
-    async with Client(load_profile(profile_path(layout.agent))) as agent, holding(agent, TURN, TURN_WAIT_S):
+    async with Client(load_profile(profile_path(layout.agent))) as agent, hold_lease(agent, TURN, TURN_WAIT_S):
         yield
 
 

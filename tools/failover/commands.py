@@ -12,7 +12,7 @@ from tools.session import Session, command
 from watchword.errors import InvalidArgument
 
 if TYPE_CHECKING:
-    from tools.failover.place import Place
+    from tools.failover.place import LocalNode
 
 DirectoryOption = Annotated[
     Path | None,
@@ -30,14 +30,16 @@ def register(app: typer.Typer) -> None:
     command(app, "rejoin")(rejoin)
 
 
-async def _at(directory: Path | None, session: Session, action: "Callable[[Place], Awaitable[ExitCode]]") -> ExitCode:
+async def _run_on_node(
+    directory: Path | None, session: Session, action: "Callable[[LocalNode], Awaitable[ExitCode]]"
+) -> ExitCode:
     from cluster.node.errors import NodeError
     from datastore.errors import DatastoreError
-    from tools.failover.place import place_of
+    from tools.failover.place import open_local_node
     from tools.nodes.errors import print_files_error
 
     try:
-        with place_of(directory) as place:
+        with open_local_node(directory) as place:
             return await action(place)
     except (NodeError, DatastoreError) as error:
         return print_files_error(error, session.output)
@@ -68,12 +70,12 @@ async def failover(
     """
     from tools.failover import taking_over
 
-    async def work(place: "Place") -> ExitCode:
+    async def work(place: "LocalNode") -> ExitCode:
         if lift:
-            return taking_over.lift(place, session, yes=yes)
+            return taking_over.lift_fence(place, session, yes=yes)
         return await taking_over.fail_over(place, session, counter_jump=counter_jump, yes=yes)
 
-    return await _at(directory, session, work)
+    return await _run_on_node(directory, session, work)
 
 
 async def rejoin(
@@ -106,9 +108,9 @@ async def rejoin(
         raise InvalidArgument("HOST is missing", advice="`watchword machine code` in the new cluster prints it")
     host_and_code = (server, secret_argument(code, "join code")) if server else None
 
-    async def work(place: "Place") -> ExitCode:
+    async def work(place: "LocalNode") -> ExitCode:
         if compare:
             return await rejoining.compare_only(place, session, repeat=yes)
         return await rejoining.rejoin(place, session, host_and_code, repeat=yes)
 
-    return await _at(directory, session, work)
+    return await _run_on_node(directory, session, work)

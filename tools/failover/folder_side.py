@@ -5,33 +5,33 @@ The folder has later entries if the node was behind. After all nodes were revert
 
 from collections.abc import Iterator
 
-from cluster.node.backup.log_positions import Point
+from cluster.node.backup.log_positions import LogPoint
 from cluster.node.errors import DirectoryError
-from cluster.node.restore.histories import Choice
+from cluster.node.restore.histories import HistorySelector
 from cluster.node.restore.source import recover_source
-from cluster.node.restore.state_copy import Recovered
+from cluster.node.restore.state_copy import RecoveredState
 from cluster.state.members.foreign_entries import ForeignEntry, foreign_entry
 from datastore.backups.files import BackupFiles
 from datastore.recipients import OpeningKeys
-from tools.failover.place import Place
+from tools.failover.place import LocalNode
 from tools.progress import Progress
-from tools.restore.preparation import Prepared
+from tools.restore.preparation import PreparedRestore
 from tools.times import moment
 from watchword.errors import one_line
 
 
-def folder_side(place: Place, own: Recovered, foreign: ForeignEntry) -> Recovered:
+def read_folder_history(place: LocalNode, own: RecoveredState, foreign: ForeignEntry) -> RecoveredState:
     """Read the latest state of the history with the foreign entry. Raises NodeError and DatastoreError."""
     if place.node.backups is None:
         raise DirectoryError(f"this node has no backup folder; run this command on {foreign.node}")
-    point = Point(foreign.index, foreign.term, foreign.stamp_ms or None, foreign.digest)
-    choice = Choice(own.identity.name, own.identity.cluster_id, through=point)
+    point = LogPoint(foreign.index, foreign.term, foreign.stamp_ms or None, foreign.digest)
+    choice = HistorySelector(own.identity.name, own.identity.cluster_id, through=point)
     with Progress("data") as progress:
-        keys = OpeningKeys(tuple(place.keks()))
+        keys = OpeningKeys(tuple(place.load_keys()))
         return recover_source(BackupFiles(), place.node.backups, keys, on_progress=progress.part, choice=choice)
 
 
-def describe_later_data(prepared: Prepared) -> Iterator[str]:
+def describe_later_data(prepared: PreparedRestore) -> Iterator[str]:
     """Say what the failover loses, and list the changes that the operator must repeat."""
     own = prepared.recovered
     foreign = foreign_entry(own.state)

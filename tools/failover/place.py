@@ -13,7 +13,7 @@ from pathlib import Path
 
 from agent.machine import host as hosts
 from agent.machine import service
-from agent.machine.ownership import handing_over
+from agent.machine.ownership import hand_over_on_exit
 from cluster.node import bootstrap
 from cluster.node.certificates.listening import listen
 from cluster.node.clock import system_wall_ms
@@ -24,8 +24,8 @@ from cluster.node.events.earlier import KEPT_PREFIX, kept_name
 from cluster.node.events.trail import DIRECTORY as EVENTS
 from cluster.node.key_ring import load_keks
 from cluster.node.restore.checks import check_not_trial
-from cluster.node.restore.source import from_node
-from cluster.node.restore.state_copy import Recovered
+from cluster.node.restore.source import recover_from_node
+from cluster.node.restore.state_copy import RecoveredState
 from cluster.state.core.names import ALL_ADDRESSES
 from datastore.backups.files import BackupFiles
 from datastore.datafile import Identity
@@ -41,7 +41,7 @@ from watchword.lookups import lookups
 
 
 @dataclass(frozen=True, slots=True)
-class Place:
+class LocalNode:
     """The node on this machine. `host` is None for one that was set up by hand, which is not started or stopped."""
 
     node: LoadedConfiguration
@@ -55,32 +55,34 @@ class Place:
     def is_interrupted(self) -> bool:
         return (self.new_files / READY).exists()
 
-    def keks(self) -> list[KeyEncryptionKey]:
+    def load_keys(self) -> list[KeyEncryptionKey]:
         with service.credentials():
             return list(load_keks(self.node, RealFiles()))
 
-    def read(self, directory: Path | None = None) -> Recovered:
+    def read_state(self, directory: Path | None = None) -> RecoveredState:
         """Read the state in the stopped node's files, or in those that were kept."""
         with Progress("data") as progress:
-            keys = OpeningKeys(tuple(self.keks()))
-            recovered = from_node(BackupFiles(), directory or self.node.directory, keys, on_progress=progress.part)
+            keys = OpeningKeys(tuple(self.load_keys()))
+            recovered = recover_from_node(
+                BackupFiles(), directory or self.node.directory, keys, on_progress=progress.part
+            )
         check_not_trial(recovered.state)
         return recovered
 
-    def planned(self) -> bootstrap.NewNode:
+    def plan_new_node(self) -> bootstrap.NewNode:
         node = self.node
         return bootstrap.NewNode(node.options.name, node.client, node.peer, node.metrics, recovery.further_hosts(node))
 
-    def kept(self) -> Path | None:
+    def find_kept_directory(self) -> Path | None:
         """Return the latest directory with old files, if there is one."""
         directories = [path for path in self.node.directory.glob(f"{KEPT_PREFIX}*") if (path / JOURNAL).is_dir()]
         return max(directories, key=lambda path: path.stat().st_mtime, default=None)
 
     @contextlib.contextmanager
-    def locked(self) -> Iterator[None]:
+    def lock_directory(self) -> Iterator[None]:
         lock = DirectoryLock.take(self.node.directory)
         try:
-            with handing_over(self.node.directory):
+            with hand_over_on_exit(self.node.directory):
                 yield
         finally:
             lock.release()
@@ -128,7 +130,7 @@ class Place:
                 raise AddressError(f"{error.strerror}, so nothing was changed; {advice}") from error
 
     def check_ports(self) -> None:
-        """Raises AddressError if the stopped node could not listen again. `locked` refuses one that still runs.
+        """Raises AddressError if the stopped node could not listen again. `lock_directory` refuses one that still runs.
 
         A container answers the probes at the port for metrics meanwhile.
         """
@@ -150,14 +152,14 @@ class Place:
 
 
 @contextlib.contextmanager
-def place_of(directory: Path | None) -> Iterator[Place]:
+def open_local_node(directory: Path | None) -> Iterator[LocalNode]:
     """Yield the node in `directory`, or else the one that the package runs."""
     if directory is not None:
-        yield Place(load_configuration(directory.absolute() / bootstrap.CONFIGURATION_FILE), None)
+        yield LocalNode(load_configuration(directory.absolute() / bootstrap.CONFIGURATION_FILE), None)
         return
     host = hosts.this_host()
     with host.changing():
         host.check_not_trial()
         if host.container and not host.config.exists():
             raise FailedPrecondition("this container has no node", advice="run this in one that still has its volume")
-        yield Place(load_configuration(host.config), host)
+        yield LocalNode(load_configuration(host.config), host)

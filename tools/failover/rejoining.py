@@ -10,14 +10,14 @@ from typing import Any, Final
 from agent.machine import sealing
 from agent.machine.client_files import request_of
 from agent.machine.host import NODE, this_host
-from agent.machine.ownership import handing_over
+from agent.machine.ownership import hand_over_on_exit
 from agent.machine.service import start_command
 from cluster.node import bootstrap, fence_files
 from cluster.node.backup.file_check import check_backup
 from cluster.node.clock import system_wall_ms
 from cluster.node.errors import NodeError
 from cluster.node.restore.archive_source import ARCHIVE
-from cluster.node.restore.state_copy import Recovered
+from cluster.node.restore.state_copy import RecoveredState
 from cluster.state.apply import State
 from cluster.state.core.store import SINGLE
 from cluster.state.members.foreign_entries import foreign_entry
@@ -30,13 +30,13 @@ from datastore.recipients import OpeningKeys, new_recovery_key, recipient_text
 from tools.backup import creation
 from tools.backup.receiving import target_of
 from tools.failover import repeating
-from tools.failover.folder_side import folder_side
-from tools.failover.place import Place
+from tools.failover.folder_side import read_folder_history
+from tools.failover.place import LocalNode
 from tools.install import starting
 from tools.nodes import joining
 from tools.nodes.join_codes import redeem
 from tools.output import ExitCode, Output, command_line
-from tools.restore.differences import differences
+from tools.restore.differences import list_differences
 from tools.restore.revocations import Revocation
 from tools.session import Session
 from tools.site.reviews import changes_document
@@ -48,7 +48,7 @@ from watchword.errors import FailedPrecondition, InvalidArgument, WatchwordError
 INVITATION_S: Final = 600
 
 
-async def rejoin(place: Place, session: Session, code: tuple[str, str] | None, *, repeat: bool) -> ExitCode:
+async def rejoin(place: LocalNode, session: Session, code: tuple[str, str] | None, *, repeat: bool) -> ExitCode:
     """Replace the node's files with those of a new member, and list the old side's revocations.
 
     `code` is a host of the new cluster with a join code. Without it, the profile must be an operator's there.
@@ -56,9 +56,9 @@ async def rejoin(place: Place, session: Session, code: tuple[str, str] | None, *
     old = None
     if not place.is_interrupted:
         try:
-            token = await _token(place, session, code)
+            token = await _get_join_token(place, session, code)
         except WatchwordError as error:
-            is_replaced = place.kept() and not fence_files.read_fence(place.node.directory)
+            is_replaced = place.find_kept_directory() and not fence_files.read_fence(place.node.directory)
             if is_replaced and error.reason in {"JOIN_CODE_USED", "MACHINE_EXISTS"}:
                 error.advice = (
                     "this machine seems to be in the new cluster already; to list the old side's revocations, run"
@@ -67,14 +67,14 @@ async def rejoin(place: Place, session: Session, code: tuple[str, str] | None, *
             raise
         place.stop()
         try:
-            old = _old_side(place, None, session.output)
-            with place.locked():
+            old = _read_old_side(place, None, session.output)
+            with place.lock_directory():
                 await _write_new_files(place, old, token)
         except BaseException:
             if place.host is not None:
                 place.host.start(NODE)
             raise
-    with place.locked():
+    with place.lock_directory():
         kept = place.replace_files()
     await place.start()
     name = place.node.options.name
@@ -85,29 +85,31 @@ async def rejoin(place: Place, session: Session, code: tuple[str, str] | None, *
     for line in lines:
         session.output.note(line)
     document = {"name": name, "config": str(place.node.path), "kept": str(kept)}
-    return await _compare(place, session, old or _old_side(place, kept, session.output), kept, document, repeat=repeat)
+    return await _compare_and_answer(
+        place, session, old or _read_old_side(place, kept, session.output), kept, document, repeat=repeat
+    )
 
 
-async def compare_only(place: Place, session: Session, *, repeat: bool) -> ExitCode:
+async def compare_only(place: LocalNode, session: Session, *, repeat: bool) -> ExitCode:
     """List the revocations of a fenced node, or of one that has rejoined."""
-    kept = None if fence_files.read_fence(place.node.directory) else place.kept()
+    kept = None if fence_files.read_fence(place.node.directory) else place.find_kept_directory()
     if kept is None and place.host is not None:
         advice = "run `watchword rejoin HOST CODE`, which lists them"
         raise FailedPrecondition("this machine has not rejoined, so it can't ask the new cluster", advice=advice)
-    old = _old_side(place, kept, session.output)
-    return await _compare(place, session, old, kept or place.node.directory, {}, repeat=repeat)
+    old = _read_old_side(place, kept, session.output)
+    return await _compare_and_answer(place, session, old, kept or place.node.directory, {}, repeat=repeat)
 
 
-def _old_side(place: Place, kept: Path | None, output: Output) -> Recovered:
+def _read_old_side(place: LocalNode, kept: Path | None, output: Output) -> RecoveredState:
     try:
-        return place.read(kept)
+        return place.read_state(kept)
     except (NodeError, DatastoreError):
         if not output.as_json:
             output.note("The old side's data can't be read here, so its revocations are not known.")
         raise
 
 
-def _limits(old: Recovered) -> list[str]:
+def _describe_limits(old: RecoveredState) -> list[str]:
     skipped = [f"Skipped: {problem}" for problem in old.passed_over]
     if old.kind == ARCHIVE:
         return [*skipped, f"The folder's history ends at {moment(old.state.position.stamp_ms)}."]
@@ -118,7 +120,7 @@ def _limits(old: Recovered) -> list[str]:
     ]
 
 
-def _client(place: Place, session: Session) -> Client:
+def _connect_to_new_cluster(place: LocalNode, session: Session) -> Client:
     """Return a client of the new cluster. It refuses an old, unfenced node once a new one has answered."""
     profile = session.profile()
     fence = fence_files.read_fence(place.node.directory)
@@ -127,7 +129,7 @@ def _client(place: Place, session: Session) -> Client:
     return Client(profile, timeout_s=starting.CALL_S)
 
 
-async def _token(place: Place, session: Session, code: tuple[str, str] | None) -> join_token.JoinToken:
+async def _get_join_token(place: LocalNode, session: Session, code: tuple[str, str] | None) -> join_token.JoinToken:
     node = place.node
     if code is not None:
         admission = await redeem(*code, name=node.options.name, host=node.client.host)
@@ -135,7 +137,7 @@ async def _token(place: Place, session: Session, code: tuple[str, str] | None) -
             raise InvalidArgument("this join code is for machines without a node", advice="print another one")
         token = join_token.decode(admission.token)
     else:
-        async with _client(place, session) as client:
+        async with _connect_to_new_cluster(place, session) as client:
             await client.get_statuses(timeout_s=3)  # so that the client knows the newest incarnation
             token = join_token.decode((await client.invite(INVITATION_S)).token)
     if token.ca.strip() != node.ca_file.read_bytes().strip():
@@ -143,15 +145,15 @@ async def _token(place: Place, session: Session, code: tuple[str, str] | None) -
     return token
 
 
-async def _write_new_files(place: Place, old: Recovered, token: join_token.JoinToken) -> None:
-    kek = next((key for key in place.keks() if key.id == token.kek_id), None)
+async def _write_new_files(place: LocalNode, old: RecoveredState, token: join_token.JoinToken) -> None:
+    kek = next((key for key in place.load_keys() if key.id == token.kek_id), None)
     if kek is None and (place.host is None or place.node.kek != sealing.SOURCE):
         advice = f"name its file as next_kek in {place.node.path}, and repeat this command"
         raise InvalidArgument(f"this node lacks the cluster's key-encryption key, {token.kek_id}", advice=advice)
     joining.begin_joining(place.new_files)
     request = request_of(place.new_files / bootstrap.KEY_FILE)
     # The old cluster would refuse this, since the name is taken there.
-    answer = await joining.ask_to_join(token, place.planned(), request, kek_id=kek.id if kek else "")
+    answer = await joining.ask_to_join(token, place.plan_new_node(), request, kek_id=kek.id if kek else "")
     joining.check_answer(answer, token)
     cluster_kek = kek or parse_kek("the key that the cluster sent", answer.kek.encode())
     joining.write_member(place.new_files, answer, cluster_kek)
@@ -160,7 +162,7 @@ async def _write_new_files(place: Place, old: Recovered, token: join_token.JoinT
     place.mark_complete(old.identity)
 
 
-async def _state_of(client: Client) -> State:
+async def _fetch_state(client: Client) -> State:
     """Fetch the new cluster's present state, as a backup that only this process can open."""
     key = new_recovery_key(os.urandom)
     keys = OpeningKeys((key,))
@@ -170,8 +172,8 @@ async def _state_of(client: Client) -> State:
         return check_backup(BackupFiles(), f"{folder}/backup", keys).state
 
 
-async def _compare(
-    place: Place, session: Session, recovered: Recovered, kept: Path, document: dict[str, Any], *, repeat: bool
+async def _compare_and_answer(
+    place: LocalNode, session: Session, recovered: RecoveredState, kept: Path, document: dict[str, Any], *, repeat: bool
 ) -> ExitCode:
     compared, lines = await offer_revocations(place, session, recovered, kept, repeat=repeat)
     session.output.answer(document | compared, *lines)
@@ -179,7 +181,7 @@ async def _compare(
 
 
 async def offer_revocations(
-    place: Place, session: Session, recovered: Recovered, kept: Path, *, repeat: bool
+    place: LocalNode, session: Session, recovered: RecoveredState, kept: Path, *, repeat: bool
 ) -> tuple[dict[str, Any], list[str]]:
     """List what only the old side has, and repeat it if that is wanted. Returns the result as JSON and as lines.
 
@@ -188,24 +190,24 @@ async def offer_revocations(
     output = session.output
     old = recovered.state
     parted_ms = None
-    async with starting.client_of(place.host) if place.host else _client(place, session) as client:
+    async with starting.client_of(place.host) if place.host else _connect_to_new_cluster(place, session) as client:
         await client.get_statuses(timeout_s=3)
-        new = await _state_of(client)
+        new = await _fetch_state(client)
         if new.identity.incarnation_id == old.identity.incarnation_id:
             raise FailedPrecondition("this node belongs to the cluster that answers", advice="see `watchword status`")
         foreign = foreign_entry(old)
         failover = new.read(FAILOVER, SINGLE)
         if foreign and failover and failover.first.name == place.node.options.name:
-            recovered = folder_side(place, recovered, foreign)
+            recovered = read_folder_history(place, recovered, foreign)
             parted_ms = foreign.parted_ms
             old = recovered.state
             output.note(f"The old side is the history in {place.node.backups}, which parted at {moment(parted_ms)}.")
-        revocations = differences(old, new, system_wall_ms(), parted_ms)
-        with handing_over(kept):
-            files = [_saved(revocation, kept) for revocation in revocations]
+        revocations = list_differences(old, new, system_wall_ms(), parted_ms)
+        with hand_over_on_exit(kept):
+            files = [_save_old_file(revocation, kept) for revocation in revocations]
         if not output.as_json:
-            output.answer({}, *_list_differences(revocations, files), *_limits(recovered))
-        outcome = await repeating.offer(client, revocations, output, yes=repeat)
+            output.answer({}, *_list_differences(revocations, files), *_describe_limits(recovered))
+        outcome = await repeating.offer_to_repeat(client, revocations, output, yes=repeat)
     rows = [
         {
             "kind": revocation.kind,
@@ -228,7 +230,7 @@ def _list_differences(revocations: list[Revocation], files: list[str]) -> Iterat
         yield f"  {revocation.text}; see {file}" if file else f"  {revocation.text}"
 
 
-def _summarize_repetition(place: Place, rows: list[dict[str, Any]]) -> Iterator[str]:
+def _summarize_repetition(place: LocalNode, rows: list[dict[str, Any]]) -> Iterator[str]:
     repeated = sum(row["repeated"] for row in rows)
     if repeated:
         yield f"Repeated {repeated}."
@@ -242,7 +244,7 @@ def _summarize_repetition(place: Place, rows: list[dict[str, Any]]) -> Iterator[
         yield f"{left} not repeated: review these, and change them by hand. To see the list again, run: {again}"
 
 
-def _saved(revocation: Revocation, kept: Path) -> str:
+def _save_old_file(revocation: Revocation, kept: Path) -> str:
     """Write the old side's file that belongs to a change, if it has one. Returns its path, or ""."""
     if revocation.file is None:
         return ""

@@ -6,8 +6,8 @@ from typing import NamedTuple
 
 from frontends.site import services
 from tools.output import Output
-from tools.prompt import confirmed, is_interactive
-from tools.restore.access import Repetition
+from tools.prompt import ask_to_confirm, is_interactive
+from tools.restore.access import AccessRepetition
 from tools.restore.revocations import Revocation
 from tools.site import changes, reviews
 from watchword.client import Client
@@ -16,7 +16,7 @@ from watchword.rule_calls import ProposedChange, ProposedSite
 from watchword.v1.rules_pb2 import ReplaceRulesResponse
 
 
-class Outcome(NamedTuple):
+class RepeatOutcome(NamedTuple):
     """Which changes were repeated, and by which somebody gains. Both lists have a value for each change.
 
     `review` is that of the rules and the permitted groups.
@@ -27,16 +27,18 @@ class Outcome(NamedTuple):
     review: ReplaceRulesResponse
 
 
-async def offer(client: Client, revocations: Sequence[Revocation], output: Output, *, yes: bool) -> Outcome:
+async def offer_to_repeat(
+    client: Client, revocations: Sequence[Revocation], output: Output, *, yes: bool
+) -> RepeatOutcome:
     """Repeat the changes that the operator agrees to. Without `yes` or a terminal, nothing changes."""
     offers = list(revocations)
     review = ReplaceRulesResponse()
     for position, revocation in enumerate(offers):
-        if isinstance(revocation.repeat, Repetition):
+        if isinstance(revocation.repeat, AccessRepetition):
             try:
-                review = await reviews.tried(client, await _proposed(client, revocation.repeat))
+                review = await reviews.review_change(client, await _build_proposal(client, revocation.repeat))
             except WatchwordError as error:
-                _warn(revocation, error, output)
+                _warn_of_failure(revocation, error, output)
                 offers[position] = replace(revocation, repeat=None)
                 continue
             if not output.as_json:
@@ -45,38 +47,38 @@ async def offer(client: Client, revocations: Sequence[Revocation], output: Outpu
             offers[position] = replace(revocation, gains=reviews.gains(review))
     may_ask = is_interactive() and not output.as_json and not yes
     count = sum(each.repeat is not None and not each.gains for each in offers)
-    agrees = yes or bool(may_ask and count and confirmed(f"Repeat {count} of them in the new cluster?", yes=False))
+    agrees = yes or bool(may_ask and count and ask_to_confirm(f"Repeat {count} of them in the new cluster?", yes=False))
     done = []
     for revocation in offers:
         if revocation.repeat is None:
             is_wanted = False
         elif revocation.gains:
-            is_wanted = may_ask and _confirms(revocation, output)
+            is_wanted = may_ask and _ask_about_gain(revocation, output)
         else:
             is_wanted = agrees
-        done.append(is_wanted and await _repeated(client, revocation, review, output))
-    return Outcome(done, [each.gains for each in offers], review)
+        done.append(is_wanted and await _try_to_repeat(client, revocation, review, output))
+    return RepeatOutcome(done, [each.gains for each in offers], review)
 
 
-def _confirms(gain: Revocation, output: Output) -> bool:
+def _ask_about_gain(gain: Revocation, output: Output) -> bool:
     output.note(f"Somebody gains by this change: {gain.text}.")
-    return confirmed("Repeat it anyway?", yes=False)
+    return ask_to_confirm("Repeat it anyway?", yes=False)
 
 
-async def _proposed(client: Client, repetition: Repetition) -> ProposedChange:
+async def _build_proposal(client: Client, repetition: AccessRepetition) -> ProposedChange:
     site = None
     if repetition.site is not None:
-        needs = await changes.needs_for(client, repetition.site.decode(), services.validated(repetition.site))
+        needs = await changes.needs_for(client, repetition.site.decode(), services.validate_site_file(repetition.site))
         site = ProposedSite(repetition.site, needs, repetition.site_replaces)
     is_alone = site is None and not repetition.bindings.ByteSize()  # a cluster that is not upgraded yet takes that
     bindings = None if is_alone else repetition.bindings
     return ProposedChange(repetition.rules, site, bindings=bindings, replaces=repetition.rules_replaces)
 
 
-async def _repeated(client: Client, revocation: Revocation, review: ReplaceRulesResponse, output: Output) -> bool:
+async def _try_to_repeat(client: Client, revocation: Revocation, review: ReplaceRulesResponse, output: Output) -> bool:
     try:
-        if isinstance(revocation.repeat, Repetition):
-            await client.repeat_access(await _proposed(client, revocation.repeat))
+        if isinstance(revocation.repeat, AccessRepetition):
+            await client.repeat_access(await _build_proposal(client, revocation.repeat))
             revision = revocation.repeat.site_replaces + 1
             await reviews.approve_disconnects(client, review, revision, output, is_confirmed=True)
             await changes.groups_read(client, output, with_rules=True)
@@ -85,10 +87,10 @@ async def _repeated(client: Client, revocation: Revocation, review: ReplaceRules
     except NotFound:
         pass  # an earlier one has removed it
     except WatchwordError as error:
-        _warn(revocation, error, output)
+        _warn_of_failure(revocation, error, output)
         return False
     return True
 
 
-def _warn(revocation: Revocation, error: WatchwordError, output: Output) -> None:
+def _warn_of_failure(revocation: Revocation, error: WatchwordError, output: Output) -> None:
     output.note(f"warning: {revocation.text}, and this could not be repeated: {error}")

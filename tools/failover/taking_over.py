@@ -13,10 +13,10 @@ from agent.machine.service import start_command
 from cluster.node import fence_files
 from cluster.node.clock import system_wall_ms
 from cluster.node.errors import NodeError
-from cluster.node.fence_rules import takeover
-from cluster.node.restore.plan import Plan
+from cluster.node.fence_rules import plan_takeover
+from cluster.node.restore.plan import RestorePlan
 from cluster.node.restore.restored_node import restore
-from cluster.node.restore.state_copy import Recovered
+from cluster.node.restore.state_copy import RecoveredState
 from cluster.state.members import reads as member_reads
 from cluster.state.members.foreign_entries import foreign_entry
 from cluster.state.members.records import FAILOVER
@@ -26,16 +26,16 @@ from datastore.files import RealFiles
 from datastore.recipients import OpeningKeys
 from tools.failover import rejoining
 from tools.failover.folder_side import describe_later_data
-from tools.failover.place import Place
+from tools.failover.place import LocalNode
 from tools.output import ExitCode, Output, command_line
-from tools.prompt import confirmed, is_interactive
+from tools.prompt import ask_to_confirm, is_interactive
 from tools.restore import statements
-from tools.restore.keys import Keys
-from tools.restore.preparation import Prepared, prepare_failover
+from tools.restore.keys import RestoreKeys
+from tools.restore.preparation import PreparedRestore, prepare_failover
 from tools.restore.report import document_of
 from tools.restore.report_form import Task, print_result, print_tasks
-from tools.restore.request import Request
-from tools.restore.restore_run import seen_by_clients
+from tools.restore.request import RestoreRequest
+from tools.restore.restore_run import newest_incarnation_seen_by_clients
 from tools.restore.steps import check_result
 from tools.session import Session
 from tools.times import duration, moment
@@ -46,33 +46,35 @@ from watchword.v1.cluster_pb2 import GetStatusResponse
 ASK_S: Final = 3.0
 
 
-async def fail_over(place: Place, session: Session, *, counter_jump: int, yes: bool) -> ExitCode:
+async def fail_over(place: LocalNode, session: Session, *, counter_jump: int, yes: bool) -> ExitCode:
     output = session.output
     document: dict[str, Any] = {}
     prepared = None
     if not place.is_interrupted:
         if place.host is not None and not is_interactive():
-            confirmed("", yes)  # refuses before the node is stopped
+            ask_to_confirm("", yes)  # refuses before the node is stopped
         await place.check_names()
-        others = [status for status in await _statuses(place, session) if status.node.id != place.node.options.name]
+        others = [
+            status for status in await _ask_for_statuses(place, session) if status.node.id != place.node.options.name
+        ]
         place.stop()
         try:
             place.check_ports()
             prepared = _prepare(place, output)
-            for line in (*describe_later_data(prepared), *_consequences(place, prepared.recovered, others)):
+            for line in (*describe_later_data(prepared), *_describe_consequences(place, prepared.recovered, others)):
                 output.note(line)
             for warning in prepared.warnings:
                 output.note(f"warning: {warning}")
-            is_confirmed = confirmed("Fail over?", yes)
+            is_confirmed = ask_to_confirm("Fail over?", yes)
         except BaseException:
             with contextlib.suppress(WatchwordError):  # a node that can't start must not hide the reason
-                _resume(place)
+                _restart_node(place)
             raise
         if not is_confirmed:
-            _resume(place)
+            _restart_node(place)
             output.note("Nothing was changed.")
             return ExitCode.REJECTED
-    with place.locked():
+    with place.lock_directory():
         if prepared is not None:
             document = _write_new_files(place, session, prepared, others, counter_jump)
         kept = place.replace_files()
@@ -89,42 +91,42 @@ async def fail_over(place: Place, session: Session, *, counter_jump: int, yes: b
     return ExitCode.OK
 
 
-def _prepare(place: Place, output: Output) -> Prepared:
+def _prepare(place: LocalNode, output: Output) -> PreparedRestore:
     """Read the node's state, and learn what happened later as a restore from this node would."""
     directory = place.node.directory
-    keys = Keys(OpeningKeys(tuple(place.keks())))
-    request = Request(directory, keys, node_directory=directory, node_folder=place.node.backups)
-    return prepare_failover(request, place.read(), output, system_wall_ms())
+    keys = RestoreKeys(OpeningKeys(tuple(place.load_keys())))
+    request = RestoreRequest(directory, keys, node_directory=directory, node_folder=place.node.backups)
+    return prepare_failover(request, place.read_state(), output, system_wall_ms())
 
 
 async def _offer_revocations(
-    place: Place, session: Session, own: Recovered | None, kept: Path, *, repeat: bool
+    place: LocalNode, session: Session, own: RecoveredState | None, kept: Path, *, repeat: bool
 ) -> tuple[dict[str, Any], list[str]]:
     """Offer the revocations in the backup folder's other history, if any. The failover stands even if this fails."""
     try:
         if place.host is None or not _has_other_history(place, own, kept):
             return {}, []
-        return await rejoining.offer_revocations(place, session, own or place.read(kept), kept, repeat=repeat)
+        return await rejoining.offer_revocations(place, session, own or place.read_state(kept), kept, repeat=repeat)
     except (NodeError, DatastoreError, WatchwordError) as error:
         again = "To try again, run: watchword rejoin --compare"
         session.output.note(f"warning: the old side's revocations can't be listed ({error}). {again}")
         return {}, []
 
 
-def _has_other_history(place: Place, own: Recovered | None, kept: Path) -> bool:
+def _has_other_history(place: LocalNode, own: RecoveredState | None, kept: Path) -> bool:
     """Whether the backup folder has another history. If the old files can't be read, comparing will say so."""
     try:
-        return foreign_entry((own or place.read(kept)).state) is not None
+        return foreign_entry((own or place.read_state(kept)).state) is not None
     except (NodeError, DatastoreError):
         return True
 
 
-def _resume(place: Place) -> None:
+def _restart_node(place: LocalNode) -> None:
     if place.host is not None:
         place.host.start(NODE)
 
 
-async def _statuses(place: Place, session: Session) -> list[GetStatusResponse]:
+async def _ask_for_statuses(place: LocalNode, session: Session) -> list[GetStatusResponse]:
     """Ask the nodes that can be reached for their status. A failover needs neither them nor a profile."""
     with contextlib.suppress(WatchwordError):
         profile = session.profile()
@@ -139,7 +141,9 @@ async def _statuses(place: Place, session: Session) -> list[GetStatusResponse]:
     return []
 
 
-def _consequences(place: Place, recovered: Recovered, others: list[GetStatusResponse]) -> Iterator[str]:
+def _describe_consequences(
+    place: LocalNode, recovered: RecoveredState, others: list[GetStatusResponse]
+) -> Iterator[str]:
     name = place.node.options.name
     position = recovered.state.position
     replaced = sorted(member.name for member in member_reads.members(recovered.state).values() if member.name != name)
@@ -177,25 +181,25 @@ def _consequences(place: Place, recovered: Recovered, others: list[GetStatusResp
 
 
 def _write_new_files(
-    place: Place, session: Session, prepared: Prepared, others: list[GetStatusResponse], counter_jump: int
+    place: LocalNode, session: Session, prepared: PreparedRestore, others: list[GetStatusResponse], counter_jump: int
 ) -> dict[str, Any]:
     recovered = prepared.recovered
     fence = fence_files.read_fence(place.node.directory)
     now_ms = system_wall_ms()
     known_numbers = [status.incarnation.counter for status in others]
     if place.host is None:  # as for `restore --dir`
-        known_numbers.append(seen_by_clients(session, place.node.directory))
-    planned = takeover(
+        known_numbers.append(newest_incarnation_seen_by_clients(session, place.node.directory))
+    planned = plan_takeover(
         fence,
-        fence_files.lifted(place.node.directory),
+        fence_files.read_lifted_fences(place.node.directory),
         known_numbers,
         (node.peer_address for status in others for node in (status.node, *status.peers) if node.peer_address),
     )
-    keks = place.keks()
+    keks = place.load_keys()
     kek_id = member_reads.key_status(recovered.state, keks[0].id).kek_id
-    plan = Plan(
+    plan = RestorePlan(
         directory=place.new_files,
-        node=place.planned(),
+        node=place.plan_new_node(),
         kek=next((each for each in keks if each.id == kek_id), keks[0]),
         kek_spec=place.node.kek,
         incarnation=planned.incarnation,
@@ -208,7 +212,7 @@ def _write_new_files(
     return document | {"warnings": [*prepared.warnings, *check_result(prepared, plan, restoration)]}
 
 
-def _describe_result(place: Place, document: dict[str, Any]) -> str:
+def _describe_result(place: LocalNode, document: dict[str, Any]) -> str:
     """Return the first sentence of the report. The document of a continued failover has only the paths."""
     cluster = f"incarnation {document['incarnation']}" if "incarnation" in document else "a new cluster"
     state = "is not running yet" if place.host is None else "runs with this machine's services"
@@ -221,7 +225,7 @@ def _list_facts(document: dict[str, Any]) -> Iterator[str]:
     yield f"The old files are kept in {document['kept']}. Searches read the earlier audit trail there."
 
 
-def _list_tasks(place: Place, document: dict[str, Any], *, has_other_history: bool) -> Iterator[Task]:
+def _list_tasks(place: LocalNode, document: dict[str, Any], *, has_other_history: bool) -> Iterator[Task]:
     if place.host is None:
         start = start_command(place.node.kek) or command_line("serve", "--config", str(place.node.path))
         yield Task("Start the node:", commands=[start])
@@ -237,7 +241,7 @@ def _list_tasks(place: Place, document: dict[str, Any], *, has_other_history: bo
         yield from statements.list_code_tasks(document)
 
 
-def _list_joining_tasks(place: Place) -> Iterator[Task]:
+def _list_joining_tasks(place: LocalNode) -> Iterator[Task]:
     no_tolerance = "The cluster tolerates no failure yet. On each other machine, when it can reach this one:"
     if place.host is None:
         yield Task(no_tolerance, commands=["watchword rejoin --dir NODE_DIR"])
@@ -251,21 +255,22 @@ def _list_joining_tasks(place: Place) -> Iterator[Task]:
     yield Task("Remove machines that are gone with `watchword machine remove NAME`. New ones use `watchword join`.")
 
 
-def lift(place: Place, session: Session, *, yes: bool) -> ExitCode:
+def lift_fence(place: LocalNode, session: Session, *, yes: bool) -> ExitCode:
     fence = fence_files.read_fence(place.node.directory)
     if fence is None:
         raise FailedPrecondition("this node is not fenced", reason="NOT_FENCED", advice="see `watchword status`")
     session.output.note(
-        f"This node is {fence_files.why(fence.notice)}. If that cluster still runs, both accept the same codes once a"
+        f"This node is {fence_files.describe_fence(fence.notice)}. If that cluster still runs, both"
+        " accept the same codes once a"
         " majority of the old nodes is lifted. To stop it instead, run `watchword failover` here."
     )
-    if not confirmed("Lift the fence?", yes):
+    if not ask_to_confirm("Lift the fence?", yes):
         session.output.note("Nothing was changed.")
         return ExitCode.REJECTED
     place.stop()
-    with place.locked():
-        fence_files.lift(place.node.directory, fence)
-    _resume(place)
+    with place.lock_directory():
+        fence_files.lift_fence(place.node.directory, fence)
+    _restart_node(place)
     state = "The node is running again." if place.host else "Start the node."
     session.output.answer({"lifted": fence.notice.counter}, f"The fence is lifted. {state}")
     return ExitCode.OK

@@ -20,7 +20,7 @@ COMMANDS_PAGE: Final = "command-line.md"
 MARKER: Final = "<!-- generated: python -m tools.generate_reference -->\n"
 
 
-def _below_marker(page: str, generate: Callable[[], str]) -> str:
+def _generate_below_marker(page: str, generate: Callable[[], str]) -> str:
     """Keep the handwritten text above the marker, and generate the rest."""
     written, marker, _ = (DOCS / page).read_text(encoding="utf-8").partition(MARKER)
     assert marker, f"docs/{page} must have the line {MARKER}"
@@ -37,8 +37,8 @@ PAGES: Final[dict[str, Callable[[], str]]] = {
     "site-reference.md": site_reference,
     "errors.md": _error_page,
     "log-events.md": log_event_reference,
-    COMMANDS_PAGE: partial(_below_marker, COMMANDS_PAGE, command_reference),
-    "api.md": partial(_below_marker, "api.md", method_table),
+    COMMANDS_PAGE: partial(_generate_below_marker, COMMANDS_PAGE, command_reference),
+    "api.md": partial(_generate_below_marker, "api.md", method_table),
     "../frontends/api/openapi.json": openapi_document,
     "../languages/pages.pot": template,
 }

@@ -24,31 +24,33 @@ def command_reference() -> str:
     sections = sorted(_section(context, shared) for context in contexts)
     kek = f"Commands that decrypt files take `--kek FILE`: {KEK_HELP[0].lower()}{KEK_HELP[1:]}"
     introduction = "These options mean the same in every command that lists them as shared:"
-    return "\n".join(
-        ["", "### Shared options", "", _wrapped(kek), "", introduction, "", *shared.values(), "", *sections]
-    )
+    return "\n".join(["", "### Shared options", "", _wrap(kek), "", introduction, "", *shared.values(), "", *sections])
 
 
 def command_contexts() -> Iterator[Any]:
     """The context of every command, from which typer makes its help."""
     root: Any = typer.main.get_command(application())
-    yield from _below(typer.Context(root, info_name="watchword", help_option_names=HELP_OPTIONS))
+    yield from _walk_commands(typer.Context(root, info_name="watchword", help_option_names=HELP_OPTIONS))
 
 
-def _below(context: Any) -> Iterator[Any]:
+def _walk_commands(context: Any) -> Iterator[Any]:
     if not isinstance(context.command, Group):
         yield context
         return
-    if context.parent is not None and _own(context, "option"):
+    if context.parent is not None and _list_own_parameters(context, "option"):
         yield context  # a group that is a command too, such as `web`
     for name, command in context.command.commands.items():
-        yield from _below(typer.Context(command, info_name=name, parent=context))
+        yield from _walk_commands(typer.Context(command, info_name=name, parent=context))
 
 
 def _section(context: Any, shared: Entries) -> str:
     path = context.command_path.removeprefix("watchword ")
-    arguments = [piece.strip("{}") for each in _own(context, "argument") for piece in each.get_usage_pieces(context)]
-    required = [each.get_help_record(context)[0] for each in _own(context, "option") if each.required]
+    arguments = [
+        piece.strip("{}")
+        for each in _list_own_parameters(context, "argument")
+        for piece in each.get_usage_pieces(context)
+    ]
+    required = [each.get_help_record(context)[0] for each in _list_own_parameters(context, "option") if each.required]
     lines = [f"### `{' '.join([path, *arguments, *required])}`", ""]
     for paragraph in (context.command.help or "").split("\n\n"):
         lines += [_as_markdown(paragraph), ""]
@@ -64,15 +66,15 @@ def _section(context: Any, shared: Entries) -> str:
 def _entries(context: Any, kind: str) -> Entries:
     """Return a list item for each of the command's arguments or options that has a help text."""
     entries = {}
-    for parameter in _own(context, kind):
+    for parameter in _list_own_parameters(context, kind):
         name, help_text = parameter.get_help_record(context)
         description = help_text.removesuffix("[required]").strip()
         if description:
-            entries[name] = f"- `{name}`: {_linked(description)}"
+            entries[name] = f"- `{name}`: {_link_page_names(description)}"
     return entries
 
 
-def _own(context: Any, kind: str) -> list[Any]:
+def _list_own_parameters(context: Any, kind: str) -> list[Any]:
     return [
         each
         for each in context.command.params
@@ -83,10 +85,10 @@ def _own(context: Any, kind: str) -> list[Any]:
 def _as_markdown(paragraph: str) -> str:
     if paragraph.startswith(EXAMPLE):
         return f"```\n{paragraph.removeprefix(EXAMPLE)}\n```"
-    return _wrapped(_linked("".join(_with_code(paragraph))))
+    return _wrap(_link_page_names("".join(_with_code(paragraph))))
 
 
-def _wrapped(text: str) -> str:
+def _wrap(text: str) -> str:
     return textwrap.fill(text, COLUMNS, break_long_words=False, break_on_hyphens=False)
 
 
@@ -104,7 +106,7 @@ def _with_code(text: str) -> Iterator[str]:
             yield character
 
 
-def _linked(text: str) -> str:
+def _link_page_names(text: str) -> str:
     """The names of pages as links."""
     text = text.replace("docs/command-line.md", "[the section above](#long-json-answers)")
     return re.sub(r"docs/([a-z-]+\.md)", r"[\1](\1)", text)

@@ -24,7 +24,7 @@ def manual_page() -> str:
     ]
     for context in contexts:
         usage = " ".join([context.command_path, *context.command.collect_usage_pieces(context)])
-        lines += [f".SS\n{_escaped(usage)}", *_paragraphs(context.command.help or ""), *_parameters(context)]
+        lines += [f".SS\n{_escape_for_roff(usage)}", *_paragraphs(context.command.help or ""), *_parameters(context)]
     lines.append(".SH SEE ALSO\nThe manual is /usr/share/doc/watchword/manual/index.html.")
     return "\n".join(lines)
 
@@ -32,18 +32,18 @@ def manual_page() -> str:
 def _paragraphs(text: str) -> Iterator[str]:
     for paragraph in text.strip().split("\n\n"):
         if paragraph.startswith("\b"):  # typer's mark for lines that keep their shape
-            yield from (".PP\n.nf", *map(_escaped, paragraph.splitlines()[1:]), ".fi")
+            yield from (".PP\n.nf", *map(_escape_for_roff, paragraph.splitlines()[1:]), ".fi")
         else:
-            yield f".PP\n{_escaped(' '.join(paragraph.split()))}"
+            yield f".PP\n{_escape_for_roff(' '.join(paragraph.split()))}"
 
 
 def _parameters(context: Any, *, shared: bool = False) -> Iterator[str]:
     for parameter in context.command.params:
         if (parameter.name in SHARED) == shared and (record := parameter.get_help_record(context)):
-            yield f".TP\n\\fB{_escaped(record[0])}\\fR\n{_escaped(' '.join(record[1].split()))}"
+            yield f".TP\n\\fB{_escape_for_roff(record[0])}\\fR\n{_escape_for_roff(' '.join(record[1].split()))}"
 
 
-def _escaped(line: str) -> str:
+def _escape_for_roff(line: str) -> str:
     """A line as literal text for roff. Hyphens and quotes stay ASCII, so that examples can be pasted."""
     special = {"\\": r"\e", "-": r"\-", "'": r"\(aq", "`": r"\(ga", "~": r"\(ti", "|": r"|\:"}
     return r"\&" + "".join(special.get(each, each if each.isascii() else f"\\[u{ord(each):04X}]") for each in line)

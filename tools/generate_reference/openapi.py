@@ -134,7 +134,7 @@ def _json(schema: Schema) -> Schema:
 
 def _operation(method: MethodDescriptor, comments: dict[str, str], schemas: dict[str, Schema]) -> Schema:
     has_id = REQUEST_ID in method.input_type.fields_by_name
-    body = _json(_named(method.input_type, comments, schemas))
+    body = _json(_add_named_schema(method.input_type, comments, schemas))
     return {
         "operationId": f"{method.containing_service.name}_{method.name}",
         "tags": [method.containing_service.name],
@@ -142,13 +142,18 @@ def _operation(method: MethodDescriptor, comments: dict[str, str], schemas: dict
         "parameters": [{"$ref": "#/components/parameters/IdempotencyKey"}] if has_id else [],
         "requestBody": body | {"required": True} if _name_of(method.input_type) in _REQUIRED else body,
         "responses": {
-            "200": {"description": "The call was carried out.", **_json(_named(method.output_type, comments, schemas))},
+            "200": {
+                "description": "The call was carried out.",
+                **_json(_add_named_schema(method.output_type, comments, schemas)),
+            },
             **{status: {"$ref": "#/components/responses/Error"} for status in ("4XX", "503")},
         },
     }
 
 
-def _named(kind: Descriptor | EnumDescriptor, comments: dict[str, str], schemas: dict[str, Schema]) -> Schema:
+def _add_named_schema(
+    kind: Descriptor | EnumDescriptor, comments: dict[str, str], schemas: dict[str, Schema]
+) -> Schema:
     """Add a type and those that it uses to `schemas`, and return a reference to it."""
     if kind.full_name == "google.protobuf.Any":
         return {"type": "object"}
@@ -174,7 +179,7 @@ def _field(field: FieldDescriptor, comments: dict[str, str], schemas: dict[str, 
         values = _field(field.message_type.fields_by_name["value"], comments, schemas)
         schema = {"type": "object", "additionalProperties": values}
     else:
-        schema = _named(kind, comments, schemas) if kind else _SCALARS[field.type]
+        schema = _add_named_schema(kind, comments, schemas) if kind else _SCALARS[field.type]
         schema = {"type": "array", "items": schema} if field.is_repeated else schema
     comment = comments.get(field.full_name)
     return schema | {"description": comment} if comment else schema

@@ -124,7 +124,7 @@ def _see(name: str) -> str:
     return f"See [{page.partition('#')[0]}]({page})."
 
 
-def _meaning(table: str, option: str) -> str:
+def _describe_option(table: str, option: str) -> str:
     """Return an option's description, or an empty string if it has none. A prompt is described by its default."""
     if option.startswith(PROMPT_PREFIX):
         return "A text that users see or type."
@@ -142,7 +142,7 @@ def _section(title: str, text: str, kind: type[Struct], name: str) -> Section:
             prompt = option.removeprefix(PROMPT_PREFIX)
             prompts[prompt] = f"| `{prompt}` | {default} |\n"
         else:
-            rows[option] = f"| `{option}` | {option_type} | {default} | {_meaning(name, option)} |\n"
+            rows[option] = f"| `{option}` | {option_type} | {default} | {_describe_option(name, option)} |\n"
     return Section(title, text, rows, prompts)
 
 

@@ -14,8 +14,8 @@ from connectors.directory.configuration import Configuration, load_configuration
 from connectors.directory.reading import id_filter
 from connectors.directory.users import Trouble
 from connectors.errors import DirectoryRefused
-from connectors.ldap import Code, LdapError, Scope, connected
-from connectors.ldap_entries import LdapEntry, domain_of, escaped
+from connectors.ldap import Code, LdapError, Scope, open_session
+from connectors.ldap_entries import LdapEntry, domain_of, escape_for_filter
 from connectors.outgoing import ServerFailed, problem_of
 from datastore.private_files import replace_file
 from frontends.site.reading import PREFIX
@@ -37,20 +37,20 @@ PROTECTED_USERS: Final = "Protected Users"
 
 async def ask_directory(dialog: Dialog, draft: Draft, host: Host) -> None:
     async def ask() -> None:
-        if not (answer := dialog.first("directory.domain")):
+        if not (answer := dialog.ask_first_question("directory.domain")):
             return
         servers = answer.replace(",", " ").split() if "://" in answer else await servers_of(answer)
-        table = await _reached(dialog, draft, host, servers)
-        await dialog.until_right(lambda: _ask_account(dialog, draft, host, table))
-        await dialog.until_right(lambda: _ask_group(dialog, draft, host, table))
+        table = await _reach_servers(dialog, draft, host, servers)
+        await dialog.ask_until_valid(lambda: _ask_account(dialog, draft, host, table))
+        await dialog.ask_until_valid(lambda: _ask_group(dialog, draft, host, table))
         if table["kind"] == "active-directory" and not is_global_catalog(table):
-            await dialog.until_right(lambda: _ask_changes(dialog, table))
+            await dialog.ask_until_valid(lambda: _ask_changes(dialog, table))
         draft.check(directory=table)
         draft.tables["directory"] = table
         if "mail" in draft.done and "mail" in draft.tables:  # the topic is changed at the summary
             await ask_welcome(dialog, draft)
 
-    await dialog.until_right(ask)
+    await dialog.ask_until_valid(ask)
 
 
 async def servers_of(domain: str) -> list[str]:
@@ -65,17 +65,17 @@ async def servers_of(domain: str) -> list[str]:
     return [f"ldap://{str(each.target).rstrip('.')}{f':{each.port}' * (each.port != 389)}" for each in ordered[:16]]
 
 
-async def _reached(dialog: Dialog, draft: Draft, host: Host, servers: list[str]) -> dict[str, Any]:
+async def _reach_servers(dialog: Dialog, draft: Draft, host: Host, servers: list[str]) -> dict[str, Any]:
     """The beginning of the table, for the servers that answer. The CA is asked for if the system's don't suffice."""
     table: dict[str, Any] = {}
     found = await _roots(servers, None) if not dialog.has("directory.ca_file") else {}
-    if not found or (not _answered(found) and any(map(is_untrusted, _errors(found)))):
+    if not found or (not _select_answers(found) and any(map(is_untrusted, _errors(found)))):
         if found:
             dialog.say("This machine does not trust the directory's certificate.")
         table["ca_file"] = draft.secret(CA, chain_in(dialog.text("directory.ca_file", required=True)))
         found = await _roots(servers, _ca_file(draft, host, table))
     problems = [f"{server}: {problem_of(each)}" for server, each in found.items() if isinstance(each, Exception)]
-    if not (answered := _answered(found)):
+    if not (answered := _select_answers(found)):
         advice = "check the firewall, and that it has a certificate with this name"
         raise Unavailable(f"no server of the directory can be used ({problems[0]})", advice=advice)
     for problem in problems:
@@ -89,7 +89,7 @@ async def _reached(dialog: Dialog, draft: Draft, host: Host, servers: list[str])
     return table | {"base": base}
 
 
-def _answered(found: dict[str, LdapEntry | Exception]) -> dict[str, LdapEntry]:
+def _select_answers(found: dict[str, LdapEntry | Exception]) -> dict[str, LdapEntry]:
     return {server: each for server, each in found.items() if isinstance(each, LdapEntry)}
 
 
@@ -102,7 +102,7 @@ async def _roots(servers: list[str], ca_file: Path | None) -> dict[str, LdapEntr
 
     async def root(server: str) -> LdapEntry | Exception:
         try:
-            async with connected(server, ca_file=ca_file, allow_plain=False, timeout_s=TIMEOUT_S) as session:
+            async with open_session(server, ca_file=ca_file, allow_plain=False, timeout_s=TIMEOUT_S) as session:
                 entries = await session.search("", Scope.BASE, "(objectClass=*)", ROOT_ATTRIBUTES)
         except (ServerFailed, OSError) as error:
             return error
@@ -126,7 +126,7 @@ async def _ask_account(dialog: Dialog, draft: Draft, host: Host, table: dict[str
     password = dialog.secret("directory.password")
     try:
         ca_file = _ca_file(draft, host, table)
-        async with connected(server, ca_file=ca_file, allow_plain=False, timeout_s=TIMEOUT_S) as session:
+        async with open_session(server, ca_file=ca_file, allow_plain=False, timeout_s=TIMEOUT_S) as session:
             await session.bind(name, password)
     except (ServerFailed, OSError) as error:
         if isinstance(error, LdapError) and (error.code == Code.INVALID_CREDENTIALS or error.policy is not None):
@@ -145,7 +145,7 @@ async def _ask_group(dialog: Dialog, draft: Draft, host: Host, table: dict[str, 
             like = [name for name, _ in await preview.groups(configuration, group[:3])][:3]
             advice = f"similar ones are {'; '.join(like)}" if like else "check its name"
             raise NotFound(f"the directory has no group {group}", advice=advice)
-        found = await _previewed(configuration)
+        found = await _preview_users(configuration)
     names = ", ".join(each.user_id for each in found.sample)
     dialog.say(f"{group} has {found.people} user{'s' * (found.people != 1)}{f', such as {names}' * bool(names)}.")
     table["items"] = [item]
@@ -156,7 +156,7 @@ async def _ask_changes(dialog: Dialog, table: dict[str, Any]) -> None:
         table["change_passwords"] = True
 
 
-async def _previewed(configuration: Configuration) -> preview.ItemPreview:
+async def _preview_users(configuration: Configuration) -> preview.ItemPreview:
     """The users of the only item. Raises InvalidArgument if none could be added because their state is hidden."""
     checked = await preview.check(configuration)
     (found,) = checked.items
@@ -168,7 +168,7 @@ async def _previewed(configuration: Configuration) -> preview.ItemPreview:
 
 async def ask_administrator(dialog: Dialog, draft: Draft, host: Host) -> None:
     async def ask() -> None:
-        name = dialog.first("administrator.user")
+        name = dialog.ask_first_question("administrator.user")
         table = draft.tables.get("directory")
         # The password of a directory that is in the site already can't be read here.
         if name and table and table.get("password", "").removeprefix(PREFIX) in draft.secrets:
@@ -181,7 +181,7 @@ async def ask_administrator(dialog: Dialog, draft: Draft, host: Host) -> None:
                 )
         draft.administrator = name
 
-    await dialog.until_right(ask)
+    await dialog.ask_until_valid(ask)
 
 
 async def _is_protected(draft: Draft, host: Host, table: dict[str, Any]) -> bool:
@@ -194,11 +194,11 @@ async def _is_protected(draft: Draft, host: Host, table: dict[str, Any]) -> bool
 
 async def _find_user(draft: Draft, host: Host, table: dict[str, Any], name: str) -> str:
     """The user's name in the cluster. The table gains an item for this account, whatever its later name."""
-    value = escaped(name.rpartition("\\")[2])
+    value = escape_for_filter(name.rpartition("\\")[2])
     wanted = f"(|(userPrincipalName={value})(sAMAccountName={value}))" if table["kind"] != "ldap" else f"(uid={value})"
     item = {"name": ADMINISTRATORS, "filter": wanted}
     with draft.options_file(host, "directory", table | {"items": [item]}) as file:
-        found = await _previewed(load_configuration(file))
+        found = await _preview_users(load_configuration(file))
     if found.people != 1 or not found.sample[0].active:
         raise NotFound(
             f"the directory has no single, enabled user {name}", advice="enter the name that you sign in with"

@@ -18,15 +18,15 @@ CHECK_SERVER: Final = "check the name, the port (587, or 25 for a relay) and the
 
 
 async def ask_mail(dialog: Dialog, draft: Draft, host: Host) -> None:
-    if reached := await dialog.until_right(lambda: _ask_server(dialog, draft, host)):
-        draft.tables["mail"] = await dialog.until_right(lambda: _ask_account(dialog, draft, host, reached))
-        await dialog.until_right(lambda: _ask_alerts(dialog, draft))
+    if reached := await dialog.ask_until_valid(lambda: _ask_server(dialog, draft, host)):
+        draft.tables["mail"] = await dialog.ask_until_valid(lambda: _ask_account(dialog, draft, host, reached))
+        await dialog.ask_until_valid(lambda: _ask_alerts(dialog, draft))
         await ask_welcome(dialog, draft)
 
 
 async def _ask_server(dialog: Dialog, draft: Draft, host: Host) -> dict[str, Any] | None:
     """The table for a server that answers; None if the topic is skipped."""
-    if not (answer := dialog.first("mail.server")):
+    if not (answer := dialog.ask_first_question("mail.server")):
         return None
     name, _, port = answer.rpartition(":") if answer.count(":") == 1 else (answer, "", "587")
     if not port.isdecimal():
@@ -104,7 +104,7 @@ async def ask_welcome(dialog: Dialog, draft: Draft) -> None:
             dialog.say("To send them later, add mail = true to the directory's item with `watchword site edit`.")
 
     if items := draft.tables.get("directory", {}).get("items"):
-        await dialog.until_right(ask)
+        await dialog.ask_until_valid(ask)
 
 
 async def _connect(draft: Draft, host: Host, table: dict[str, Any], advice: str) -> None:

@@ -12,13 +12,13 @@ import httpx
 
 from agent import backups, directory
 from agent.machine.host import Host
-from cluster.node.backup.mounts import mounts_for
+from cluster.node.backup.mounts import read_mounts
 from cluster.state.members.records import MEMBERS_MAX
 from cluster.state.site.records import FLOATING_ADDRESSES_MAX
 from connectors.configuration import client_context
 from connectors.outgoing import HttpAccess, http_client, problem_of
 from datastore.backups.files import BackupFiles
-from datastore.folder_owner import at, is_folder
+from datastore.folder_owner import call_as_folder_owner, is_folder
 from frontends.addresses import parse_network
 from frontends.errors import ConfigurationError
 from frontends.site.keepalived import parse_addresses
@@ -68,18 +68,18 @@ async def ask_web(dialog: Dialog, draft: Draft, host: Host) -> None:
         if proxies := _networks(dialog.text("web.load_balancer", present)):
             table["proxies"] = proxies
 
-    name = await dialog.until_right(ask_name)
-    await dialog.until_right(ask_organization)
+    name = await dialog.ask_until_valid(ask_name)
+    await dialog.ask_until_valid(ask_organization)
     if not host.is_member:
-        draft.host = await dialog.until_right(lambda: _ask_host(dialog, draft, host))
-    certificate = await dialog.until_right(lambda: _ask_certificate(dialog, draft, name))
-    await dialog.until_right(ask_proxies)
+        draft.host = await dialog.ask_until_valid(lambda: _ask_host(dialog, draft, host))
+    certificate = await dialog.ask_until_valid(lambda: _ask_certificate(dialog, draft, name))
+    await dialog.ask_until_valid(ask_proxies)
     if not host.is_member:
-        draft.machines = await dialog.until_right(lambda: _ask_machines(dialog, draft))
+        draft.machines = await dialog.ask_until_valid(lambda: _ask_machines(dialog, draft))
     present = table.pop("floating_addresses", [])
     if present or dialog.has("web.floating_address") or (draft.machines > 1 and "proxies" not in table):
         dialog.say(FLOATING)
-        table |= await dialog.until_right(lambda: _ask_floating(dialog, host, name, present))
+        table |= await dialog.ask_until_valid(lambda: _ask_floating(dialog, host, name, present))
     others = {option: value for option, value in table.items() if option not in {"certificate_file", "key", "acme"}}
     draft.tables |= {"web": others | certificate} | {each: draft.tables.get(each, {}) for each in ("portal", "console")}
 
@@ -88,7 +88,7 @@ async def _ask_host(dialog: Dialog, draft: Draft, host: Host) -> str:
     name = dialog.text("web.host", draft.host or host.address(), required=True).lower()
     if not await _resolves(name):
         raise InvalidArgument(f"{name} is not in DNS", advice="enter this machine's name or IP address")
-    nodes.planned(host, host.name(), name)
+    nodes.plan_node(host, host.name(), name)
     return name
 
 
@@ -191,7 +191,7 @@ async def _acme_directory(url: str, authority: bytes | None) -> bytes | Exceptio
 
 async def ask_gateway(dialog: Dialog, draft: Draft, _host: Host) -> None:
     async def ask() -> None:
-        if not (addresses := _networks(dialog.first("gateway.address"))):
+        if not (addresses := _networks(dialog.ask_first_question("gateway.address"))):
             return
         table = {
             "kind": "radius",
@@ -205,7 +205,7 @@ async def ask_gateway(dialog: Dialog, draft: Draft, _host: Host) -> None:
         draft.check(applications=applications)
         draft.tables["applications"] = applications
 
-    await dialog.until_right(ask)
+    await dialog.ask_until_valid(ask)
 
 
 async def ask_backups(dialog: Dialog, draft: Draft, host: Host) -> None:
@@ -223,7 +223,7 @@ async def ask_backups(dialog: Dialog, draft: Draft, host: Host) -> None:
             raise AlreadyExists(f"{answer} has backups of another cluster", advice=advice)
         draft.tables["backups"] = present | {"directory": answer}
 
-    await dialog.until_right(ask)
+    await dialog.ask_until_valid(ask)
 
 
 async def prepare_folder(host: Host, given: str) -> None:
@@ -231,12 +231,14 @@ async def prepare_folder(host: Host, given: str) -> None:
 
     def make() -> Path:
         folder = backups.allowed_folder(given, directory.load_options(host.agent).backup_folders)
-        if point := mounts_for(folder, host.root).missing_for(folder):
+        if point := read_mounts(folder, host.root).find_missing_mount(folder):
             raise InvalidArgument(f"{point} is in /etc/fstab, but is not mounted", advice=f"run: mount {point}")
         if not is_folder(folder):
-            at(folder, lambda it: os.mkdir(it, 0o750))
+            call_as_folder_owner(folder, lambda it: os.mkdir(it, 0o750))
         # A folder with files keeps its owner, since others may need them. A new file system has only lost+found.
-        if at(folder, os.stat).st_uid == 0 and {each.name for each in folder.iterdir()} <= {"lost+found"}:
+        if call_as_folder_owner(folder, os.stat).st_uid == 0 and {each.name for each in folder.iterdir()} <= {
+            "lost+found"
+        }:
             with contextlib.suppress(PermissionError):  # a share may decide this itself
                 os.chown(folder, *host.owner())
                 folder.chmod(0o750)  # the service for off-site copies reads it as a member of the group

@@ -12,7 +12,7 @@ import typer
 from tools.install.container_advice import INSTEAD_OF_TOPIC, JOINS_BY_ITSELF
 from tools.nodes.commands import LocationOption
 from tools.output import ExitCode
-from tools.prompt import confirmed, is_interactive
+from tools.prompt import ask_to_confirm, is_interactive
 from tools.session import Session, command, group
 from watchword.errors import FailedPrecondition, InvalidArgument
 
@@ -40,7 +40,7 @@ def register(app: typer.Typer) -> None:
 
 
 @contextlib.contextmanager
-def _changing(*, fits_containers: bool = False, topic: Topic | None = None) -> Iterator["Host"]:
+def _lock_machine_for_change(*, fits_containers: bool = False, topic: Topic | None = None) -> Iterator["Host"]:
     """This machine, for one command at a time. Errors of the node's files become errors of the command."""
     from agent.machine import host
     from cluster.node.errors import NodeError
@@ -109,7 +109,7 @@ async def setup(
 
     if topic is not None and location is not None:
         raise InvalidArgument("--location is for a new cluster", advice="use `watchword machine set NAME --location`")
-    with _changing(topic=topic) as host, _resumable(session, f"setup {topic}" if topic else "setup"):
+    with _lock_machine_for_change(topic=topic) as host, _resumable(session, f"setup {topic}" if topic else "setup"):
         if topic is None:
             host.check_free_for(steps.COMMAND)
             return await steps.set_up(host, Dialog(session.output, answers), checked_location(location))
@@ -155,7 +155,7 @@ async def join(
     """
     from tools.install import join as steps
 
-    with _changing() as here, _resumable(session, "join"):
+    with _lock_machine_for_change() as here, _resumable(session, "join"):
         name = name or here.name()
         host = host or here.address()
         return await steps.join(here, server, code, name, host, session.output, location or "")
@@ -176,7 +176,7 @@ async def restart(
     """
     from tools.install import maintenance
 
-    with _changing() as host:
+    with _lock_machine_for_change() as host:
         return await maintenance.restart(host, session.output, force=force)
 
 
@@ -206,7 +206,7 @@ async def drain(
     """
     from tools.install import drain as steps
 
-    with _changing() as host:
+    with _lock_machine_for_change() as host:
         if cancel:
             return await steps.cancel(host, session.output)
         return await steps.drain(host, session.output, wait_s=60 * wait, for_s=60 * hold)
@@ -231,13 +231,13 @@ async def leave(
     """
     from tools.install import maintenance
 
-    with _changing(fits_containers=True) as host:
+    with _lock_machine_for_change(fits_containers=True) as host:
         question = f"Remove {host.name()} from its cluster? If it is the only node, all sign-ins stop."
         if host.is_trial:
             question = f"End the rehearsal on {host.name()}, and erase its data and keys?"
         trail = await maintenance.own_last_trail(host)
         trail.warn(session.output, will_ask=not yes and is_interactive())
-        if host.is_member and not confirmed(question, yes):
+        if host.is_member and not ask_to_confirm(question, yes):
             session.output.note("Nothing was changed.")
             return ExitCode.REJECTED
         return await maintenance.leave(host, session.output, trail, force=force)
@@ -285,7 +285,7 @@ async def create(
     if offsite_secret and not offsite_account:
         return session.output.wrong_use("--offsite-secret needs an account", "add --offsite-account NAME")
     given = kit_offsite.Given(offsite_account, offsite_secret)
-    with _changing(fits_containers=True) as host:
+    with _lock_machine_for_change(fits_containers=True) as host:
         host.check_not_trial()
         opened = kits.read(former, session.output) if former else None
         async with session.client() as client:

@@ -100,7 +100,7 @@ class Dialog:
             if self._answers is not None:
                 raise InvalidArgument("it is missing", advice="add it")
 
-    def first(self, key: str) -> str:
+    def ask_first_question(self, key: str) -> str:
         """The answer to a topic's first question. It offers no earlier answer, since Enter skips the topic."""
         self._typed.pop(key, None)
         return self.text(key)
@@ -147,7 +147,7 @@ class Dialog:
         finally:
             self._is_skippable = self._offers_skip = False
 
-    async def until_right(self, ask: Callable[[], Awaitable[T]]) -> T:
+    async def ask_until_valid(self, ask: Callable[[], Awaitable[T]]) -> T:
         """Call `ask`, which asks and tests, until it raises nothing. A wrong answer in a file ends the command."""
         while True:
             try:

@@ -34,18 +34,18 @@ class Draft(msgspec.Struct):
 
     def used_secrets(self) -> dict[str, bytes]:
         """The secrets without those of answers that were corrected or skipped."""
-        used = services.needs_of(services.validated(texts.dumped(self.tables).encode()))["uses"]
+        used = services.needs_of(services.validate_site_file(texts.dump_toml(self.tables).encode()))["uses"]
         names = sorted(self.secrets.keys() & used.keys(), key=lambda name: ("ca_file" in used[name], name))
         return {name: self.secrets[name] for name in names}  # a CA can be replaced only after its passwords
 
     def check(self, **tables: Any) -> None:
         """Raises SiteError if the site would be invalid with these tables."""
-        services.validated(texts.dumped(self.tables | tables).encode())
+        services.validate_site_file(texts.dump_toml(self.tables | tables).encode())
 
     @contextlib.contextmanager
     def options_file(self, host: Host, service: str, table: dict[str, Any]) -> Iterator[Path]:
         """The files that the agent would give to a service with this table, so that a test is the real thing."""
-        checked = services.validated(texts.dumped({service: table}).encode())
+        checked = services.validate_site_file(texts.dump_toml({service: table}).encode())
         with tempfile.TemporaryDirectory(dir=host.memory) as name:
             folder = Path(name)
             (program,) = services.programs_of(checked, [service], MachineOptions(), folder)

@@ -38,7 +38,7 @@ FOR_SIGN_INS: Final = frozenset(
 )
 
 
-def stopping(found: ListMachinesResponse, name: str) -> Iterator[tuple[str, bool]]:
+def list_services_that_would_stop(found: ListMachinesResponse, name: str) -> Iterator[tuple[str, bool]]:
     """Each service for sign-ins that only this machine runs now, and whether another one should. It is pure."""
     rows = [each for each in services_of(found) if each["service"] in FOR_SIGN_INS]
     for service in (each["service"] for each in rows if each["machine"] == name and each["state"] == "running"):
@@ -87,7 +87,9 @@ class _Draining:
             return f"{voters.drained} is drained, and is not back yet"
         if voters.need(self.name):
             return f"sign-ins would stop, since {', '.join(sorted(voters.names - voters.serving))} does not serve"
-        alone = dict(stopping(await self.operator.list_machines(), self.name)) if self.operator else {}
+        alone = (
+            dict(list_services_that_would_stop(await self.operator.list_machines(), self.name)) if self.operator else {}
+        )
         self.interrupted = ("node",) * (self.name in voters.names and len(voters.names) < 3) + tuple(alone)
         return next((f"{each} runs on no other machine now" for each, should in alone.items() if should), "")
 
@@ -126,7 +128,7 @@ async def drain(host: Host, output: Output, *, wait_s: float, for_s: float) -> E
             own = replace(load_profile(host.profile), endpoints=profile.endpoints)
             operator = await stack.enter_async_context(Client(own))
         draining = _Draining(host, name, agent, operator, floating)
-        await _until_spared(draining, output, wait_s, for_s)
+        await _wait_until_drained(draining, output, wait_s, for_s)
     if "node" in draining.interrupted:
         output.note("warning: with fewer than three nodes, sign-ins stop while this machine is down")
     elif draining.interrupted:
@@ -137,7 +139,7 @@ async def drain(host: Host, output: Output, *, wait_s: float, for_s: float) -> E
     return ExitCode.OK
 
 
-async def _until_spared(draining: _Draining, output: Output, wait_s: float, for_s: float) -> None:
+async def _wait_until_drained(draining: _Draining, output: Output, wait_s: float, for_s: float) -> None:
     deadline = time.monotonic() + wait_s
     said = ""
     while True:

@@ -22,14 +22,14 @@ async def join(
 ) -> ExitCode:
     host.check_free_for(COMMAND)
     if not host.is_member:
-        nodes.planned(host, name, address, location)
-        admission, name = await _admitted(server, code, name, address, output)
+        nodes.plan_node(host, name, address, location)
+        admission, name = await _get_admission(server, code, name, address, output)
         host.begin(COMMAND)
         if admission.invitation is not None:
             host.agent.mkdir(mode=0o700, parents=True, exist_ok=True)
             admission.invitation.write(host.agent / CLIENT)
         else:
-            await nodes.join(host, nodes.planned(host, name, address, location), admission.token)
+            await nodes.join(host, nodes.plan_node(host, name, address, location), admission.token)
     if host.config.exists():
         node = load_configuration(host.config)
         name = node.options.name
@@ -40,7 +40,7 @@ async def join(
         async with starting.client_of(host) as client:
             status = await client.get_status()
         count = sum(each.voter for each in (status.node, *status.peers))
-        lines = [f"{name} runs a node{''.join(f', {each}' for each in running)}.", _about(count)]
+        lines = [f"{name} runs a node{''.join(f', {each}' for each in running)}.", _describe_cluster_size(count)]
     else:
         starting.start_agent(host, address)
         async with Client(load_profile(host.agent / CLIENT / "client.toml")) as client:
@@ -55,18 +55,20 @@ async def join(
     return ExitCode.OK
 
 
-def _about(count: int) -> str:
+def _describe_cluster_size(count: int) -> str:
     if count < 3:
         return "The cluster has 2 nodes, and tolerates no failure yet: add a third one."
     return f"The cluster has {count} nodes, and tolerates the failure of {(count - 1) // 2}."
 
 
-async def _admitted(server: str, code: str | None, name: str, address: str, output: Output) -> tuple[Admission, str]:
+async def _get_admission(
+    server: str, code: str | None, name: str, address: str, output: Output
+) -> tuple[Admission, str]:
     """At a terminal, whatever the cluster refuses is asked for again. Returns the machine's name, too."""
     asks = is_interactive() and not output.as_json
     while True:
         if code is None or code == STANDARD_INPUT:
-            code = _typed("Join code") if asks else read_secret("join code")
+            code = _ask_until_answered("Join code") if asks else read_secret("join code")
         if len(code) >= TOKEN_CHARACTERS_MIN:
             return Admission(token=code), name
         try:
@@ -77,14 +79,14 @@ async def _admitted(server: str, code: str | None, name: str, address: str, outp
                 raise
             output.note(f"That did not work: {error}")
             if isinstance(error, NameTaken) or getattr(error, "field", "") == "name":
-                name = _typed("Another name for this machine")
+                name = _ask_until_answered("Another name for this machine")
             elif not isinstance(error, MistypedCode | UsedCode | ExpiredCode):
-                server = _typed("A machine of the cluster", server)
+                server = _ask_until_answered("A machine of the cluster", server)
             if isinstance(error, MistypedCode | UsedCode | ExpiredCode | OtherCluster):
                 code = None
 
 
-def _typed(question: str, default: str = "") -> str:
+def _ask_until_answered(question: str, default: str = "") -> str:
     while True:
         if answer := typed_line(f"{question}{f' [{default}]' * bool(default)}: ") or default:
             return answer

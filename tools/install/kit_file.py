@@ -56,7 +56,7 @@ def _cipher(passphrase: str) -> AESGCM:
     return AESGCM(HKDF(hashes.SHA256(), 32, None, _BEGIN.encode()).derive(typed.encode()))
 
 
-def sealed(kit: Kit, passphrase: str, random: Callable[[int], bytes]) -> bytes:
+def seal_kit(kit: Kit, passphrase: str, random: Callable[[int], bytes]) -> bytes:
     nonce = random(_NONCE_BYTES)
     body = base64.encodebytes(nonce + _cipher(passphrase).encrypt(nonce, msgspec.msgpack.encode(kit), None))
     return f"{_NOTE}\n{_BEGIN}\n{body.decode()}{_END}\n".encode()
@@ -83,7 +83,7 @@ def _base64_in(text: str) -> bytes:
     return re.sub(rb"[^A-Za-z0-9+/]", b"", quopri.decodestring(text.replace("\0", "").encode()))
 
 
-def opened(name: str, body: bytes, passphrase: str) -> Kit:
+def open_kit(name: str, body: bytes, passphrase: str) -> Kit:
     """Raises InvalidArgument."""
     try:
         plain = _cipher(passphrase).decrypt(body[:_NONCE_BYTES], body[_NONCE_BYTES:], None)

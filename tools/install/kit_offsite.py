@@ -55,7 +55,7 @@ def store_of(reader: Reader, host: Host) -> Iterator[Store]:
 
 async def new_reader(client: Client, host: Host, former: Kit | None, given: Given) -> Reader | None:
     """The tested reader for a new kit, with the given account or the former kit's. Raises WatchwordError."""
-    table = services.validated((await client.get_site()).file).get("backups", {}).get(SERVICE)
+    table = services.validate_site_file((await client.get_site()).file).get("backups", {}).get(SERVICE)
     if table is None:
         if given.account:
             raise FailedPrecondition("the site has no off-site copies", advice="add or confirm [backups.offsite] first")
@@ -75,12 +75,12 @@ async def new_reader(client: Client, host: Host, former: Kit | None, given: Give
         options = msgspec.convert(msgspec.to_builtins(options) | {"account": account}, OffsiteOptions)
     except msgspec.ValidationError:
         raise InvalidArgument("--offsite-account is not valid", advice="give an access key ID or a user name") from None
-    ca = _delivered(host, table["ca_file"].name) if options.ca_file else b""
+    ca = _read_delivered_secret(host, table["ca_file"].name) if options.ca_file else b""
     reader = Reader((await client.get_status()).cluster_id, Access(options, secret, ca))
-    return await asyncio.to_thread(_tested, reader, host)
+    return await asyncio.to_thread(_test_reader, reader, host)
 
 
-def _delivered(host: Host, name: str) -> bytes:
+def _read_delivered_secret(host: Host, name: str) -> bytes:
     """The value of a secret that this machine's agent has. No call gives it to a command."""
     kept = load_kept(host.agent)
     for secret in Delivery.FromString(kept.delivery if kept else b"").secrets:
@@ -89,7 +89,7 @@ def _delivered(host: Host, name: str) -> bytes:
     raise FailedPrecondition(f"this machine lacks the file {name}", advice="run this where the service offsite runs")
 
 
-def _tested(reader: Reader, host: Host) -> Reader:
+def _test_reader(reader: Reader, host: Host) -> Reader:
     """Raises FailedPrecondition unless the account can list the storage, and download from it."""
     with store_of(reader, host) as store:
         try:

@@ -59,7 +59,7 @@ def read(path: Path, output: Output) -> Kit:
         raise InvalidArgument(f"{path} can't be read ({error.strerror})", advice="check the path") from error
     while True:
         try:
-            return kit_file.opened(str(path), body, read_secret("passphrase"))
+            return kit_file.open_kit(str(path), body, read_secret("passphrase"))
         except InvalidArgument as error:
             if not is_interactive():
                 raise
@@ -100,7 +100,7 @@ async def create(client: Client, host: Host, former: Kit | None, reader: kit_off
     name = f"{CLIENT_PREFIX}{time.strftime('%Y%m%d', time.gmtime())}-{os.urandom(2).hex()}"
     files |= await _new_operator(client, host, name)
     passphrase = kit_file.new_passphrase(os.urandom)
-    replace_file(host.kit, kit_file.sealed(Kit(name, files), passphrase, os.urandom))
+    replace_file(host.kit, kit_file.seal_kit(Kit(name, files), passphrase, os.urandom))
     recipient = _recipient_in(files)
     until = x509.load_pem_x509_certificates(files[f"{name}.pem"])[0].not_valid_after_utc
     await _use_for_backups(client, recipient, present)
@@ -140,7 +140,7 @@ async def _new_operator(client: Client, host: Host, name: str) -> dict[str, byte
 
 async def _use_for_backups(client: Client, recipient: str, former: str) -> None:
     present = await client.get_site()
-    tables = reading.parsed(present.file)
+    tables = reading.parse_site_file(present.file)
     if "backups" in tables and recipient not in (others := tables["backups"].get("recipients", [])):
         tables["backups"]["recipients"] = [*(each for each in others if each != former), recipient]
         await changes.activate(client, texts.with_tables(present.file.decode(), tables), present.revision)

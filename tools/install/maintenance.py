@@ -12,7 +12,7 @@ from agent.machine.host import AGENT, DRILL_TIMER, NODE, WEB_PROXY, Host, set_as
 from agent.maintenance import voters_in
 from agent.trial import machine as trial_machine
 from cluster.node.configuration.options import LoadedConfiguration, load_configuration
-from tools.cluster.renewal import installed
+from tools.cluster.renewal import find_installed_profiles
 from tools.cluster.view import Answer, not_asked, view_of
 from tools.install import starting
 from tools.long_work import showing_node_progress
@@ -72,7 +72,9 @@ async def _restart_node(host: Host, node: LoadedConfiguration, output: Output, *
     if not force and not await can_be_spared():
         output.note("Another node is offline or drained, so sign-ins would stop. Waiting for it.")
         advice = "bring it back; or, to restart although sign-ins stop for a moment, run: watchword restart --force"
-        await starting.until(can_be_spared, "nothing was restarted, since another node is not back", advice, OTHERS_S)
+        await starting.wait_until(
+            can_be_spared, "nothing was restarted, since another node is not back", advice, OTHERS_S
+        )
     before = await _answers(host, node)
     if before and len(view_of(before).nodes) < 3:
         output.note("With fewer than three nodes, sign-ins stop for a moment.")
@@ -80,12 +82,16 @@ async def _restart_node(host: Host, node: LoadedConfiguration, output: Output, *
         host.systemctl("restart", NODE)
         if not before or view_of(before).quorum:
             advice = f"restart no other machine yet; for the cause, run: watchword diagnose --config {host.config}"
-            await starting.until(is_back, "the node has not begun to serve again", advice, node=node.directory)
+            await starting.wait_until(is_back, "the node has not begun to serve again", advice, node=node.directory)
 
 
 async def _answers(host: Host, node: LoadedConfiguration) -> dict[str, Answer]:
     """The nodes' statuses for any profile on this machine; empty if there is none that the node accepts."""
-    for path in (host.profile, profile_path(host.agent), *(each.profile for each in installed(host.root))):
+    for path in (
+        host.profile,
+        profile_path(host.agent),
+        *(each.profile for each in find_installed_profiles(host.root)),
+    ):
         with contextlib.suppress(WatchwordError):
             profile = load_profile(path)
             answers = await _statuses(profile, (str(node.client),))

@@ -22,7 +22,7 @@ from watchword import join_token
 from watchword.errors import InvalidArgument
 
 
-def planned(host: Host, name: str, address: str, location: str = "") -> bootstrap.NewNode:
+def plan_node(host: Host, name: str, address: str, location: str = "") -> bootstrap.NewNode:
     """The node of this machine. Raises InvalidArgument unless it can listen here."""
     node = joining.options_of(host.node, str(Address(address, host.port)), name, None, None, location=location).node
     try:
@@ -32,7 +32,7 @@ def planned(host: Host, name: str, address: str, location: str = "") -> bootstra
     return node
 
 
-def found(host: Host, node: bootstrap.NewNode) -> None:
+def create_first_node(host: Host, node: bootstrap.NewNode) -> None:
     files = RealFiles()
     now_ms = system_wall_ms()
     kek = new_kek(os.urandom)

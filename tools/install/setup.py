@@ -40,14 +40,14 @@ async def set_up(host: Host, dialog: Dialog, location: str = "") -> ExitCode:
     if host.is_member:
         await _continue(host, draft)
     await starting.warn_of_time_service(dialog.output)
-    draft = topics.resumed(dialog, draft, host)
+    draft = topics.resume_draft(dialog, draft, host)
     await topics.ask_all(dialog, draft, host)
     drafts.save(host, draft)
     if not host.is_member:
         dialog.say("Creating the cluster and starting its services.")
-        node = nodes.planned(host, host.name(), draft.host, location)
+        node = nodes.plan_node(host, host.name(), draft.host, location)
         host.begin(COMMAND)
-        nodes.found(host, node)
+        nodes.create_first_node(host, node)
     await _start(host, draft, dialog.output)
     host.finish()
     drafts.discard(host)
@@ -60,7 +60,7 @@ async def _continue(host: Host, draft: Draft) -> None:
     async with starting.client_of(host) as client:
         present = await client.get_site()
     if present.revision:
-        draft.tables = reading.parsed(present.file)
+        draft.tables = reading.parse_site_file(present.file)
         draft.done = [each for each in topics.TOPICS if each != "administrator" or each in draft.done]
 
 
@@ -70,7 +70,7 @@ async def _start(host: Host, draft: Draft, output: Output) -> None:
     await starting.start_node(host, name)
     starting.start_agent(host, node.client.host)
     async with starting.client_of(host) as client:
-        await starting.until_enrolled(host, client, name)
+        await starting.wait_until_enrolled(host, client, name)
         kit = await kits.create(client, host, None)
         await _apply(client, draft, output, is_first=True)
         document, lines = await _results(client, draft, output)
@@ -99,16 +99,16 @@ async def _apply(client: Client, draft: Draft, output: Output, *, is_first: bool
         await changes.check_new_options(client, text)
         for name, value in draft.used_secrets().items():
             await changes.store_secret(client, name, value)
-    tables = services.validated(text.encode())
+    tables = services.validate_site_file(text.encode())
     before = settings_document(await client.get_settings())
-    wanted = interruptions.following(reading.parsed(present.file), tables, before)
+    wanted = interruptions.settings_for_new_address(reading.parse_site_file(present.file), tables, before)
     settings = changes.settings_to_change(wanted, tables, before)
     interruptions.warn_of_passkeys(tables, before | wanted, output)
     if settings.ListFields():
         await client.set_settings(settings)
     if text != present.file.decode() or any(each.report.problem for each in found.machines):
         await changes.activate(client, text, present.revision)
-    await changes.taken(client, output)
+    await changes.wait_until_applied(client, output)
 
 
 def _with_recipient(tables: dict[str, Any], recipient: str) -> dict[str, Any]:
@@ -161,7 +161,7 @@ async def _enroll(client: Client, draft: Draft) -> str | None:
 
     if draft.tables.get("directory", {}).get("items"):
         advice = "when `watchword user show` finds the user, run: watchword setup administrator"
-        await starting.until(exists, "the directory has not added this user", advice, SYNC_S)
+        await starting.wait_until(exists, "the directory has not added this user", advice, SYNC_S)
     elif not await exists():
         await client.add_user(user)
     await client.set_user_role(user, ROLE_OPERATOR)  # first, since a new role ends a link that was shown
@@ -177,7 +177,7 @@ async def add_topic(session: Session, host: Host, dialog: Dialog, topic: str) ->
         raise FailedPrecondition("the interrupted setup has not created the cluster yet", advice=advice)
     async with session.client(timeout_s=starting.CALL_S) as client:
         present = await client.get_site()
-        before = reading.parsed(present.file)
+        before = reading.parse_site_file(present.file)
         _check_open(topic, before)
         draft = Draft(tables=copy.deepcopy(before))
         await topics.ask_one(dialog, draft, host, topic)
@@ -202,10 +202,12 @@ async def add_topic(session: Session, host: Host, dialog: Dialog, topic: str) ->
 
 async def _is_confirmed(client: Client, text: str, draft: Draft, host: Host, dialog: Dialog) -> bool:
     """Show the change, and ask. At a terminal, a change that interrupts sign-ins needs an explicit yes."""
-    before = reading.parsed(text.encode())
+    before = reading.parse_site_file(text.encode())
     settings = settings_document(await client.get_settings())
-    draft.tables = reading.parsed(interruptions.with_entity_ids(before, texts.with_tables(text, draft.tables)).encode())
-    settings |= interruptions.following(before, draft.tables, settings)
+    draft.tables = reading.parse_site_file(
+        interruptions.with_entity_ids(before, texts.with_tables(text, draft.tables)).encode()
+    )
+    settings |= interruptions.settings_for_new_address(before, draft.tables, settings)
     found = await interruptions.find(client, before, draft.tables, settings, host)
     diff = texts.difference(text, texts.with_tables(text, draft.tables))
     for line in (*(f" {each}" for each in diff), *interruptions.lines_of(found)):

@@ -11,7 +11,7 @@ from agent.directory import OPTIONS_FILE
 from agent.machine.host import AGENT, NODE, Host, this_host
 from agent.machine.own_profiles import repair_root_profile
 from cluster.node.configuration.options import load_configuration
-from cluster.node.progress import Patience
+from cluster.node.progress import ProgressDeadline
 from cluster.node.time_service import time_service_notice
 from datastore.private_files import replace_file
 from frontends.site import reading
@@ -19,7 +19,7 @@ from tools.cluster.services_view import services_of
 from tools.long_work import showing_node_progress
 from tools.nodes.join_codes import bootstrap_address, create_code
 from tools.nodes.node_operator import write_operator_profile
-from tools.output import Output, continued
+from tools.output import Output, format_command
 from watchword.client import Client
 from watchword.errors import InvalidArgument, NotAllowed, Unavailable
 from watchword.profile import load_profile
@@ -31,7 +31,7 @@ POLL_S: Final = 0.25
 JOINING_MACHINES: Final = 2
 
 
-async def until(
+async def wait_until(
     condition: Callable[[], Awaitable[T]], what: str, advice: str, wait_s: float = WAIT_S, node: Path | None = None
 ) -> T:
     """The first result of `condition` that is true. Raises Unavailable.
@@ -39,7 +39,7 @@ async def until(
     A node that has not caught up yet may not know the caller, so a refusal counts as not yet, too.
     The time begins anew whenever the node in the directory `node` makes progress with its data.
     """
-    patience = Patience(node, wait_s)
+    patience = ProgressDeadline(node, wait_s)
     while True:
         try:
             if result := await condition():
@@ -74,7 +74,7 @@ async def start_node(host: Host, name: str) -> None:
     advice = f"check that the machines reach each other's ports, run: watchword diagnose --config {host.config}"
     with showing_node_progress(host.node):
         host.start(NODE)
-        await until(serves, "the node has not begun to serve", advice, node=host.node)
+        await wait_until(serves, "the node has not begun to serve", advice, node=host.node)
 
 
 async def warn_of_time_service(output: Output) -> None:
@@ -90,12 +90,12 @@ def start_agent(host: Host, address: str) -> None:
     host.start(AGENT)
 
 
-async def until_enrolled(host: Host, client: Client, name: str) -> None:
+async def wait_until_enrolled(host: Host, client: Client, name: str) -> None:
     async def has_reported() -> bool:
         machines = (await client.list_machines()).machines
         return (host.agent / "client").exists() and any(each.name == name and each.report.release for each in machines)
 
-    await until(has_reported, "the agent has not reported", host.log_advice(AGENT))
+    await wait_until(has_reported, "the agent has not reported", host.log_advice(AGENT))
 
 
 async def services_here(client: Client, name: str, output: Output) -> list[str]:
@@ -106,7 +106,7 @@ async def services_here(client: Client, name: str, output: Output) -> list[str]:
         own = [each for each in services_of(found) if each["machine"] == name]
         return [own] if all(each["state"] in {"running", "failed"} for each in own) else []
 
-    (own,) = await until(list_services_if_settled, "the services have not started", this_host().log_advice(AGENT))
+    (own,) = await wait_until(list_services_if_settled, "the services have not started", this_host().log_advice(AGENT))
     for service in own:
         if service["state"] == "failed":
             output.note(
@@ -119,7 +119,7 @@ async def prepare_backups(host: Host, client: Client, output: Output) -> None:
     """Make the site's folder for backups on this machine, and warn if the node can't write there."""
     from tools.install.ask_services import prepare_folder
 
-    if folder := reading.parsed((await client.get_site()).file).get("backups", {}).get("directory"):
+    if folder := reading.parse_site_file((await client.get_site()).file).get("backups", {}).get("directory"):
         try:
             await prepare_folder(host, folder)
         except InvalidArgument as error:
@@ -131,7 +131,7 @@ async def start_services(host: Host, name: str, address: str, output: Output) ->
     async with client_of(host) as client:
         await prepare_backups(host, client, output)
         start_agent(host, address)
-        await until_enrolled(host, client, name)
+        await wait_until_enrolled(host, client, name)
         return await services_here(client, name, output)
 
 
@@ -142,4 +142,4 @@ async def join_command(host: Host, client: Client, machines: int = JOINING_MACHI
 
 
 def join_lines(command: str) -> list[str]:
-    return ["On each other machine, within an hour:", *continued(command)]
+    return ["On each other machine, within an hour:", *format_command(command)]

@@ -85,7 +85,7 @@ TOPICS: Final = {
 }
 
 
-def resumed(dialog: Dialog, draft: Draft, host: Host) -> Draft:
+def resume_draft(dialog: Dialog, draft: Draft, host: Host) -> Draft:
     """The answers of an interrupted setup, or a new draft if the user starts over before the cluster exists."""
     if not draft.done:
         return draft

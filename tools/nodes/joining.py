@@ -40,7 +40,7 @@ from cluster.state.core.names import (
     parse_address,
 )
 from cluster.state.core.records import ClusterIdentity, Role
-from cluster.state.genesis import unfilled
+from cluster.state.genesis import build_joining_state
 from cluster.state.members.records import Member
 from datastore.datafile import Identity
 from datastore.errors import DatastoreError
@@ -403,7 +403,7 @@ def write_member(making: Path, answer: JoinResponse, kek: KeyEncryptionKey) -> N
 
 
 def joined_state(answer: JoinResponse) -> State:
-    return unfilled(
+    return build_joining_state(
         cluster=ClusterIdentity(
             answer.cluster_id,
             answer.incarnation_counter,

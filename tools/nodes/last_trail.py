@@ -11,9 +11,18 @@ from itertools import pairwise
 from typing import Final
 
 from cluster.state.core.pseudonyms import PSEUDONYM_BYTES
-from tools.cluster.history import PART_EVENTS, Found, Period, joined, key_of, merged, of_node, when
+from tools.cluster.history import (
+    PART_EVENTS,
+    Found,
+    Period,
+    describe_period,
+    key_of,
+    merge_answers,
+    merge_periods,
+    read_from_node,
+)
 from tools.output import Output
-from tools.prompt import confirmed, is_interactive
+from tools.prompt import ask_to_confirm, is_interactive
 from tools.times import now_ms
 from watchword.client import Client
 from watchword.errors import WatchwordError
@@ -37,7 +46,7 @@ class LastTrail:
     @property
     def warnings(self) -> list[str]:
         has = "has" if self.has_answered else "can't be asked, and may have"
-        periods = " and".join(map(when, self.periods))
+        periods = " and".join(map(describe_period, self.periods))
         return [f"{self.node} {has} the last reachable copy of the audit trail{periods}"] if self.periods else []
 
     @property
@@ -56,7 +65,7 @@ class LastTrail:
         """Warn, and ask at a terminal. Removing an offline node takes nothing from searches, so it only warns."""
         will_ask = bool(self.periods) and self.has_answered and not yes and is_interactive()
         self.warn(output, will_ask=will_ask)
-        if not (is_accepted := confirmed(f"Remove {self.node} now?", not will_ask)):
+        if not (is_accepted := ask_to_confirm(f"Remove {self.node} now?", not will_ask)):
             output.note("Nothing was changed.")
         return is_accepted
 
@@ -73,7 +82,7 @@ async def last_trail(profile: Profile, status: GetStatusResponse, node: str) -> 
     async def ask(address: str, request: ReadEventsRequest) -> Found:
         with suppress(WatchwordError):
             async with Client(profile.at(address)) as client:
-                return await of_node(client, request)
+                return await read_from_node(client, request)
         return Found()
 
     members = (status.node, *status.peers)
@@ -91,7 +100,7 @@ async def only_at(leaving: str, others: Sequence[str], ask: Ask, settled_ms: int
     """
     nothing = ReadEventsRequest(pseudonym="00" * PSEUDONYM_BYTES, whole_history=True)  # it passes every gap
     answers = await asyncio.gather(*(ask(each, nothing) for each in others))
-    if not (lacking := merged(answers, 1).missing):
+    if not (lacking := merge_answers(answers, 1).missing):
         return [], True
     if (own := await ask(leaving, nothing)).missing is None:
         return lacking, False
@@ -112,8 +121,8 @@ async def only_at(leaving: str, others: Sequence[str], ask: Ask, settled_ms: int
         may_have_more = len(sample.events) == COMPARED_EVENTS and not _is_within(period, own.missing)
         if may_have_more or not is_shared:
             found.append(period)
-    return joined(found), True
+    return merge_periods(found), True
 
 
 def _is_within(period: Period, periods: list[Period]) -> bool:
-    return joined([*periods, period]) == periods
+    return merge_periods([*periods, period]) == periods

@@ -22,7 +22,7 @@ from typing import Any, Final
 from agent.machine import service
 from agent.machine.client_files import replace_certificate, request_of
 from agent.machine.own_profiles import node_client
-from agent.machine.ownership import handing_over
+from agent.machine.ownership import hand_over_on_exit
 from cluster.node import bootstrap
 from cluster.node.certificates.checks import UNREADABLE
 from cluster.node.certificates.tls_files import node_of_certificate
@@ -43,8 +43,8 @@ from cluster.node.directory import (
 from cluster.node.errors import DirectoryError, NodeError
 from cluster.node.events.trail import DIRECTORY as EVENTS
 from cluster.node.key_ring import load_keks
-from cluster.node.recovery_advice import older_copy
-from cluster.node.storage.last_known_good import Examined, examine, recovery_options
+from cluster.node.recovery_advice import advise_on_older_copy
+from cluster.node.storage.last_known_good import ExaminedFiles, examine, recovery_options
 from datastore.errors import DatastoreError
 from datastore.files import Files, RealFiles, write_file
 from datastore.keys import KeyEncryptionKey, KeyRing, new_data_key
@@ -94,14 +94,18 @@ class Recovery:
 async def recover_command(directory: Path, session: Session, *, although_good: bool) -> ExitCode:
     try:
         configuration = load_configuration(directory / bootstrap.CONFIGURATION_FILE)
-        with service.credentials(), handing_over(configuration.directory), _locked(configuration.directory):
+        with (
+            service.credentials(),
+            hand_over_on_exit(configuration.directory),
+            _lock_directory(configuration.directory),
+        ):
             return await _recover(Recovery(configuration, session, although_good, RealFiles()))
     except (NodeError, DatastoreError) as error:
         return print_files_error(error, session.output)
 
 
 @contextlib.contextmanager
-def _locked(directory: Path) -> Iterator[None]:
+def _lock_directory(directory: Path) -> Iterator[None]:
     """Lock the directory, so that no node is running in it and none can start."""
     lock = DirectoryLock.take(directory)
     try:
@@ -168,7 +172,7 @@ async def _become_a_new_member(recovery: Recovery) -> str | None:
     session = recovery.session
     keks = load_keks(configuration, recovery.files)
     examined = examine(recovery.files, recovery.directory, KeyRing(keks[0], new_data_key(os.urandom), held=keks[1:]))
-    if examined.is_good and not recovery.although_good and not older_copy(configuration):
+    if examined.is_good and not recovery.although_good and not advise_on_older_copy(configuration):
         start = service.start_command(configuration.kek) or f"watchword serve --config {configuration.path}"
         raise FailedPrecondition(
             "the node's data is good, and nothing was changed",
@@ -192,7 +196,7 @@ async def _become_a_new_member(recovery: Recovery) -> str | None:
     return removed
 
 
-async def _view(client: Client, examined: Examined, configuration: LoadedConfiguration) -> ClusterView:
+async def _view(client: Client, examined: ExaminedFiles, configuration: LoadedConfiguration) -> ClusterView:
     """Return the state of the node's cluster. If it cannot rebuild the node, raise an error with the alternatives."""
     answers = await client.get_statuses()
     refusal = refusal_of(answers)

@@ -9,11 +9,11 @@ import os
 from pathlib import Path
 
 from agent.machine import service
-from agent.machine.ownership import hand_over, handing_over
+from agent.machine.ownership import hand_over, hand_over_on_exit
 from cluster.node import bootstrap
 from cluster.node.certificates.checks import NEW_ONES, UNREADABLE, check_issuer_is_valid, leads_to
 from cluster.node.certificates.tls_files import TlsFiles, check_tls_files, load_tls_files
-from cluster.node.certificates.x509 import Credential, at, renew_node, validity
+from cluster.node.certificates.x509 import Credential, renew_node, to_datetime, validity
 from cluster.node.clock import system_wall_ms
 from cluster.node.configuration.options import LoadedConfiguration, load_configuration
 from cluster.node.directory import DirectoryLock
@@ -32,7 +32,7 @@ def renew_command(directory: Path, output: Output) -> int:
     now_ms = system_wall_ms()
     try:
         configuration = load_configuration(directory / bootstrap.CONFIGURATION_FILE)
-        with service.credentials(), handing_over(configuration.directory):
+        with service.credentials(), hand_over_on_exit(configuration.directory):
             lock = DirectoryLock.take(configuration.directory)
             try:
                 until_ms = _renew(configuration, now_ms)
@@ -45,7 +45,8 @@ def renew_command(directory: Path, output: Output) -> int:
     start = service.start_command(configuration.kek) or command_line("serve", "--config", config)
     output.answer(
         {"name": name, "config": config, "until_ms": until_ms},
-        f"The certificate of {name} is valid from {at(now_ms):%Y-%m-%d} to {at(until_ms):%Y-%m-%d}. Start the node:",
+        f"The certificate of {name} is valid from {to_datetime(now_ms):%Y-%m-%d} to"
+        f" {to_datetime(until_ms):%Y-%m-%d}. Start the node:",
         f"    {start}",
     )
     return ExitCode.OK

@@ -11,7 +11,7 @@ from functools import partial
 from pathlib import Path
 from typing import NoReturn
 
-from agent.machine.ownership import handing_over
+from agent.machine.ownership import hand_over_on_exit
 from agent.machine.service import check_key_source
 from cluster.node.clock_wait import wait_for_clock
 from cluster.node.configuration.options import LoadedConfiguration, load_configuration
@@ -26,7 +26,7 @@ from cluster.node.errors import (
     NodeError,
     errno_of,
 )
-from cluster.node.logs import Threshold, make_logger, open_log, take_standard_logs
+from cluster.node.logs import Threshold, make_logger, open_log, redirect_standard_logs
 from cluster.node.node import run
 from cluster.node.recovery_advice import mark_older_copy, older_copy_error
 from cluster.node.service_manager import ServiceManager
@@ -34,7 +34,7 @@ from cluster.node.signals import ignore_sighup, reopen_on_reload
 from cluster.node.startup import prepare
 from datastore.errors import DatastoreError
 from datastore.files import RealFiles
-from tools.long_work import exiting_if_stalled, note_progress, showing_node_progress
+from tools.long_work import exit_if_stalled, note_progress, showing_node_progress
 from tools.nodes.errors import print_node_error
 from tools.output import Output, reason_of, shown_path
 from watchword.errors import one_line
@@ -61,16 +61,16 @@ def serve_command(
         configuration = load_configuration(config)
         check_key_source(configuration)
         showing = showing_node_progress(configuration.directory) if is_alone else contextlib.nullcontext()
-        with handing_over(configuration.directory), showing:
+        with hand_over_on_exit(configuration.directory), showing:
             log_file = open_log(str(configuration.log_file)) if configuration.log_file else None
             reopen_on_reload(log_file, str(configuration.log_file))
             threshold = Threshold(configuration.options.log.level)
             log = make_logger(log_file or sys.stderr, threshold, node=configuration.options.name)
-            take_standard_logs(log)
-            manager = ServiceManager.of(os.environ, os.getpid())
+            redirect_standard_logs(log)
+            manager = ServiceManager.from_environment(os.environ, os.getpid())
             say = _say if log_file else lambda _: None
             wait = partial(wait_for_clock, manager=manager, log=log, say=say, on_wait=note_progress)
-            with exiting_if_stalled(output, EXIT_UNEXPECTED):  # with this code, systemd starts the node again
+            with exit_if_stalled(output, EXIT_UNEXPECTED):  # with this code, systemd starts the node again
                 prepared = prepare(configuration, accept_clock=accept_clock, repair=repair, wait=wait)
             if is_alone:
                 _say_that_it_runs(configuration)
@@ -102,7 +102,7 @@ def serve_command(
 
 def _tell_systemd(why: str, number: int) -> None:
     """systemd keeps the cause after the process has ended, and the agent reports it."""
-    ServiceManager.of(os.environ, os.getpid()).tell(f"STATUS={one_line(why)}", f"ERRNO={number}")
+    ServiceManager.from_environment(os.environ, os.getpid()).tell(f"STATUS={one_line(why)}", f"ERRNO={number}")
 
 
 def _tell_container(error: NodeError | DatastoreError) -> None:

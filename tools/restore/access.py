@@ -45,7 +45,7 @@ class OldAccess(NamedTuple):
         return f"{' and '.join(parts)} {'was' if is_one_group else 'were'} changed"
 
 
-class Repetition(NamedTuple):
+class AccessRepetition(NamedTuple):
     """The changes that give the new side the old side's access. A file is None if it stays as it is."""
 
     rules: bytes | None
@@ -55,15 +55,15 @@ class Repetition(NamedTuple):
     bindings: GroupBindings
 
 
-def changed_ms(state: State) -> int:
+def last_access_change_ms(state: State) -> int:
     """Return when the rules, the permitted groups or their bindings were last changed."""
     return max(revisions.latest(state).at_ms, state.read(ACCESS_CHANGED, SINGLE) or 0)
 
 
-def old_access(old: State, new: State, now_ms: int) -> OldAccess | None:
+def find_old_access(old: State, new: State, now_ms: int) -> OldAccess | None:
     """Return how the old side's access differs, or None. Applications that only one side has are left out."""
-    old_groups = permitted.written(old)
-    new_groups = permitted.written(new)
+    old_groups = permitted.written_groups(old)
+    new_groups = permitted.written_groups(new)
     shared = [
         name
         for name in sorted({*old_groups, *new_groups})
@@ -71,27 +71,27 @@ def old_access(old: State, new: State, now_ms: int) -> OldAccess | None:
     ]
     groups = {name: old_groups.get(name, ()) for name in shared if old_groups.get(name, ()) != new_groups.get(name, ())}
     rules = _rules_of(old) if revisions.latest(old).revision else _rules_of(new)
-    old_known = known_groups.of(old, now_ms)
-    new_known = known_groups.of(new, now_ms)
-    list_key = WAITING if old.packed(RULE_LISTS, WAITING) else ACTIVE
+    old_known = known_groups.current_view(old, now_ms)
+    new_known = known_groups.current_view(new, now_ms)
+    list_key = WAITING if old.read_packed(RULE_LISTS, WAITING) else ACTIVE
     named = [
-        *map(old_known.in_rule, revisions.stored_groups(old, [list_key])),
+        *map(old_known.parse_rule_group, revisions.stored_groups(old, [list_key])),
         *chain.from_iterable(permitted.groups_in(old_groups.get(name, ())) for name in shared),
     ]
-    old_bindings = bindings.of(old_known, named)
-    new_bindings = bindings.of(new_known, named)
+    old_bindings = bindings.bindings_of(old_known, named)
+    new_bindings = bindings.bindings_of(new_known, named)
     other_bindings = Bindings(
         tuple(each for each in old_bindings.names if each not in new_bindings.names),
         tuple(each for each in old_bindings.entries if each not in new_bindings.entries),
     )
     other_rules = None if rules == _rules_of(new) else rules
-    rebound = bindings.contradicted(new_known, other_bindings)
+    rebound = bindings.list_contradicted(new_known, other_bindings)
     if other_rules is None and not groups and not rebound:
         return None
     return OldAccess(other_rules, groups, rebound, other_bindings)
 
 
-def repetition_of(access: OldAccess, new: State) -> Repetition | None:
+def plan_repetition(access: OldAccess, new: State) -> AccessRepetition | None:
     """Return the changes to make, or None if the new side's site file can't take the permitted groups."""
     site = site_file(new)
     try:
@@ -110,7 +110,7 @@ def repetition_of(access: OldAccess, new: State) -> Repetition | None:
         entries=(GroupBindings.Entry(**asdict(each)) for each in access.bindings.entries),
     )
     replaces = revisions.latest(new).revision
-    return Repetition(access.rules, replaces, site if access.permitted else None, head_of(new).revision, bound)
+    return AccessRepetition(access.rules, replaces, site if access.permitted else None, head_of(new).revision, bound)
 
 
 def _rules_of(state: State) -> bytes:

@@ -17,11 +17,11 @@ from cluster.state.site.writing import present_file
 from watchword.errors import one_line
 
 NAMES_SHOWN_MAX: Final = 10
-_ALLOW: Final = (
+_ALLOW_NEW_ADDRESSES: Final = (
     "Allow the new addresses wherever the old ones are listed: in firewalls and monitoring, and at the backup share,"
     " the directory, the mail server and your providers. `watchword site check` tries these connections."
 )
-_SERVERS_OF: Final = {"radius": "RADIUS", "ldap": "LDAP"}
+_PROTOCOL_BY_KIND: Final = {"radius": "RADIUS", "ldap": "LDAP"}
 
 
 def site_file_of(state: State) -> bytes:
@@ -30,7 +30,9 @@ def site_file_of(state: State) -> bytes:
     return present_file(state, revision) if revision else b""
 
 
-def changes_for(file: bytes, node: str, is_in_subnet: Callable[[IPv4Address], bool] | None = None) -> list[str]:
+def list_address_changes(
+    file: bytes, node: str, is_in_subnet: Callable[[IPv4Address], bool] | None = None
+) -> list[str]:
     """Return the places where the operator must enter new addresses, as sentences.
 
     `node` is the restored node's address. `is_in_subnet` is given if this machine runs the site's services.
@@ -38,27 +40,39 @@ def changes_for(file: bytes, node: str, is_in_subnet: Callable[[IPv4Address], bo
     tables = tables_in(file)
     applications = applications_in(file)
     changes = []
-    for kind, protocol in _SERVERS_OF.items():
+    for kind, protocol in _PROTOCOL_BY_KIND.items():
         if names := sorted(name for name, application in applications.items() if application.get("kind") == kind):
-            changes.append(f"Enter the new {protocol} servers in these applications: {_some(names)}.")
+            changes.append(f"Enter the new {protocol} servers in these applications: {_join_first_names(names)}.")
     if not file:  # its services have configuration files of their own
         changes.append("Enter the new servers in your gateways, load balancers and DNS records.")
-    changes += _of_pages(file, tables, is_in_subnet)
+    changes += _list_changes_for_pages(file, tables, is_in_subnet)
     if shared_names := site_names_in(file):
-        changes.append(f"Enter the new nodes in the load balancer or the DNS records of {_some(shared_names)}.")
-    return [*changes, f"Add {node} to the endpoints in the profiles of clients on other machines.", _ALLOW]
+        changes.append(
+            f"Enter the new nodes in the load balancer or the DNS records of {_join_first_names(shared_names)}."
+        )
+    return [
+        *changes,
+        f"Add {node} to the endpoints in the profiles of clients on other machines.",
+        _ALLOW_NEW_ADDRESSES,
+    ]
 
 
-def _of_pages(file: bytes, tables: dict[str, Any], is_in_subnet: Callable[[IPv4Address], bool] | None) -> Iterator[str]:
+def _list_changes_for_pages(
+    file: bytes, tables: dict[str, Any], is_in_subnet: Callable[[IPv4Address], bool] | None
+) -> Iterator[str]:
     web = web_facts_in(file)
     places = (("web", "address"), ("web", "console_url"), ("app", "address"))
     urls = (tables[name].get(option) for name, option in places if isinstance(tables.get(name), dict))
-    hosts = _some(sorted({host for each in urls if (host := _host_of(each))}))
+    hosts = _join_first_names(sorted({host for each in urls if (host := _host_of(each))}))
     if web.floating_addresses:
         outside = [each for each in web.floating_addresses if is_in_subnet and not _is_usable(each, is_in_subnet)]
-        introduction = f"This machine is not in the subnet of {_some(outside)}, so" if outside else "In another subnet,"
+        introduction = (
+            f"This machine is not in the subnet of {_join_first_names(outside)}, so"
+            if outside
+            else "In another subnet,"
+        )
         yield (
-            f"{introduction} replace web.floating_addresses ({_some(web.floating_addresses)}) with"
+            f"{introduction} replace web.floating_addresses ({_join_first_names(web.floating_addresses)}) with"
             f" `watchword site edit`, and point {hosts} to the new address in DNS."
         )
     elif web.has_proxies:
@@ -79,6 +93,6 @@ def _is_usable(address: str, is_in_subnet: Callable[[IPv4Address], bool]) -> boo
     return False
 
 
-def _some(names: Sequence[str]) -> str:
+def _join_first_names(names: Sequence[str]) -> str:
     more = len(names) - NAMES_SHOWN_MAX
     return one_line(", ".join(names[:NAMES_SHOWN_MAX])) + (f" and {more:,} more" if more > 0 else "")

@@ -2,7 +2,7 @@
 
 | Step | If the command is interrupted, the next run |
 |---|---|
-| `new_keys` and `keep_report`; then the node's files are written, already with the new keys | starts over |
+| `make_new_keys` and `keep_report`; then the node's files are written, already with the new keys | starts over |
 | the node starts, and `renew_kit` makes the kit | makes another kit, since the passphrase was not shown |
 | the agent starts the services | does the same |
 """
@@ -26,7 +26,7 @@ from frontends.site.cleaning import clean_site_file
 from tools.install import kits
 from tools.restore import break_in_report
 from tools.restore.addresses import site_file_of
-from tools.restore.break_in_report import Report
+from tools.restore.break_in_report import BreakInReport
 from tools.site import changes
 from watchword.client import Client
 from watchword.errors import FailedPrecondition, InvalidArgument
@@ -35,7 +35,7 @@ from watchword.errors import FailedPrecondition, InvalidArgument
 NO_TRAIL: Final = "Audit trail: the earlier one is not kept, so searches begin at this restore."
 
 
-def new_keys(cluster_id: str, now_ms: int, random: Callable[[int], bytes] = os.urandom) -> NewKeys:
+def make_new_keys(cluster_id: str, now_ms: int, random: Callable[[int], bytes] = os.urandom) -> NewKeys:
     """Make the keys that replace all former ones. As with `watchword authority replace`, no root key is stored."""
     root = make_root(cluster_id, now_ms)
     issuing = make_issuing(root, cluster_id, now_ms)
@@ -58,7 +58,7 @@ def keep_report(host: Host, state: State, now_ms: int) -> None:
 
 
 async def renew_kit(host: Host, client: Client) -> tuple[dict[str, Any], list[str]]:
-    """Make a new kit, and return it with the report, for --json and as lines. Call `forget` when they are shown.
+    """Make a new kit, and return it with the report, for --json and as lines. Call `delete_report` when they are shown.
 
     Call this before the agent starts, so that the new kit opens the very first backup.
     """
@@ -75,7 +75,7 @@ async def renew_kit(host: Host, client: Client) -> tuple[dict[str, Any], list[st
     # The operator may have put the former kit there, and needs it for the earlier backups.
     former_kit = None if (await client.list_machines()).HasField("kit") else set_aside(host.kit)
     kit = await kits.create(client, host, None)
-    report = msgspec.json.decode(_report_file(host).read_bytes(), type=Report)
+    report = msgspec.json.decode(_report_file(host).read_bytes(), type=BreakInReport)
     document = {"break_in": msgspec.to_builtins(report), "kit": str(kit.file), "passphrase": kit.passphrase}
     about_former_kit = "Keep the former kit only for the earlier backups."
     if former_kit:
@@ -83,5 +83,5 @@ async def renew_kit(host: Host, client: Client) -> tuple[dict[str, Any], list[st
     return document, ["", *break_in_report.lines_of(report), "", *kit.lines(), about_former_kit]
 
 
-def forget(host: Host) -> None:
+def delete_report(host: Host) -> None:
     _report_file(host).unlink(missing_ok=True)

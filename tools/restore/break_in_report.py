@@ -8,7 +8,7 @@ from typing import Final
 
 from msgspec import Struct
 
-from cluster.services.site.file_facts import facts_of, tables_in, texts_of, unconfirmed_in
+from cluster.services.site.file_facts import facts_of, find_unconfirmed, tables_in, texts_of
 from cluster.state.api_keys.records import API_KEYS
 from cluster.state.app.records import STORE_APP_KEY
 from cluster.state.apply import State
@@ -36,7 +36,7 @@ _REPLACED: Final = (
 )
 
 
-class Machine(Struct, frozen=True):
+class RemovedMachine(Struct, frozen=True):
     """A machine that the restore has removed. `services` is None if it was allowed to run all of them."""
 
     name: str
@@ -50,7 +50,7 @@ class StaffMember(Struct, frozen=True):
     by: str
 
 
-class Client(Struct, frozen=True):
+class RevokedClient(Struct, frozen=True):
     name: str
     roles: list[str]
 
@@ -62,34 +62,34 @@ class SigningKeyToRenew(Struct, frozen=True):
     application: str | None
 
 
-class Secret(Struct, frozen=True):
+class ExposedSecret(Struct, frozen=True):
     name: str
     kind: SecretKind
 
 
-class Report(Struct, frozen=True):
+class BreakInReport(Struct, frozen=True):
     """The object `break_in` of --json, which docs/restore.md describes."""
 
-    removed_machines: list[Machine]
+    removed_machines: list[RemovedMachine]
     removed_recipients: tuple[str, ...]
     revoked_api_keys: list[str]
     staff: list[StaffMember]
-    clients: list[Client]
+    clients: list[RevokedClient]
     signing_keys: list[SigningKeyToRenew]
-    secrets: list[Secret]
+    secrets: list[ExposedSecret]
     unconfirmed: dict[str, str]
     destinations: list[str]
     has_store_app_key: bool
 
 
-def report_of(state: State, cleaned_file: bytes, now_ms: int) -> Report:
+def report_of(state: State, cleaned_file: bytes, now_ms: int) -> BreakInReport:
     """Build the report from the backup's state, and from the site file that the restored cluster gets."""
     all_services = services_at(state.identity.command_version)
     backups = tables_in(site_file_of(state)).get("backups")
     applications = {saml_key_of(application): application for application in saml_keys.applications(state)}
-    return Report(
+    return BreakInReport(
         removed_machines=[
-            Machine(key.decode(), None if machine.services == all_services else machine.services)
+            RemovedMachine(key.decode(), None if machine.services == all_services else machine.services)
             for key in state.keys(MACHINES)
             if (machine := state.read(MACHINES, key))
         ],
@@ -104,31 +104,31 @@ def report_of(state: State, cleaned_file: bytes, now_ms: int) -> Report:
             for key in state.keys(STAFF)
             if (role := state.read(STAFF, key))
         ],
-        clients=[*_clients(state, now_ms)],
+        clients=[*_list_revoked_clients(state, now_ms)],
         signing_keys=[SigningKeyToRenew(name, applications.get(name)) for name in signing_keys(state)],
-        secrets=[*_secrets(state)],
-        unconfirmed=unconfirmed_in(cleaned_file),
+        secrets=[*_list_operators_secrets(state)],
+        unconfirmed=find_unconfirmed(cleaned_file),
         destinations=[*facts_of(b"", cleaned_file).added],
         has_store_app_key=bool(state.count(STORE_APP_KEY)),
     )
 
 
-def _clients(state: State, now_ms: int) -> Iterator[Client]:
+def _list_revoked_clients(state: State, now_ms: int) -> Iterator[RevokedClient]:
     """List the clients that need a new certificate. Root's profiles and the kit get theirs by themselves."""
     for key in state.keys(ROLES):
         client = state.read(ROLES, key)
         name = client_name(key.decode())
         if client and client.is_current(now_ms) and not client.belongs_to_node and not name.startswith(CLIENT_PREFIX):
-            yield Client(name, [each.value for each in client.roles])
+            yield RevokedClient(name, [each.value for each in client.roles])
 
 
-def _secrets(state: State) -> Iterator[Secret]:
+def _list_operators_secrets(state: State) -> Iterator[ExposedSecret]:
     for key in state.keys(SECRETS):
         if (secret := state.read(SECRETS, key)) and not key.decode().startswith(GENERATED):
-            yield Secret(key.decode(), kind_of(secret.uses))
+            yield ExposedSecret(key.decode(), kind_of(secret.uses))
 
 
-def lines_of(report: Report) -> list[str]:
+def lines_of(report: BreakInReport) -> list[str]:
     machines = [
         machine.name if machine.services is None else f"{machine.name} (only {' '.join(machine.services) or 'a node'})"
         for machine in report.removed_machines

@@ -209,12 +209,12 @@ OPTION_GROUPS = {
 }
 
 
-class _Grouped(Command):
+class _CommandWithOptionGroups(Command):
     option_groups = OPTION_GROUPS
 
 
 def register(app: typer.Typer) -> None:
-    command(app, "restore", cls=_Grouped)(restore)
+    command(app, "restore", cls=_CommandWithOptionGroups)(restore)
 
 
 def restore(

@@ -21,8 +21,8 @@ from cluster.state.sign_in.working_factors import has_enrolled
 from cluster.state.tokens.records import TOKENS
 from cluster.state.users.deleted_users import deleted_ms
 from cluster.state.users.records import DELETED_USERS, FORMER_ACCOUNTS, USERS
-from tools.restore.old_names import aligned
-from tools.restore.revocations import Revocation, parted_ms, revocations
+from tools.restore.old_names import align_user_names
+from tools.restore.revocations import Revocation, find_revocations, last_shared_ms
 
 _IRRELEVANT_BECAUSE: Final = {
     "they count or record sign-ins": """attempts bound_codes closed_codes deletions failed_confirmations failure_budgets
@@ -68,7 +68,7 @@ IRRELEVANT_FIELDS: Final[Mapping[str, str]] = {
 DROPPED_TABLES: Final = frozenset({"recovery_codes", "bypasses", "key_rotations"})
 _FLAGS: Final = frozenset({"revoked_ms", "left_ms"})  # only whether they are set counts
 # The fields that say when a record was written as a whole.
-_MADE: Final = (
+_WRITTEN_AT_FIELDS: Final = (
     "created_ms",
     "issued_ms",
     "since_ms",
@@ -132,7 +132,7 @@ _LABELS: Final = {
 }
 
 
-class _Pair(NamedTuple):
+class _RecordPair(NamedTuple):
     """One record on both sides. It is None on a side that lacks it."""
 
     table: Table[Any]
@@ -145,14 +145,14 @@ class _Pair(NamedTuple):
         return self.old if self.new is None else self.new
 
 
-def differences(old: State, new: State, now_ms: int, parted: int | None = None) -> list[Revocation]:
+def list_differences(old: State, new: State, now_ms: int, parted: int | None = None) -> list[Revocation]:
     """List the revocations, and then all else that differs, unless its date shows that only `new` has written it.
 
     `parted` is the last moment that both sides have in common, if that was before the restore or failover.
     """
-    parted = parted or parted_ms(old, new)
-    old, renamed = aligned(old, new, parted)
-    listed = revocations(old, new, now_ms, parted)
+    parted = parted or last_shared_ms(old, new)
+    old, renamed = align_user_names(old, new, parted)
+    listed = find_revocations(old, new, now_ms, parted)
     listed += (
         Revocation("record_differs", name, f"user {name}: named {former} on the old side", user=name)
         for name, former in renamed.items()
@@ -160,22 +160,22 @@ def differences(old: State, new: State, now_ms: int, parted: int | None = None) 
     explained = {
         (revocation.subject, place) for revocation in listed for place in _EXPLAINED.get(revocation.kind, "").split()
     }
-    for pair in _unequal(old, new):
+    for pair in _find_unequal_records(old, new):
         if _is_expected(pair, parted) or _is_part_of_another(pair, old, new):
             continue
-        subject = _subject(pair)
+        subject = _subject_of(pair)
         name = pair.table.name
-        fields = [field for field in _differing(pair) if (subject, f"{name}.{field}") not in explained]
+        fields = [field for field in _list_differing_fields(pair) if (subject, f"{name}.{field}") not in explained]
         if "had_token" in fields and has_enrolled(old, pair.key) == has_enrolled(new, pair.key):
             fields.remove("had_token")  # it is set only when needed
         if pair.table is SETTINGS:
-            listed += (_setting(pair, field) for field in fields)
+            listed += (_describe_setting(pair, field) for field in fields)
         elif fields:
             listed.append(_describe_record(pair, subject, fields))
     return listed
 
 
-class Change(NamedTuple):
+class UndoneChange(NamedTuple):
     """A change that a restore undoes. `user` is empty unless it concerns one user.
 
     Undoing an addition takes only a new user or device away. Undoing any other change may give access back.
@@ -188,14 +188,14 @@ class Change(NamedTuple):
     is_addition: bool = False
 
 
-def list_undone(end: State, restored: State, began: State | None, now_ms: int, parted: int) -> list[Change]:
+def list_undone(end: State, restored: State, began: State | None, now_ms: int, parted: int) -> list[UndoneChange]:
     """List what a restore undoes of a later history, whose last state is `end`.
 
     If that history `began` in another state than the restored one, only what has changed since then counts.
     """
 
-    def compare(old: State, new: State, parted: int) -> list[Change]:
-        return [_describe_change(difference, new) for difference in differences(old, new, now_ms, parted)]
+    def compare(old: State, new: State, parted: int) -> list[UndoneChange]:
+        return [_describe_change(difference, new) for difference in list_differences(old, new, now_ms, parted)]
 
     undone = compare(end, restored, parted)
     if began is None or not undone:
@@ -205,68 +205,68 @@ def list_undone(end: State, restored: State, began: State | None, now_ms: int, p
     return [each for each in undone if each not in inherited or (each.kind, each.subject) in changed]
 
 
-def _describe_change(difference: Revocation, new: State) -> Change:
+def _describe_change(difference: Revocation, new: State) -> UndoneChange:
     key = difference.subject.encode(errors="surrogateescape")
     user = difference.user
     if difference.kind in _KINDS_OF_USERS:
         user = difference.subject
     elif difference.kind in _KINDS_OF_TOKENS and (token := new.read(TOKENS, key)):
         user = token.user_id
-    return Change(difference.kind, difference.subject, difference.text, user, difference.is_addition)
+    return UndoneChange(difference.kind, difference.subject, difference.text, user, difference.is_addition)
 
 
-def _describe_record(pair: _Pair, subject: str, fields: list[str]) -> Revocation:
+def _describe_record(pair: _RecordPair, subject: str, fields: list[str]) -> Revocation:
     user = subject if pair.table.of_user or pair.table is USERS else ""
     if pair.table is TOKENS:
         user = pair.either.user_id
     is_addition = pair.table in (USERS, TOKENS) and pair.new is None
-    text = _text(pair, subject, fields)
+    text = _describe_difference(pair, subject, fields)
     return Revocation("record_differs", subject or pair.table.name, text, user=user, is_addition=is_addition)
 
 
-def _unequal(old: State, new: State) -> Iterator[_Pair]:
+def _find_unequal_records(old: State, new: State) -> Iterator[_RecordPair]:
     for name in sorted(TABLES.keys() - IRRELEVANT_TABLES):
         table = TABLES[name]
         for key in sorted({*old.keys(table), *new.keys(table)}):
-            if old.packed(table, key) != new.packed(table, key):
-                yield _Pair(table, key, old.read(table, key), new.read(table, key))
+            if old.read_packed(table, key) != new.read_packed(table, key):
+                yield _RecordPair(table, key, old.read(table, key), new.read(table, key))
 
 
-def _is_expected(pair: _Pair, parted: int) -> bool:
+def _is_expected(pair: _RecordPair, parted: int) -> bool:
     """Whether the restore or failover itself, or a later decision in the new cluster, accounts for the difference."""
     if pair.table is ROLES and pair.either.belongs_to_node:
         return True
-    if _made_ms(pair, pair.old) > parted:
+    if _written_ms(pair, pair.old) > parted:
         return False  # the old side has written it after the two sides parted
     is_dropped_by_restore = pair.new is None and pair.table.name in DROPPED_TABLES
-    return is_dropped_by_restore or _made_ms(pair, pair.new) > parted
+    return is_dropped_by_restore or _written_ms(pair, pair.new) > parted
 
 
-def _made_ms(pair: _Pair, record: object) -> int:
+def _written_ms(pair: _RecordPair, record: object) -> int:
     if pair.table is DELETED_USERS and record is not None:
         return deleted_ms(pair.key)
-    return max(getattr(record, field, 0) for field in _MADE)
+    return max(getattr(record, field, 0) for field in _WRITTEN_AT_FIELDS)
 
 
-def _is_part_of_another(pair: _Pair, old: State, new: State) -> bool:
+def _is_part_of_another(pair: _RecordPair, old: State, new: State) -> bool:
     """Whether the record belongs to a user whom only one side has. That user is listed instead."""
     owner = pair.key if pair.table.of_user and pair.table is not USERS else b""
     if pair.table is TOKENS and None in (pair.old, pair.new):
         owner = pair.either.user_id.encode()
     if pair.table is APP_DEVICES:
         return None in (pair.old, pair.new)  # likewise, its token is listed
-    return (old.packed(USERS, owner) is None) != (new.packed(USERS, owner) is None)
+    return (old.read_packed(USERS, owner) is None) != (new.read_packed(USERS, owner) is None)
 
 
-def _differing(pair: _Pair) -> list[str]:
+def _list_differing_fields(pair: _RecordPair) -> list[str]:
     if pair.old is None or pair.new is None:
         return [_EXISTS]
-    old = _relevant(pair.table, pair.old)
-    new = _relevant(pair.table, pair.new)
+    old = _read_relevant_fields(pair.table, pair.old)
+    new = _read_relevant_fields(pair.table, pair.new)
     return [name for name in old if old[name] != new[name]]
 
 
-def _relevant(table: Table[Any], record: Any) -> dict[str, object]:
+def _read_relevant_fields(table: Table[Any], record: Any) -> dict[str, object]:
     if not isinstance(record, Struct):
         return {_VALUE: record}
     values = asdict(record)
@@ -276,7 +276,7 @@ def _relevant(table: Table[Any], record: Any) -> dict[str, object]:
     return {name: bool(value) if name in _FLAGS else value for name, value in values.items() if name not in ignored}
 
 
-def _subject(pair: _Pair) -> str:
+def _subject_of(pair: _RecordPair) -> str:
     if pair.table in (DELETED_USERS, FORMER_ACCOUNTS):
         return str(pair.either.user_id)
     if pair.table is RULE_LISTS:
@@ -287,7 +287,7 @@ def _subject(pair: _Pair) -> str:
     return text if text.isprintable() or pair.table.of_user else pair.key[:4].hex()
 
 
-def _text(pair: _Pair, subject: str, fields: list[str]) -> str:
+def _describe_difference(pair: _RecordPair, subject: str, fields: list[str]) -> str:
     label = _LABELS.get(pair.table.name, pair.table.name.replace("_", " "))
     what = f"{label} {subject}".strip()
     if pair.table is TOKENS and pair.either.user_id:
@@ -299,7 +299,7 @@ def _text(pair: _Pair, subject: str, fields: list[str]) -> str:
     return f"{what}: different on the old side ({', '.join(fields)})"
 
 
-def _setting(pair: _Pair, name: str) -> Revocation:
+def _describe_setting(pair: _RecordPair, name: str) -> Revocation:
     old = getattr(pair.old, name)
     new = getattr(pair.new, name)
     return Revocation("setting_differs", name, f"setting {name}: {old!r} on the old side, {new!r} now")

@@ -68,8 +68,8 @@ def drill(
     """
     from datastore.folder_owner import is_folder
     from tools.install import kits
-    from tools.restore.drill_run import Asked, drill_command
-    from tools.restore.keys import of_command, of_kit
+    from tools.restore.drill_run import DrillArguments, drill_command
+    from tools.restore.keys import keys_for_command, keys_from_kit
 
     if source is not None and (live or endpoint):
         raise InvalidArgument(
@@ -79,5 +79,7 @@ def drill(
         raise InvalidArgument("the options name more than one backup to test", advice="use --live, --stored or --kit")
     if kit is not None:
         is_stored = source is None or is_folder(source)
-        return drill_command(session, Asked(source, of_kit(kits.read(kit, session.output)), endpoint, is_stored))
-    return drill_command(session, Asked(source, of_command(session, kek), endpoint, stored))
+        return drill_command(
+            session, DrillArguments(source, keys_from_kit(kits.read(kit, session.output)), endpoint, is_stored)
+        )
+    return drill_command(session, DrillArguments(source, keys_for_command(session, kek), endpoint, stored))

@@ -27,7 +27,7 @@ SECRET_BYTES = 20
 FIRST_COUNTER = 0
 
 
-def node_credentials(state: State, now_ms: int) -> Credentials:
+def issue_node_credentials(state: State, now_ms: int) -> Credentials:
     """Issue a certificate for the restored cluster's node."""
     issuing = client_reads.issuing_key(state)
     node = node_identity(state.identity.cluster_id, min(members(state)))
@@ -35,7 +35,7 @@ def node_credentials(state: State, now_ms: int) -> Credentials:
     return Credentials(issuing.root_certificate, certificate.chain_pem, certificate.key_pem)
 
 
-async def operator_at(node: IsolatedNode, as_node: Credentials) -> Credentials:
+async def get_operator_credentials(node: IsolatedNode, as_node: Credentials) -> Credentials:
     """Get an operator's certificate with the node's own, as root does after a real restore."""
     key = ec.generate_private_key(ec.SECP256R1())
     async with node.client(as_node) as client:
@@ -52,8 +52,8 @@ async def sign_in(node: IsolatedNode, operator: Credentials, state: State) -> No
             await client.replace_rules(b"", (await client.get_rules()).revision)
         await client.add_user(name)
         await client.add_token(name, administration.TOKEN_TYPE_HOTP, secret=otp.secret, counter=FIRST_COUNTER)
-        pin = await _pin(client, name, state)
-        frontend = await _frontend(client, name, operator.ca)
+        pin = await _set_pin_if_required(client, name, state)
+        frontend = await _add_frontend(client, name, operator.ca)
     first = pin + code_at(otp, FIRST_COUNTER)
     second = pin + code_at(otp, FIRST_COUNTER + 1)
     async with node.client(frontend) as client:
@@ -65,7 +65,7 @@ async def sign_in(node: IsolatedNode, operator: Credentials, state: State) -> No
             raise RestoreDiffers("the restored node rejected the next code")
 
 
-async def _pin(client: Client, name: str, state: State) -> str:
+async def _set_pin_if_required(client: Client, name: str, state: State) -> str:
     """Set and return the test user's PIN. Returns an empty string if the settings require no PIN."""
     if state.settings.oath_pin != OathPin.REQUIRED:
         return ""
@@ -76,7 +76,7 @@ async def _pin(client: Client, name: str, state: State) -> str:
     return pin
 
 
-async def _frontend(client: Client, name: str, ca: bytes) -> Credentials:
+async def _add_frontend(client: Client, name: str, ca: bytes) -> Credentials:
     """Return the credentials of a new front end, with a certificate that the restored node issues."""
     key = ec.generate_private_key(ec.SECP256R1())
     answer = await client.add_client(name, [administration.ROLE_FRONTEND], signed_request(key))

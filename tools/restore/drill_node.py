@@ -17,13 +17,13 @@ import sys
 from pathlib import Path
 
 from cluster.node.bootstrap import NewNode
-from cluster.node.progress import Patience
-from cluster.node.restore.plan import Plan
+from cluster.node.progress import ProgressDeadline
+from cluster.node.restore.plan import RestorePlan
 from cluster.state.core.names import Address
 from datastore.keys import key_text, new_kek
 from tools.long_work import showing_node_progress
 from tools.nodes.node_process import load_node, serve
-from tools.restore.drill_place import awaited, interrupted_after
+from tools.restore.drill_place import defer_signals, run_interruptibly
 from tools.restore.drill_steps import RestoreDiffers
 from watchword.client import Client
 from watchword.credentials import Credentials
@@ -35,13 +35,13 @@ KEK_VARIABLE = "WATCHWORD_DRILL_KEK"
 READY_S = 600.0  # since the node last made progress
 POLL_S = 0.05
 END_S = 90.0
-LAST_WORDS_BYTES = 4096
+OUTPUT_TAIL_BYTES = 4096
 # The node must not inherit environment variables for the cluster's keys or for a systemd service.
 _NOT_PASSED_ON = ("WATCHWORD_", "NOTIFY_", "WATCHDOG_", "CREDENTIALS_", "LISTEN_", "LOGS_", "STATE_", "RUNTIME_")
 _PR_SET_PDEATHSIG = 1
 
 
-def new_node() -> NewNode:
+def make_loopback_node() -> NewNode:
     """Describe a new node on a random loopback IP address, to avoid port conflicts with other programs."""
     host = ".".join(["127", *(str(secrets.randbelow(253) + 1) for _ in range(3))])
     with socket.create_server((host, 0)) as client, socket.create_server((host, 0)) as peer:
@@ -55,14 +55,14 @@ class IsolatedNode:
         self._directory = directory
         self._node = node
         self._output = output
-        self.plan = Plan(directory, node, new_kek(os.urandom), f"environment:{KEK_VARIABLE}", seals_key=True)
+        self.plan = RestorePlan(directory, node, new_kek(os.urandom), f"environment:{KEK_VARIABLE}", seals_key=True)
         self._process: subprocess.Popen[bytes] | None = None
 
     def start(self, credentials: Credentials) -> None:
         """Start the node and wait until it serves clients. Raises RestoreDiffers if it does not."""
         environment = {name: value for name, value in os.environ.items() if not name.startswith(_NOT_PASSED_ON)}
         environment[KEK_VARIABLE] = key_text(self.plan.kek)
-        with self._output.open("wb") as output, interrupted_after():
+        with self._output.open("wb") as output, defer_signals():
             self._process = subprocess.Popen(  # noqa: S603 - runs this program, with a path that the drill created
                 [sys.executable, "-P", "-m", "tools.restore.drill_node", str(os.getpid()), str(self._configuration)],
                 stdin=subprocess.DEVNULL,
@@ -73,17 +73,17 @@ class IsolatedNode:
                 umask=0o077,
             )
         with showing_node_progress(self._directory):
-            awaited(self._until_serving(credentials))
+            run_interruptibly(self._wait_until_serving(credentials))
 
     @property
     def _configuration(self) -> Path:
         return self._directory / "watchword.toml"
 
-    async def _until_serving(self, credentials: Credentials) -> None:
+    async def _wait_until_serving(self, credentials: Credentials) -> None:
         assert self._process is not None, "it was started"
-        patience = Patience(self._directory, READY_S)
+        patience = ProgressDeadline(self._directory, READY_S)
         async with self.client(credentials) as client:
-            while not await _serves(client):
+            while not await _is_serving(client):
                 code = self._process.poll()
                 if code is not None:
                     self._process = None
@@ -94,7 +94,7 @@ class IsolatedNode:
 
     @property
     def _last_line(self) -> str:
-        text = self._output.read_bytes()[-LAST_WORDS_BYTES:].decode(errors="replace").strip()
+        text = self._output.read_bytes()[-OUTPUT_TAIL_BYTES:].decode(errors="replace").strip()
         return text.splitlines()[-1] if text else "it printed nothing"
 
     def client(self, credentials: Credentials) -> Client:
@@ -120,7 +120,7 @@ class IsolatedNode:
             raise RestoreDiffers(f"the restored node ended with exit code {code}: {self._last_line}")
 
 
-async def _serves(client: Client) -> bool:
+async def _is_serving(client: Client) -> bool:
     answers = (await client.get_statuses()).values()
     return all(not isinstance(answer, WatchwordError) and answer.node.serving for answer in answers)
 

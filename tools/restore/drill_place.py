@@ -20,17 +20,17 @@ from datastore.files import RealFiles
 
 PREFIX = "watchword-drill-"
 # A drill that started a moment ago may not have locked its directory yet.
-LEFT_OVER_S = 60.0
-ENDING = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)
+ABANDONED_AFTER_S = 60.0
+STOP_SIGNALS = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)
 
 Handler: TypeAlias = Callable[[int, FrameType | None], None]
 Result = TypeVar("Result")
 
 
 @contextlib.contextmanager
-def new_place() -> Iterator[Path]:
+def temporary_drill_directory() -> Iterator[Path]:
     """Create a directory in $TMPDIR, and remove it on exit. First remove any directories left by killed drills."""
-    _remove_left_over(Path(tempfile.gettempdir()))
+    _remove_abandoned_directories(Path(tempfile.gettempdir()))
     place = Path(tempfile.mkdtemp(prefix=PREFIX))  # mode 0700
     lock = RealFiles().lock(str(place))
     try:
@@ -40,19 +40,19 @@ def new_place() -> Iterator[Path]:
         lock.release()
 
 
-def _remove_left_over(parent: Path) -> None:
+def _remove_abandoned_directories(parent: Path) -> None:
     for path in parent.glob(f"{PREFIX}*"):
         with contextlib.suppress(OSError, DatastoreError):  # owned by another user, or locked by a running drill
             status = path.lstat()
             is_own = stat.S_ISDIR(status.st_mode) and status.st_uid == os.geteuid()
-            if is_own and time.time() - status.st_mtime > LEFT_OVER_S:
+            if is_own and time.time() - status.st_mtime > ABANDONED_AFTER_S:
                 lock = RealFiles().lock(str(path))
                 shutil.rmtree(path)
                 lock.release()
 
 
 @contextlib.contextmanager
-def _handled(numbers: Iterable[int], handler: Handler | signal.Handlers) -> Iterator[None]:
+def _use_signal_handler(numbers: Iterable[int], handler: Handler | signal.Handlers) -> Iterator[None]:
     former_handlers = {number: signal.signal(number, handler) for number in numbers}
     try:
         yield
@@ -62,7 +62,7 @@ def _handled(numbers: Iterable[int], handler: Handler | signal.Handlers) -> Iter
 
 
 @contextlib.contextmanager
-def ended_in_order() -> Iterator[None]:
+def interrupt_on_signals() -> Iterator[None]:
     """Make signals raise KeyboardInterrupt, as Ctrl-C does, so that the drill cleans up.
 
     If the signal interrupts a destructor, Python prints the KeyboardInterrupt and continues. In that case, it is raised
@@ -74,14 +74,14 @@ def ended_in_order() -> Iterator[None]:
         received.append(number)
         raise KeyboardInterrupt
 
-    with _handled(ENDING, interrupt):
+    with _use_signal_handler(STOP_SIGNALS, interrupt):
         yield
     if received:
         raise KeyboardInterrupt
 
 
 @contextlib.contextmanager
-def interrupted_after(hurry: Callable[[], None] = lambda: None) -> Iterator[None]:
+def defer_signals(hurry: Callable[[], None] = lambda: None) -> Iterator[None]:
     """Defer signals until the end of the block, because a process cannot be stopped while it is being spawned.
 
     `hurry` is called for each deferred signal.
@@ -93,14 +93,14 @@ def interrupted_after(hurry: Callable[[], None] = lambda: None) -> Iterator[None
         hurry()
 
     try:
-        with _handled(ENDING, delay):
+        with _use_signal_handler(STOP_SIGNALS, delay):
             yield
     finally:
         for number in received:
             signal.raise_signal(number)
 
 
-def awaited(work: Coroutine[Any, Any, Result]) -> Result:
+def run_interruptibly(work: Coroutine[Any, Any, Result]) -> Result:
     """Run a coroutine like `asyncio.run`. A signal cancels it, and interrupts the drill after the loop has ended.
 
     An exception from a signal handler crashes gRPC while it opens a channel, and can hang the loop. So only a second
@@ -118,7 +118,7 @@ def awaited(work: Coroutine[Any, Any, Result]) -> Result:
             if not task.done():
                 task.get_loop().call_soon_threadsafe(task.cancel)
 
-    with interrupted_after(cancel), asyncio.Runner() as runner:
+    with defer_signals(cancel), asyncio.Runner() as runner:
         running.append(runner.get_loop().create_task(work))
         if cancelled:
             running[0].cancel()
@@ -126,7 +126,7 @@ def awaited(work: Coroutine[Any, Any, Result]) -> Result:
 
 
 @contextlib.contextmanager
-def uninterrupted() -> Iterator[None]:
+def ignore_signals() -> Iterator[None]:
     """Ignore signals during cleanup."""
-    with _handled(ENDING, signal.SIG_IGN):
+    with _use_signal_handler(STOP_SIGNALS, signal.SIG_IGN):
         yield

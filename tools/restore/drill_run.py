@@ -26,16 +26,16 @@ from cluster.node.clock import system_wall_ms
 from cluster.node.directory import DATA_FILE
 from cluster.node.interpreter import release_memory
 from cluster.node.restore.restored_node import restore
-from cluster.node.restore.state_copy import Recovered
+from cluster.node.restore.state_copy import RecoveredState
 from cluster.services.problems.site import DRILL_LACKS_MEMORY
 from cluster.state.app.records import APP_DEVICES
 from cluster.state.apply import Position, State
 from cluster.state.core import digest
 from cluster.state.core.records import SCHEMA_VERSION
 from cluster.state.core.requests import CLIENTS, REQUESTS
-from cluster.state.core.store import LARGE_IN_ORDER, OF_A_USER
+from cluster.state.core.store import LARGE_ORDERED_TABLES, USER_TABLES
 from cluster.state.tokens.records import PASSKEYS, TOKENS
-from datastore.datafile import paced, read_data_file, state_digest
+from datastore.datafile import iterate_with_pauses, read_data_file, state_digest
 from datastore.files import RealFiles
 from datastore.recipients import OpeningKeys, RecoveryKey, recipient_text
 from tools.backup import creation
@@ -44,18 +44,18 @@ from tools.backup.receiving import target_of
 from tools.cluster.view import hashed_digest
 from tools.install import kit_offsite
 from tools.install.kit_file import Kit
-from tools.long_work import exiting_if_stalled
+from tools.long_work import exit_if_stalled
 from tools.output import ExitCode, Output, is_terminal
 from tools.progress import Progress
 from tools.restore import drill_stored, memory
-from tools.restore.drill_canary import node_credentials, operator_at, sign_in
-from tools.restore.drill_node import IsolatedNode, new_node
-from tools.restore.drill_place import awaited, ended_in_order, new_place, uninterrupted
+from tools.restore.drill_canary import get_operator_credentials, issue_node_credentials, sign_in
+from tools.restore.drill_node import IsolatedNode, make_loopback_node
+from tools.restore.drill_place import ignore_signals, interrupt_on_signals, run_interruptibly, temporary_drill_directory
 from tools.restore.drill_site import check_site, has_site
-from tools.restore.drill_steps import Failure, RestoreDiffers, Step, StepFailed, Steps
-from tools.restore.fetching import Wanted
-from tools.restore.keys import Keys
-from tools.restore.request import Request
+from tools.restore.drill_steps import DrillFailure, RestoreDiffers, Step, StepFailed, Steps
+from tools.restore.fetching import RecoveryTarget
+from tools.restore.keys import RestoreKeys
+from tools.restore.request import RestoreRequest
 from tools.session import Session
 from tools.times import duration
 from watchword.errors import WatchwordError
@@ -89,11 +89,11 @@ TROUBLESHOOTING = "see docs/troubleshooting.md#backup-problems"
 
 
 @dataclass(frozen=True, slots=True)
-class Asked:
+class DrillArguments:
     """The command's arguments. Without `source` or `is_stored`, a backup of the running cluster is made."""
 
     source: Path | None
-    keys: Keys
+    keys: RestoreKeys
     endpoint: str | None
     is_stored: bool = False
 
@@ -104,7 +104,7 @@ class Asked:
 
 
 @dataclass(slots=True)
-class Findings:
+class DrillFindings:
     """The measured times and the result of the data comparison. A field is None if the drill stopped earlier."""
 
     recovery_point_s: float | None = None
@@ -112,19 +112,19 @@ class Findings:
     digest_equal: bool | None = None
 
 
-def drill_command(session: Session, asked: Asked) -> ExitCode:
+def drill_command(session: Session, asked: DrillArguments) -> ExitCode:
     names = [VERIFY, RESTORE, COMPARE, START, SIGN_IN, TEAR_DOWN]
     asks_cluster = asked.is_stored or asked.source is None
     steps = Steps([BACKUP, *names] if asks_cluster else names, time.monotonic, partial(_print_step, session.output))
-    findings = Findings()
+    findings = DrillFindings()
     this_host().use_scratch()
     # Another program fetches the off-site copies, with its own timeouts.
-    limit = exiting_if_stalled(session.output) if asked.offsite_kit is None else contextlib.nullcontext()
-    with limit, ended_in_order(), new_place() as place:
+    limit = exit_if_stalled(session.output) if asked.offsite_kit is None else contextlib.nullcontext()
+    with limit, interrupt_on_signals(), temporary_drill_directory() as place:
         _run_steps(session, asked, place, steps, findings)
     document = document_of(steps, findings)
     if asks_cluster:
-        awaited(_record(session, asked, document))
+        run_interruptibly(_record_result(session, asked, document))
     session.output.answer(document, "", *_verdict_lines(steps.failure, findings))
     return ExitCode.OK if steps.ok else ExitCode.REJECTED
 
@@ -138,7 +138,7 @@ def _print_step(output: Output, step: Step) -> None:
         print(row.expandtabs(STEP_WIDTH) if is_terminal() else row, flush=True)
 
 
-async def _record(session: Session, asked: Asked, document: dict[str, Any]) -> None:
+async def _record_result(session: Session, asked: DrillArguments, document: dict[str, Any]) -> None:
     """Tell the cluster the result, for its list of problems. The result stands even if that is not possible."""
     failed = next((step["name"] for step in document["steps"] if step["ok"] is False), "")
     result = DrillResult(failed_step=failed, recovery_ms=round(1000 * (document["recovery_time_seconds"] or 0)))
@@ -152,7 +152,7 @@ async def _record(session: Session, asked: Asked, document: dict[str, Any]) -> N
     try:
         async with session.client(timeout_s=RECORD_S) as client:
             # With --stored, another path may be the same share, so only its failure says nothing about the site.
-            if (failed or asked.keys.kit) and await drill_stored.is_elsewhere(client, asked.source):
+            if (failed or asked.keys.kit) and await drill_stored.is_other_folder(client, asked.source):
                 session.output.note("This is not the site's backup folder, so `watchword status` ignores the result.")
             elif failed or asked.is_stored or "backups" not in (await client.list_machines()).services:
                 await client.record_drill(result)
@@ -167,17 +167,17 @@ def _lacked_memory(document: dict[str, Any]) -> bool:
     return document.get("error") in _LACKS_ROOM
 
 
-def _run_steps(session: Session, asked: Asked, place: Path, steps: Steps, findings: Findings) -> None:
+def _run_steps(session: Session, asked: DrillArguments, place: Path, steps: Steps, findings: DrillFindings) -> None:
     drill = Drill(session, asked, place)
     with contextlib.suppress(StepFailed):
         try:
             _restore_and_sign_in(drill, steps, findings)
         finally:
-            with uninterrupted():
+            with ignore_signals():
                 steps.run(TEAR_DOWN, drill.tear_down)
 
 
-def _restore_and_sign_in(drill: Drill, steps: Steps, findings: Findings) -> None:
+def _restore_and_sign_in(drill: Drill, steps: Steps, findings: DrillFindings) -> None:
     """Run all steps except the final cleanup. Raises StepFailed."""
     began_ms = system_wall_ms()
     if BACKUP in steps.all:
@@ -200,17 +200,17 @@ def _restore_and_sign_in(drill: Drill, steps: Steps, findings: Findings) -> None
 class Drill:
     """The backup and the restored node of one drill."""
 
-    def __init__(self, session: Session, asked: Asked, place: Path) -> None:
+    def __init__(self, session: Session, asked: DrillArguments, place: Path) -> None:
         self._session = session
         self._asked = asked
         self._place = place
         self._backup = asked.source
         self._isolated: IsolatedNode | None = None
-        self._recovered: Recovered | None = None  # until it is compared
+        self._recovered: RecoveredState | None = None  # until it is compared
         self._restored: State | None = None  # likewise
         self._verified: tuple[Position, bytes] | None = None  # of a single file, with the digest of its records
         self._reported: tuple[str, int, str] | None = None  # with a new backup: its cluster, log index and digest
-        self._stored: drill_stored.Stored | None = None
+        self._stored: drill_stored.StoredCopies | None = None
 
     def take_backup(self) -> None:
         if self._asked.is_stored:
@@ -218,11 +218,11 @@ class Drill:
             if self._stored is not None:
                 return
         (self._place / "backup").mkdir(mode=0o700)
-        document = awaited(self._take_backup())
+        document = run_interruptibly(self._take_backup())
         self._backup = Path(document["file"])
         self._reported = document["cluster_id"], document["index"], document["digest"]
 
-    def _find_stored(self) -> drill_stored.Stored | None:
+    def _find_stored(self) -> drill_stored.StoredCopies | None:
         """Ask the cluster which copies to test. Returns None if the site has no folder for backups."""
         asked = self._asked
         output = self._session.output
@@ -231,16 +231,16 @@ class Drill:
             async with self._session.client(endpoint=asked.endpoint) as client:
                 await drill_stored.check_own_history(client)
                 folder = asked.source or await folder_in_site_file(client)
-                is_copy = await drill_stored.is_elsewhere(client, asked.source)
+                is_copy = await drill_stored.is_other_folder(client, asked.source)
                 return folder, is_copy, await drill_stored.statuses_of(client)
 
-        folder, is_copy, statuses = awaited(ask())
+        folder, is_copy, statuses = run_interruptibly(ask())
         responsible = () if is_copy else statuses  # the nodes that must keep these copies current
         if (is_copy and asked.keys.kit) or asked.offsite_kit:  # such copies need not have the latest entries
-            return drill_stored.Stored(asked.source, statuses[0].incarnation, statuses=responsible)
+            return drill_stored.StoredCopies(asked.source, statuses[0].incarnation, statuses=responsible)
         if folder is None:
             return None
-        stored = drill_stored.stored_in(folder, statuses)
+        stored = drill_stored.find_stored_copies(folder, statuses)
         if not stored.is_shared:
             output.note(f"warning: {folder} would not survive its machine; --kit tests the off-site copies")
         return replace(stored, statuses=responsible)
@@ -252,15 +252,19 @@ class Drill:
             target = target_of(str(self._place / "backup"))
             await creation.check_keys(client, keys)  # the next step opens the backup
             return await creation.create(
-                client, target, recipients, None, lambda size: memory.check(size, self._session.output)
+                client, target, recipients, None, lambda size: memory.check_memory_and_disk(size, self._session.output)
             )
 
     def verify(self, began_ms: int) -> int:
         """Read and verify the backup, and return the time of its data."""
-        request = Request(self._backup, self._asked.keys)
+        request = RestoreRequest(self._backup, self._asked.keys)
         stored = self._stored
         if stored is not None:
-            request = Request(stored.folder, self._asked.keys, Wanted(choice=drill_stored.running(stored.incarnation)))
+            request = RestoreRequest(
+                stored.folder,
+                self._asked.keys,
+                RecoveryTarget(choice=drill_stored.choose_running_history(stored.incarnation)),
+            )
         self._recovered = drill_stored.read_for_drill(
             request, self._session.output, began_ms, stored.index if stored else 0
         )
@@ -282,7 +286,7 @@ class Drill:
     def restore(self) -> bool:
         """Restore the temporary node. Returns whether its state has a site file."""
         assert self._recovered is not None, "it was verified"
-        self._isolated = IsolatedNode(self._place / "node", new_node(), self._place / "output")
+        self._isolated = IsolatedNode(self._place / "node", make_loopback_node(), self._place / "output")
         with Progress("data") as progress:
             plan = self._isolated.plan
             now_ms = system_wall_ms()
@@ -309,8 +313,8 @@ class Drill:
             check_state(restored, path, progress.part)
             _check_data_file(path, OpeningKeys((plan.kek,)), source.position, restored, progress)
         if self._reported is not None or self._stored is not None:
-            awaited(self._compare_with_nodes(restored.identity.cluster_id, source.position))
-        return _without_users(restored)
+            run_interruptibly(self._compare_with_nodes(restored.identity.cluster_id, source.position))
+        return _copy_without_users(restored)
 
     async def _compare_with_nodes(self, cluster_id: str, position: Position) -> None:
         """Compare the backup's digest with that of each live node that reports a digest for the same log index."""
@@ -327,12 +331,14 @@ class Drill:
     def start(self, state: State) -> None:
         assert self._isolated is not None, "it was restored"
         release_memory()
-        self._isolated.start(node_credentials(state, system_wall_ms()))
+        self._isolated.start(issue_node_credentials(state, system_wall_ms()))
 
     def sign_in(self, state: State) -> None:
         assert self._isolated is not None, "it was started"
-        operator = awaited(operator_at(self._isolated, node_credentials(state, system_wall_ms())))
-        awaited(sign_in(self._isolated, operator, state))
+        operator = run_interruptibly(
+            get_operator_credentials(self._isolated, issue_node_credentials(state, system_wall_ms()))
+        )
+        run_interruptibly(sign_in(self._isolated, operator, state))
 
     def tear_down(self) -> None:
         try:
@@ -349,12 +355,14 @@ def _check_data_file(path: str, keys: OpeningKeys, source: Position, restored: S
     """
     identity = restored.identity
     snapshot = restored.snapshot()
-    running = digest.reincarnated(source.running_digest, identity.incarnation_counter, identity.incarnation_id)
+    running = digest.begin_incarnation(source.running_digest, identity.incarnation_counter, identity.incarnation_id)
     with read_data_file(RealFiles(), path, keys, None) as reader:
         position = reader.position
         if (position.index, position.term, position.running_digest) != (source.index, source.term, running):
             raise RestoreDiffers(f"the restored node does not continue from entry {source.index} of the source")
-        stored_sum = sum(map(hash, paced(reader.records(), lambda: progress.part(*reader.progress, "comparing"))))
+        stored_sum = sum(
+            map(hash, iterate_with_pauses(reader.records(), lambda: progress.part(*reader.progress, "comparing")))
+        )
     records_of_tables = (
         zip(repeat(name), piece, piece.values()) for name, table in snapshot.tables.items() for piece in table
     )
@@ -363,13 +371,13 @@ def _check_data_file(path: str, keys: OpeningKeys, source: Position, restored: S
         raise RestoreDiffers("the restored node's data file differs from the restored data")
 
 
-def _without_users(state: State) -> State:
+def _copy_without_users(state: State) -> State:
     """Return the settings, rules, clients and site, which the later steps read beside the running node."""
-    large = {*OF_A_USER, *LARGE_IN_ORDER, TOKENS, PASSKEYS, APP_DEVICES}
+    large = {*USER_TABLES, *LARGE_ORDERED_TABLES, TOKENS, PASSKEYS, APP_DEVICES}
     return state.copy(replaced={REQUESTS, CLIENTS, *(each.name for each in large)})
 
 
-def document_of(steps: Steps, findings: Findings) -> dict[str, Any]:
+def document_of(steps: Steps, findings: DrillFindings) -> dict[str, Any]:
     document: dict[str, Any] = {
         "ok": steps.ok,
         "recovery_point_seconds": findings.recovery_point_s,
@@ -383,7 +391,7 @@ def document_of(steps: Steps, findings: Findings) -> dict[str, Any]:
     return document
 
 
-def _verdict_lines(failure: Failure | None, findings: Findings) -> list[str]:
+def _verdict_lines(failure: DrillFailure | None, findings: DrillFindings) -> list[str]:
     """Return the end of the report: whether the drill has passed, what it has measured, and what to do."""
     point = "not known" if findings.recovery_point_s is None else f"{_format_seconds(findings.recovery_point_s)} ago"
     took = "not measured" if findings.recovery_time_s is None else _format_seconds(findings.recovery_time_s)

@@ -27,31 +27,31 @@ def check_site(state: Reads) -> None:
     revision = state.read(REVISIONS, revisions.key_of(revisions.head_of(state).revision))
     if revision is None:
         raise SiteError("the restored site file is missing", advice=_APPLY)
-    file = _content(state, revision.parts, "the restored site file", _APPLY)
-    needed = services.services_in(services.validated(file))
+    file = _read_content(state, revision.parts, "the restored site file", _APPLY)
+    needed = services.services_in(services.validate_site_file(file))
     secret_names = {}
     for service in needed:
         if (need := state.read(NEEDS, service.encode())) is None:
             raise SiteError(f"the restored cluster would not start the service {service}", advice=_APPLY)
         secret_names[service] = need.secrets
-    secrets = {name: _secret(state, name) for needed_names in secret_names.values() for name in needed_names}
+    secrets = {name: _read_secret(state, name) for needed_names in secret_names.values() for name in needed_names}
     machine = MachineOptions(haproxy=True)  # such a machine needs all that another one does
     for service in needed:
         delivered = [secrets[name] for name in secret_names[service]]
         plans_of(Delivery(file=file, services=[service], secrets=delivered), machine, PurePath())
 
 
-def _secret(state: Reads, name: str) -> DeliveredSecret:
+def _read_secret(state: Reads, name: str) -> DeliveredSecret:
     what = f"the restored secret {name}"
     advice = f"run `watchword secret set {name}`, and make a new backup"
     if (secret := state.read(SECRETS, name.encode())) is None:
         raise SiteError(f"{what} is missing", advice=advice)
-    value = _content(state, secret.parts, what, advice)
-    previous = _content(state, secret.previous, what, advice)
+    value = _read_content(state, secret.parts, what, advice)
+    previous = _read_content(state, secret.previous, what, advice)
     return DeliveredSecret(name=name, value=value, previous=previous)
 
 
-def _content(state: Reads, parts: Parts, what: str, advice: str) -> bytes:
+def _read_content(state: Reads, parts: Parts, what: str, advice: str) -> bytes:
     try:
         return content_of(state, parts)
     except Refused:

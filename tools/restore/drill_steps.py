@@ -8,7 +8,7 @@ from typing import Any, TypeVar
 
 from cluster.node.errors import NodeError
 from datastore.errors import AdvisedError, DatastoreError
-from tools.backup.error_messages import advised
+from tools.backup.error_messages import format_with_advice
 from tools.output import reason_of
 from watchword.errors import Unexpected, WatchwordError, one_line
 
@@ -32,7 +32,7 @@ class Step:
 
 
 @dataclass(frozen=True, slots=True)
-class Failure:
+class DrillFailure:
     """The first failure of a drill. `message` has both the problem and the advice, which may be empty."""
 
     step: str
@@ -42,12 +42,12 @@ class Failure:
     advice: str
 
 
-def _describe_failure(step: str, error: Exception) -> Failure:
-    message = one_line(advised(error))
+def _describe_failure(step: str, error: Exception) -> DrillFailure:
+    message = one_line(format_with_advice(error))
     if isinstance(error, WatchwordError) and error.advice:
-        return Failure(step, error.reason, message, error.problem, error.advice)
+        return DrillFailure(step, error.reason, message, error.problem, error.advice)
     parts = AdvisedError(message)
-    return Failure(step, reason_of(error), message, parts.problem, parts.advice)
+    return DrillFailure(step, reason_of(error), message, parts.problem, parts.advice)
 
 
 class Steps:
@@ -57,7 +57,7 @@ class Steps:
         self, names: Sequence[str], monotonic: Callable[[], float], on_end: Callable[[Step], None] = lambda _step: None
     ) -> None:
         self.all = {name: Step(name) for name in names}
-        self.failure: Failure | None = None
+        self.failure: DrillFailure | None = None
         self._monotonic = monotonic
         self._on_end = on_end
 

@@ -9,11 +9,11 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Final
 
-from cluster.node.backup.mounts import mounts_for
-from cluster.node.backup.sharing import Folder, has_mark
+from cluster.node.backup.mounts import read_mounts
+from cluster.node.backup.sharing import FolderKind, has_mark
 from cluster.node.errors import DirectoryError
-from cluster.node.restore.histories import Choice
-from cluster.node.restore.state_copy import Recovered
+from cluster.node.restore.histories import HistorySelector
+from cluster.node.restore.state_copy import RecoveredState
 from cluster.services.problems.comparisons import AHEAD
 from cluster.state.apply import Position
 from datastore.header import incarnation_name
@@ -21,7 +21,7 @@ from tools.backup.default_folder import folder_in_site_file
 from tools.output import Output
 from tools.restore.drill_steps import RestoreDiffers
 from tools.restore.preparation import SCHEDULES_MAX, Purpose, prepare
-from tools.restore.request import Request
+from tools.restore.request import RestoreRequest
 from tools.times import duration
 from watchword.client import Client
 from watchword.errors import FailedPrecondition
@@ -32,7 +32,7 @@ UPLOAD_MS_MAX: Final = 120_000  # off-site copies lag behind the folder, however
 
 
 @dataclass(frozen=True, slots=True)
-class Stored:
+class StoredCopies:
     """The copies in a folder, or off site if that is None. A restore must give this incarnation and reach `index`.
 
     `statuses` are those of the nodes that should keep these copies current. Any other folder has none.
@@ -45,18 +45,22 @@ class Stored:
     statuses: Collection[GetStatusResponse] = ()
 
 
-def running(incarnation: Incarnation) -> Choice:
+def choose_running_history(incarnation: Incarnation) -> HistorySelector:
     """Choose the history of the running cluster, which a drill tests whatever else has written beside it."""
-    return Choice(incarnation_name(incarnation.counter, incarnation.id), is_running=True)
+    return HistorySelector(incarnation_name(incarnation.counter, incarnation.id), is_running=True)
 
 
-async def is_elsewhere(client: Client, source: Path | None) -> bool:
+async def is_other_folder(client: Client, source: Path | None) -> bool:
     """Whether a folder was named that is not the site file's, such as a copy of it."""
     site_folder = source and await folder_in_site_file(client)
-    return source is not None and site_folder is not None and await asyncio.to_thread(_differ, source, site_folder)
+    return (
+        source is not None
+        and site_folder is not None
+        and await asyncio.to_thread(_are_different_folders, source, site_folder)
+    )
 
 
-def _differ(one: Path, other: Path) -> bool:
+def _are_different_folders(one: Path, other: Path) -> bool:
     return os.path.realpath(one) != os.path.realpath(other)
 
 
@@ -73,24 +77,24 @@ async def statuses_of(client: Client) -> list[GetStatusResponse]:
     return [*current_statuses(await client.get_statuses()).values()] or [await client.get_status()]
 
 
-def stored_in(given: Path, statuses: Collection[GetStatusResponse]) -> Stored:
+def find_stored_copies(given: Path, statuses: Collection[GetStatusResponse]) -> StoredCopies:
     """Describe the copies in a folder, and how far the nodes have filled it.
 
     Raises FailedPrecondition if the copies that would survive are elsewhere, and OSError.
     """
     folder = Path(os.path.realpath(given))
-    if point := mounts_for(folder).missing_for(folder):
+    if point := read_mounts(folder).find_missing_mount(folder):
         raise FailedPrecondition(f"{point} is in /etc/fstab, but is not mounted", advice="mount it")
     writers = [status.node.archive for status in statuses if has_mark(folder, status.node.member_id, status.wall_ms)]
-    is_shared = any(each.folder == Folder.SHARED for each in writers)
-    if not is_shared and any(each.node.archive.folder == Folder.SHARED for each in statuses):
+    is_shared = any(each.folder == FolderKind.SHARED for each in writers)
+    if not is_shared and any(each.node.archive.folder == FolderKind.SHARED for each in statuses):
         raise FailedPrecondition(f"{given} is not the folder that the nodes share", advice="mount their share there")
     archives = writers or [each.node.archive for each in statuses]
     index = max(max(each.archived_index, each.backup_index) for each in archives)
-    return Stored(folder, next(iter(statuses)).incarnation, index, is_shared)
+    return StoredCopies(folder, next(iter(statuses)).incarnation, index, is_shared)
 
 
-def check_not_stopped(stored: Stored, position: Position) -> None:
+def check_not_stopped(stored: StoredCopies, position: Position) -> None:
     """Raises RestoreDiffers if a node is ahead of the copies, and has had two backup intervals to store that."""
     for status in stored.statuses:
         archive = status.node.archive
@@ -105,7 +109,7 @@ def check_not_stopped(stored: Stored, position: Position) -> None:
             )
 
 
-def read_for_drill(request: Request, output: Output, now_ms: int, stored_index: int = 0) -> Recovered:
+def read_for_drill(request: RestoreRequest, output: Output, now_ms: int, stored_index: int = 0) -> RecoveredState:
     """Read the data. Raises what a restore would raise, and RestoreDiffers for what it would only warn of."""
     try:
         prepared = prepare(request, Purpose.DRILL, output, now_ms)

@@ -15,14 +15,14 @@ from datastore.recipients import OpeningKeys
 from tools.install import kit_offsite
 from tools.install.kit_file import Kit
 from tools.output import Output
-from tools.restore.fetching import Fetched, Fetching, Wanted
+from tools.restore.fetching import FetchResult, OffsiteFetcher, RecoveryTarget
 from watchword.errors import InvalidArgument
 
 
 @contextmanager
 def fetch_to_folder(
-    host: Host, kit: Kit, keys: OpeningKeys, wanted: Wanted, output: Output
-) -> Iterator[tuple[Path, Fetched]]:
+    host: Host, kit: Kit, keys: OpeningKeys, wanted: RecoveryTarget, output: Output
+) -> Iterator[tuple[Path, FetchResult]]:
     """Yield a temporary folder of authentic copies. Raises NodeError, DatastoreError and WatchwordError."""
     if (reader := kit_offsite.reader_in(kit)) is None:
         advice = "name the backups, as in `watchword restore FOLDER` or `watchword drill --from FOLDER`"
@@ -36,7 +36,7 @@ def fetch_to_folder(
             store.patience = Patience(RESTORE_S, cache(lambda: output.note(waiting)))
             incoming = store.new_folder()
             try:
-                result = Fetching(store, keys, wanted, incoming, Path(target)).fetch(reader.cluster_id)
+                result = OffsiteFetcher(store, keys, wanted, incoming, Path(target)).fetch(reader.cluster_id)
             except StoreFailed as error:
                 advice = "try again; --stored-before TIME leaves out unreadable files that an intruder has added"
                 raise DataRefusedError(f"{url} can't be read ({error.explained()}); {advice}") from error

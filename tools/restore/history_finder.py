@@ -20,15 +20,15 @@ from cluster.node.events.earlier import KEPT_PREFIX
 from cluster.node.restore.archive_source import ARCHIVE, UNREAD_INCARNATIONS_MAX
 from cluster.node.restore.history_replay import HistoryFiles, list_folder_histories, list_node_history
 from cluster.node.restore.source import BACKUP, NODE
-from cluster.node.restore.state_copy import Recovered
+from cluster.node.restore.state_copy import RecoveredState
 from datastore.backups.files import retry_if_removed
 from datastore.errors import DatastoreError
-from datastore.files import Stamp
+from datastore.files import FileVersion
 from tools.output import Output
 from tools.restore import memory, timed_files
 from tools.restore.recovery_key_files import SkippingFiles
-from tools.restore.request import Request, Source
-from tools.restore.site_folder import folder_of, former_folders, reported_folders
+from tools.restore.request import OpenedSource, RestoreRequest
+from tools.restore.site_folder import backup_folder_of, former_folders, reported_folders
 from tools.restore.timed_files import TimedFiles
 from tools.restore.trails import renamed_directories
 
@@ -38,7 +38,9 @@ FOLDERS_MAX: Final = 8  # later data may name any number of them, and each may s
 class HistoryFinder:
     """Collects in `found` what each place has of each history. `keys` are those that may open these files."""
 
-    def __init__(self, request: Request, source: Source, recovered: Recovered, output: Output) -> None:
+    def __init__(
+        self, request: RestoreRequest, source: OpenedSource, recovered: RecoveredState, output: Output
+    ) -> None:
         self.keys = source.keys if request.wanted.recovery_key_files else request.keys.opening
         self.found: list[HistoryFiles] = []
         self._request = request
@@ -57,7 +59,7 @@ class HistoryFinder:
             for directory in renamed_directories(self._request.node_directory):
                 self._search(directory, partial(self._list_node, directory))
         state = self._recovered.state
-        site_folder = folder_of(state)
+        site_folder = backup_folder_of(state)
         self.search_folders(filter(None, [site_folder, self._request.node_folder]), must_exist=True)
         nodes_folders = [*self._list_configured_folders(), *reported_folders(state)]
         self.search_folders(nodes_folders, must_exist=site_folder is None)  # otherwise they may be former ones
@@ -74,7 +76,7 @@ class HistoryFinder:
 
     def check_room(self, part: HistoryFiles, backup_path: str) -> None:
         """Raises DataRefusedError if a backup outside the source doesn't fit into the memory."""
-        stamp = part.files.stamp(backup_path)
+        stamp = part.files.read_version(backup_path)
         available_bytes = memory.available_bytes()
         if part.place == self._source.path or stamp is None or available_bytes is None:
             return
@@ -127,7 +129,7 @@ class HistoryFinder:
             try:
                 if not files.exists(str(path)):
                     continue
-                folder = files.timed(str(path), partial(load_configuration, path)).backups
+                folder = files.call_with_timeout(str(path), partial(load_configuration, path)).backups
             except (DatastoreError, NodeError):
                 self.note_problem(directory, f"its {CONFIGURATION_FILE} is unusable, and may name a backup folder")
                 continue
@@ -147,7 +149,7 @@ class HistoryFinder:
     def _list_node(self, directory: Path) -> Iterator[HistoryFiles]:
         """List the histories in a node's directory, and in the subfolder where a failover keeps the former files."""
         files = self._timed_files.setdefault(directory, TimedFiles())
-        if not files.timed(str(directory), directory.is_dir):
+        if not files.call_with_timeout(str(directory), directory.is_dir):
             return
         subfolders = [directory / name for name in files.list(str(directory)) if name.startswith(KEPT_PREFIX)]
         for node_directory in (directory, *subfolders):
@@ -156,7 +158,7 @@ class HistoryFinder:
     def _list_folder(self, folder: Path, *, must_exist: bool) -> list[HistoryFiles]:
         files = self._timed_files.setdefault(folder, TimedFiles(folder))
         histories = []
-        stamp = files.stamp(str(folder))
+        stamp = files.read_version(str(folder))
         if stamp is not None:
             if self._is_source(stamp):
                 return []
@@ -166,8 +168,8 @@ class HistoryFinder:
             self.note_problem(folder, "the site's backup folder is not mounted, or has no backups")
         return histories
 
-    def _is_source(self, folder_stamp: Stamp) -> bool:
+    def _is_source(self, folder_stamp: FileVersion) -> bool:
         try:
-            return folder_stamp.is_same_file(self._source.files.stamp(str(self._source.path)))
+            return folder_stamp.is_same_file(self._source.files.read_version(str(self._source.path)))
         except DatastoreError:
             return False

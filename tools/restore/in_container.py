@@ -14,8 +14,8 @@ from datastore.keys import KeyEncryptionKey, load_kek
 from tools.container.layout import node_options
 from tools.kek_source import KEK_VARIABLE
 from tools.restore.arguments import RestoreArguments
-from tools.restore.keys import Keys
-from tools.restore.preparation import Prepared
+from tools.restore.keys import RestoreKeys
+from tools.restore.preparation import PreparedRestore
 from watchword.errors import FailedPrecondition, InvalidArgument
 
 NEW_KEY_STEPS: Final = (
@@ -27,7 +27,9 @@ REHEARSAL_KEY_STEPS: Final = (
     "create a key with `watchword key new`, store it as kek in a secret that only the rehearsal uses, and restart the"
     " rehearsal's container with that secret; don't change the live site's secret"
 )
-JOINING: Final = "Empty containers now join by themselves. Restart those in which you have run `watchword leave`."
+JOINING_ADVICE: Final = (
+    "Empty containers now join by themselves. Restart those in which you have run `watchword leave`."
+)
 
 
 def complete_arguments(layout: Layout, asked: RestoreArguments) -> RestoreArguments:
@@ -63,7 +65,9 @@ def complete_arguments(layout: Layout, asked: RestoreArguments) -> RestoreArgume
     return asked if is_alone else replace(asked, directory=None, in_container=True)
 
 
-def sealing_key(layout: Layout, asked: RestoreArguments, keys: Keys, prepared: Prepared) -> KeyEncryptionKey:
+def load_sealing_key(
+    layout: Layout, asked: RestoreArguments, keys: RestoreKeys, prepared: PreparedRestore
+) -> KeyEncryptionKey:
     """Return the container's key. Raises FailedPrecondition if it must not seal the restored site."""
     kek = load_kek(f"file:{layout.kek}")
     later = prepared.later

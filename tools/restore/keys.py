@@ -24,7 +24,7 @@ from watchword.errors import FailedPrecondition
 
 
 @dataclass(frozen=True, slots=True)
-class Keys:
+class RestoreKeys:
     """What opens the source, and what proves that it is the right cluster's.
 
     Anyone who knows the public recovery key can make a file that it opens, but not an issuing CA below one of `roots`.
@@ -37,16 +37,16 @@ class Keys:
     kit: Kit | None = None
 
 
-def of_kit(kit: Kit) -> Keys:
+def keys_from_kit(kit: Kit) -> RestoreKeys:
     keys = parse_kek(KEK, kit.files[KEK]), parse_recovery_key(RECOVERY_KEY, kit.files[RECOVERY_KEY])
-    return Keys(OpeningKeys(keys), kit.files[CA], kits.cluster_of(kit), kit)
+    return RestoreKeys(OpeningKeys(keys), kit.files[CA], kits.cluster_of(kit), kit)
 
 
-def of_restore(host: Host, asked: RestoreArguments, session: Session) -> Keys:
+def keys_for_restore(host: Host, asked: RestoreArguments, session: Session) -> RestoreKeys:
     """Load the kit's or the machine's keys. A container's own come last, and open an earlier attempt's data."""
-    keys = of_kit(kits.read(asked.kit, session.output)) if asked.kit else None
+    keys = keys_from_kit(kits.read(asked.kit, session.output)) if asked.kit else None
     if not host.container:
-        return keys or of_machine(host)
+        return keys or keys_from_machine(host)
     host.check_installed()
     if not host.container.kek.exists():
         problem = "this container has no key, because its secret can't be used"
@@ -54,19 +54,21 @@ def of_restore(host: Host, asked: RestoreArguments, session: Session) -> Keys:
         raise FailedPrecondition(problem, reason="SECRET_UNUSABLE", advice=advice)
     container_own = required_keys(session, [*asked.keks, *filter(None, [asked.recovery_key]), *container_keys()])
     return (
-        replace(keys, opening=OpeningKeys((*keys.opening.keys, *container_own.keys))) if keys else Keys(container_own)
+        replace(keys, opening=OpeningKeys((*keys.opening.keys, *container_own.keys)))
+        if keys
+        else RestoreKeys(container_own)
     )
 
 
-def of_command(session: Session, given: Sequence[Path] | None) -> Keys:
+def keys_for_command(session: Session, given: Sequence[Path] | None) -> RestoreKeys:
     """Load the keys that --kek, the environment or the profile names, or else those of an installed machine."""
     host = hosts.this_host()
     if not host.container and not sources(given, os.environ, session) and os.path.exists(host.config):
-        return of_machine(host)
-    return Keys(required_keys(session, given))
+        return keys_from_machine(host)
+    return RestoreKeys(required_keys(session, given))
 
 
-def of_machine(host: Host) -> Keys:
+def keys_from_machine(host: Host) -> RestoreKeys:
     """Load the keys of this machine's node, or of the last one that `leave` has renamed. Raises WatchwordError."""
     host.check_installed()
     host.check_not_trial()
@@ -82,4 +84,4 @@ def of_machine(host: Host) -> Keys:
             f"this machine lacks the key in {host.etc}, or the certificates in {node}",
             advice="run this on a machine that had a node, or use --kit FILE",
         ) from error
-    return Keys(OpeningKeys((kek,)), roots, identity.cluster_id if identity else "")
+    return RestoreKeys(OpeningKeys((kek,)), roots, identity.cluster_id if identity else "")

@@ -26,12 +26,12 @@ from pathlib import Path
 from typing import Final, NamedTuple
 
 from cluster.node.backup.folder import CLOCK_DIFFERENCE_MS_MAX
-from cluster.node.backup.log_positions import Point
+from cluster.node.backup.log_positions import LogPoint
 from cluster.node.progress import OnProgress
 from cluster.node.restore.archive_source import ARCHIVE
 from cluster.node.restore.history_replay import HistoryFiles, HistoryReplay, ReadProblem, group_by_history
 from cluster.node.restore.retired_keys import SiteKeys
-from cluster.node.restore.state_copy import Recovered, StateCopy
+from cluster.node.restore.state_copy import RecoveredState, StateCopy
 from cluster.node.storage.replay import EVERYTHING
 from cluster.state.apply import State
 from cluster.state.break_in.exposure import open_break_in
@@ -45,10 +45,10 @@ from datastore.header import header_of, incarnation_name
 from datastore.recipients import OpeningKeys
 from tools.output import Output
 from tools.progress import Progress
-from tools.restore.differences import Change, list_undone
+from tools.restore.differences import UndoneChange, list_undone
 from tools.restore.history_finder import HistoryFinder
-from tools.restore.request import Request, Source
-from tools.restore.site_folder import folder_of, former_folders, reported_folders
+from tools.restore.request import OpenedSource, RestoreRequest
+from tools.restore.site_folder import backup_folder_of, former_folders, reported_folders
 from tools.times import moment
 
 UNREAD_JUMPS_MAX: Final = 4  # so that the skipped codes are still recognized, and lock nobody out
@@ -66,7 +66,7 @@ class HistoryEnd:
     incarnation: int
     stamp_ms: int
     is_proven: bool
-    undone: list[Change]
+    undone: list[UndoneChange]
     folder: Path | None
     addresses: list[str]
     is_rekeyed: bool
@@ -89,7 +89,9 @@ class _OtherIncarnation(NamedTuple):
     ends: list[HistoryEnd]
 
 
-def gather(request: Request, source: Source, recovered: Recovered, output: Output) -> tuple[Recovered, LaterFindings]:
+def gather_later_findings(
+    request: RestoreRequest, source: OpenedSource, recovered: RecoveredState, output: Output
+) -> tuple[RecoveredState, LaterFindings]:
     """Returns `recovered` with the highest incarnation and the used codes, and the other findings."""
     finder = HistoryFinder(request, source, recovered, output)
     finder.search_known_places()
@@ -107,7 +109,12 @@ class _LaterHistoryScan:
     """One pass over the histories that the finder has found. `named_folders` are the backup folders that they name."""
 
     def __init__(
-        self, request: Request, source: Source, recovered: Recovered, finder: HistoryFinder, on_progress: OnProgress
+        self,
+        request: RestoreRequest,
+        source: OpenedSource,
+        recovered: RecoveredState,
+        finder: HistoryFinder,
+        on_progress: OnProgress,
     ) -> None:
         self.named_folders: list[Path] = []
         self._request = request
@@ -136,7 +143,7 @@ class _LaterHistoryScan:
             if history.incarnation != self._own.name:
                 self._other_incarnations.append(_OtherIncarnation(history.counter, self._findings.ends[count_before:]))
 
-    def conclude(self) -> tuple[Recovered, LaterFindings]:
+    def conclude(self) -> tuple[RecoveredState, LaterFindings]:
         numbers = [part.history.counter for part in self._finder.found]
         highest = max([self._recovered.highest_incarnation, *numbers])
         use = self._count_jumps(highest)
@@ -173,7 +180,7 @@ class _LaterHistoryScan:
     def _is_restored_history(self, parts: HistoryParts) -> bool:
         """Whether the recovery point can lie in this history."""
         at = self._recovery_point
-        point = Point(at.index, at.term, at.stamp_ms, at.running_digest)
+        point = LogPoint(at.index, at.term, at.stamp_ms, at.running_digest)
         return all(part.history.incarnation == self._own.name and part.history.line.admits(point) for part in parts)
 
     # Step 2: replay each of them, and collect its used codes
@@ -276,14 +283,14 @@ class _LaterHistoryScan:
             stamp_ms=stamp_ms,
             is_proven=is_proven,
             undone=self._list_undone(parts, fork, last),
-            folder=folder_of(last),
+            folder=backup_folder_of(last),
             addresses=[member.client_address for member in member_reads.members(last).values()],
             is_rekeyed=self._is_rekeyed(parts, last),
         )
         self._findings.ends.append(end)
         self.named_folders += [*former_folders(last), *reported_folders(last)]
 
-    def _list_undone(self, parts: HistoryParts, fork: StateCopy | None, last: State) -> list[Change]:
+    def _list_undone(self, parts: HistoryParts, fork: StateCopy | None, last: State) -> list[UndoneChange]:
         """The changes that a history has made itself. What it has inherited at its fork is none of them."""
         inherited = None
         parted_ms = self._recovery_point.stamp_ms
@@ -402,7 +409,7 @@ def _parent_of(origin: Origin) -> str:
     return incarnation_name(origin.from_counter, origin.from_incarnation)
 
 
-def _list_file_ends(parts: HistoryParts) -> set[Point]:
+def _list_file_ends(parts: HistoryParts) -> set[LogPoint]:
     return {piece.end for part in parts for piece in part.history.pieces}
 
 

@@ -13,7 +13,7 @@ from typing import Final, NamedTuple
 from agent.directory import IN_MEMORY, file_system_of
 from agent.machine.host import this_host
 from cluster.node.directory import DATA_FILE
-from cluster.node.restore.histories import Choice
+from cluster.node.restore.histories import HistorySelector
 from cluster.node.storage.replay import EVERYTHING, Until
 from datastore.backups.files import BackupFiles
 from datastore.backups.listing import list_directory
@@ -65,14 +65,14 @@ def needed_bytes(backup_bytes: int, *, has_files_in_memory: bool) -> int:
 
 def available_bytes(root: Path = Path("/")) -> int | None:
     """The memory that this process can still get without swapping, or None if the system doesn't tell."""
-    limits = [each for controller in _CONTROLLERS for each in _left_in_cgroups(root, controller)]
+    limits = [each for controller in _CONTROLLERS for each in _list_bytes_left_in_cgroups(root, controller)]
     with suppress(OSError):
         kib = re.findall(r"(?m)^MemAvailable: +(\d+) kB$", (root / "proc/meminfo").read_text())
         limits += (int(each) << 10 for each in kib)
     return min(limits, default=None)
 
 
-def _left_in_cgroups(root: Path, controller: _Controller) -> Iterator[int]:
+def _list_bytes_left_in_cgroups(root: Path, controller: _Controller) -> Iterator[int]:
     """List what is left below each limit, from this process's cgroup upward. Cached files count as free."""
     own_cgroups: list[str] = []
     with suppress(OSError):
@@ -98,7 +98,7 @@ def check_fits(needed: int, available: int) -> None:
         )
 
 
-def check(size_bytes: int, output: Output, *, writes_node: bool = True) -> None:
+def check_memory_and_disk(size_bytes: int, output: Output, *, writes_node: bool = True) -> None:
     """Check that a backup of this size fits, before it is loaded for the first time. Raises FailedPrecondition."""
     if writes_node and (layout := this_host().container):
         folder = Path(tempfile.gettempdir())
@@ -116,7 +116,7 @@ def check(size_bytes: int, output: Output, *, writes_node: bool = True) -> None:
         check_fits(needed_bytes(size_bytes, has_files_in_memory=in_memory), available)
 
 
-def backup_bytes(source: Path, choice: Choice, until: Until = EVERYTHING) -> int:
+def largest_backup_bytes(source: Path, choice: HistorySelector, until: Until = EVERYTHING) -> int:
     """The size of the largest file that a restore may begin with; 0 if there is none, which the restore reports."""
     files = BackupFiles(source)
     paths = [str(source)]
@@ -128,5 +128,5 @@ def backup_bytes(source: Path, choice: Choice, until: Until = EVERYTHING) -> int
                     paths += (backup.path for backup in holding.backups)
                 elif choice.incarnation.startswith(holding.name) or not choice.incarnation:
                     paths += (backup.path for backup in holding.backups[-1:])
-        return max((stamp.size_bytes for stamp in map(files.stamp, paths) if stamp), default=0)
+        return max((stamp.size_bytes for stamp in map(files.read_version, paths) if stamp), default=0)
     return 0

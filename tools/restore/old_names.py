@@ -14,14 +14,14 @@ from cluster.state.users.identities import permanent_id
 from cluster.state.users.records import PERMANENT_IDS, USERS, existing_user
 
 # The prefix of a user's temporary name during a rename. No real name contains a line break, so it is never taken.
-_ASIDE: Final = "\n"
+_TEMPORARY_PREFIX: Final = "\n"
 
 
-def aligned(old: State, new: State, parted_ms: int) -> tuple[State, dict[str, str]]:
+def align_user_names(old: State, new: State, parted_ms: int) -> tuple[State, dict[str, str]]:
     """Return the old side with the new side's names, and the name that each renamed user has had on the old side."""
     old_names = _names_by_permanent_id(old)
     new_names = _names_by_permanent_id(new)
-    transaction = old.draft()
+    transaction = old.begin_draft()
     for identifier, name in old_names.items():
         if identifier not in new_names and existing_user(transaction, name).created_ms <= parted_ms:
             named_users.follow_deletion(transaction, name)
@@ -30,17 +30,17 @@ def aligned(old: State, new: State, parted_ms: int) -> tuple[State, dict[str, st
     }
     # A name that the old side keeps for a user whom only it has is compared as it is.
     while stuck := [
-        former for former, name in moving.items() if name not in moving and old.packed(USERS, name.encode())
+        former for former, name in moving.items() if name not in moving and old.read_packed(USERS, name.encode())
     ]:
         for former in stuck:
             del moving[former]
     for former in moving:  # in two steps, since users may have swapped names
         transaction.write(PERMANENT_IDS, former.encode(), permanent_id(old, former))
-        _rename(transaction, former, _ASIDE + former)
+        _rename(transaction, former, _TEMPORARY_PREFIX + former)
     for former, name in moving.items():
-        _rename(transaction, _ASIDE + former, name)
+        _rename(transaction, _TEMPORARY_PREFIX + former, name)
         resolver.keep_former_name(transaction, former, name)
-    return old.supposing(transaction), {name: former for former, name in moving.items()}
+    return old.with_transaction(transaction), {name: former for former, name in moving.items()}
 
 
 def _names_by_permanent_id(state: State) -> dict[bytes, str]:

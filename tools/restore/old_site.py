@@ -19,7 +19,7 @@ from typing import Any, Final
 
 from agent.machine.host import Host
 from agent.offsite.access import StoreFailed
-from agent.offsite.names import described_by
+from agent.offsite.names import parse_stored_name
 from cluster.node.certificates.tls_files import node_of_certificate
 from cluster.node.restore.archive_source import ARCHIVE
 from cluster.state.clients.reads import issuing_key
@@ -30,9 +30,9 @@ from datastore.errors import DatastoreError
 from datastore.header import header_of
 from tools.install import kit_offsite, kits
 from tools.restore.addresses import site_file_of
-from tools.restore.keys import Keys
-from tools.restore.preparation import Prepared
-from tools.restore.site_folder import backups_table, folder_of
+from tools.restore.keys import RestoreKeys
+from tools.restore.preparation import PreparedRestore
+from tools.restore.site_folder import backup_folder_of, backups_table
 from tools.times import moment
 from watchword.client import Client
 from watchword.errors import FailedPrecondition, WatchwordError
@@ -40,7 +40,7 @@ from watchword.profile import Profile, load_profile
 from watchword.v1.cluster_pb2 import GetStatusResponse
 
 OPTION: Final = "--although-running"
-LOOK_S: Final = 6.0  # a busy cluster adds an archive file every two seconds
+WATCH_S: Final = 6.0  # a busy cluster adds an archive file every two seconds
 RECENT_S: Final = 300.0  # allows for the clock of the off-site storage
 LISTING_S: Final = 60.0
 STATUS_S: Final = 3.0
@@ -48,7 +48,7 @@ POLL_S: Final = 0.25
 
 
 @dataclass(frozen=True, slots=True)
-class Checked:
+class OldSiteCheck:
     """Where no running site was found. `folder` is None if the backup folder could not be watched.
 
     `offsite` says what was seen in the off-site storage, or why nothing was.
@@ -64,18 +64,18 @@ class Checked:
     def line(self) -> str:
         watched = "the backup folder could not be watched"
         if self.folder is not None:
-            watched = f"the cluster added no file to {self.folder} within {LOOK_S:.0f} s"
+            watched = f"the cluster added no file to {self.folder} within {WATCH_S:.0f} s"
         return (
             f"No node answered at {', '.join(self.addresses)}, and {watched}. {self.offsite}".rstrip()
             + " This does not prove that the old site has stopped: it may be cut off from this machine, or start again."
         )
 
 
-def check_stopped(keys: Keys, prepared: Prepared, source: Path | None, host: Host) -> Checked:
+def check_stopped(keys: RestoreKeys, prepared: PreparedRestore, source: Path | None, host: Host) -> OldSiteCheck:
     """Look for the old site, and return where it was not found. Raises FailedPrecondition if it runs."""
     recovered = prepared.recovered
     ends = [end for end in prepared.later.ends if end.is_proven]
-    folder = ends[-1].folder if ends else folder_of(recovered.state)
+    folder = ends[-1].folder if ends else backup_folder_of(recovered.state)
     if source is not None and recovered.kind == ARCHIVE:
         folder = source
     cluster_id = recovered.identity.cluster_id
@@ -89,22 +89,25 @@ def check_stopped(keys: Keys, prepared: Prepared, source: Path | None, host: Hos
         members += (address for end in ends for address in end.addresses)
         addresses = tuple(sorted({*(profile.endpoints if profile else ()), *members}))
         answered = list[str]()
-        watch = _Watch(folder, cluster_id)
+        watch = _FolderWatch(folder, cluster_id)
         attempts = (
-            partial(_try_node, address, _tls_of(keys, profile), cluster_id, answered.append) for address in addresses
+            partial(_try_node, address, _make_tls_context(keys, profile), cluster_id, answered.append)
+            for address in addresses
         )
-        _run_for(LOOK_S, [watch.run, *attempts], until=lambda: bool(answered or watch.added))
+        _run_in_threads(WATCH_S, [watch.run, *attempts], until=lambda: bool(answered or watch.added))
         if answered:
             has_quorum = asyncio.run(_has_quorum(replace(profile, endpoints=addresses))) if profile else None
-            raise _still_runs(f"its node at {answered[0]} answers", has_quorum=has_quorum)
+            raise _still_running_error(f"its node at {answered[0]} answers", has_quorum=has_quorum)
     if watch.added:
-        raise _still_runs(f"it has just written {watch.added}", has_quorum=True)
+        raise _still_running_error(f"it has just written {watch.added}", has_quorum=True)
     # In another namespace, neither the names nor the folder lead to the old site.
     looks_off_site = source is None or (host.container and "offsite" in backups_table(site_file_of(recovered.state)))
-    return Checked(addresses, folder if watch.is_listed else None, _check_offsite(keys, host) if looks_off_site else "")
+    return OldSiteCheck(
+        addresses, folder if watch.is_listed else None, _check_offsite(keys, host) if looks_off_site else ""
+    )
 
 
-def _check_offsite(keys: Keys, host: Host) -> str:
+def _check_offsite(keys: RestoreKeys, host: Host) -> str:
     """Watch the off-site storage, and return a sentence on what was seen. It waits only if the last file is recent.
 
     Raises FailedPrecondition if a file of the cluster arrives.
@@ -112,11 +115,11 @@ def _check_offsite(keys: Keys, host: Host) -> str:
     if (reader := kit_offsite.reader_in(keys.kit)) is None:
         return "The off-site storage was not checked, because only a kit with an account can read it."
     url = reader.access.options.url
-    wait_s = reader.access.options.interval_s + 2 * LOOK_S
+    wait_s = reader.access.options.interval_s + 2 * WATCH_S
     last_stored_s = list[int]()
 
     def find_last_stored_s() -> int:
-        named = ((stored.stored_s, described_by(stored.name)) for stored in store.versions())
+        named = ((stored.stored_s, parse_stored_name(stored.name)) for stored in store.versions())
         return max((at_s for at_s, said in named if said and reader.cluster_id.startswith(said.cluster)), default=0)
 
     def watch() -> None:
@@ -128,16 +131,16 @@ def _check_offsite(keys: Keys, host: Host) -> str:
             last_stored_s.extend((before_s, after_s))
 
     with kit_offsite.store_of(reader, host) as store:
-        _run_for(wait_s + LISTING_S, [watch], until=lambda: False)
+        _run_in_threads(wait_s + LISTING_S, [watch], until=lambda: False)
     if not last_stored_s:
         return f"{url} was not checked, because it could not be listed in time."
     before_s, after_s = last_stored_s
     if after_s > before_s:
-        raise _still_runs(f"it has just stored a copy in {url}", has_quorum=True)
+        raise _still_running_error(f"it has just stored a copy in {url}", has_quorum=True)
     return f"No copy has arrived in {url} since {moment(1000 * before_s) or 'its creation'}; an idle site stores few."
 
 
-def _still_runs(proof: str, *, has_quorum: bool | None) -> FailedPrecondition:
+def _still_running_error(proof: str, *, has_quorum: bool | None) -> FailedPrecondition:
     failover = {
         True: "",
         False: "to go on with its newer data, run `watchword failover` on that machine; ",
@@ -152,7 +155,7 @@ def _still_runs(proof: str, *, has_quorum: bool | None) -> FailedPrecondition:
     )
 
 
-def _run_for(seconds: float, jobs: Iterable[Callable[[], None]], until: Callable[[], bool]) -> None:
+def _run_in_threads(seconds: float, jobs: Iterable[Callable[[], None]], until: Callable[[], bool]) -> None:
     """Run the jobs for at most this time. Their threads may be left behind, since a resolver or mount can hang."""
     threads = [threading.Thread(target=job, daemon=True) for job in jobs]
     deadline = time.monotonic() + seconds
@@ -162,7 +165,7 @@ def _run_for(seconds: float, jobs: Iterable[Callable[[], None]], until: Callable
         time.sleep(POLL_S / 5)
 
 
-def _tls_of(keys: Keys, profile: Profile | None) -> ssl.SSLContext:
+def _make_tls_context(keys: RestoreKeys, profile: Profile | None) -> ssl.SSLContext:
     """Make a context that checks no host name, since a node's certificate proves enough under any."""
     tls = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
     tls.check_hostname = False
@@ -177,7 +180,7 @@ def _try_node(address: str, tls: ssl.SSLContext, cluster_id: str, on_found: Call
     """Call `on_found` if a node of the cluster answers. It shows its certificate even if ours is unusable."""
     with (
         suppress(OSError, ValueError),
-        socket.create_connection(parse_address(address), LOOK_S) as plain,
+        socket.create_connection(parse_address(address), WATCH_S) as plain,
         tls.wrap_socket(plain) as secure,
     ):
         node = node_of_certificate(secure.getpeercert(binary_form=True) or b"")
@@ -195,7 +198,7 @@ async def _has_quorum(profile: Profile) -> bool | None:
     return any(each.quorum for each in statuses) if statuses else None
 
 
-class _Watch:
+class _FolderWatch:
     """Watches a folder for LOOK_S. `added` becomes the path of a new file of the cluster."""
 
     def __init__(self, folder: Path | None, cluster_id: str) -> None:
@@ -207,7 +210,7 @@ class _Watch:
     def run(self) -> None:
         if self._folder is None:
             return
-        deadline = time.monotonic() + LOOK_S
+        deadline = time.monotonic() + WATCH_S
         with suppress(DatastoreError):
             known = {*BackupFiles().list(str(self._folder))}
             while time.monotonic() < deadline and not self.added:

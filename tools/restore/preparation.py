@@ -14,10 +14,10 @@ from cluster.node.certificates.checks import check_authority
 from cluster.node.configuration.options import BackupOptions
 from cluster.node.errors import CertificateError, DataRefusedError, DirectoryError
 from cluster.node.restore.damage import count_rest, describe_damage
-from cluster.node.restore.histories import Choice
-from cluster.node.restore.period_replay import END_MS, ObserverT, PeriodReplay, Replayed
+from cluster.node.restore.histories import HistorySelector
+from cluster.node.restore.period_replay import END_MS, ObserverT, PeriodReplay, ReplayResult
 from cluster.node.restore.source import BACKUP, NODE, recover_source
-from cluster.node.restore.state_copy import Recovered, StateCopy
+from cluster.node.restore.state_copy import RecoveredState, StateCopy
 from cluster.node.storage.replay import EVERYTHING, Until
 from cluster.state.apply import State
 from cluster.state.clients import reads as client_reads
@@ -28,16 +28,16 @@ from datastore.backups.files import BackupFiles
 from datastore.folder_owner import is_folder
 from datastore.header import incarnation_name
 from tools.install.kits import CLIENT_PREFIX
-from tools.long_work import exiting_if_stalled
+from tools.long_work import exit_if_stalled
 from tools.output import Output
 from tools.progress import Progress
 from tools.restore import from_offsite, memory, recovery_key_files, site_folder
 from tools.restore.addresses import site_file_of
-from tools.restore.fetching import Fetched, Wanted, trusted_keys
-from tools.restore.keys import Keys
-from tools.restore.later_histories import LaterFindings, gather
+from tools.restore.fetching import FetchResult, RecoveryTarget, trusted_keys
+from tools.restore.keys import RestoreKeys
+from tools.restore.later_histories import LaterFindings, gather_later_findings
 from tools.restore.report import LISTED_MAX
-from tools.restore.request import Request, Source
+from tools.restore.request import OpenedSource, RestoreRequest
 from tools.times import duration
 
 SCHEDULES_MAX: Final = 2  # a recovery point that is older than so many backup intervals is outdated
@@ -52,56 +52,58 @@ class Purpose(Enum):
 
 
 @dataclass(frozen=True, slots=True)
-class Prepared:
+class PreparedRestore:
     """Data that a real restore accepts. `failures` fail a drill or a rehearsal; a restore gets them as `warnings`."""
 
-    recovered: Recovered
+    recovered: RecoveredState
     warnings: tuple[str, ...]
     failures: tuple[str, ...] = ()
     later: LaterFindings = field(default_factory=LaterFindings)
 
 
-def prepare(request: Request, purpose: Purpose, output: Output, now_ms: int) -> Prepared:
+def prepare(request: RestoreRequest, purpose: Purpose, output: Output, now_ms: int) -> PreparedRestore:
     """Read the source and judge it. Changes nothing. Raises NodeError, DatastoreError and WatchwordError."""
     until = request.wanted.until
     choice = replace(request.wanted.choice, now_ms=now_ms)
     dated = replace(request, wanted=replace(request.wanted, choice=choice))
-    with open_source(dated, output) as source, exiting_if_stalled(output):
+    with open_source(dated, output) as source, exit_if_stalled(output):
         if purpose in {Purpose.DRY_RUN, Purpose.DRILL}:  # these run beside a node
             has_later_state = purpose is Purpose.DRY_RUN and until != EVERYTHING
             states_in_memory = 2 if has_later_state else 1
-            size = states_in_memory * memory.backup_bytes(source.path, source.choice, until)
-            memory.check(size, output, writes_node=purpose is Purpose.DRILL)
+            size = states_in_memory * memory.largest_backup_bytes(source.path, source.choice, until)
+            memory.check_memory_and_disk(size, output, writes_node=purpose is Purpose.DRILL)
         if purpose is not Purpose.DRILL:  # a drill shows this as one of its steps
             output.note(f"Reading and verifying {request.source or 'the copies'}.")
-        recovered = read(source, request)
+        recovered = read_state(source, request)
         later = LaterFindings()
         if purpose is not Purpose.DRILL:
-            recovered, later = gather(request, source, recovered, output)
-    return _judge(request, source, recovered, later, purpose, output, now_ms)
+            recovered, later = gather_later_findings(request, source, recovered, output)
+    return _judge_findings(request, source, recovered, later, purpose, output, now_ms)
 
 
-def prepare_failover(request: Request, own: Recovered, output: Output, now_ms: int) -> Prepared:
+def prepare_failover(request: RestoreRequest, own: RecoveredState, output: Output, now_ms: int) -> PreparedRestore:
     """Do what `prepare` does, for the state that was read from the node in `request.source`. It never refuses."""
     assert request.source is not None, "a failover continues from a node's directory"
-    source = Source(request.source, request.keys.opening, Choice(now_ms=now_ms), BackupFiles())
-    recovered, later = gather(request, source, own, output)
-    return _judge(request, source, recovered, later, Purpose.FAILOVER, output, now_ms)
+    source = OpenedSource(request.source, request.keys.opening, HistorySelector(now_ms=now_ms), BackupFiles())
+    recovered, later = gather_later_findings(request, source, own, output)
+    return _judge_findings(request, source, recovered, later, Purpose.FAILOVER, output, now_ms)
 
 
-def _judge(
-    request: Request,
-    source: Source,
-    recovered: Recovered,
+def _judge_findings(
+    request: RestoreRequest,
+    source: OpenedSource,
+    recovered: RecoveredState,
     later: LaterFindings,
     purpose: Purpose,
     output: Output,
     now_ms: int,
-) -> Prepared:
+) -> PreparedRestore:
     """Turn what was read into warnings and failures."""
     until = request.wanted.until
     backup_path = str(source.path / recovered.file) if source.fetched else recovered.file
-    warnings = recovery_key_files.warnings_about((backup_path, *recovered.archives), source.keys, source.files)
+    warnings = recovery_key_files.warn_of_recovery_key_files(
+        (backup_path, *recovered.archives), source.keys, source.files
+    )
     if warnings and purpose is Purpose.RESTORE and not request.wanted.recovery_key_files:
         recovery_key_files.ask_at_terminal(warnings[0], output)
     warnings += later.warnings
@@ -116,45 +118,45 @@ def _judge(
     else:
         faults += about_age
     if purpose in {Purpose.DRILL, Purpose.REHEARSAL}:
-        return Prepared(recovered, tuple(warnings), tuple(faults), later)
+        return PreparedRestore(recovered, tuple(warnings), tuple(faults), later)
     if not request.is_after_break_in:  # that restore ends the access of all kits
-        warnings += _revived_kits(recovered, later, request.keys)
-    return Prepared(recovered, (*warnings, *faults), (), later)
+        warnings += _warn_of_revived_kits(recovered, later, request.keys)
+    return PreparedRestore(recovered, (*warnings, *faults), (), later)
 
 
 @contextmanager
-def open_source(request: Request, output: Output) -> Iterator[Source]:
+def open_source(request: RestoreRequest, output: Output) -> Iterator[OpenedSource]:
     """Yield the request's source. Off-site copies are fetched into a temporary folder."""
     keys = request.keys
     wanted = replace(request.wanted, choice=replace(request.wanted.choice, cluster_id=keys.cluster_id))
     if request.source is not None:
         if wanted.recovery_key_files == "skip":
             files = recovery_key_files.SkippingFiles(str(request.source), keys.opening)
-            yield Source(request.source, trusted_keys(keys.opening, wanted), wanted.choice, files)
+            yield OpenedSource(request.source, trusted_keys(keys.opening, wanted), wanted.choice, files)
         else:
-            yield Source(request.source, keys.opening, wanted.choice, BackupFiles(request.source))
+            yield OpenedSource(request.source, keys.opening, wanted.choice, BackupFiles(request.source))
         return
     assert keys.kit is not None, "only a kit can fetch the off-site copies"
     with from_offsite.fetch_to_folder(hosts.this_host(), keys.kit, keys.opening, wanted, output) as (folder, fetched):
         choice = replace(wanted.choice, incarnation=fetched.incarnation)
-        yield Source(folder, trusted_keys(keys.opening, wanted), choice, BackupFiles(), fetched)
+        yield OpenedSource(folder, trusted_keys(keys.opening, wanted), choice, BackupFiles(), fetched)
 
 
-def read(source: Source, request: Request) -> Recovered:
+def read_state(source: OpenedSource, request: RestoreRequest) -> RecoveredState:
     """Read the state at the request's target, and check that it belongs to the keys' cluster."""
     with Progress("data") as progress:
         files = source.files
         until = request.wanted.until
         recovered = recover_source(files, source.path, source.keys, until, progress.part, source.choice)
     if source.fetched is not None:
-        recovered = _with_fetched(recovered, source.fetched)
+        recovered = _add_fetch_result(recovered, source.fetched)
     _check_authority(recovered.state, recovered.file, request.keys)
     return recovered
 
 
 def read_period(
-    source: Source, request: Request, new_observer: Callable[[], ObserverT], output: Output
-) -> tuple[Replayed[ObserverT], list[str]]:
+    source: OpenedSource, request: RestoreRequest, new_observer: Callable[[], ObserverT], output: Output
+) -> tuple[ReplayResult[ObserverT], list[str]]:
     """Show an observer the entries of the request's period. Also returns warnings about the files."""
 
     def check(copy: StateCopy) -> None:
@@ -169,15 +171,17 @@ def read_period(
         raise DirectoryError(f"{source.path}: is not a folder; name the folder with the backups and the archive")
     since_ms = request.wanted.since_ms or 0
     last_ms = request.wanted.until.stamp_ms or END_MS
-    memory.check(memory.backup_bytes(source.path, source.choice, Until(stamp_ms=last_ms)), output, writes_node=False)
+    memory.check_memory_and_disk(
+        memory.largest_backup_bytes(source.path, source.choice, Until(stamp_ms=last_ms)), output, writes_node=False
+    )
     output.note(f"Replaying the archive in {request.source or 'the copies'}.")
     files = source.files
     folder = str(source.path)
     replayed = PeriodReplay(files, folder, source.keys, source.choice, since_ms, last_ms, check, new_observer).run()
-    warnings = recovery_key_files.warnings_about(replayed.used, source.keys, files)
+    warnings = recovery_key_files.warn_of_recovery_key_files(replayed.used, source.keys, files)
     problems = tuple(dict.fromkeys(replayed.problems))
     if source.fetched:
-        problems += tuple(_skipped(source.fetched))
+        problems += tuple(_describe_skipped_copies(source.fetched))
     if problems:
         warnings.append(f"a copy is missing or was skipped{count_rest(problems)}: {problems[0]}")
     if replayed.rivals:
@@ -185,13 +189,13 @@ def read_period(
     return replayed, warnings
 
 
-def _check_authority(state: State, file: str, keys: Keys) -> None:
+def _check_authority(state: State, file: str, keys: RestoreKeys) -> None:
     """Raise DataRefusedError unless the state's root certificates are among those that came with the keys."""
     root = client_reads.issuing_key(state).root_certificate
     if keys.roots is None:
         return
-    state_roots = _certificates(root)
-    if state_roots and state_roots <= _certificates(keys.roots):
+    state_roots = _parse_certificates(root)
+    if state_roots and state_roots <= _parse_certificates(keys.roots):
         return
     message = (
         f"{file} is not from the cluster of this {'kit' if keys.kit else 'machine'}, or has"
@@ -205,30 +209,30 @@ def _check_authority(state: State, file: str, keys: Keys) -> None:
     raise DataRefusedError(message)
 
 
-def _certificates(pem: bytes) -> set[x509.Certificate]:
+def _parse_certificates(pem: bytes) -> set[x509.Certificate]:
     try:
         return {*x509.load_pem_x509_certificates(pem)}
     except ValueError:
         return set()
 
 
-def _skipped(fetched: Fetched) -> list[str]:
+def _describe_skipped_copies(fetched: FetchResult) -> list[str]:
     skipped = [f"{name} is incomplete, or was not sealed with this kit's key" for name in fetched.skipped[:LISTED_MAX]]
     if more := len(fetched.skipped[LISTED_MAX:]):
         skipped.append(f"{more:,} more such files")
     return skipped
 
 
-def _with_fetched(recovered: Recovered, fetched: Fetched) -> Recovered:
+def _add_fetch_result(recovered: RecoveredState, fetched: FetchResult) -> RecoveredState:
     return replace(
         recovered,
         file=Path(recovered.file).name,
         highest_incarnation=max(recovered.highest_incarnation, fetched.highest),
-        passed_over=(*recovered.passed_over, *_skipped(fetched)),
+        passed_over=(*recovered.passed_over, *_describe_skipped_copies(fetched)),
     )
 
 
-def _check_age(recovered: Recovered, wanted: Wanted, now_ms: int, *, was_off: bool) -> Iterator[str]:
+def _check_age(recovered: RecoveredState, wanted: RecoveryTarget, now_ms: int, *, was_off: bool) -> Iterator[str]:
     """Compare the recovery point with --at, or with the present.
 
     Without --at, an operator who has named a file, an entry or a time of storage expects old data.
@@ -253,9 +257,9 @@ def _check_age(recovered: Recovered, wanted: Wanted, now_ms: int, *, was_off: bo
         )
 
 
-def _revived_kits(recovered: Recovered, later: LaterFindings, keys: Keys) -> Iterator[str]:
+def _warn_of_revived_kits(recovered: RecoveredState, later: LaterFindings, keys: RestoreKeys) -> Iterator[str]:
     """Warn if kits work again that the later data has retired, or that the request's kit has succeeded."""
-    restored_kits = _kits(recovered.state)
+    restored_kits = _list_kit_clients(recovered.state)
     retired = {change.subject for end in later.ends for change in end.undone if change.kind == "client_revoked"}
     is_succeeded = keys.kit is not None and keys.kit.client not in restored_kits
     if revived := [name for name, is_valid in restored_kits.items() if is_valid and (is_succeeded or name in retired)]:
@@ -265,7 +269,7 @@ def _revived_kits(recovered: Recovered, later: LaterFindings, keys: Keys) -> Ite
         )
 
 
-def _kits(state: State) -> dict[str, bool]:
+def _list_kit_clients(state: State) -> dict[str, bool]:
     """Return the clients of all recovery kits, and whether each is valid."""
     clients = {client_name(key.decode()): state.read(ROLES, key) for key in state.keys(ROLES)}
     return {

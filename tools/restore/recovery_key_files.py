@@ -11,7 +11,7 @@ from datastore.errors import DatastoreError
 from datastore.header import header_of
 from datastore.recipients import OpeningKeys
 from tools.output import Output
-from tools.prompt import confirmed, is_interactive
+from tools.prompt import ask_to_confirm, is_interactive
 
 NAMES_SHOWN: Final = 3
 
@@ -38,7 +38,7 @@ class SkippingFiles(BackupFiles):
         return [name for name in names if name not in self.skipped]
 
 
-def warnings_about(used: Iterable[str], keys: OpeningKeys, files: BackupFiles) -> list[str]:
+def warn_of_recovery_key_files(used: Iterable[str], keys: OpeningKeys, files: BackupFiles) -> list[str]:
     """Warn of such files that were skipped, or that are among the paths `used` for the result.
 
     A restore that has only a recovery key gets no warning.
@@ -58,7 +58,7 @@ def ask_at_terminal(warning: str, output: Output) -> None:
     """Ask whether to use these files, if there is a terminal. Raises DataRefusedError if the operator declines."""
     if is_interactive():
         output.note(f"warning: {warning}")
-        if not confirmed("Use these files?", yes=False):
+        if not ask_to_confirm("Use these files?", yes=False):
             raise DataRefusedError("nothing was restored; use a newer kit, or add --recovery-key-files skip")
 
 

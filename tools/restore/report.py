@@ -8,9 +8,9 @@ from typing import Any
 
 from cluster.node.bootstrap import CONFIGURATION_FILE
 from cluster.node.certificates.checks import fingerprint
-from cluster.node.restore.plan import Plan
+from cluster.node.restore.plan import RestorePlan
 from cluster.node.restore.restored_node import KEK_FILE, PROFILE_FILE, Restoration
-from cluster.node.restore.state_copy import Recovered
+from cluster.node.restore.state_copy import RecoveredState
 from cluster.state.apply import State
 from cluster.state.clients import reads as client_reads
 from cluster.state.clients.reads import operators
@@ -18,21 +18,21 @@ from cluster.state.tokens.records import TOKENS
 from cluster.state.users import reads as user_reads
 from frontends.site import reading
 from tools.restore.addresses import site_file_of
-from tools.restore.differences import Change
+from tools.restore.differences import UndoneChange
 from tools.restore.later_histories import HistoryEnd
-from tools.restore.site_folder import folder_of
+from tools.restore.site_folder import backup_folder_of
 
 LISTED_MAX = 20
 
 
 def document_of(
-    recovered: Recovered, plan: Plan, restoration: Restoration, now_ms: int, ends: Sequence[HistoryEnd] = ()
+    recovered: RecoveredState, plan: RestorePlan, restoration: Restoration, now_ms: int, ends: Sequence[HistoryEnd] = ()
 ) -> dict[str, Any]:
     """Build the report for --json, which docs/backup-reference.md describes."""
     closed = restoration.closed
     position = recovered.state.position
     lost_s = max(0, now_ms - position.stamp_ms) // 1000
-    folder = folder_of(restoration.state)
+    folder = backup_folder_of(restoration.state)
     return {
         "cluster_id": restoration.identity.cluster_id,
         "incarnation": restoration.identity.incarnation_counter,
@@ -54,7 +54,7 @@ def document_of(
         "recovery_point_seconds": lost_s,
         "entries_lost": recovered.entries_left_out,
         "users": user_reads.user_count(restoration.state),
-        "counts": _counts(restoration.state),
+        "counts": _count_records(restoration.state),
         "counter_jump": closed.counter_jump,
         "hotp_tokens": [{"user": user, "token": token} for user, token in closed.jumped],
         "totp_from": closed.totp_from_ms,
@@ -68,27 +68,27 @@ def document_of(
         "operators": sorted(operators(restoration.state)),
         "root_sha256": fingerprint(client_reads.issuing_key(restoration.state).root_certificate),
         "backup_folder": str(folder) if folder else None,
-        **_undone(ends),
+        **_describe_undone_changes(ends),
     }
 
 
-def _counts(state: State) -> dict[str, int]:
+def _count_records(state: State) -> dict[str, int]:
     applications = {}
     with suppress(reading.SiteError):  # an intruder may have stored any site file
-        applications = reading.parsed(site_file_of(state)).get("applications", {})
+        applications = reading.parse_site_file(site_file_of(state)).get("applications", {})
     count = len(applications) if isinstance(applications, dict) else 0
     return {"users": user_reads.user_count(state), "tokens": state.count(TOKENS), "applications": count}
 
 
-def counted(counts: dict[str, int]) -> str:
+def format_counts(counts: dict[str, int]) -> str:
     return ", ".join(f"{count:,} {what.removesuffix('s') if count == 1 else what}" for what, count in counts.items())
 
 
-def _undone(ends: Sequence[HistoryEnd]) -> dict[str, Any]:
+def _describe_undone_changes(ends: Sequence[HistoryEnd]) -> dict[str, Any]:
     """List each change of the later histories once, as proven if any proves it. Without histories, both are None."""
     if not ends:
         return {"undone": None, "compared_until": None}
-    rows: dict[Change, dict[str, Any]] = {}
+    rows: dict[UndoneChange, dict[str, Any]] = {}
     proven_first = sorted(ends, key=lambda end: not end.is_proven)
     for end in proven_first:
         source = {"incarnation": end.incarnation, "may_be_forged": not end.is_proven}

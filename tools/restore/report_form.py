@@ -8,7 +8,7 @@ import textwrap
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 
-from tools.output import Output, is_terminal, terminal_width, wrapped
+from tools.output import Output, is_terminal, terminal_width, wrap_line
 from watchword.errors import one_line
 
 _INDENT = "   "
@@ -52,12 +52,12 @@ def print_tasks(warnings: Sequence[str], tasks: Sequence[Task], output: Output) 
             output.note(f"warning: {warning}", indent="  ")
         output.note("")
         tasks = [Task("Act on each warning above."), *tasks]
-    output.answer({}, "What to do:", *_number(tasks))
+    output.answer({}, "What to do:", *_number_tasks(tasks))
 
 
-def _number(tasks: Sequence[Task]) -> Iterator[str]:
+def _number_tasks(tasks: Sequence[Task]) -> Iterator[str]:
     for number, task in enumerate(tasks, 1):
-        yield from wrapped(f"{number}. {one_line(task.text)}", sys.stdout, _INDENT).splitlines()
+        yield from wrap_line(f"{number}. {one_line(task.text)}", sys.stdout, _INDENT).splitlines()
         for item in task.items:
             yield from _wrap_item(one_line(item))
         for command in task.commands:

@@ -3,16 +3,16 @@
 from dataclasses import dataclass, field, replace
 from pathlib import Path
 
-from cluster.node.restore.histories import Choice
+from cluster.node.restore.histories import HistorySelector
 from cluster.node.storage.replay import EVERYTHING, Until
 from datastore.backups.files import BackupFiles
 from datastore.recipients import OpeningKeys
-from tools.restore.fetching import Fetched, Wanted
-from tools.restore.keys import Keys
+from tools.restore.fetching import FetchResult, RecoveryTarget
+from tools.restore.keys import RestoreKeys
 
 
 @dataclass(frozen=True, slots=True)
-class Request:
+class RestoreRequest:
     """All that selects the data: the source, the keys and the target.
 
     A test vouches for a restore only if both read the same data in the same way. So no command reads a source by
@@ -22,25 +22,25 @@ class Request:
     """
 
     source: Path | None
-    keys: Keys
-    wanted: Wanted = field(default_factory=Wanted)
+    keys: RestoreKeys
+    wanted: RecoveryTarget = field(default_factory=RecoveryTarget)
     is_after_break_in: bool = False
     node_directory: Path | None = None
     keeps_one_time_codes: bool = False
     node_folder: Path | None = None
 
-    def for_period(self, since_ms: int, until_ms: int) -> "Request":
+    def for_period(self, since_ms: int, until_ms: int) -> "RestoreRequest":
         """Return the request for all entries of a period. `until_ms` is exclusive; 0 is an open end."""
         until = Until(stamp_ms=until_ms - 1) if until_ms else EVERYTHING
         return replace(self, wanted=replace(self.wanted, since_ms=since_ms, until=until))
 
 
 @dataclass(frozen=True, slots=True)
-class Source:
+class OpenedSource:
     """A source on this machine, with the keys that may be trusted for it, and the history to take."""
 
     path: Path
     keys: OpeningKeys
-    choice: Choice
+    choice: HistorySelector
     files: BackupFiles
-    fetched: Fetched | None = None  # for the off-site copies
+    fetched: FetchResult | None = None  # for the off-site copies

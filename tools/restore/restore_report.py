@@ -5,8 +5,8 @@ from pathlib import Path
 from typing import Final
 
 from agent.machine.service import join_line, start_command
-from cluster.node.restore.plan import Plan
-from cluster.node.restore.state_copy import Recovered
+from cluster.node.restore.plan import RestorePlan
+from cluster.node.restore.state_copy import RecoveredState
 from cluster.services.site.node_names import file_with_names, site_names_in
 from cluster.state.members import reads as member_reads
 from datastore.private_files import replace_file
@@ -32,7 +32,7 @@ def write_details(directory: Path, document: Document, address_changes: Sequence
     return str(path)
 
 
-def has_moved(plan: Plan, recovered: Recovered) -> bool:
+def has_moved(plan: RestorePlan, recovered: RecoveredState) -> bool:
     """Whether no former node had the new node's address."""
     former_addresses = {member.client_address for member in member_reads.members(recovered.state).values()}
     return str(plan.node.client) not in former_addresses
@@ -51,7 +51,7 @@ def list_later_tasks(
     yield SEE_MANUAL
 
 
-def check_authenticity(document: Document) -> Task:
+def make_authenticity_task(document: Document) -> Task:
     """Ask the operator to check who made the backup, since the public recovery key is enough to forge one."""
     return Task(
         "A recovery key does not prove who made the backup. Before users sign in, check that the operators are yours"
@@ -61,7 +61,7 @@ def check_authenticity(document: Document) -> Task:
     )
 
 
-def report_dry_run(document: Document) -> Report:
+def build_dry_run_report(document: Document) -> Report:
     """Build the report of a dry run, which lists every change because it writes no file."""
     tasks = [
         Task("If this is the data that you want, stop the old nodes, and repeat the command without --dry-run."),
@@ -73,10 +73,10 @@ def report_dry_run(document: Document) -> Report:
     return Report(result, facts, document["warnings"], tasks)
 
 
-def report_node(
+def build_node_report(
     document: Document,
-    recovered: Recovered,
-    plan: Plan,
+    recovered: RecoveredState,
+    plan: RestorePlan,
     further_facts: Sequence[str],
     file: str | None,
     *,
@@ -88,7 +88,7 @@ def report_node(
         facts.append(f"A new profile is {document['profile']}.")
     tasks = [KEEP_FORMER_NODES_OFF]
     if with_recovery_key:
-        tasks.append(check_authenticity(document))
+        tasks.append(make_authenticity_task(document))
     if plan.writes_kek:
         tasks.append(
             Task(
@@ -115,7 +115,7 @@ def report_node(
     return Report(result, facts, document["warnings"], tasks)
 
 
-def _start_command(plan: Plan, config: str) -> str:
+def _start_command(plan: RestorePlan, config: str) -> str:
     if plan.tables:  # only a development cluster has any
         return command_line("up", "--dir", str(plan.directory.parent))
     return start_command(plan.kek_spec) or command_line("serve", "--config", config)

@@ -15,25 +15,25 @@ from cluster.node.bootstrap import NewNode
 from cluster.node.clock import system_wall_ms
 from cluster.node.errors import DataRefusedError, NewerDataError, NodeError
 from cluster.node.restore.checks import check_free
-from cluster.node.restore.plan import Plan
+from cluster.node.restore.plan import RestorePlan
 from cluster.node.restore.restored_node import KEK_FILE
-from cluster.node.restore.state_copy import Recovered
+from cluster.node.restore.state_copy import RecoveredState
 from cluster.state.members import reads as member_reads
 from datastore.errors import DatastoreError, NewerFormat, UnusableKey, WrongKey
 from datastore.files import RealFiles
 from datastore.keys import KeyEncryptionKey, key_text, new_kek, write_kek_file
 from datastore.recipients import OpeningKeys
-from tools.backup.error_messages import advised
+from tools.backup.error_messages import format_with_advice
 from tools.kek_source import CREDENTIAL, KEK_VARIABLE, required_keys, sources
 from tools.nodes import development_layout
 from tools.nodes.errors import print_node_error
 from tools.nodes.joining import check_kek_place, checked_hosts, checked_location, options_of
 from tools.restore import addresses, in_container, steps
 from tools.restore.arguments import RestoreArguments, RestoreExit
-from tools.restore.keys import Keys
+from tools.restore.keys import RestoreKeys
 from tools.restore.report_form import print_report
-from tools.restore.restore_report import report_node, write_details
-from tools.restore.trails import carry_over
+from tools.restore.restore_report import build_node_report, write_details
+from tools.restore.trails import copy_audit_trails
 from tools.session import Session
 from watchword.errors import InvalidArgument, ProfileError
 from watchword.incarnation import IncarnationMemory
@@ -41,7 +41,7 @@ from watchword.profile import INCARNATION_SUFFIX
 
 
 @dataclass(frozen=True, slots=True)
-class _Keys:
+class _KeysAndSpec:
     """The keys that open the source, and how the configuration names the restored cluster's key-encryption key."""
 
     opening: OpeningKeys
@@ -66,7 +66,11 @@ def restore_command(session: Session, asked: RestoreArguments) -> int:
     """Restore, and return the exit code."""
     if layout := hosts.this_host().container:
         asked = in_container.complete_arguments(layout, asked)
-    if conflict := _conflict_in_real_restore(asked) or _conflict_in_rehearsal(asked) or _conflict_in(asked):
+    if (
+        conflict := _conflict_in_real_restore(asked)
+        or _conflict_in_rehearsal(asked)
+        or _conflict_in_sources_and_keys(asked)
+    ):
         return session.output.wrong_use(*conflict)
     checked_location(asked.location)
     try:
@@ -78,10 +82,10 @@ def restore_command(session: Session, asked: RestoreArguments) -> int:
             from tools.restore.whole_machine import restore_machine
 
             return restore_machine(session, asked)
-        return _restore(session, asked)
+        return _restore_into_directory(session, asked)
     except (NodeError, DatastoreError) as error:
         with_kit = "name the recovery kit of that time with --kit"
-        error.args = (advised(error, with_kit) if asked.kit or asked.own_key else advised(error),)
+        error.args = (format_with_advice(error, with_kit) if asked.kit or asked.own_key else format_with_advice(error),)
         return print_node_error(error, session.output, restore_exit_code_of(error))
 
 
@@ -98,7 +102,7 @@ def _conflict_in_rehearsal(asked: RestoreArguments) -> tuple[str, str] | None:
     return None
 
 
-def _conflict_in(asked: RestoreArguments) -> tuple[str, str] | None:
+def _conflict_in_sources_and_keys(asked: RestoreArguments) -> tuple[str, str] | None:
     """Return what is wrong with the combination of source, keys and directory, and what to do."""
     if asked.own_key and asked.kit is not None:
         return "--own-key takes the place of the recovery kit", "leave out --own-key or --kit"
@@ -130,7 +134,7 @@ def _conflict_in_real_restore(asked: RestoreArguments) -> tuple[str, str] | None
     return None
 
 
-def _restore(session: Session, asked: RestoreArguments) -> int:
+def _restore_into_directory(session: Session, asked: RestoreArguments) -> int:
     directory = Path(os.path.abspath(asked.directory or "node"))
     if not asked.dry_run:
         check_free(RealFiles(), directory)
@@ -139,49 +143,53 @@ def _restore(session: Session, asked: RestoreArguments) -> int:
         if asked.recovery_key is None:
             raise InvalidArgument("--write-kek needs --recovery-key", field="write-kek", advice="give the key by --kek")
         check_kek_place(asked.write_kek.absolute(), next(iter(asked.keks), None))
-    keys = _keys(session, asked, directory, in_development=layout is not None)
+    keys = _load_keys(session, asked, directory, in_development=layout is not None)
     node_directory = directory if asked.directory else None
-    prepared = steps.read_source(asked, Keys(keys.opening), node_directory, session.output, system_wall_ms())
+    prepared = steps.read_source(asked, RestoreKeys(keys.opening), node_directory, session.output, system_wall_ms())
     recovered = prepared.recovered
     now_ms = system_wall_ms()
     former_names = {member.name for member in member_reads.members(recovered.state).values()}
     if asked.directory is None and not asked.name:  # for a dry run, any former node will do
         asked = replace(asked, name=min(former_names))
-    node = replace(_node(asked, directory, layout, recovered), location=asked.location)
+    node = replace(_plan_node(asked, directory, layout, recovered), location=asked.location)
     if not asked.name and node.name not in former_names:
         session.output.note(f"no former node had this address, so this one is called {node.name}; --name gives another")
     kek = keys.opening.keks[0] if keys.kek_spec is not None else new_kek(os.urandom)
     kek_spec = keys.kek_spec
     if asked.write_kek is not None:
         kek_spec = service.key_source(asked.write_kek.absolute(), directory)
-    plan = Plan(
+    plan = RestorePlan(
         directory=directory,
         node=node,
         kek=kek,
         kek_spec=kek_spec or f"file:{KEK_FILE}",
         writes_kek=kek_spec is None,
         operator=asked.operator,
-        incarnation=max(asked.incarnation, seen_by_clients(session, directory) + 1),
+        incarnation=max(asked.incarnation, newest_incarnation_seen_by_clients(session, directory) + 1),
         options=steps.options_in(asked),
         tables={} if layout is None else {"log": {"file": development_layout.LOG_FILE}},
     )
     restoration, document = steps.build_incarnation(prepared, plan, session.output, now_ms)
     if asked.dry_run:
         return steps.end_dry_run(document, session.output)
-    with _written(kek, asked.write_kek):
+    with _write_key_unless_failing(kek, asked.write_kek):
         steps.write_node(plan, restoration, session.output, now_ms)
-    trails = carry_over(directory, asked.source, restoration.state)
-    document["address_changes"] = addresses.changes_for(addresses.site_file_of(restoration.state), str(node.client))
+    trails = copy_audit_trails(directory, asked.source, restoration.state)
+    document["address_changes"] = addresses.list_address_changes(
+        addresses.site_file_of(restoration.state), str(node.client)
+    )
     file = write_details(directory, document, document["address_changes"], session.output)
     hand_over(directory, directory.parent)
     session.output.answer(document)
-    report = report_node(document, recovered, plan, trails, file, with_recovery_key=asked.recovery_key is not None)
+    report = build_node_report(
+        document, recovered, plan, trails, file, with_recovery_key=asked.recovery_key is not None
+    )
     print_report(report, session.output)
     return RestoreExit.OK
 
 
 @contextlib.contextmanager
-def _written(kek: KeyEncryptionKey, file: Path | None) -> Iterator[None]:
+def _write_key_unless_failing(kek: KeyEncryptionKey, file: Path | None) -> Iterator[None]:
     """Write the new key to its file, if it gets one, and remove it again if the restore fails."""
     if file is None:
         yield
@@ -194,7 +202,7 @@ def _written(kek: KeyEncryptionKey, file: Path | None) -> Iterator[None]:
         raise
 
 
-def seen_by_clients(session: Session, directory: Path) -> int:
+def newest_incarnation_seen_by_clients(session: Session, directory: Path) -> int:
     """The newest incarnation that clients with this profile, or that of the development directory, have seen."""
     files = [directory.parent / f"{Path(development_layout.PROFILE_FILE).stem}{INCARNATION_SUFFIX}"]
     with contextlib.suppress(ProfileError):  # a new machine may have no profile
@@ -202,7 +210,7 @@ def seen_by_clients(session: Session, directory: Path) -> int:
     return max(IncarnationMemory(file).counter for file in files)
 
 
-def _keys(session: Session, asked: RestoreArguments, directory: Path, *, in_development: bool) -> _Keys:
+def _load_keys(session: Session, asked: RestoreArguments, directory: Path, *, in_development: bool) -> _KeysAndSpec:
     """Load the keys that open the source. The first key-encryption key among them also seals the restored node."""
     given = list(asked.keks)
     development_kek = directory.parent / development_layout.KEK_FILE
@@ -216,20 +224,20 @@ def _keys(session: Session, asked: RestoreArguments, directory: Path, *, in_deve
         if key not in opening.keks:
             continue
         if str(named).startswith(CREDENTIAL):
-            return _Keys(opening, str(named))
+            return _KeysAndSpec(opening, str(named))
         path = named.absolute()
         if in_development and path == development_kek:
-            return _Keys(opening, f"file:../{development_kek.name}")
+            return _KeysAndSpec(opening, f"file:../{development_kek.name}")
         if set(str(path)) & set('"\\\n'):
             raise InvalidArgument(
                 "the key file's path has a quote, a backslash or a line break", field="kek", advice="rename the file"
             )
-        return _Keys(opening, service.key_source(path, directory))
-    return _Keys(opening, None)
+        return _KeysAndSpec(opening, service.key_source(path, directory))
+    return _KeysAndSpec(opening, None)
 
 
-def _node(
-    asked: RestoreArguments, directory: Path, layout: development_layout.Layout | None, recovered: Recovered
+def _plan_node(
+    asked: RestoreArguments, directory: Path, layout: development_layout.Layout | None, recovered: RecoveredState
 ) -> NewNode:
     """Describe the new node, from the options, the development directory, or a former node of this name or address.
 
@@ -237,7 +245,12 @@ def _node(
     """
     former_nodes = member_reads.members(recovered.state).values()
     at_this_address = next(
-        (member for member in former_nodes if _host(member.client_address) == _host(asked.address)), None
+        (
+            member
+            for member in former_nodes
+            if _normalize_address(member.client_address) == _normalize_address(asked.address)
+        ),
+        None,
     )
     name = asked.name or (at_this_address.name if at_this_address else directory.name)
     if asked.address is None and layout is not None:
@@ -260,6 +273,6 @@ def _node(
     return options_of(directory, address, name, peer, asked.metrics_address, asked.hosts).node
 
 
-def _host(address: str | None) -> str:
+def _normalize_address(address: str | None) -> str:
     """Normalize an address by lowercasing it and removing the host name's trailing dot."""
     return (address or "").lower().replace(".:", ":")

@@ -33,7 +33,7 @@ from watchword.client import Client
 from watchword.v1.administration_pb2 import Role
 from watchword.v1.settings_pb2 import Settings
 
-Repeat = Callable[[Client], Awaitable[Any]]
+RepeatingCall = Callable[[Client], Awaitable[Any]]
 BLOCK_S_MIN: Final = 60
 
 
@@ -49,7 +49,7 @@ class Revocation:
     kind: str
     subject: str
     text: str
-    repeat: Repeat | access.Repetition | None = None
+    repeat: RepeatingCall | access.AccessRepetition | None = None
     file: tuple[str, bytes] | None = None
     gains: bool = False
     # Only for the other differences: whom one concerns, and whether it is a user or a device that was added.
@@ -67,7 +67,7 @@ class _Sides:
     now_ms: int
 
 
-def parted_ms(old: State, new: State) -> int:
+def last_shared_ms(old: State, new: State) -> int:
     """Return the last moment that both sides have in common, as far as their failovers or the restore say."""
     new_failover = new.read(FAILOVER, SINGLE)
     old_failover = old.read(FAILOVER, SINGLE)
@@ -79,13 +79,23 @@ def parted_ms(old: State, new: State) -> int:
     return new_failover.last_ms
 
 
-def revocations(old: State, new: State, now_ms: int, parted: int | None = None) -> list[Revocation]:
-    sides = _Sides(old, new, parted or parted_ms(old, new), now_ms)
-    finders = (_users, _tokens, _restorable_tokens, _staff, _protected_groups, _clients, _machines, _secrets, _access)
+def find_revocations(old: State, new: State, now_ms: int, parted: int | None = None) -> list[Revocation]:
+    sides = _Sides(old, new, parted or last_shared_ms(old, new), now_ms)
+    finders = (
+        _compare_users,
+        _compare_tokens,
+        _compare_restorable_tokens,
+        _compare_staff,
+        _compare_protected_groups,
+        _compare_clients,
+        _compare_machines,
+        _compare_secrets,
+        _compare_access,
+    )
     return [revocation for find in finders for revocation in find(sides)]
 
 
-def _users(sides: _Sides) -> Iterator[Revocation]:
+def _compare_users(sides: _Sides) -> Iterator[Revocation]:
     old = sides.old
     new = sides.new
     for key in new.keys(USERS):
@@ -108,12 +118,12 @@ def _users(sides: _Sides) -> Iterator[Revocation]:
             seconds = max(BLOCK_S_MIN, left_s)
             repeat = partial(Client.block_user, user_id=name, reason=old_block.reason, seconds=seconds)
             yield Revocation("user_blocked", name, f"the user {name} was blocked", repeat)
-        if old.packed(USER_DETAILS, key) != new.packed(USER_DETAILS, key):
+        if old.read_packed(USER_DETAILS, key) != new.read_packed(USER_DETAILS, key):
             yield from _compare_phones(sides, key, user.token_ids)
-            yield from _groups(sides, key)
+            yield from _compare_groups(sides, key)
 
 
-def _groups(sides: _Sides, key: bytes) -> Iterator[Revocation]:
+def _compare_groups(sides: _Sides, key: bytes) -> Iterator[Revocation]:
     """Compare a user's groups. Memberships have no date, so an operator must decide which side has changed one."""
     old_groups = set((sides.old.read(USER_DETAILS, key) or NOBODY).added_groups)
     new_groups = set((sides.new.read(USER_DETAILS, key) or NOBODY).added_groups)
@@ -140,7 +150,7 @@ def _compare_phones(sides: _Sides, key: bytes, token_ids: tuple[str, ...]) -> It
         yield Revocation("phone_changed", name, f"a former phone number of {name} is in use, but not on the old side")
 
 
-def _tokens(sides: _Sides) -> Iterator[Revocation]:
+def _compare_tokens(sides: _Sides) -> Iterator[Revocation]:
     """Compare the assigned devices.
 
     A device that the old side keeps with a deleted user is at most disabled, since it could be restored there.
@@ -154,7 +164,7 @@ def _tokens(sides: _Sides) -> Iterator[Revocation]:
         if token is None or not token.user_id or token.status is TokenStatus.DISABLED:
             continue
         what = f"the device {token_id} of {token.user_id}"
-        old_side_has_user = sides.old.packed(USERS, token.user_id.encode()) is not None  # else the user is listed
+        old_side_has_user = sides.old.read_packed(USERS, token.user_id.encode()) is not None  # else the user is listed
         if old_token is None and token_id in restorable:
             if old_side_has_user:
                 text = f"{what} was deleted with its user (to be disabled)"
@@ -170,7 +180,7 @@ def _tokens(sides: _Sides) -> Iterator[Revocation]:
             yield Revocation("token_unassigned", token_id, f"{what} is not that user's on the old side", unassign)
 
 
-def _restorable_tokens(sides: _Sides) -> Iterator[Revocation]:
+def _compare_restorable_tokens(sides: _Sides) -> Iterator[Revocation]:
     """Find the deleted devices that the new side could restore, but that may have been lost on the old side."""
     for key in sides.new.keys(RESTORABLE_TOKENS):
         kept = sides.new.read(RESTORABLE_TOKENS, key)
@@ -186,7 +196,7 @@ def _restorable_tokens(sides: _Sides) -> Iterator[Revocation]:
             yield Revocation("token_deleted", kept.token_id, text, erase)
 
 
-def _staff(sides: _Sides) -> Iterator[Revocation]:
+def _compare_staff(sides: _Sides) -> Iterator[Revocation]:
     """Compare the roles in the console, with their scopes."""
     for key in sides.new.keys(STAFF):
         staff = sides.new.read(STAFF, key)
@@ -207,7 +217,7 @@ def _staff(sides: _Sides) -> Iterator[Revocation]:
             yield Revocation("scope_limited", name, text, repeat, gains=gains)
 
 
-def _protected_groups(sides: _Sides) -> Iterator[Revocation]:
+def _compare_protected_groups(sides: _Sides) -> Iterator[Revocation]:
     new_groups = protected_groups(sides.new)
     old_groups = protected_groups(sides.old)
     if missing := "; ".join(str(each) for each in old_groups if each not in new_groups):
@@ -216,7 +226,7 @@ def _protected_groups(sides: _Sides) -> Iterator[Revocation]:
         yield Revocation("groups_protected", "protected_groups", text, lambda client: client.set_settings(both))
 
 
-def _clients(sides: _Sides) -> Iterator[Revocation]:
+def _compare_clients(sides: _Sides) -> Iterator[Revocation]:
     """Compare the certificates and API keys. Their roles and scopes change only by revoking them."""
     old = sides.old
     new = sides.new
@@ -243,7 +253,7 @@ def _clients(sides: _Sides) -> Iterator[Revocation]:
             yield Revocation("api_key_revoked", name, f"the API key {name} was revoked", repeat)
 
 
-def _machines(sides: _Sides) -> Iterator[Revocation]:
+def _compare_machines(sides: _Sides) -> Iterator[Revocation]:
     """Compare the machines and the services that they may run.
 
     A machine may have taken over a service since the failover, and repeating must never stop that service.
@@ -271,7 +281,7 @@ def _machines(sides: _Sides) -> Iterator[Revocation]:
             yield Revocation("services_withdrawn", name, text, repeat)
 
 
-def _secrets(sides: _Sides) -> Iterator[Revocation]:
+def _compare_secrets(sides: _Sides) -> Iterator[Revocation]:
     for key in sides.new.keys(SECRETS):
         secret = sides.new.read(SECRETS, key)
         old_secret = sides.old.read(SECRETS, key)
@@ -286,16 +296,16 @@ def _secrets(sides: _Sides) -> Iterator[Revocation]:
             yield Revocation("secret_changed", name, f"the secret {name} was changed on both sides")
 
 
-def _access(sides: _Sides) -> Iterator[Revocation]:
+def _compare_access(sides: _Sides) -> Iterator[Revocation]:
     """Compare the rules, the permitted groups and their bindings, and then the rest of the site file."""
     old = sides.old
     new = sides.new
-    is_changed_there = access.changed_ms(old) > sides.parted_ms
-    is_changed_here = access.changed_ms(new) > sides.parted_ms
-    old_access = access.old_access(old, new, sides.now_ms)
+    is_changed_there = access.last_access_change_ms(old) > sides.parted_ms
+    is_changed_here = access.last_access_change_ms(new) > sides.parted_ms
+    old_access = access.find_old_access(old, new, sides.now_ms)
     site = site_file(new)
     if old_access and (is_changed_there or not is_changed_here):
-        repeat = None if is_changed_here else access.repetition_of(old_access, new)
+        repeat = None if is_changed_here else access.plan_repetition(old_access, new)
         if repeat and repeat.site:
             site = repeat.site
         text = old_access.text
@@ -305,16 +315,17 @@ def _access(sides: _Sides) -> Iterator[Revocation]:
             yield Revocation("groups_changed", "permitted_groups", text, repeat)
         else:
             yield Revocation("rules_changed", "rules", text, repeat, ("rules.toml", old_access.rules))
-    new_revision = _site_of(new)
-    old_revision = _site_of(old)
+    new_revision = _latest_site_revision(new)
+    old_revision = _latest_site_revision(old)
     if not (new_revision and old_revision):
         return
     is_changed_only_here = old_revision.at_ms <= sides.parted_ms < new_revision.at_ms
-    if not is_changed_only_here and _differ(site, site_file(old)):  # the old side may have removed an application
+    # The old side may have removed an application.
+    if not is_changed_only_here and _site_files_differ(site, site_file(old)):
         yield Revocation("site_changed", "site", "the site file was changed", None, ("site.toml", site_file(old)))
 
 
-def _differ(one: bytes, other: bytes) -> bool:
+def _site_files_differ(one: bytes, other: bytes) -> bool:
     """Whether two site files differ in more than their layout. One that can't be parsed is compared byte by byte."""
     if one == other:
         return False
@@ -322,6 +333,6 @@ def _differ(one: bytes, other: bytes) -> bool:
     return not tables or tables != tables_in(other)
 
 
-def _site_of(state: State) -> Revision | None:
+def _latest_site_revision(state: State) -> Revision | None:
     head = state.read(HEAD, SINGLE)
     return state.read(REVISIONS, head.revision.to_bytes(8, "big")) if head else None

@@ -17,7 +17,7 @@ def backups_table(file: bytes) -> dict[str, Any]:
     return table if isinstance(table, dict) else {}
 
 
-def folder_of(state: State) -> Path | None:
+def backup_folder_of(state: State) -> Path | None:
     return _folder_in(site_file_of(state))
 
 

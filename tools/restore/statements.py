@@ -7,7 +7,7 @@ from collections import defaultdict
 from collections.abc import Iterable, Iterator, Sequence
 from typing import Any, Final, TypeAlias
 
-from tools.restore.report import LISTED_MAX, counted
+from tools.restore.report import LISTED_MAX, format_counts
 from tools.restore.report_form import Task
 from tools.times import duration, moment
 from watchword import plurals
@@ -39,7 +39,7 @@ def describe_data(document: Document) -> Iterator[str]:
     """Say what was recovered, and what was not."""
     point = moment(document["recovery_point"])
     age = duration(1000 * document["recovery_point_seconds"])
-    yield f"Recovered: {counted(document['counts'])}, as of {point} ({age} ago)."
+    yield f"Recovered: {format_counts(document['counts'])}, as of {point} ({age} ago)."
     yield f"Not recovered: {describe_loss(document)}"
     source = document["source"]
     yield f"Source: {source['file']}" + (" and its archive" if source["kind"] == "archive" else "")

@@ -6,38 +6,40 @@ from pathlib import Path
 from typing import Any
 
 from cluster.node.restore.damage import count_rest
-from cluster.node.restore.histories import Choice
-from cluster.node.restore.plan import Plan
+from cluster.node.restore.histories import HistorySelector
+from cluster.node.restore.plan import RestorePlan
 from cluster.node.restore.restored_node import Restoration, restore_in_memory, write_restored
 from cluster.node.storage.replay import Until
 from cluster.state.restored_state import Options
 from datastore.files import RealFiles
-from tools.long_work import exiting_if_stalled
+from tools.long_work import exit_if_stalled
 from tools.output import Output
 from tools.progress import Progress
 from tools.restore import report
 from tools.restore.arguments import RestoreArguments, RestoreExit
-from tools.restore.fetching import Wanted
-from tools.restore.keys import Keys
-from tools.restore.preparation import Prepared, Purpose, prepare
+from tools.restore.fetching import RecoveryTarget
+from tools.restore.keys import RestoreKeys
+from tools.restore.preparation import PreparedRestore, Purpose, prepare
 from tools.restore.report_form import print_report
-from tools.restore.request import Request
-from tools.restore.restore_report import report_dry_run
-from tools.restore.site_folder import folder_of
+from tools.restore.request import RestoreRequest
+from tools.restore.restore_report import build_dry_run_report
+from tools.restore.site_folder import backup_folder_of
 
 
 def read_source(
-    asked: RestoreArguments, keys: Keys, node_directory: Path | None, output: Output, now_ms: int
-) -> Prepared:
+    asked: RestoreArguments, keys: RestoreKeys, node_directory: Path | None, output: Output, now_ms: int
+) -> PreparedRestore:
     until = Until(index=asked.index, stamp_ms=asked.at_ms)
-    choice = Choice(asked.from_incarnation)
-    wanted = Wanted(until, asked.stored_before_ms, choice, asked.recovery_key_files)
+    choice = HistorySelector(asked.from_incarnation)
+    wanted = RecoveryTarget(until, asked.stored_before_ms, choice, asked.recovery_key_files)
     purpose = Purpose.RESTORE
     if asked.dry_run:
         purpose = Purpose.DRY_RUN
     elif asked.trial:
         purpose = Purpose.REHEARSAL
-    request = Request(asked.source, keys, wanted, asked.after_break_in, node_directory, asked.keep_one_time_codes)
+    request = RestoreRequest(
+        asked.source, keys, wanted, asked.after_break_in, node_directory, asked.keep_one_time_codes
+    )
     prepared = prepare(request, purpose, output, now_ms)
     if purpose is not Purpose.DRY_RUN:
         for suggestion in prepared.later.better_sources:
@@ -50,7 +52,7 @@ def options_in(asked: RestoreArguments) -> Options:
 
 
 def build_incarnation(
-    prepared: Prepared, plan: Plan, output: Output, now_ms: int
+    prepared: PreparedRestore, plan: RestorePlan, output: Output, now_ms: int
 ) -> tuple[Restoration, dict[str, Any]]:
     """Build the new incarnation in memory, and the report for --json. Raises NodeError."""
     output.note("Preparing the new incarnation.")
@@ -60,7 +62,7 @@ def build_incarnation(
     return restoration, document | {"warnings": warnings, "dry_run": False}
 
 
-def check_result(prepared: Prepared, plan: Plan, restoration: Restoration) -> Iterator[str]:
+def check_result(prepared: PreparedRestore, plan: RestorePlan, restoration: Restoration) -> Iterator[str]:
     """List the warnings that depend on the new incarnation."""
     if plan.kek.id in prepared.later.keys.retired:
         advice = "rotate the key as soon as the node runs"
@@ -83,7 +85,7 @@ def check_result(prepared: Prepared, plan: Plan, restoration: Restoration) -> It
             "these time-based tokens were used at a time that this machine's clock has not reached, and accept no code"
             f" until then: {', '.join(ahead)}; check the clock, and if it is right, replace them"
         )
-    folder = folder_of(restoration.state)
+    folder = backup_folder_of(restoration.state)
     last = max(prepared.later.ends, key=lambda end: end.stamp_ms, default=None)
     if last and last.is_proven and last.folder not in {None, folder} and plan.options.trial is None:
         yield (
@@ -92,14 +94,14 @@ def check_result(prepared: Prepared, plan: Plan, restoration: Restoration) -> It
         )
 
 
-def write_node(plan: Plan, restoration: Restoration, output: Output, now_ms: int) -> None:
+def write_node(plan: RestorePlan, restoration: Restoration, output: Output, now_ms: int) -> None:
     output.note("Writing the node's files.")
-    with exiting_if_stalled(output), Progress("data") as progress:
+    with exit_if_stalled(output), Progress("data") as progress:
         write_restored(RealFiles(), plan, restoration, os.urandom, now_ms, progress.part)
 
 
 def end_dry_run(document: dict[str, Any], output: Output) -> int:
     of_node = dict.fromkeys(("incarnation_id", "member_id", "config", "profile", "kek"))
     output.answer(document | of_node | {"dry_run": True})
-    print_report(report_dry_run(document), output)
+    print_report(build_dry_run_report(document), output)
     return RestoreExit.OK

@@ -11,7 +11,7 @@ from typing import Final, TypeVar
 
 from datastore.backups.files import BackupFiles, make_folder_error
 from datastore.errors import StorageFailed
-from datastore.files import RealFile, Stamp
+from datastore.files import FileVersion, RealFile
 from tools.long_work import note_progress
 
 T = TypeVar("T")
@@ -26,7 +26,7 @@ class TimedFiles(BackupFiles):
 
     has_stalled = False
 
-    def timed(self, path: str, call: Callable[[], T]) -> T:
+    def call_with_timeout(self, path: str, call: Callable[[], T]) -> T:
         """Run a call in a thread that may be left behind, since a call to a share that hangs can't be interrupted."""
         answer: Future[T] = Future()
 
@@ -46,17 +46,17 @@ class TimedFiles(BackupFiles):
         raise make_folder_error(path, "read", OSError(errno.ETIMEDOUT, ""))
 
     def open(self, path: str, *, writable: bool = True) -> RealFile:
-        opened = self.timed(path, partial(super().open, path, writable=writable))
+        opened = self.call_with_timeout(path, partial(super().open, path, writable=writable))
         return _TimedFile(self, path, opened.fileno())
 
     def list(self, directory: str) -> list[str]:
-        return self.timed(directory, partial(super().list, directory))
+        return self.call_with_timeout(directory, partial(super().list, directory))
 
-    def stamp(self, path: str) -> Stamp | None:
-        return self.timed(path, partial(super().stamp, path))
+    def read_version(self, path: str) -> FileVersion | None:
+        return self.call_with_timeout(path, partial(super().read_version, path))
 
     def exists(self, path: str) -> bool:
-        return self.timed(path, partial(super().exists, path))
+        return self.call_with_timeout(path, partial(super().exists, path))
 
 
 class _TimedFile(RealFile):
@@ -65,14 +65,14 @@ class _TimedFile(RealFile):
         self._files = files
 
     def read_at(self, offset: int, length: int) -> bytes:
-        return self._files.timed(self._path, partial(super().read_at, offset, length))
+        return self._files.call_with_timeout(self._path, partial(super().read_at, offset, length))
 
     def size(self) -> int:
-        return self._files.timed(self._path, super().size)
+        return self._files.call_with_timeout(self._path, super().size)
 
-    def stamp(self) -> Stamp:
-        return self._files.timed(self._path, super().stamp)
+    def read_version(self) -> FileVersion:
+        return self._files.call_with_timeout(self._path, super().read_version)
 
     def close(self) -> None:
         with suppress(StorageFailed):
-            self._files.timed(self._path, super().close)
+            self._files.call_with_timeout(self._path, super().close)

@@ -7,8 +7,8 @@ import stat
 from collections.abc import Iterator
 from pathlib import Path
 
-from cluster.node.events.earlier import KEPT_PREFIX, earlier_trails, kept_name
-from cluster.node.events.imported import imported_trails
+from cluster.node.events.earlier import KEPT_PREFIX, kept_name, list_earlier_trails
+from cluster.node.events.imported import list_imported_trails
 from cluster.node.events.lines import LINE_BYTES_MAX, peek
 from cluster.node.events.trail import DIRECTORY, number_of
 from cluster.state.apply import State
@@ -21,7 +21,7 @@ def renamed_directories(directory: Path) -> list[Path]:
     return sorted(directory.parent.glob(f"{glob.escape(directory.name)}.*"), reverse=True)
 
 
-def carry_over(directory: Path, source: Path | None, restored: State) -> list[str]:
+def copy_audit_trails(directory: Path, source: Path | None, restored: State) -> list[str]:
     """Copy this cluster's trails from the source, and from renamed node directories.
 
     Returns lines for the report. A trail that can't be copied never fails the restore.
@@ -32,9 +32,9 @@ def carry_over(directory: Path, source: Path | None, restored: State) -> list[st
     lines = []
     for former in former_nodes:
         try:
-            for name, files in _trails(former, restored):
+            for name, files in _find_trails(former, restored):
                 if not _has_trail(directory, name):
-                    _copy(files, directory / name)
+                    _copy_trail(files, directory / name)
                     lines.append(f"Audit trail: copied from {former}.")
         except OSError as error:
             lines.append(f"warning: the audit trail in {former} was not copied: {error.strerror}")
@@ -47,16 +47,16 @@ def _has_trail(directory: Path, name: str) -> bool:
     return any(directory.glob(any_number if name.startswith(KEPT_PREFIX) else glob.escape(name)))
 
 
-def _trails(former: Path, restored: State) -> Iterator[tuple[str, list[Path]]]:
+def _find_trails(former: Path, restored: State) -> Iterator[tuple[str, list[Path]]]:
     """Yield the name of the folder for each trail, and its files."""
     identity = restored.identity
     counters = {origin.from_incarnation: origin.from_counter for origin in origins_of(restored).values()}
-    trails = (former / DIRECTORY, *earlier_trails(former).values(), *imported_trails(former))
+    trails = (former / DIRECTORY, *list_earlier_trails(former).values(), *list_imported_trails(former))
     for trail in filter(Path.is_dir, trails):
         files = sorted(path for path in trail.iterdir() if number_of(path.name) is not None and path.is_file())
         if not files:
             continue
-        with open(files[0], "rb", opener=_private) as file:
+        with open(files[0], "rb", opener=_open_privately) as file:
             first_line = peek(file.readline(LINE_BYTES_MAX).rstrip(b"\n"))
         if first_line is None or first_line.cluster != identity.cluster_id or not first_line.incarnation.isalnum():
             continue
@@ -67,7 +67,7 @@ def _trails(former: Path, restored: State) -> Iterator[tuple[str, list[Path]]]:
         yield name, files
 
 
-def _copy(files: list[Path], kept: Path) -> None:
+def _copy_trail(files: list[Path], kept: Path) -> None:
     if 2 * sum(file.stat().st_size for file in files) > shutil.disk_usage(kept.parent).free:
         raise OSError(0, "it would take more than half of the free disk space")
     try:
@@ -75,8 +75,8 @@ def _copy(files: list[Path], kept: Path) -> None:
             folder.mkdir(mode=0o700)
         for file in files:
             with (
-                open(file, "rb", opener=_private) as old,
-                open(kept / DIRECTORY / file.name, "xb", opener=_private) as new,
+                open(file, "rb", opener=_open_privately) as old,
+                open(kept / DIRECTORY / file.name, "xb", opener=_open_privately) as new,
             ):
                 shutil.copyfileobj(old, new)
     except OSError:
@@ -84,6 +84,6 @@ def _copy(files: list[Path], kept: Path) -> None:
         raise
 
 
-def _private(path: str, flags: int) -> int:
+def _open_privately(path: str, flags: int) -> int:
     """Open a file without following a link, since root may be reading a folder of the service's user."""
     return os.open(path, flags | os.O_NOFOLLOW, 0o600)

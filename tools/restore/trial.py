@@ -21,7 +21,7 @@ from agent.machine.ownership import hand_over
 from agent.trial import machine
 from cluster.node.bootstrap import NewNode
 from cluster.node.clock import system_wall_ms
-from cluster.node.restore.plan import Plan
+from cluster.node.restore.plan import RestorePlan
 from cluster.state.members.records import Trial
 from datastore.keys import key_text, new_kek
 from frontends.addresses import parse_network
@@ -31,11 +31,11 @@ from tools.nodes.joining import options_of
 from tools.output import Output
 from tools.restore import in_container, steps, trial_record
 from tools.restore.arguments import RestoreArguments, RestoreExit
-from tools.restore.keys import of_restore
+from tools.restore.keys import keys_for_restore
 from tools.restore.report_form import Report, print_report
 from tools.restore.statements import describe_loss
 from tools.session import Session
-from tools.site.check import checked
+from tools.site.check import check_connections
 from watchword.errors import InvalidArgument
 
 LOOPBACK: Final = "127.0.0.1"
@@ -46,10 +46,10 @@ def rehearse(session: Session, asked: RestoreArguments) -> int:
     """Restore and start a confined copy of the site, and return the exit code. Raises what `restore` raises."""
     host = hosts.this_host()
     output = session.output
-    networks = networks_in(asked.allowed)
+    networks = parse_allowed_networks(asked.allowed)
     with host.changing():
         host.check_free_for(hosts.REHEARSING)
-        keys = of_restore(host, asked, session)
+        keys = keys_for_restore(host, asked, session)
         if host.is_trial:  # an interrupted trial starts over, so that its record is complete
             machine.erase(host)
         trial = Trial(system_wall_ms(), networks)
@@ -58,8 +58,14 @@ def rehearse(session: Session, asked: RestoreArguments) -> int:
         prepared = steps.read_source(asked, keys, host.node, output, trial.began_ms)
         # With a key of its own, the rehearsal's disk opens none of the live site's files.
         options = replace(steps.options_in(asked), trial=trial)
-        kek = in_container.sealing_key(host.container, asked, keys, prepared) if host.container else new_kek(os.urandom)
-        plan = Plan(host.node, node, kek, sealing.source_of(host), incarnation=asked.incarnation, options=options)
+        kek = (
+            in_container.load_sealing_key(host.container, asked, keys, prepared)
+            if host.container
+            else new_kek(os.urandom)
+        )
+        plan = RestorePlan(
+            host.node, node, kek, sealing.source_of(host), incarnation=asked.incarnation, options=options
+        )
         now_ms = system_wall_ms()
         restoration, document = steps.build_incarnation(prepared, plan, output, now_ms)
         host.begin(hosts.REHEARSING)
@@ -71,7 +77,7 @@ def rehearse(session: Session, asked: RestoreArguments) -> int:
             machine.erase(host)
             raise
         output.note("Starting the node and the services.")
-        observed = asyncio.run(_start(host, node.name, began_s, output))
+        observed = asyncio.run(_start_and_observe(host, node.name, began_s, output))
         host.finish()
     record = trial_record.record_of(trial, document, restoration.state, observed, prepared.failures)
     address = _address_towards(networks[0]) if networks else None
@@ -84,13 +90,13 @@ def rehearse(session: Session, asked: RestoreArguments) -> int:
 
 def _plan_node(host: Host, asked: RestoreArguments) -> NewNode:
     if not host.container:
-        return nodes.planned(host, asked.name or host.name(), LOOPBACK, asked.location)
+        return nodes.plan_node(host, asked.name or host.name(), LOOPBACK, asked.location)
     # The container goes on answering the probes at the usual port for metrics, and has no use for that of its peers.
     metrics = f"{LOOPBACK}:{host.port + PEERS_PORT_OFFSET}"
     return options_of(host.node, f"{LOOPBACK}:{host.port}", host.name(), None, metrics, location=asked.location).node
 
 
-def networks_in(allowed: Sequence[str]) -> tuple[str, ...]:
+def parse_allowed_networks(allowed: Sequence[str]) -> tuple[str, ...]:
     """Return the values of --allow, normalized. Raises InvalidArgument."""
     try:
         networks = dict.fromkeys(parse_network(each, "--allow") for each in allowed)
@@ -117,14 +123,14 @@ def _address_towards(text: str) -> str:
     return "IP_ADDRESS_OF_THIS_MACHINE"
 
 
-async def _start(host: Host, name: str, began_s: float, output: Output) -> trial_record.Observed:
+async def _start_and_observe(host: Host, name: str, began_s: float, output: Output) -> trial_record.Observations:
     """Start the node and the services, and check their connections. This leaves the backup folder alone."""
     hand_over(host.node, host.node.parent)
     await starting.start_node(host, name)
     async with starting.client_of(host) as client:
         starting.start_agent(host, host.address())
-        await starting.until_enrolled(host, client, name)
+        await starting.wait_until_enrolled(host, client, name)
         await starting.services_here(client, name, output)
         seconds = time.monotonic() - began_s
-        connections = await checked(client)
-        return trial_record.Observed(seconds, await client.list_machines(), connections)
+        connections = await check_connections(client)
+        return trial_record.Observations(seconds, await client.list_machines(), connections)

@@ -9,8 +9,8 @@ from cluster.state.members.records import Trial
 from cluster.state.site.declarations import IN_TRIAL
 from cluster.state.site.records import NEEDS
 from frontends.site.running import services_of
-from tools.output import indented
-from tools.restore.report import LISTED_MAX, counted
+from tools.output import indent_sentence
+from tools.restore.report import LISTED_MAX, format_counts
 from tools.restore.report_form import Task
 from tools.times import duration, moment
 from watchword.machines import web_certificates
@@ -25,7 +25,7 @@ _STATES: Final = (OK, FAILED, NOT_CHECKED)
 
 
 @dataclass(frozen=True, slots=True)
-class Observed:
+class Observations:
     """What the running rehearsal has shown.
 
     The services took `seconds` to start. `connections` has the rows of `watchword site check`.
@@ -41,12 +41,12 @@ class Observed:
 
 
 def record_of(
-    trial: Trial, document: dict[str, Any], state: State, observed: Observed, failures: Sequence[str]
+    trial: Trial, document: dict[str, Any], state: State, observed: Observations, failures: Sequence[str]
 ) -> dict[str, Any]:
     """Build the record for --json. `document` is the restore's report, and `failures` are its preparation's."""
     checks = [
         {"name": name, "state": outcome, "detail": detail}
-        for name, outcome, detail in _checks(document, state, observed, failures)
+        for name, outcome, detail in _list_checks(document, state, observed, failures)
     ]
     return {
         "ok": all(check["state"] != FAILED for check in checks),
@@ -64,8 +64,8 @@ def record_of(
     }
 
 
-def _checks(
-    document: dict[str, Any], state: State, observed: Observed, failures: Sequence[str]
+def _list_checks(
+    document: dict[str, Any], state: State, observed: Observations, failures: Sequence[str]
 ) -> Iterator[tuple[str, str, str]]:
     """List each check's name, state and detail. The first three have passed, or the command would have ended."""
     yield "recovery kit", OK, "its passphrase opens it, and it belongs to this cluster"
@@ -109,7 +109,7 @@ def lines_of(record: dict[str, Any], loss: str) -> Iterator[str]:
         ("Source", record["source"]),
         ("Recovery point", f"{moment(record['recovery_point'])}, {age} before the rehearsal"),
         ("Time taken", f"{record['recovery_time_seconds']:.0f} s, until the services had started"),
-        ("Restored", counted(counts)),
+        ("Restored", format_counts(counts)),
         ("Answers only", ", ".join(("loopback", *record["networks"]))),
     ):
         yield f"  {name + ':':<16}{value}"
@@ -118,11 +118,11 @@ def lines_of(record: dict[str, Any], loss: str) -> Iterator[str]:
         if rows := [f"{check['name']}: {check['detail']}" for check in record["checks"] if check["state"] == state]:
             yield heading
             for row in rows:
-                yield from indented(row)
+                yield from indent_sentence(row)
 
 
 def list_tasks(
-    observed: Observed, document: dict[str, Any], address: str | None, *, in_container: bool = False
+    observed: Observations, document: dict[str, Any], address: str | None, *, in_container: bool = False
 ) -> Iterator[Task]:
     """List what the operator does next. Permitted computers, if there are any, reach this machine at `address`."""
     signing_in = ["Sign in as a real user. Wrong passwords count in the real directory."]

@@ -14,7 +14,7 @@ from agent.machine.host import Host
 from agent.machine.ownership import hand_over
 from cluster.node.clock import system_wall_ms
 from cluster.node.configuration.options import load_configuration
-from cluster.node.restore.plan import Plan
+from cluster.node.restore.plan import RestorePlan
 from cluster.state.core.names import Address
 from datastore.keys import key_text, new_kek
 from datastore.private_files import replace_file
@@ -24,24 +24,24 @@ from tools.output import Output
 from tools.restore import addresses, break_in, in_container, old_site, steps
 from tools.restore.arguments import RestoreArguments, RestoreExit
 from tools.restore.break_in_report import LAST_TASK
-from tools.restore.keys import Keys, of_restore
-from tools.restore.preparation import Prepared
+from tools.restore.keys import RestoreKeys, keys_for_restore
+from tools.restore.preparation import PreparedRestore
 from tools.restore.report_form import Report, Task, print_report
 from tools.restore.restore_report import (
     DETAILS_FILE,
     KEEP_FORMER_NODES_OFF,
-    check_authenticity,
     has_moved,
     list_later_tasks,
+    make_authenticity_task,
     write_details,
 )
 from tools.restore.statements import describe_backups, describe_data
-from tools.restore.trails import carry_over
+from tools.restore.trails import copy_audit_trails
 from tools.session import Session
 from tools.times import moment
 from watchword.errors import FailedPrecondition
 
-NEW_KEY: Final = (
+NEW_KEY_WARNING: Final = (
     "the site's latest data has another key-encryption key than the given one, so the restored site gets a new key;"
     " renew the recovery kit with `watchword kit create --from KIT`"
 )
@@ -57,7 +57,7 @@ STOP_FORMER_NODES: Final = Task("Run `watchword leave --force` on each other mac
 
 
 @dataclass(slots=True)
-class _Begun:
+class _RestoreRecord:
     """What a restore was asked for and has found. It is stored before the node, for the next run to continue.
 
     `lines` are the facts of the report that the document lacks.
@@ -71,7 +71,7 @@ class _Begun:
 
 
 @dataclass(frozen=True, slots=True)
-class _Started:
+class _StartResult:
     """What is known once the services run: the rest of the JSON document, further facts, and how machines join."""
 
     document: dict[str, Any]
@@ -88,28 +88,32 @@ def restore_machine(session: Session, asked: RestoreArguments) -> int:
         _, document = steps.build_incarnation(prepared, plan, output, system_wall_ms())
         return steps.end_dry_run(document, output)
     with host.changing():
-        host.check_free_for(_command(asked))
-        record = _continued(host, asked, output) if host.is_member else _restore(host, asked, session)
+        host.check_free_for(_command_name(asked))
+        record = (
+            _load_interrupted_restore(host, asked, output)
+            if host.is_member
+            else _write_restored_node(host, asked, session)
+        )
         point = moment(record.document["recovery_point"])
         output.note(f"Starting the node and the services, with the data of {point}.")
-        started = asyncio.run(_start(host, asked, output))
+        started = asyncio.run(_start_node_and_services(host, asked, output))
         document = record.document | started.document
         # Both may have the only copy of a new passphrase.
         output.answer(document)
         print_report(_build_report(host, asked, record, started), output)
         host.finish()
-        break_in.forget(host)
+        break_in.delete_report(host)
     return RestoreExit.OK
 
 
-def _build_report(host: Host, asked: RestoreArguments, record: _Begun, started: _Started) -> Report:
+def _build_report(host: Host, asked: RestoreArguments, record: _RestoreRecord, started: _StartResult) -> Report:
     document = record.document
     details = host.node / DETAILS_FILE
     file = str(details) if details.exists() else None
     tasks = [RESTORE_AGAIN] if record.has_better_source else []
     tasks.append(KEEP_FORMER_NODES_OFF if host.container else STOP_FORMER_NODES)
     if asked.recovery_key:
-        tasks.append(check_authenticity(document))
+        tasks.append(make_authenticity_task(document))
     tasks.append(started.joining)
     tasks += list_later_tasks(document, file, started.document["address_changes"], is_moved=record.is_moved)
     if asked.after_break_in:
@@ -121,23 +125,23 @@ def _build_report(host: Host, asked: RestoreArguments, record: _Begun, started: 
     return Report(result, facts, document["warnings"], tasks)
 
 
-def _command(asked: RestoreArguments) -> str:
+def _command_name(asked: RestoreArguments) -> str:
     """Return the name under which the restore is noted, so that it continues only with the same kind of keys."""
     return "restore --after-break-in" if asked.after_break_in else "restore"
 
 
-def _arguments(asked: RestoreArguments) -> dict[str, str]:
+def _describe_arguments(asked: RestoreArguments) -> dict[str, str]:
     """Return all arguments that shape the restored node, as text. A second run could not apply other values."""
     given = asdict(replace(asked, although_running=False))
     return {name: ascii(os.path.abspath(value) if isinstance(value, Path) else value) for name, value in given.items()}
 
 
-def _continued(host: Host, asked: RestoreArguments, output: Output) -> _Begun:
+def _load_interrupted_restore(host: Host, asked: RestoreArguments, output: Output) -> _RestoreRecord:
     """Load the record of the interrupted restore. Raises FailedPrecondition unless it had the same arguments."""
     how = "an unknown source and target"
     with suppress(OSError, ValueError, TypeError):
-        record = _Begun(**json.loads(host.unfinished_details.read_bytes()))
-        if record.arguments == _arguments(asked):
+        record = _RestoreRecord(**json.loads(host.unfinished_details.read_bytes()))
+        if record.arguments == _describe_arguments(asked):
             output.note("Continuing the interrupted restore.")
             return record
         how = f"other arguments, and the recovery point {moment(record.document['recovery_point'])}"
@@ -148,27 +152,29 @@ def _continued(host: Host, asked: RestoreArguments, output: Output) -> _Begun:
     )
 
 
-def _plan_restore(host: Host, asked: RestoreArguments, session: Session) -> tuple[Keys, Prepared, Plan]:
-    keys = of_restore(host, asked, session)
+def _plan_restore(
+    host: Host, asked: RestoreArguments, session: Session
+) -> tuple[RestoreKeys, PreparedRestore, RestorePlan]:
+    keys = keys_for_restore(host, asked, session)
     output = session.output
     name = asked.name or host.name()
     address = asked.address or str(Address(host.address(), host.port))
     if not (asked.address or asked.dry_run):  # during a dry run, the former node may still have the ports
-        nodes.planned(host, name, host.address())
+        nodes.plan_node(host, name, host.address())
     node = options_of(host.node, address, name, asked.peer_address, asked.metrics_address, asked.hosts).node
     prepared = steps.read_source(asked, keys, host.node, output, system_wall_ms())
     kek = keys.opening.keks[0]
     if host.container:
-        kek = in_container.sealing_key(host.container, asked, keys, prepared)
+        kek = in_container.load_sealing_key(host.container, asked, keys, prepared)
     elif asked.after_break_in or not prepared.later.keys.is_current(kek.id):
         kek = new_kek(os.urandom)  # the key was stolen, or it was retired, perhaps for that reason
         if not asked.after_break_in:
-            prepared = replace(prepared, warnings=(*prepared.warnings, NEW_KEY))
+            prepared = replace(prepared, warnings=(*prepared.warnings, NEW_KEY_WARNING))
     if keys.opening.keks[0].id in prepared.later.keys.retired and not asked.after_break_in:
         prepared = replace(prepared, warnings=(*prepared.warnings, MAY_BE_STOLEN))
     node = replace(node, location=asked.location)
     options = steps.options_in(asked)
-    plan = Plan(
+    plan = RestorePlan(
         host.node,
         node,
         kek,
@@ -178,11 +184,11 @@ def _plan_restore(host: Host, asked: RestoreArguments, session: Session) -> tupl
         options=options,
     )
     if asked.after_break_in:
-        plan = replace(plan, new_keys=break_in.new_keys(prepared.recovered.identity.cluster_id, system_wall_ms()))
+        plan = replace(plan, new_keys=break_in.make_new_keys(prepared.recovered.identity.cluster_id, system_wall_ms()))
     return keys, prepared, plan
 
 
-def _restore(host: Host, asked: RestoreArguments, session: Session) -> _Begun:
+def _write_restored_node(host: Host, asked: RestoreArguments, session: Session) -> _RestoreRecord:
     keys, prepared, plan = _plan_restore(host, asked, session)
     recovered = prepared.recovered
     output = session.output
@@ -194,24 +200,26 @@ def _restore(host: Host, asked: RestoreArguments, session: Session) -> _Begun:
     now_ms = system_wall_ms()
     restoration, document = steps.build_incarnation(prepared, plan, output, now_ms)
     document["old_site"] = checked and checked.document()
-    record = _Begun(_arguments(asked), document, [], has_moved(plan, recovered), bool(prepared.later.better_sources))
-    host.begin(_command(asked))
+    record = _RestoreRecord(
+        _describe_arguments(asked), document, [], has_moved(plan, recovered), bool(prepared.later.better_sources)
+    )
+    host.begin(_command_name(asked))
     replace_file(host.unfinished_details, json.dumps(asdict(record)).encode())
     if asked.after_break_in:
         break_in.keep_report(host, recovered.state, now_ms)
     sealing.store(host, key_text(plan.kek).encode())
     steps.write_node(plan, restoration, output, now_ms)
     site_file = addresses.site_file_of(restoration.state)
-    address_changes = addresses.changes_for(site_file, str(plan.node.client), host.is_in_subnet)
+    address_changes = addresses.list_address_changes(site_file, str(plan.node.client), host.is_in_subnet)
     write_details(host.node, document, address_changes, output)
     if asked.after_break_in:
         record.lines.append(break_in.NO_TRAIL)
     else:
-        record.lines += carry_over(host.node, asked.source, restoration.state)
+        record.lines += copy_audit_trails(host.node, asked.source, restoration.state)
     return record
 
 
-async def _start(host: Host, asked: RestoreArguments, output: Output) -> _Started:
+async def _start_node_and_services(host: Host, asked: RestoreArguments, output: Output) -> _StartResult:
     hand_over(host.node, host.node.parent)
     node = load_configuration(host.config)
     await starting.start_node(host, node.options.name)
@@ -222,12 +230,12 @@ async def _start(host: Host, asked: RestoreArguments, output: Output) -> _Starte
             document, lines = await break_in.renew_kit(host, client)
         running = await starting.start_services(host, node.options.name, node.client.host, output)
         site = await client.get_site()
-        address_changes = addresses.changes_for(site.file, str(node.client), host.is_in_subnet)
+        address_changes = addresses.list_address_changes(site.file, str(node.client), host.is_in_subnet)
         join = None if host.container else await starting.join_command(host, client)
     document |= {"address_changes": address_changes, "services": running, "join": join}
     if join is None:
-        joining = Task(in_container.JOINING)
+        joining = Task(in_container.JOINING_ADVICE)
     else:
         text, *commands = starting.join_lines(join)
         joining = Task(text, commands=[command.removeprefix("  ") for command in commands])
-    return _Started(document, lines, joining)
+    return _StartResult(document, lines, joining)

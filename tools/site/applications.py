@@ -81,7 +81,8 @@ def register(app: typer.Typer) -> None:
     app.add_typer(application)
 
 
-def _repeated(metavar: str, help: str) -> Any:  # noqa: A002 - typer's word
+def _multiple(metavar: str, help: str) -> Any:  # noqa: A002 - typer's word
+    """Declare an option that may be given several times."""
     return typer.Option(metavar=metavar, help=help, show_default=False)
 
 
@@ -89,20 +90,20 @@ def _repeated(metavar: str, help: str) -> Any:  # noqa: A002 - typer's word
 async def add(
     session: Session,
     name: Annotated[str, typer.Argument(metavar="NAME", help="The application's name.", show_default=False)],
-    radius: Annotated[list[str] | None, _repeated("ADDRESS", "A RADIUS client's IP address or network.")] = None,
-    oidc: Annotated[list[str] | None, _repeated("REDIRECT_URI", "An OpenID Connect client's redirect URI.")] = None,
-    plugin: Annotated[list[str] | None, _repeated("NETWORK", "The network of a program with a plug-in.")] = None,
-    entra: Annotated[list[str] | None, _repeated("TENANT", "The tenant ID of Microsoft Entra ID.")] = None,
-    ldap: Annotated[list[str] | None, _repeated("ADDRESS", "The IP address or network of an LDAP application.")] = None,
+    radius: Annotated[list[str] | None, _multiple("ADDRESS", "A RADIUS client's IP address or network.")] = None,
+    oidc: Annotated[list[str] | None, _multiple("REDIRECT_URI", "An OpenID Connect client's redirect URI.")] = None,
+    plugin: Annotated[list[str] | None, _multiple("NETWORK", "The network of a program with a plug-in.")] = None,
+    entra: Annotated[list[str] | None, _multiple("TENANT", "The tenant ID of Microsoft Entra ID.")] = None,
+    ldap: Annotated[list[str] | None, _multiple("ADDRESS", "The IP address or network of an LDAP application.")] = None,
     saml: Annotated[
-        list[str] | None, _repeated("METADATA", "A SAML metadata file; with --acs-url, an entity ID.")
+        list[str] | None, _multiple("METADATA", "A SAML metadata file; with --acs-url, an entity ID.")
     ] = None,
     program: Annotated[bool, typer.Option("--program", help="Your own program, which calls Watchword's API.")] = False,
-    acs_url: Annotated[list[str] | None, _repeated("URL", "With --saml: a reply URL, instead of metadata.")] = None,
-    permitted_group: Annotated[list[str] | None, _repeated("GROUP", "Only members of this group may sign in.")] = None,
-    group: Annotated[list[str] | None, _repeated("GROUP", "A group that the application may see.")] = None,
+    acs_url: Annotated[list[str] | None, _multiple("URL", "With --saml: a reply URL, instead of metadata.")] = None,
+    permitted_group: Annotated[list[str] | None, _multiple("GROUP", "Only members of this group may sign in.")] = None,
+    group: Annotated[list[str] | None, _multiple("GROUP", "A group that the application may see.")] = None,
     service_account: Annotated[
-        list[str] | None, _repeated("NAME", "With --ldap: a name that binds without a second factor, such as a DN.")
+        list[str] | None, _multiple("NAME", "With --ldap: a name that binds without a second factor, such as a DN.")
     ] = None,
     first_factor: Annotated[FirstFactor | None, typer.Option(help="With --oidc: who checks the password.")] = None,
     passwordless: Annotated[bool, typer.Option("--passwordless", help="Also accept a passkey alone.")] = False,
@@ -144,9 +145,9 @@ async def add(
     secret = changes.new_value(name).decode() if KINDS[kind].secret and not public else None
     async with session.client() as client:
         await warn_of_groups(client, [*(group or ()), *(permitted_group or ())], session.output.note)
-        further = await _completed(client, kind, further, session.output)
+        further = await _add_default_options(client, kind, further, session.output)
         adding = partial(
-            _added,
+            _add_application,
             client,
             name,
             lambda tables: _new_options(name, kind, peers, tables) | further,
@@ -158,7 +159,7 @@ async def add(
         return await _report_added(session, client, name, await adding(), secret, notes)
 
 
-async def _added(
+async def _add_application(
     client: "Client",
     name: str,
     options_for: Callable[[dict[str, Any]], dict[str, Any]],
@@ -173,12 +174,12 @@ async def _added(
 
     async def add_to(client: "Client", text: str, revision: int) -> str:
         nonlocal is_stored
-        tables = reading.parsed(text.encode())
+        tables = reading.parse_site_file(text.encode())
         if name in tables.get("applications", {}):
             raise AlreadyExists(f"there is an application {name} already", advice="choose another name")
         options = {option: each for option, each in options_for(tables).items() if secret or option != "secret"}
         text = texts.with_application(text, name, options)
-        await changes.check_secrets(client, services.validated(text.encode()), coming={name})
+        await changes.check_secrets(client, services.validate_site_file(text.encode()), coming={name})
         await changes.check_new_options(client, text)
         await _warn_of_unread(client, name, options.get("permitted_groups", []), output)
         if secret is not None and not is_stored:
@@ -188,7 +189,7 @@ async def _added(
         return text
 
     try:
-        return await _changed(client, add_to)
+        return await _change_site_file(client, add_to)
     except (FailedPrecondition, InvalidArgument):
         if is_stored:  # otherwise its name would be taken when the command is repeated
             with suppress(WatchwordError):
@@ -211,11 +212,11 @@ async def _report_added(
 
     failure: WatchwordError | None = None
     try:
-        found = await changes.taken(client, session.output)
+        found = await changes.wait_until_applied(client, session.output)
     except WatchwordError as error:  # the secret must be shown all the same
         failure = error
         found = None
-    document = await _details(client, name, reading.parsed(text.encode()), found, secret)
+    document = await _details(client, name, reading.parse_site_file(text.encode()), found, secret)
     if warnings := [each.removeprefix("warning: ") for each in notes if each.startswith("warning: ")]:
         document["warnings"] = warnings
     once = " The secret is not shown again." if secret else ""
@@ -250,7 +251,7 @@ def _kind_in(by_kind: dict[str, list[str] | None], only_for: dict[str, tuple[str
     return given.popitem()
 
 
-async def _completed(client: "Client", kind: str, options: dict[str, Any], output: Output) -> dict[str, Any]:
+async def _add_default_options(client: "Client", kind: str, options: dict[str, Any], output: Output) -> dict[str, Any]:
     """The options with the defaults of new applications, and without those that must wait for an upgrade."""
     from cluster.state.site.kept_options import NEW_TOKEN_LIFETIME_S
     from cluster.state.site.upgrades import BEFORE_0_5, BEFORE_0_6
@@ -304,7 +305,7 @@ async def _store_new(client: "Client", name: str, secret: str) -> None:
         raise AlreadyExists(f"there is a secret {name} already", advice=advice) from error
 
 
-async def _changed(client: "Client", change: "Callable[[Client, str, int], Any]") -> str:
+async def _change_site_file(client: "Client", change: "Callable[[Client, str, int], Any]") -> str:
     """Call `change` with the present text and revision, and again if another operator was first."""
     for left in reversed(range(TRIES)):
         present = await client.get_site()
@@ -367,7 +368,7 @@ async def list_(session: Session) -> ExitCode:
     from frontends.site import reading
 
     async with session.client() as client:
-        found = reading.parsed((await client.get_site()).file).get("applications", {})
+        found = reading.parse_site_file((await client.get_site()).file).get("applications", {})
     if session.output.as_json:
         session.output.answer({"applications": [{**each, "name": name} for name, each in found.items()]})
     else:
@@ -391,7 +392,7 @@ async def show(session: Session, name: NameArgument) -> ExitCode:
     from tools.site import programs
 
     async with session.client() as client:
-        tables = reading.parsed((await client.get_site()).file)
+        tables = reading.parse_site_file((await client.get_site()).file)
         document = await _details(client, name, tables, await client.list_machines(), None)
         lines = [f"Enter this in {name}:", *_lines(document)]
         if document["kind"] == "program":
@@ -436,8 +437,8 @@ async def _change_key(session: Session, name: str, *, activate: bool) -> dict[st
 
     async with session.client() as client:
         await client.change_saml_key(name, activate=activate)
-        found = await changes.taken(client, session.output)
-        return await _details(client, name, reading.parsed((await client.get_site()).file), found, None)
+        found = await changes.wait_until_applied(client, session.output)
+        return await _details(client, name, reading.parse_site_file((await client.get_site()).file), found, None)
 
 
 @command(application, "remove")
@@ -453,15 +454,15 @@ async def remove(session: Session, name: NameArgument) -> ExitCode:
     from tools.site import changes
 
     async def remove_from(client: "Client", text: str, revision: int) -> str:
-        options = _options_of(name, reading.parsed(text.encode()))
+        options = _options_of(name, reading.parse_site_file(text.encode()))
         await changes.activate(client, texts.without_application(text, name), revision)
         if options["kind"] == "saml":
             return saml_key_of(name)
         return str(options.get("secret", "")).removeprefix(reading.PREFIX)
 
     async with session.client() as client:
-        if secret := await _changed(client, remove_from):
+        if secret := await _change_site_file(client, remove_from):
             await client.remove_secret(secret)
-        await changes.taken(client, session.output)
+        await changes.wait_until_applied(client, session.output)
     session.output.answer({"name": name}, f"The application {name} is removed.")
     return ExitCode.OK

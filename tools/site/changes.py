@@ -17,7 +17,7 @@ from cluster.state.site import upgrades
 from cluster.state.site.records import APPLICATION_INDEX, GENERATED, ApplicationIndex
 from frontends.site import editable, services, texts
 from frontends.site.browsers import console_url
-from frontends.site.reading import SiteError, Tables, parsed, permitted_in
+from frontends.site.reading import SiteError, Tables, parse_site_file, permitted_in
 from tools.cluster import settings as setting_words
 from tools.cluster.services_view import is_pending, is_silent, problems_of
 from tools.output import Output
@@ -63,20 +63,22 @@ async def unfinished_upgrade(client: Client) -> tuple[str | None, str]:
     releases = {each.name: each.report.release for each in (await client.list_machines()).machines}
     version = (await client.get_status()).command_version
     oldest = upgrades.oldest_among(releases, version)
-    if oldest and (old := upgrades.outdated(releases, oldest)):
+    if oldest and (old := upgrades.list_outdated_machines(releases, oldest)):
         return oldest, f"an earlier release runs on {', '.join(old)}"
     return oldest, f"the cluster has command version {version}"
 
 
 async def check_new_options(client: Client, text: str) -> None:
     """Raises FailedPrecondition if a valid site file adds an option that a node or a machine doesn't support yet."""
-    written = parsed(text.encode())
+    written = parse_site_file(text.encode())
     if not any(new_options(written, upgrades.FIRST_WITH_AGENTS)):
         return
     oldest, why = await unfinished_upgrade(client)
     if oldest is None:
         return
-    if added := set(new_options(written, oldest)) - set(new_options(parsed((await client.get_site()).file), oldest)):
+    if added := set(new_options(written, oldest)) - set(
+        new_options(parse_site_file((await client.get_site()).file), oldest)
+    ):
         advice = "finish the upgrade of all machines first"
         raise FailedPrecondition(f"{min(added)} is new, and {why}", reason="CLUSTER_VERSION", advice=advice)
 
@@ -89,8 +91,8 @@ def warn_without_password(text: str, output: Output, only: str = "") -> None:
 
 async def activate(client: Client, text: str, replaces: int, kept: KeptWithRevision | None = None) -> int:
     """Validate a site file, generate the keys that it needs, and store it as the next revision. Returns its number."""
-    text = texts.repaired(text) if kept is None else text  # the cluster restores only the very same text
-    tables = services.validated(text.encode())
+    text = texts.repair_text(text) if kept is None else text  # the cluster restores only the very same text
+    tables = services.validate_site_file(text.encode())
     await check_new_options(client, text)
     for name in await check_secrets(client, tables, coming=kept.secrets if kept else ()):
         try:
@@ -116,16 +118,16 @@ async def _needs(client: Client, tables: Tables) -> dict[str, Any]:
     return needs
 
 
-async def proposed(
+async def build_proposal(
     client: Client, text: str | None, rules: bytes | None = None, kept: KeptWithRevision | None = None
 ) -> ProposedChange:
     """For a review: what `activate` would do with a site file, followed by new rules. None stands for no change."""
     if text is None:
         return ProposedChange(rules)
-    text = texts.repaired(text) if kept is None else text
+    text = texts.repair_text(text) if kept is None else text
     present = await client.get_site()
     # Secrets decide nobody's access, and some are generated only by the real change.
-    needs = await _needs(client, services.validated(text.encode())) | {"secrets": {}, "uses": {}}
+    needs = await _needs(client, services.validate_site_file(text.encode())) | {"secrets": {}, "uses": {}}
     site = ProposedSite(
         text.encode(), msgspec.json.encode(needs), present.revision, kept is not None, kept.revision if kept else 0
     )
@@ -134,9 +136,9 @@ async def proposed(
 
 def other_permitted_groups(before: bytes, after: str) -> dict[str, tuple[str, ...]]:
     """The permitted groups that a valid site file changes, by application. Removed applications are left out."""
-    tables = parsed(after.encode())
+    tables = parse_site_file(after.encode())
     try:
-        old = permitted_in(parsed(before))
+        old = permitted_in(parse_site_file(before))
     except SiteError:
         old = {}
     new = permitted_in(tables)
@@ -197,12 +199,12 @@ def settings_to_change(wanted: Mapping[str, Any], tables: Tables, present: Mappi
         for word in (name, setting_words.as_text(value))
     ]
     try:
-        return setting_words.changed(words) if words else Settings()
+        return setting_words.parse_changes(words) if words else Settings()
     except InvalidArgument as error:
         raise SiteError(f"settings: {error.message}", advice=error.advice) from error
 
 
-async def taken(client: Client, output: Output) -> ListMachinesResponse:
+async def wait_until_applied(client: Client, output: Output) -> ListMachinesResponse:
     """Wait until each machine that is not silent has dealt with the latest change.
 
     Raises:

@@ -13,7 +13,7 @@ WAIT_S: Final = 100.0
 FIELDS: Final = ("program", "kind", "server", "state", "detail")
 
 
-async def checked(client: Client) -> list[dict[str, str]]:
+async def check_connections(client: Client) -> list[dict[str, str]]:
     """One row for each machine and connection."""
     asked_ms = await client.request_site_check()
     deadline = time.monotonic() + WAIT_S

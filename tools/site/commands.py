@@ -7,12 +7,12 @@ from typing import TYPE_CHECKING, Annotated, Any
 import typer
 
 from tools.output import ExitCode, Output
-from tools.prompt import confirmed, is_interactive
+from tools.prompt import ask_to_confirm, is_interactive
 from tools.scopes import warn_of_groups
 from tools.session import Session, command, group
 from tools.site import reviews
-from tools.site.files import edited, read_file
-from tools.site.rules import replaced
+from tools.site.files import edit_and_store, read_file
+from tools.site.rules import replace_rules
 from tools.times import moment
 from watchword.errors import FailedPrecondition, Unavailable
 
@@ -43,7 +43,7 @@ async def shown_site(client: "Client", revision: int = 0) -> tuple[int, str]:
     settings = settings_document(await client.get_settings())
     rules = await client.get_rules()
     text = found.file.decode(errors="replace")
-    return found.revision, texts.shown(
+    return found.revision, texts.format_site_file(
         text, found.revision, settings, rules.file.decode(errors="replace"), rules.revision
     )
 
@@ -94,7 +94,7 @@ async def apply(
     """
     from frontends.site import texts
 
-    given = texts.written(read_file(file))
+    given = texts.split_operator_file(read_file(file))
     async with session.client() as client:
         return await apply_written(client, given, session.output, dry_run=dry_run, yes=yes, affected=affected)
 
@@ -115,14 +115,14 @@ async def apply_written(
     from tools.cluster.settings import as_text, settings_document
     from tools.site import changes, interruptions, programs
 
-    tables = services.validated(given.text.encode())
+    tables = services.validate_site_file(given.text.encode())
     present = await client.get_site()
     before = settings_document(await client.get_settings())
     old = interruptions.tables_of(present.file)
     given = given._replace(text=interruptions.with_entity_ids(old, given.text))
     new = interruptions.tables_of(given.text.encode())
     lines = texts.difference(present.file.decode(errors="replace"), given.text)
-    wanted = {**given.settings, **interruptions.following(old, new, {**before, **given.settings})}
+    wanted = {**given.settings, **interruptions.settings_for_new_address(old, new, {**before, **given.settings})}
     settings = changes.settings_to_change(wanted, tables, before)
     names = [field.name for field, _ in settings.ListFields()]
     _check_unchanged(given, present.revision, before, names, differs=bool(lines))
@@ -135,10 +135,10 @@ async def apply_written(
     rules = (given.rules or "") if rule_lines else None
     after = before | {name: value for name, value in settings_document(settings).items() if name in names}
     diff = [*lines, *(f"setting {name}: {as_text(before[name])} -> {as_text(after[name])}" for name in names)]
-    diff += rule_lines + (await _restored(client, kept) if kept else [])
+    diff += rule_lines + (await _describe_restored_items(client, kept) if kept else [])
     differs = bool(lines or (kept and (kept.secrets or kept.groups or kept.HasField("rules"))))
     destinations = _show(diff, present.file, given.text, output)
-    review = await _reviewed(client, given.text if differs else None, rules, kept, output, affected)
+    review = await _show_review(client, given.text if differs else None, rules, kept, output, affected)
     programs.warn_of_credentials(old, new, output)
     if not (yes or dry_run):
         _refuse_empty(given, old)
@@ -174,7 +174,7 @@ async def _wait_for_machines(client: "Client", output: Output, *, is_revert: boo
 
     if is_revert:
         await changes.groups_read(client, output, with_rules=True)
-    machines = await changes.taken(client, output)
+    machines = await changes.wait_until_applied(client, output)
     if single := list(changes.single_servers(machines)):
         output.note(f"only one machine runs {', '.join(single)}, so each change of it causes a short gap")
 
@@ -248,7 +248,7 @@ def _confirm(found: "list[Interruption]", review: "ReplaceRulesResponse | None",
             Output().note(line)
     if is_interactive():
         Output().note(f"This change {' and '.join(risks)}.")
-    if not (is_interactive() and confirmed("Apply it anyway?", yes)):
+    if not (is_interactive() and ask_to_confirm("Apply it anyway?", yes)):
         advice = "review that with --dry-run, and add --yes to apply it anyway"
         raise FailedPrecondition(f"nothing was changed, because this {risks[0]}", advice=advice)
 
@@ -283,10 +283,10 @@ async def _replace_rules(client: "Client", rules: str | None, replaces: int, out
             advice="check the directory connector, and then make the change to the rules again",
         )
     if rules is not None:
-        await replaced(client, rules, replaces, output)
+        await replace_rules(client, rules, replaces, output)
 
 
-async def _restored(client: "Client", kept: "KeptWithRevision") -> list[str]:
+async def _describe_restored_items(client: "Client", kept: "KeptWithRevision") -> list[str]:
     """The lines that show which secrets, groups and rules `site revert` restores."""
     from frontends.site import texts
 
@@ -317,7 +317,7 @@ async def _checked_rules(client: "Client", given: "Written") -> tuple[list[str],
     return texts.difference(before, given.rules), present.revision
 
 
-async def _reviewed(
+async def _show_review(
     client: "Client",
     text: str | None,
     rules: str | None,
@@ -331,9 +331,9 @@ async def _reviewed(
 
     if text is None and rules is None and affected is None:
         return None
-    change = await changes.proposed(client, text, None if rules is None else rules.encode(), kept)
+    change = await changes.build_proposal(client, text, None if rules is None else rules.encode(), kept)
     try:
-        review = await reviews.tried(client, change, affected)
+        review = await reviews.review_change(client, change, affected)
     except Unavailable as error:
         if kept is None:  # a console session could store rules that take too long, in order to prevent a revert
             raise
@@ -357,9 +357,9 @@ def edit(session: Session, yes: YesOption = False) -> ExitCode:
 
     async def put(data: bytes) -> ExitCode:
         async with session.client() as client:
-            return await apply_written(client, texts.written(data), session.output, yes=yes)
+            return await apply_written(client, texts.split_operator_file(data), session.output, yes=yes)
 
-    return edited("site", get, put)
+    return edit_and_store("site", get, put)
 
 
 @command(site, "import")
@@ -402,10 +402,10 @@ async def check(session: Session) -> ExitCode:
     With --json: {"ok", "connections": [{"machine", "program", "kind", "server", "state", "detail"}]}; the state is
     "ok", "failed" or "not checked"
     """
-    from tools.site.check import checked
+    from tools.site.check import check_connections
 
     async with session.client() as client:
-        rows = await checked(client)
+        rows = await check_connections(client)
     is_ok = all(each["state"] != "failed" for each in rows)
     if session.output.as_json:
         session.output.answer({"ok": is_ok, "connections": rows})

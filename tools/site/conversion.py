@@ -17,7 +17,7 @@ from msgspec import NODEFAULT, Struct, inspect
 from cluster.state.site.declarations import CONNECTORS, LOOK
 from cluster.state.site.records import SIGNING_KEYS, saml_key_of
 from frontends.site import schema, services, texts
-from frontends.site.reading import PREFIX, SiteError, Tables, choices_of, is_secret, parsed
+from frontends.site.reading import PREFIX, SiteError, Tables, choices_of, is_secret, parse_site_file
 
 PRESENT: Final = "the present site"
 ADVICE: Final = "make them agree, or leave this file out and keep running its program by hand"
@@ -92,7 +92,7 @@ def _is_default(value: object, option: inspect.Field) -> bool:
     return value == (list(option.default) if isinstance(option.default, tuple) else option.default)
 
 
-def converted(present: str, stored: Collection[str], sources: Sequence[Source]) -> Imported:
+def convert_to_site_file(present: str, stored: Collection[str], sources: Sequence[Source]) -> Imported:
     """The site file `present` with these files. `stored`: the names of the cluster's secrets. Raises SiteError."""
     site = _Site(present, sources)
     # Tables that others depend on come first.
@@ -100,21 +100,25 @@ def converted(present: str, stored: Collection[str], sources: Sequence[Source]) 
     for source in sorted(sources, key=lambda each: ((*order, each.command).index(each.command), "app" in each.options)):
         site.add(source)
     secrets = dict(site.keys)
-    text = texts.with_tables(present, _named(site.tables, "", secrets, stored))
+    text = texts.with_tables(present, _replace_contents_with_names(site.tables, "", secrets, stored))
     try:
-        services.validated(text.encode())
+        services.validate_site_file(text.encode())
     except SiteError as error:
         files = ", ".join(each.name for each in sources)
         raise SiteError(f"with {files}, the site would be invalid: {error.message}", advice=error.advice) from error
     return Imported(text, secrets, list(dict.fromkeys(site.notes)), site.agent_lines)
 
 
-def _named(value: Any, place: str, secrets: dict[str, list[Content]], stored: Collection[str]) -> Any:
+def _replace_contents_with_names(
+    value: Any, place: str, secrets: dict[str, list[Content]], stored: Collection[str]
+) -> Any:
     """The value with "secret:NAME" for each Content, which is added to `secrets`. No stored secret is replaced."""
     if isinstance(value, dict):
-        return {key: _named(each, f"{place}.{key}", secrets, stored) for key, each in value.items()}
+        return {
+            key: _replace_contents_with_names(each, f"{place}.{key}", secrets, stored) for key, each in value.items()
+        }
     if isinstance(value, list):
-        return [_named(each, place, secrets, stored) for each in value]
+        return [_replace_contents_with_names(each, place, secrets, stored) for each in value]
     if not isinstance(value, Content):
         return value
     if place.endswith(".ca_file"):  # only this kind may be shared
@@ -149,10 +153,10 @@ def _proxies(value: object) -> Iterator[Tables]:
                 yield from _proxies(item)
 
 
-def _copied(value: Any) -> Any:
+def _copy_tables(value: Any) -> Any:
     if isinstance(value, dict):
-        return {key: _copied(each) for key, each in value.items()}
-    return [_copied(each) for each in value] if isinstance(value, list) else value
+        return {key: _copy_tables(each) for key, each in value.items()}
+    return [_copy_tables(each) for each in value] if isinstance(value, list) else value
 
 
 def _agree(have: Any, new: Any) -> bool:
@@ -168,8 +172,8 @@ class _Site:
     """The tables while files are merged into them, with a Content for each new secret."""
 
     def __init__(self, present: str, sources: Sequence[Source]) -> None:
-        checked = services.validated(present.encode())
-        self.tables = parsed(present.encode())
+        checked = services.validate_site_file(present.encode())
+        self.tables = parse_site_file(present.encode())
         self.keys: dict[str, list[Content]] = {}
         self.notes: list[str] = []
         self.agent_lines: dict[str, list[str]] = {}
@@ -186,7 +190,7 @@ class _Site:
 
     def add(self, source: Source) -> None:
         self._file = source.name
-        options = _copied(source.options)
+        options = _copy_tables(source.options)
         del options["profile"]
         self._inherit_proxy(options)
         match source.command:
@@ -241,7 +245,7 @@ class _Site:
         self._compare(have, new, place, lambda option: prefix + renamed.get(option, option))
         self._origins.setdefault(place, self._file if is_new else PRESENT)
 
-    def _for_agent(self, option: str, value: object) -> None:
+    def _note_agent_option(self, option: str, value: object) -> None:
         self.agent_lines.setdefault(self._file, []).append(f"{option} = {msgspec.json.encode(value).decode()}")
 
     def _organization(self, options: Tables) -> None:
@@ -291,7 +295,7 @@ class _Site:
         self._origins.setdefault(name, self._file)
 
     def _radius(self, options: Tables) -> None:
-        self._for_agent("radius_listen", options.pop("listen"))
+        self._note_agent_option("radius_listen", options.pop("listen"))
         self._state_keys(services.RADIUS_STATE, [options.pop("state_key")])
         self._password_checks(options.pop("ldap", []), "ldap")
         if options.pop("bind_names", None):
@@ -310,13 +314,13 @@ class _Site:
         app = options.pop("app", None)
         options = {"address": options.pop("base"), **options}
         if pages:
-            self._for_agent("web_listen", listen)
+            self._note_agent_option("web_listen", listen)
             self._state_keys(services.state_of(pages), keys)
             self._put("web", options, renamed={"address": "base"})
             for name, table in pages.items():
                 self._page(name, table)
         if app is not None:
-            self._for_agent("app_listen", listen)
+            self._note_agent_option("app_listen", listen)
             self._state_keys(services.APP_STATE, keys)
             self._put("app", _take(options, ("address", "certificate_file", "key")) | app, renamed={"address": "base"})
             if "certificate_file" not in self.tables["app"]:  # otherwise it would get those of [web]
@@ -364,7 +368,7 @@ class _Site:
         if name == "mail":
             self._organization(options)
         if name == "calls" and "address" in options:
-            self._for_agent("calls_address", options.pop("address"))
+            self._note_agent_option("calls_address", options.pop("address"))
         if name == "syslog":
             checkpoint = options.pop("checkpoint", "checkpoint.json")
             self.notes.append(

@@ -28,7 +28,7 @@ def read_file(file: Path) -> bytes:
     return data
 
 
-def edited(
+def edit_and_store(
     noun: str, get: Callable[[], Coroutine[Any, Any, str]], put: Callable[[bytes], Coroutine[Any, Any, ExitCode]]
 ) -> ExitCode:
     """Open the text of `get` in the editor, and pass the result to `put`. `noun` is the group of commands."""

@@ -5,10 +5,10 @@ from pathlib import Path
 
 from frontends.site import texts
 from tools.output import ExitCode
-from tools.prompt import confirmed
+from tools.prompt import ask_to_confirm
 from tools.session import Session
 from tools.site import changes
-from tools.site.conversion import Imported, converted
+from tools.site.conversion import Imported, convert_to_site_file
 from tools.site.hand_written import read_source
 from watchword.client import Client
 from watchword.errors import FailedPrecondition
@@ -23,7 +23,7 @@ async def import_files(
         present = await client.get_site()
         stored = {each.name for each in await client.list_secrets()}
     text = present.file.decode(errors="replace")
-    imported = converted(text, stored, sources)
+    imported = convert_to_site_file(text, stored, sources)
     diff = texts.difference(text, imported.text)
     if not output.as_json:
         output.answer({}, *(f" {line}" for line in diff), *_summary(imported))
@@ -35,13 +35,13 @@ async def import_files(
         "notes": imported.notes,
         "agent": imported.agent_lines,
     }
-    if dry_run or not diff or not confirmed("Store this in the cluster?", yes):
+    if dry_run or not diff or not ask_to_confirm("Store this in the cluster?", yes):
         output.answer(document, "Nothing was changed.")
         return ExitCode.OK if dry_run or not diff else ExitCode.REJECTED
     async with session.client() as client:
         revision = await _store(client, imported, present.revision, stored)
         try:
-            await changes.taken(client, output)
+            await changes.wait_until_applied(client, output)
         except FailedPrecondition as error:
             error.advice = "stop programs that hold its ports, or correct it; then save it with `watchword site edit`"
             raise

@@ -16,7 +16,7 @@ from cluster.state.site.permitted_option import WrongOption
 from frontends.saml.names import urls_of
 from frontends.site import texts
 from frontends.site.keepalived import parse_addresses
-from frontends.site.reading import SiteError, Tables, parsed
+from frontends.site.reading import SiteError, Tables, parse_site_file
 from tools.output import Output
 from watchword.client import Client
 from watchword.errors import FailedPrecondition
@@ -54,7 +54,7 @@ def stops_scripts(found: Sequence[Interruption]) -> bool:
 def tables_of(file: bytes) -> Tables:
     """An operator must be able to replace a stored file that can't be read."""
     with suppress(SiteError):
-        return parsed(file)
+        return parse_site_file(file)
     return {}
 
 
@@ -62,7 +62,7 @@ def _origin(tables: Tables, table: str = "web") -> str:
     return origin_of(str(tables.get(table, {}).get("address", "")))
 
 
-def _of_kind(tables: Tables, kind: str) -> Tables:
+def _applications_of_kind(tables: Tables, kind: str) -> Tables:
     return {name: each for name, each in tables.get("applications", {}).items() if each.get("kind") == kind}
 
 
@@ -71,7 +71,7 @@ def _other_entity_ids(before: Tables, after: Tables) -> dict[str, str]:
     old, new = (
         {
             name: urls_of(tables.get("web", {}).get("address", ""), name, each.get(ENTITY_ID)).entity_id
-            for name, each in _of_kind(tables, "saml").items()
+            for name, each in _applications_of_kind(tables, "saml").items()
         }
         for tables in (before, after)
     )
@@ -80,14 +80,14 @@ def _other_entity_ids(before: Tables, after: Tables) -> dict[str, str]:
 
 def with_entity_ids(before: Tables, text: str) -> str:
     """The valid text, in which each SAML application keeps its entity ID unless it names another one."""
-    after = parsed(text.encode())
+    after = parse_site_file(text.encode())
     changed = _other_entity_ids(before, after).items()
     return texts.with_option(
         text, ENTITY_ID, {name: each for name, each in changed if ENTITY_ID not in after["applications"][name]}
     )
 
 
-def following(before: Tables, after: Tables, settings: Mapping[str, Any]) -> dict[str, str]:
+def settings_for_new_address(before: Tables, after: Tables, settings: Mapping[str, Any]) -> dict[str, str]:
     """The setting with which passkeys keep working at a new address in their domain.
 
     The former origin stays, since machines serve it until they have taken the change. Links use the first one.
@@ -105,12 +105,12 @@ async def find(
     client: Client, before: Tables, after: Tables, settings: Mapping[str, Any], host: Host
 ) -> list[Interruption]:
     """`settings` are those after the change."""
-    found = [*await _of_passkeys(client, before, after, settings), *_of_applications(before, after)]
-    found += _of_certificate_names(before, after)
-    return found + await asyncio.to_thread(_of_floating_addresses, before, after, host)
+    found = [*await _find_for_passkeys(client, before, after, settings), *_find_for_applications(before, after)]
+    found += _find_for_certificate_names(before, after)
+    return found + await asyncio.to_thread(_find_for_floating_addresses, before, after, host)
 
 
-async def _of_passkeys(
+async def _find_for_passkeys(
     client: Client, before: Tables, after: Tables, settings: Mapping[str, Any]
 ) -> list[Interruption]:
     if _origin(before) == _origin(after) or not (problem := _passkey_problem(after, settings)):
@@ -133,12 +133,12 @@ def _passkey_problem(tables: Tables, settings: Mapping[str, Any]) -> str:
     return why_no_passkeys(_origin(tables), settings["passkey_domain"], str(settings["passkey_origins"]))
 
 
-def _of_applications(before: Tables, after: Tables) -> Iterator[Interruption]:
+def _find_for_applications(before: Tables, after: Tables) -> Iterator[Interruption]:
     old = _origin(before)
     new = _origin(after)
     keeps_ldap = after.get("ldap", {}).get("certificate_file") or urlsplit(old).hostname == urlsplit(new).hostname
     for kind, text in NEEDS.items() if old and old != new else ():
-        names = sorted(_of_kind(before, kind).keys() & _of_kind(after, kind).keys())
+        names = sorted(_applications_of_kind(before, kind).keys() & _applications_of_kind(after, kind).keys())
         if names and not (kind == "ldap" and keeps_ldap):
             yield Interruption(kind, text, names)
     if names := sorted(_other_entity_ids(before, after)):
@@ -149,14 +149,14 @@ def _of_applications(before: Tables, after: Tables) -> Iterator[Interruption]:
         )
 
 
-def _of_certificate_names(before: Tables, after: Tables) -> Iterator[Interruption]:
+def _find_for_certificate_names(before: Tables, after: Tables) -> Iterator[Interruption]:
     with suppress(WrongOption):  # the present file then gives no names
         if removed := sorted({*certificate_names.names_in(before)} - {*certificate_names.names_in(after)}):
             text = "Programs can no longer connect to the nodes by these names (see docs/load-balancer.md):"
             yield Interruption("certificate_name_removed", text, removed)
 
 
-def _of_floating_addresses(before: Tables, after: Tables, host: Host) -> list[Interruption]:
+def _find_for_floating_addresses(before: Tables, after: Tables, host: Host) -> list[Interruption]:
     """Machines give up the old addresses before they check the new ones. It blocks while it asks the neighbors."""
     old, new = (tables.get("web", {}).get("floating_addresses", ()) for tables in (before, after))
     found = []

@@ -43,7 +43,7 @@ async def options_file(session: Session, given: Path | None, service: str, progr
             problem = "this cluster is a rehearsal, which connects only to the servers that check passwords"
             raise FailedPrecondition(problem, reason="TRIAL", advice="run this at the live site")
         planned = plans.plans_of(delivery, machine, agent)
-        plan = await certificates.certified(_chosen(planned, service, program), kept, profile, client)
+        plan = await certificates.add_certificate(_choose_program(planned, service, program), kept, profile, client)
     assert plan is not None, "with a client, there is always a certificate"
     with tempfile.TemporaryDirectory(prefix="watchword-", dir=directory.memory_folder(agent, machine)) as name:
         write_files(Path(name), plan.files, Path(name))
@@ -54,7 +54,7 @@ async def options_file(session: Session, given: Path | None, service: str, progr
             raise
 
 
-def _chosen(planned: "list[Plan]", service: str, program: str) -> "Plan":
+def _choose_program(planned: "list[Plan]", service: str, program: str) -> "Plan":
     """The named program; or else the one with the service's own name, or the only one."""
     from frontends.site.services import HAPROXY
 

@@ -9,7 +9,7 @@ import typer
 
 from cluster.state.site.declarations import ROUTES, SERVICES, has_pages_without_console, services_at
 from tools.nodes.commands import LocationOption
-from tools.output import ExitCode, Output, continued, shown_path
+from tools.output import ExitCode, Output, format_command, shown_path
 from tools.session import Session, command, group
 from tools.times import moment
 from watchword.errors import FailedPrecondition, InvalidArgument, NotFound
@@ -111,7 +111,7 @@ async def code(
         f"This code grants {_grants(allowed or SERVICES) if without_node else WITH_NODE}.",
         f"To revoke it, run: watchword machine revoke-code {code_id}",
         f"Within an hour, run this on {'the' if machines == 1 else 'each'} new machine:",
-        *continued(f"watchword join {server} {text}"),
+        *format_command(f"watchword join {server} {text}"),
     )
     return ExitCode.OK
 
@@ -258,7 +258,7 @@ async def set_(
         if allowed is not None:
             allowed = await _available(client, allowed)
             await client.set_machine(name, allowed)
-            await changes.taken(client, session.output)
+            await changes.wait_until_applied(client, session.output)
             lines.append(f"{name} may run: {', '.join(allowed) or 'nothing'}")
     session.output.answer({"name": name, "allowed": allowed, "location": location}, *lines)
     return ExitCode.OK

@@ -8,7 +8,7 @@ from typing import Any, Final
 
 from agent.machine.client_files import PROFILE, making_files
 from frontends.site.credentials import all_clients, valid_credentials
-from frontends.site.reading import parsed
+from frontends.site.reading import parse_site_file
 from tools.cluster.api_keys import LIFETIME_MS, storing_advice
 from tools.cluster.clients import issue, renewal_lines
 from tools.output import ExitCode, Output
@@ -32,17 +32,17 @@ async def add(
     document = {"name": name, "kind": "program", "secret": None, "credential": own}
     if api_key:
         text = await adding()
-        with _after_adding(name, f"watchword api-key add NAME --application {name}"):
+        with _advise_if_issuing_fails(name, f"watchword api-key add NAME --application {name}"):
             key, added = await client.add_api_key(own, [ROLE_PROGRAM], lifetime_ms=LIFETIME_MS, application=name)
         output.answer(document | {"secret": key}, key)
         output.note(f"The application {name} is added, with the API key {own}.")
         output.note(storing_advice(added))
-        if "api" not in parsed(text.encode()):
+        if "api" not in parse_site_file(text.encode()):
             output.note("warning: the site has no table [api], so no machine serves the HTTP API: see docs/api.md")
         return ExitCode.OK
     with making_files(directory := Path(own) if out is None else out, own) as files:  # a wrong one changes nothing
         await adding()
-        with _after_adding(name, _issuing(name)):
+        with _advise_if_issuing_fails(name, _command_to_issue(name)):
             await issue(session, client, files, [ROLE_PROGRAM], application=name)
     profile = directory / PROFILE
     said = f"added the application {name}, with the certificate {own} and the profile {profile}"
@@ -59,7 +59,7 @@ async def _free_name(client: Client, application: str) -> str:
 
 
 @contextmanager
-def _after_adding(name: str, issuing: str) -> Iterator[None]:
+def _advise_if_issuing_fails(name: str, issuing: str) -> Iterator[None]:
     try:
         yield
     except WatchwordError as error:
@@ -72,7 +72,13 @@ async def shown_credentials(client: Client, name: str) -> tuple[list[dict[str, A
     own = [each for each in await valid_credentials(client, now_ms()) if each.application == name]
     lines = [f"  {_LABELS[each.kind]} {each.name}, until {moment(each.until_ms)}" for each in own]
     documents = [{"kind": each.kind, "name": each.name, "until_ms": each.until_ms} for each in own]
-    return documents, ["Valid credentials:", *(lines or ["  None"]), "", "To issue another:", f"  {_issuing(name)}"]
+    return documents, [
+        "Valid credentials:",
+        *(lines or ["  None"]),
+        "",
+        "To issue another:",
+        f"  {_command_to_issue(name)}",
+    ]
 
 
 def warn_of_credentials(before: Tables, after: Tables, output: Output) -> None:
@@ -82,12 +88,14 @@ def warn_of_credentials(before: Tables, after: Tables, output: Output) -> None:
     for name in sorted(old - new):
         output.note(f"warning: removing {name} revokes its certificates and API keys, and no revert brings them back")
     for name in sorted(new - old):
-        output.note(f"warning: {name} needs a new credential, since any earlier ones stay revoked: {_issuing(name)}")
+        output.note(
+            f"warning: {name} needs a new credential, since any earlier ones stay revoked: {_command_to_issue(name)}"
+        )
 
 
 def _names_in(tables: Tables) -> set[str]:
     return {name for name, each in tables.get("applications", {}).items() if each.get("kind") == "program"}
 
 
-def _issuing(name: str) -> str:
+def _command_to_issue(name: str) -> str:
     return f"watchword client add NAME --application {name}"

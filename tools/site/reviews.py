@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Annotated, Any, Final
 
 import typer
 
-from tools.output import Output, indented
+from tools.output import Output, indent_sentence
 from watchword.errors import InvalidArgument
 
 if TYPE_CHECKING:
@@ -37,7 +37,9 @@ _WARNING_FIELDS: Final = ("kind", "rule", "subject", "users", "from_ms", "text")
 _CHANGE_FIELDS: Final = ("application", "kind", "gain", "users", "from_ms", "partial", "unconfirmed", "while_waiting")
 
 
-async def tried(client: "Client", change: "ProposedChange", affected: Path | None = None) -> "ReplaceRulesResponse":
+async def review_change(
+    client: "Client", change: "ProposedChange", affected: Path | None = None
+) -> "ReplaceRulesResponse":
     """The dry run of a change, after its new directory groups have been read. `affected`: see AffectedOption."""
     found = await client.review_change(change, reading_s=READING_S)
     if affected is not None:
@@ -110,7 +112,7 @@ def lines_of(checked: "ReplaceRulesResponse") -> list[str]:
     lines = [f"These applications will be removed: {removed}"] if removed else []
     for (key, name), changes in groupby(checked.review.changes, lambda each: (each.application, each.display_name)):
         lines.append(f"{name} ({key}):" if name != key else f"{key or 'Other applications'}:")
-        lines += (line for each in changes for line in indented(_sentence(each)))
+        lines += (line for each in changes for line in indent_sentence(_sentence(each)))
     return lines + [f"Further changes: {checked.review.omitted:,}"] * bool(checked.review.omitted)
 
 

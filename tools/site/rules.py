@@ -10,10 +10,10 @@ import typer
 
 from tools.completion import application_names
 from tools.output import ExitCode, Output
-from tools.prompt import confirmed
+from tools.prompt import ask_to_confirm
 from tools.session import Session, command, group
 from tools.site import reviews
-from tools.site.files import edited, read_file
+from tools.site.files import edit_and_store, read_file
 from tools.times import duration, moment
 from watchword.errors import FailedPrecondition, InvalidArgument
 from watchword.methods import NAMES
@@ -118,7 +118,7 @@ def edit(session: Session, yes: YesOption = False) -> ExitCode:
         async with session.client() as client:
             return await _apply(client, data, session.output, yes=yes)
 
-    return edited("rules", get, put)
+    return edit_and_store("rules", get, put)
 
 
 async def _apply(
@@ -131,7 +131,7 @@ async def _apply(
     at_once: bool = False,
     affected: Path | None = None,
 ) -> ExitCode:
-    from frontends.site.texts import difference, repaired
+    from frontends.site.texts import difference, repair_text
     from watchword.rule_calls import ProposedChange
     from watchword.text_files import UnusableFile
     from watchword.toml_files import settings_in
@@ -142,8 +142,8 @@ async def _apply(
         raise InvalidArgument(f"the rule file can't be read: {error}", advice=error.advice) from error
     stamp = _REVISION.search(text)
     present = await client.get_rules()
-    text = repaired(_REVISION.sub("", text, 1))
-    checked = await reviews.tried(client, ProposedChange(text.encode(), at_once=at_once), affected)
+    text = repair_text(_REVISION.sub("", text, 1))
+    checked = await reviews.review_change(client, ProposedChange(text.encode(), at_once=at_once), affected)
     diff = difference(present.file.decode(errors="replace"), text)
     if diff and stamp and int(stamp[1]) != present.revision:
         advice = "get the present file with `watchword rules show`, and make your change there"
@@ -158,10 +158,10 @@ async def _apply(
     has_old_offsets = any(each.kind == "time_zone_changed" for each in present.warnings)
     changes = not dry_run and (bool(diff) or has_old_offsets or (at_once and not in_effect))
     if changes:
-        if not confirmed("Replace the access rules?", yes):
+        if not ask_to_confirm("Replace the access rules?", yes):
             output.answer({"revision": revision, "changed": False}, "Nothing was changed.")
             return ExitCode.REJECTED
-        revision, in_effect = await replaced(client, text, present.revision, output, at_once=at_once)
+        revision, in_effect = await replace_rules(client, text, present.revision, output, at_once=at_once)
     document = {"revision": revision, "changed": changes, "in_effect": in_effect, "diff": diff}
     verdict = f"Revision {revision} is in effect." if in_effect else f"Revision {revision} is stored, and waits."
     if not changes:
@@ -171,7 +171,7 @@ async def _apply(
     return ExitCode.OK
 
 
-async def replaced(
+async def replace_rules(
     client: "Client", text: str, replaces: int, output: Output, *, at_once: bool = False
 ) -> tuple[int, bool]:
     """Replace the rules, and wait a while for their groups. Returns the revision, and whether it is in effect."""
@@ -221,7 +221,7 @@ async def tighten(
         affected = await with_unknown_addresses(client, output)
         if not output.as_json:
             output.answer({}, *([each.text for each in affected] or ["No application is affected."]))
-        if changes := not dry_run and confirmed("Apply network rules to unknown addresses?", yes):
+        if changes := not dry_run and ask_to_confirm("Apply network rules to unknown addresses?", yes):
             await client.set_settings(Settings(lenient_unknown_address=False))
     verdict = "Network rules now apply to unknown addresses." if changes else "Nothing was changed."
     output.answer({"changed": changes, "affected": list(map(reviews.warning_document, affected))}, verdict)
@@ -230,13 +230,13 @@ async def tighten(
 
 async def with_unknown_addresses(client: "Client", output: Output) -> "list[RuleWarning]":
     """Describe the applications in which stricter rules apply once lenient_unknown_address is off."""
-    from frontends.site.texts import repaired
+    from frontends.site.texts import repair_text
     from watchword.toml_files import settings_in
 
     present = await client.get_rules()
     if present.active_revision != present.revision:
         output.note(f"warning: this preview is for revision {present.revision}, which is not in effect yet")
-    return list((await client.replace_rules(repaired(settings_in(present.file)).encode(), dry_run=True)).tightened)
+    return list((await client.replace_rules(repair_text(settings_in(present.file)).encode(), dry_run=True)).tightened)
 
 
 @command(rules, "explain", short_names="accept")
@@ -297,13 +297,13 @@ async def explain(
             for each in found.matches
         ],
     }
-    lines = [f"Groups: {', '.join(found.groups) or 'none'}", *_permitted(found), *_matches(found)]
-    lines += [f"{_deciding(found)}: {document['action']}.", *_sources(found)]
+    lines = [f"Groups: {', '.join(found.groups) or 'none'}", *_describe_permitted_groups(found), *_matches(found)]
+    lines += [f"{_describe_decision(found)}: {document['action']}.", *_sources(found)]
     session.output.answer(document, *lines, f"The user {_outcome(found, required.kind, methods)}.")
     return ExitCode.OK
 
 
-def _deciding(found: "ExplainRulesResponse") -> str:
+def _describe_decision(found: "ExplainRulesResponse") -> str:
     from watchword.v1.rules_pb2 import RULE_ACTION_DENY
 
     if found.not_permitted or not found.rule:
@@ -321,7 +321,7 @@ def _sources(found: "ExplainRulesResponse") -> list[str]:
     return [f'`{result}` comes from the rule "{name}".' for result, name in sources.items() if name]
 
 
-def _permitted(found: "ExplainRulesResponse") -> list[str]:
+def _describe_permitted_groups(found: "ExplainRulesResponse") -> list[str]:
     member = (
         "membership is unknown" if found.membership_unknown else "not a member" if found.not_permitted else "member"
     )

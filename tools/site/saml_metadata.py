@@ -27,9 +27,9 @@ def saml_options(
 ) -> tuple[dict[str, Any], list[str]]:
     """The options and the notes. `given` has metadata files, or with `acs_urls`, entity IDs. Raises InvalidArgument."""
     if acs_urls:
-        found = importing.typed(given, acs_urls)._replace(name_id=name_id or "name")
+        found = importing.metadata_from_entries(given, acs_urls)._replace(name_id=name_id or "name")
     else:
-        found = importing.imported([*map(_provider_in, given)], name_id, has_groups=has_groups)
+        found = importing.import_metadata([*map(_provider_in, given)], name_id, has_groups=has_groups)
     options: dict[str, Any] = {"entity_ids": [*found.entity_ids], "acs_urls": [*found.acs_urls]}
     options |= {} if found.acs_indexes is None else {"acs_indexes": [*found.acs_indexes]}
     options |= {} if found.name_id == "name" else {"name_id": str(found.name_id)}

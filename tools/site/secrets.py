@@ -27,7 +27,7 @@ def value_in(path: Path) -> bytes:
     from frontends.site import folders
 
     try:
-        return folders.packed(path) if path.is_dir() else read_file(path)
+        return folders.pack_folder(path) if path.is_dir() else read_file(path)
     except OSError as error:
         raise InvalidArgument(f"{path} can't be read ({error.strerror})", advice="check its permissions") from error
 
@@ -66,7 +66,7 @@ async def set_(
         before = (await client.list_machines()).changed_ms
         await changes.store_secret(client, name, value)
         if (await client.list_machines()).changed_ms != before:
-            await changes.taken(client, session.output)
+            await changes.wait_until_applied(client, session.output)
     session.output.answer({"name": name}, f'The secret is stored. The site file names it as "secret:{name}".')
     return ExitCode.OK
 
@@ -115,7 +115,7 @@ async def rotate(session: Session, name: NameArgument) -> ExitCode:
         shown = None if is_key else value.decode()
         lines = [f"{name} has a new value."] if is_key else ["Enter this secret in the application:", f"  {shown}"]
         session.output.answer({"name": name, "secret": shown}, *lines)
-        await changes.taken(client, session.output)
+        await changes.wait_until_applied(client, session.output)
     return ExitCode.OK
 
 

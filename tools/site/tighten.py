@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Annotated, Any, Final
 import typer
 
 from tools.output import ExitCode, Output
-from tools.prompt import confirmed
+from tools.prompt import ask_to_confirm
 from tools.session import Session, command
 from watchword.errors import InvalidArgument
 
@@ -76,7 +76,7 @@ async def tighten(
 async def _offer(client: "Client", output: Output, name: str, *, dry_run: bool, yes: bool) -> dict[str, Any]:
     """Show one change, and make it if it is confirmed."""
     from cluster.state.settings.declarations import DECLARATIONS, SWITCH
-    from tools.cluster.settings import as_text, changed
+    from tools.cluster.settings import as_text, parse_changes
     from tools.site.tighten_previews import PREVIEWS
 
     def show(*lines: str) -> None:
@@ -86,24 +86,24 @@ async def _offer(client: "Client", output: Output, name: str, *, dry_run: bool, 
     declared = DECLARATIONS[name]
     value = bool(declared.initial) if declared.allowed == SWITCH else declared.initial
     affected = await PREVIEWS[name](client, output)
-    show(name, *_wrapped(f"Risk: {declared.risk}."), *_wrapped(f"After the change: {declared.affects}"))
+    show(name, *_wrap(f"Risk: {declared.risk}."), *_wrap(f"After the change: {declared.affects}"))
     for effect in affected:
-        show(*_wrapped(effect.text), *_wrapped(_listed(effect.names), "    "))
+        show(*_wrap(effect.text), *_wrap(_join_first_names(effect.names), "    "))
     if not affected:
         show("  Nothing is affected at present.")
     is_possible = not dry_run and not any(each.prevents for each in affected)
-    if is_changed := is_possible and confirmed(f"Set {name} to {as_text(value)}?", yes):
-        await client.set_settings(changed([name, as_text(value)]))
+    if is_changed := is_possible and ask_to_confirm(f"Set {name} to {as_text(value)}?", yes):
+        await client.set_settings(parse_changes([name, as_text(value)]))
         show(f"  {name} is now {as_text(value)}.")
     show("")
     document = {"name": name, "risk": declared.risk, "value": value, "affects": declared.affects}
     return document | {"affected": [each._asdict() for each in affected], "changed": is_changed}
 
 
-def _wrapped(text: str, indent: str = "  ") -> list[str]:
+def _wrap(text: str, indent: str = "  ") -> list[str]:
     return [indent + each for each in wrap(text, WIDTH - len(indent), break_on_hyphens=False, break_long_words=False)]
 
 
-def _listed(names: Sequence[str]) -> str:
+def _join_first_names(names: Sequence[str]) -> str:
     more = len(names) - NAMES_SHOWN_MAX
     return ", ".join(names[:NAMES_SHOWN_MAX]) + (f", and {more:,} more (--json lists all)" if more > 0 else "")

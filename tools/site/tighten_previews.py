@@ -7,7 +7,7 @@ from cluster.services.rules.applications import checks_password
 from cluster.state.site.declarations import DISCONNECTING
 from frontends.oidc.options import is_phishing_resistant
 from frontends.site.credentials import all_clients
-from frontends.site.reading import Tables, parsed
+from frontends.site.reading import Tables, parse_site_file
 from frontends.site.services import directories_in
 from tools.output import Output
 from tools.site.machines import on_console_name
@@ -27,13 +27,13 @@ class Affected(NamedTuple):
     prevents: bool = False
 
 
-def _named(text: str, names: Iterable[str], *, prevents: bool = False) -> list[Affected]:
+def _affected_if_any(text: str, names: Iterable[str], *, prevents: bool = False) -> list[Affected]:
     found = list(names)
     return [Affected(text, found, prevents)] if found else []
 
 
 async def _site(client: Client) -> Tables:
-    return parsed((await client.get_site()).file)
+    return parse_site_file((await client.get_site()).file)
 
 
 async def _clients(client: Client, *roles: int, without: int | None = None) -> list[str]:
@@ -44,7 +44,7 @@ async def _clients(client: Client, *roles: int, without: int | None = None) -> l
 
 async def _not_checked(client: Client, *roles: int) -> list[Affected]:
     text = "These clients have their own configuration files, which this command can't check:"
-    return _named(text, await _clients(client, *roles))
+    return _affected_if_any(text, await _clients(client, *roles))
 
 
 async def _users_with_one_proof(client: Client, _output: Output) -> list[Affected]:
@@ -53,7 +53,7 @@ async def _users_with_one_proof(client: Client, _output: Output) -> list[Affecte
         " directory password, set a PIN with `watchword pin set USER`:"
     )
     try:
-        return _named(text, await client.select_users(identities.USER_SELECTION_WITHOUT_SECOND_PROOF))
+        return _affected_if_any(text, await client.select_users(identities.USER_SELECTION_WITHOUT_SECOND_PROOF))
     except FailedPrecondition as error:
         if error.reason != "CLUSTER_VERSION":
             raise
@@ -71,17 +71,17 @@ async def _applications_with_acr(client: Client, _output: Output) -> list[Affect
         if values and each["kind"] == "oidc" and each.get("first_factor") != "directory"  # that needs a passkey already
     ]
     text = f"These applications no longer get {', '.join(values)} for a code, a call or an approval:"
-    return _named(text, names) + await _not_checked(client, ROLE_FRONTEND)
+    return _affected_if_any(text, names) + await _not_checked(client, ROLE_FRONTEND)
 
 
 async def _clients_without_exemptions(client: Client, _output: Output) -> list[Affected]:
     text = "These clients lack the role exemptions. If one uses exempt_networks, replace its certificate first:"
-    return _named(text, await _clients(client, ROLE_FRONTEND, without=ROLE_EXEMPTIONS))
+    return _affected_if_any(text, await _clients(client, ROLE_FRONTEND, without=ROLE_EXEMPTIONS))
 
 
 async def _clients_without_sessions(client: Client, _output: Output) -> list[Affected]:
     text = "These clients lack the role sessions. If one serves pages with single_sign_on, replace its certificate:"
-    return _named(text, await _clients(client, ROLE_FRONTEND, without=ROLE_SESSIONS))
+    return _affected_if_any(text, await _clients(client, ROLE_FRONTEND, without=ROLE_SESSIONS))
 
 
 def _pages_without_password(site: Tables) -> list[str]:
@@ -97,7 +97,7 @@ def _pages_without_password(site: Tables) -> list[str]:
 async def _applications_without_password(client: Client, _output: Output) -> list[Affected]:
     names = _pages_without_password(await _site(client))
     text = "These applications can take a code before a password has been checked:"
-    return _named(text, names) + await _not_checked(client, ROLE_FRONTEND, ROLE_PORTAL, ROLE_CONSOLE)
+    return _affected_if_any(text, names) + await _not_checked(client, ROLE_FRONTEND, ROLE_PORTAL, ROLE_CONSOLE)
 
 
 async def _applications_open_to_strangers(client: Client, _output: Output) -> list[Affected]:
@@ -105,13 +105,13 @@ async def _applications_open_to_strangers(client: Client, _output: Output) -> li
     others = (name for name, each in site.get("applications", {}).items() if not checks_password(each))
     names = dict.fromkeys((*_pages_without_password(site), *others))
     text = "At these applications, a stranger can cause a long lock of the sign-ins that begin without a password:"
-    return _named(text, names) + await _not_checked(client, ROLE_FRONTEND, ROLE_PORTAL, ROLE_CONSOLE)
+    return _affected_if_any(text, names) + await _not_checked(client, ROLE_FRONTEND, ROLE_PORTAL, ROLE_CONSOLE)
 
 
 async def _applications_with_disconnects(client: Client, _output: Output) -> list[Affected]:
     applications = (await _site(client)).get("applications", {})
     names = [name for name, each in applications.items() if any(map(each.get, DISCONNECTING.values()))]
-    return _named("These applications take disconnects:", names)
+    return _affected_if_any("These applications take disconnects:", names)
 
 
 async def _directories_apart(client: Client, _output: Output) -> list[Affected]:
@@ -122,7 +122,7 @@ async def _directories_apart(client: Client, _output: Output) -> list[Affected]:
         "These directories synchronize users, but don't check their passwords. Their users are refused unless the"
         " directory that does has the very same accounts:"
     )
-    return _named(text, names) + await _not_checked(client, ROLE_FRONTEND, ROLE_PORTAL, ROLE_CONSOLE)
+    return _affected_if_any(text, names) + await _not_checked(client, ROLE_FRONTEND, ROLE_PORTAL, ROLE_CONSOLE)
 
 
 async def _only_later_commands(_client: Client, _output: Output) -> list[Affected]:
@@ -135,7 +135,7 @@ async def _applications_with_networks(client: Client, output: Output) -> list[Af
 
 async def _machines(client: Client, _output: Output) -> list[Affected]:
     text = "First add console_url to the table [web], or change the services of these machines:"
-    return _named(text, on_console_name(await client.list_machines()), prevents=True)
+    return _affected_if_any(text, on_console_name(await client.list_machines()), prevents=True)
 
 
 async def _users_without_password(client: Client, _output: Output) -> list[Affected]:
@@ -152,7 +152,11 @@ async def _users_without_password(client: Client, _output: Output) -> list[Affec
             "With ask_password, the portal asks these users for their password even after the PIN:"
         ),
     }
-    return [each for selection, text in texts.items() for each in _named(text, await client.select_users(selection))]
+    return [
+        each
+        for selection, text in texts.items()
+        for each in _affected_if_any(text, await client.select_users(selection))
+    ]
 
 
 async def _changing_groups(client: Client) -> list[Affected]:
@@ -175,11 +179,13 @@ async def _changing_groups(client: Client) -> list[Affected]:
     affected = [
         each
         for change, text in texts.items()
-        for each in _named(text, (f"{e.source}:{e.name}".lstrip(":") for e in found if e.after_tighten == change))
+        for each in _affected_if_any(
+            text, (f"{e.source}:{e.name}".lstrip(":") for e in found if e.after_tighten == change)
+        )
     ]
     if any(each.after_tighten == "other_domains" for each in found):
         users = await client.select_users(identities.USER_SELECTION_IN_FOREIGN_GROUP)
-        affected += _named("These users become members of another domain's groups:", users)
+        affected += _affected_if_any("These users become members of another domain's groups:", users)
     return affected
 
 
@@ -189,12 +195,12 @@ async def _users_and_groups(client: Client, output: Output) -> list[Affected]:
 
 async def _operators_without_passkey(client: Client, _output: Output) -> list[Affected]:
     text = "These operators have no passkey. Until they add one in the portal, they need the command line for that:"
-    return _named(text, await client.select_users(identities.USER_SELECTION_OPERATOR_WITHOUT_PASSKEY))
+    return _affected_if_any(text, await client.select_users(identities.USER_SELECTION_OPERATOR_WITHOUT_PASSKEY))
 
 
 async def _users_with_disabled_account(client: Client, _output: Output) -> list[Affected]:
     text = "These users can sign in, although the last synchronization found the account with their name disabled:"
-    return _named(text, await client.select_users(identities.USER_SELECTION_WITH_DISABLED_ACCOUNT))
+    return _affected_if_any(text, await client.select_users(identities.USER_SELECTION_WITH_DISABLED_ACCOUNT))
 
 
 PREVIEWS: Final[Mapping[str, Callable[[Client, Output], Awaitable[list[Affected]]]]] = {

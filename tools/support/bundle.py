@@ -17,10 +17,10 @@ from typing import Final
 from agent.directory import load_kept
 from agent.machine import sealing
 from agent.machine.host import Host
-from frontends.site.reading import parsed
+from frontends.site.reading import parse_site_file
 from tools.session import Session
 from tools.site.commands import shown_site
-from tools.support.redaction import redacted, site_text
+from tools.support.redaction import redact, site_text
 from watchword.errors import Unavailable, WatchwordError
 from watchword.v1.site_pb2 import Delivery
 from watchword.version import __version__
@@ -33,7 +33,7 @@ JOURNAL: Final = (
 )
 
 
-async def collected(session: Session, host: Host, logs: Sequence[Path]) -> tuple[dict[str, str], dict[str, str]]:
+async def collect_files(session: Session, host: Host, logs: Sequence[Path]) -> tuple[dict[str, str], dict[str, str]]:
     """Return the redacted files by name, and for each missing file the reason."""
     kept = await asyncio.to_thread(_last_good, host)
 
@@ -57,9 +57,9 @@ async def collected(session: Session, host: Host, logs: Sequence[Path]) -> tuple
     missing = {}
     for name, result in zip(parts, await asyncio.gather(*parts.values(), return_exceptions=True), strict=True):
         if isinstance(result, str):
-            files[name] = redacted(result, secrets)
+            files[name] = redact(result, secrets)
         elif isinstance(result, WatchwordError | OSError | subprocess.SubprocessError):
-            missing[name] = redacted(str(result), secrets)
+            missing[name] = redact(str(result), secrets)
         else:
             raise result
     if missing:
@@ -103,8 +103,8 @@ async def _site(session: Session, kept: Delivery) -> str:
     except WatchwordError:
         if not kept.revision:
             raise
-        return f"# Revision {kept.revision}, from this machine's agent.\n{site_text(parsed(kept.file))}"
-    return f"# Revision {revision}\n{site_text(parsed(text.encode()))}"
+        return f"# Revision {kept.revision}, from this machine's agent.\n{site_text(parse_site_file(kept.file))}"
+    return f"# Revision {revision}\n{site_text(parse_site_file(text.encode()))}"
 
 
 def _versions() -> str:

@@ -36,13 +36,13 @@ def support_bundle(
     import asyncio
 
     from agent.machine import host
-    from tools.support.bundle import archive_of, collected
+    from tools.support.bundle import archive_of, collect_files
 
     out = out or Path(time.strftime("watchword-support-%Y%m%dT%H%M%SZ.tar.gz", time.gmtime()))
     try:
         with open(os.open(out, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600), "wb") as file:
             try:
-                files, missing = asyncio.run(collected(session, host.this_host(), log or ()))
+                files, missing = asyncio.run(collect_files(session, host.this_host(), log or ()))
                 file.write(archive_of(files))
                 file.flush()
             except BaseException:

@@ -34,7 +34,7 @@ def _without_free_form(value: Any, *, is_free: bool) -> Any:
     return WITHHELD if is_free else value
 
 
-def redacted(text: str, secrets: Iterable[bytes]) -> str:
+def redact(text: str, secrets: Iterable[bytes]) -> str:
     """Remove private keys, each line of the known secrets, and everything but the server from URLs."""
     text = _PRIVATE_KEY.sub(WITHHELD, text)
     lines = {line.strip() for each in secrets for line in each.decode(errors="replace").splitlines()}

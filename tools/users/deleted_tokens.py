@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Annotated, Any, Final
 import typer
 
 from tools.output import ExitCode, Output, error_document, exit_code_of
-from tools.prompt import confirmed
+from tools.prompt import ask_to_confirm
 from tools.session import Session, command
 from tools.times import moment, moment_ms
 from tools.users.several_users import TOKEN_IDS, entries_in
@@ -104,13 +104,13 @@ async def restore(
     if not output.as_json:
         _print_preview(output, planned, skipped)
     document = {"planned": [_document(deleted) for deleted in planned], "skipped": skipped, "tokens": [], "failed": []}
-    if dry_run or (planned and not confirmed(f"Restore {_counted(len(planned))}?", yes)):
+    if dry_run or (planned and not ask_to_confirm(f"Restore {_format_token_count(len(planned))}?", yes)):
         output.answer(document, "nothing was restored")
         return ExitCode.OK if dry_run else ExitCode.REJECTED
 
     outcome = await _restore_all(session, planned, chosen_by_id=bool(chosen_ids))
     document |= {"tokens": outcome.restored, "failed": outcome.failed}
-    output.answer(document, f"restored {_counted(len(outcome.restored))}")
+    output.answer(document, f"restored {_format_token_count(len(outcome.restored))}")
     return outcome.code or (ExitCode.REJECTED if skipped else ExitCode.OK)
 
 
@@ -192,7 +192,7 @@ def _caller_of(deleted: "DeletedToken") -> str:
     return name if kind == "client" else f"{kind}/{name}"
 
 
-def _counted(count: int) -> str:
+def _format_token_count(count: int) -> str:
     return "1 token" if count == 1 else f"{count:,} tokens"
 
 

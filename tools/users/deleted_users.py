@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Annotated, Any, Final
 import typer
 
 from tools.output import ExitCode, Output
-from tools.prompt import confirmed
+from tools.prompt import ask_to_confirm
 from tools.session import Session, command
 from tools.times import moment, moment_ms
 from tools.users.several_users import UsersArgument, change_each, change_users, is_one
@@ -53,7 +53,7 @@ async def deleted(
     """
     since_ms = moment_ms("since", since)
     async with session.client() as client:
-        found = await _listed(client, session.output, user, since_ms)
+        found = await _list_deleted_users(client, session.output, user, since_ms)
     if session.output.as_json:
         session.output.answer({"users": [_document(each) for each in found]})
     else:
@@ -94,38 +94,38 @@ async def restore(
     if (permanent_id and not is_one(user or ())) or (dry_run and user):
         return session.output.wrong_use("--id needs exactly one USER, and --dry-run needs --since", "leave it out")
     if user:
-        return await change_users(session, user, lambda client, name: _restored(client, name, permanent_id), _line)
+        return await change_users(session, user, lambda client, name: _restore_user(client, name, permanent_id), _line)
     return await _restore_since(session, moment_ms("since", since), dry_run=dry_run, yes=yes)
 
 
 async def _restore_since(session: Session, since_ms: int, *, dry_run: bool, yes: bool) -> ExitCode:
     output = session.output
     async with session.client() as client:
-        found = await _listed(client, output, "", since_ms)
+        found = await _list_deleted_users(client, output, "", since_ms)
     names = Counter(each.user_id for each in found if not each.by_synchronization)
-    planned = {each.user_id: each for each in found if not _why_skipped(each, names)}
-    skipped = [_document(each) | {"why": why} for each in found if (why := _why_skipped(each, names))]
+    planned = {each.user_id: each for each in found if not _reason_to_skip(each, names)}
+    skipped = [_document(each) | {"why": why} for each in found if (why := _reason_to_skip(each, names))]
     if not output.as_json:
         _print(output, [*planned.values()], COLUMNS[:4])
         output.answer({}, *(f"skipping {each['user_id']}: {SKIPPED[each['why']]}" for each in skipped))
     document = {"planned": [*map(_document, planned.values())], "skipped": skipped, "users": [], "failed": []}
-    if dry_run or (planned and not confirmed(f"Restore {len(planned):,} user{'s' * (len(planned) > 1)}?", yes)):
+    if dry_run or (planned and not ask_to_confirm(f"Restore {len(planned):,} user{'s' * (len(planned) > 1)}?", yes)):
         output.answer(document, "nothing was restored")
         return ExitCode.OK if dry_run else ExitCode.REJECTED
     done, failed, code = await change_each(
-        session, [*planned], lambda client, name: _restored(client, name, planned[name].permanent_id), _line
+        session, [*planned], lambda client, name: _restore_user(client, name, planned[name].permanent_id), _line
     )
     output.answer(document | {"users": done, "failed": failed})
     return code or (ExitCode.OK if all(each["by_synchronization"] for each in skipped) else ExitCode.REJECTED)
 
 
-def _why_skipped(user: "DeletedUser", names: Counter[str]) -> str:
+def _reason_to_skip(user: "DeletedUser", names: Counter[str]) -> str:
     if user.by_synchronization:
         return "synchronization"
     return "replaced" if user.replaced else "several" if names[user.user_id] > 1 else ""
 
 
-async def _listed(client: "Client", output: Output, name: str, since_ms: int) -> "list[DeletedUser]":
+async def _list_deleted_users(client: "Client", output: Output, name: str, since_ms: int) -> "list[DeletedUser]":
     found = await client.list_deleted_users(name, since_ms=since_ms)
     if not found and not (await client.get_settings()).deleted_users_days:
         output.note("Deleted users are not kept. To keep them from now on, run:")
@@ -153,7 +153,7 @@ def _print(output: Output, found: "Sequence[DeletedUser]", core: tuple[str, ...]
     output.table(COLUMNS, rows, core, empty="no users to restore")
 
 
-async def _restored(client: "Client", name: str, permanent_id: str) -> dict[str, Any]:
+async def _restore_user(client: "Client", name: str, permanent_id: str) -> dict[str, Any]:
     answer = await client.restore_user(name, permanent_id=permanent_id)
     document = {"user_id": name, "restored": True, "enabled": answer.enabled}
     return document | {"awaits_directory": answer.awaits_directory, "devices": answer.devices, "lost": [*answer.lost]}

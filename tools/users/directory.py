@@ -52,7 +52,7 @@ async def check(session: Session, config: InsteadOfSiteOption = None, name: Name
     from connectors.directory.preview import check as look
     from tools.users.directory_view import checked_document, checked_lines
 
-    async with configured(session, config, name) as configuration:
+    async with open_configuration(session, config, name) as configuration:
         found = await look(await _with_known_phone_order(session, configuration))
     session.output.answer(checked_document(found), *checked_lines(found))
     return ExitCode.OK
@@ -89,7 +89,7 @@ async def groups(
     """
     from connectors.directory.preview import groups as look
 
-    async with configured(session, config, name) as configuration:
+    async with open_configuration(session, config, name) as configuration:
         found = await look(configuration, part)
     if session.output.as_json:
         session.output.answer({"groups": [{"name": name, "description": about} for name, about in found]})
@@ -112,13 +112,13 @@ async def plan(
     With --json: {"full", "people", "changes": [{"action", "user_id", "fields"}], "departures", "run", "problems",
     "unmatched"}; "run" is null if no approval is needed; "action" is add, change, disable or remove
     """
-    from connectors.directory.run import planned
+    from connectors.directory.run import plan_full_run
     from tools.users.directory_view import print_comparison
     from watchword.errors import FailedPrecondition
     from watchword.v1.identities_pb2 import USER_SELECTION_UNMATCHED
 
-    async with configured(session, config, name) as configuration, client_of(configuration) as client:
-        compared = await planned(client, configuration, by_names=same_people)
+    async with open_configuration(session, config, name) as configuration, client_of(configuration) as client:
+        compared = await plan_full_run(client, configuration, by_names=same_people)
         unmatched = None
         with suppress(FailedPrecondition):  # a node of an earlier release
             adopted = {each.user_id for each in compared.changes}
@@ -150,7 +150,7 @@ async def sync(
     from tools.users.directory_view import print_comparison
     from watchword.errors import FailedPrecondition
 
-    async with configured(session, config, name) as configuration, client_of(configuration) as client:
+    async with open_configuration(session, config, name) as configuration, client_of(configuration) as client:
         waited_s = 0
         while True:
             try:
@@ -189,7 +189,7 @@ async def why(
     from connectors.directory.explaining import explain
     from tools.users.directory_view import print_explanation
 
-    async with configured(session, config, name) as configuration, client_of(configuration) as client:
+    async with open_configuration(session, config, name) as configuration, client_of(configuration) as client:
         return print_explanation(session, await explain(client, configuration, user))
 
 
@@ -203,7 +203,7 @@ async def status(session: Session, lease: LeaseOption = "directory") -> ExitCode
     "error", "failed_servers", "texts_elsewhere", "problem_count", "problems", "disconnects": [{"run", "application",
     "users"}]}; "run" is null if no approval is needed
     """
-    from connectors.directory.run_state import unpacked
+    from connectors.directory.run_state import unpack_memory
     from tools.users.directory_view import status_document, status_lines
     from watchword.errors import NotFound
 
@@ -214,7 +214,7 @@ async def status(session: Session, lease: LeaseOption = "directory") -> ExitCode
         raise NotFound(
             f"the connector {lease} has never run", advice="add a directory with `watchword setup directory`"
         )
-    document = status_document(unpacked(connector.memory), connector.approved, running=running)
+    document = status_document(unpack_memory(connector.memory), connector.approved, running=running)
     document["disconnects"] = [
         {"run": each.run, "application": each.application, "users": each.users}
         for each in connector.waiting_disconnects
@@ -249,12 +249,12 @@ async def approve(
     With --json: {"run", "departures"}
     """
     from cluster.state.disconnects.records import OF_SITE
-    from connectors.directory.run_state import unpacked
+    from connectors.directory.run_state import unpack_memory
     from watchword.errors import NotFound
 
     async with session.client() as client:
         connector = await client.get_connector(lease)
-        waiting = unpacked(connector.memory).waiting if connector else None
+        waiting = unpack_memory(connector.memory).waiting if connector else None
         causes = filter(None, (connector, await client.get_connector(OF_SITE)))
         for cause in causes:
             for disconnect in cause.waiting_disconnects:
@@ -277,7 +277,7 @@ async def approve(
 
 
 @asynccontextmanager
-async def configured(session: Session, config: Path | None, name: str) -> AsyncIterator["Configuration"]:
+async def open_configuration(session: Session, config: Path | None, name: str) -> AsyncIterator["Configuration"]:
     """The configuration in a file, or else that of one of the site's directories."""
     from connectors.directory.configuration import load_configuration
     from tools.site.local import options_file

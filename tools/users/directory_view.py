@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Any
 
 from connectors.directory.run_state import Memory
 from connectors.directory.users import Problem, UserDetails
-from tools.output import ExitCode, indented
+from tools.output import ExitCode, indent_sentence
 from tools.session import Session
 from tools.times import moment
 from watchword.plurals import counted
@@ -65,7 +65,7 @@ def problem_lines(problems: list[dict[str, str]], count: int) -> list[str]:
         return []
     lines = [f"problems ({count}):"]
     for problem in problems[:SHOWN_MAX]:  # a connector of a later release may know more troubles
-        lines += indented(
+        lines += indent_sentence(
             f"{problem['who']}: {TROUBLES.get(problem['trouble'], problem['trouble'])} {problem['where']}".rstrip()
         )
     return [*lines, *(["  …"] if count > SHOWN_MAX else [])]
@@ -160,7 +160,7 @@ def print_comparison(
             f" {compared.allowed} allowed: "
             "nothing was changed"
         )
-        lines += _about_replaced(compared.replaced)
+        lines += _describe_replaced_entries(compared.replaced)
         lines.append(
             f"to approve: watchword directory approve {waiting.run}"
             if done
@@ -170,7 +170,7 @@ def print_comparison(
     return ExitCode.REJECTED if waiting else ExitCode.OK
 
 
-def _about_replaced(count: int) -> list[str]:
+def _describe_replaced_entries(count: int) -> list[str]:
     if not count:
         return []
     return [
@@ -236,7 +236,7 @@ def status_lines(document: dict[str, Any]) -> list[str]:
             f"run {document['run']} needs an approval: it would disable or remove"
             f" {counted(document['departures'], 'user')}"
         )
-        lines += _about_replaced(document["replaced"])
+        lines += _describe_replaced_entries(document["replaced"])
         lines.append(f"to approve: watchword directory approve {document['run']}")
     for disconnect in document.get("disconnects", ()):
         lines.append(f"{counted(disconnect['users'], 'user')} left the permitted groups of {disconnect['application']}")
@@ -253,10 +253,10 @@ def print_explanation(session: Session, explained: "Explanation") -> ExitCode:
             f"  in the directory: {_IN_DIRECTORY[account['enabled']]}",
         ]
         for item in account["items"]:
-            lines += indented(f"item {item['name']}: {_RESULTS[item['result']]}")
+            lines += indent_sentence(f"item {item['name']}: {_RESULTS[item['result']]}")
         lines.append(f"  in Watchword: {account['in_cluster'].replace('missing', 'not synchronized')}")
         if account["overrides"]:
-            lines += indented(f"set by an operator, and not synchronized: {', '.join(account['overrides'])}")
+            lines += indent_sentence(f"set by an operator, and not synchronized: {', '.join(account['overrides'])}")
         lines.append(f"  next run: {account['next'] or 'no change'}")
         lines += problem_lines(account["problems"], len(account["problems"]))
     if explained.needs_approval:

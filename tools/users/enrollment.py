@@ -5,7 +5,7 @@ from typing import TYPE_CHECKING, Annotated, Any
 import typer
 
 from tools.output import ExitCode
-from tools.prompt import confirmed, is_interactive
+from tools.prompt import ask_to_confirm, is_interactive
 from tools.session import Session, command
 from tools.times import moment
 from tools.users import token_view
@@ -104,7 +104,7 @@ async def lost(
             for field in PHONES.values():
                 if field not in kept and getattr(found.user.person, field):
                     session.output.note(f"to be barred: {getattr(found.user.person, field)}")
-            if not confirmed(f"Revoke these, and the sessions, recovery codes and bypass of {user}?", yes=False):
+            if not ask_to_confirm(f"Revoke these, and the sessions, recovery codes and bypass of {user}?", yes=False):
                 session.output.answer({"user_id": user, "lost": False}, "nothing was changed")
                 return ExitCode.REJECTED
         await client.report_lost(user, keep=kept)
@@ -192,7 +192,7 @@ async def confirm_phones(
         if not numbers:
             for line in (*phone_delay_lines(found), f"after the change: {listed}"):
                 session.output.note(line)
-            if not confirmed(f"Confirm this change for {user}?", yes=False):
+            if not ask_to_confirm(f"Confirm this change for {user}?", yes=False):
                 session.output.answer(document | {"confirmed": False}, "nothing was changed")
                 return ExitCode.REJECTED
         await client.confirm_phones(user, phones)

@@ -11,7 +11,7 @@ from connectors.imports.plan import Outcome, Plan
 from connectors.imports.proposals import Answers, HasSettings, Unconfirmed, settle
 from tools.output import ExitCode, is_terminal
 from tools.progress import Progress
-from tools.prompt import confirmed, is_interactive
+from tools.prompt import ask_to_confirm, is_interactive
 from tools.session import Session
 
 T = TypeVar("T")
@@ -47,7 +47,9 @@ class ImportDialog:
     async def settle(self, read: Callable[[Answers], T], cluster: HasSettings) -> T:
         """Read a file, and get the answers to its proposals."""
         try:
-            return await settle(read, cluster, (lambda question: confirmed(question, False)) if self._asks else None)
+            return await settle(
+                read, cluster, (lambda question: ask_to_confirm(question, False)) if self._asks else None
+            )
         except Unconfirmed as error:
             if all(each.option for each in error.proposals):
                 columns = [each.value for each in error.proposals if each.option == "column"]
@@ -99,7 +101,7 @@ class ImportDialog:
         if self._asks:
             print_details()
         self.note(plan.mapping, *plan.notes, *plan.warnings, plan.summary)
-        return not (self._asks and plan.has_changes) or confirmed("Apply this plan?", False)
+        return not (self._asks and plan.has_changes) or ask_to_confirm("Apply this plan?", False)
 
     def finish(self, outcome: Outcome, plan: Plan, description: str, preview: Mapping[str, Any]) -> ExitCode:
         """Print the result, and return the exit code. `preview` is added to the JSON output of a dry run."""

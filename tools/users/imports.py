@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Annotated
 
 import typer
 
-from tools.connectors import ConfigOption, connectors, until_stopped
+from tools.connectors import ConfigOption, connectors, run_until_stopped
 from tools.output import ExitCode
 from tools.session import Session, command
 from tools.users.phones import known_country
@@ -159,7 +159,7 @@ async def import_users(
     columns = named_columns(session, column, COLUMNS)
     country = country and known_country(country)
     layout = Layout(separator, header_line, sheet)
-    decisions = Decisions.of(value, skip_lines, disable_lines)
+    decisions = Decisions.from_options(value, skip_lines, disable_lines)
     mapping = UserMapping(columns, ignore_columns, country, welcome, layout, disable_leavers, decisions)
     options = {"column": column, "country": country, **asdict(layout), "ignore-columns": ignore_columns}
     options |= {"welcome": welcome, "disable-leavers": disable_leavers, "value": value, "skip-lines": skip_lines}
@@ -212,7 +212,7 @@ async def _change_users(
     from connectors.imports.users.checkpoint import Checkpoint
 
     cluster = sha256(session.profile().ca_file.read_bytes()).hexdigest()
-    checkpoint = Checkpoint.beside(file, work.identity(cluster, partial=partial))
+    checkpoint = Checkpoint.load_or_create(file, work.identity(cluster, partial=partial))
     work.is_approved = dialog.approves(is_resumed=bool(checkpoint.line))
     confirm = with_arguments(dialog.confirm, print_details=replaced.print)
     try:
@@ -238,4 +238,4 @@ async def connector(_session: Session, config: ConfigOption) -> ExitCode:
     from connectors.imports.drop_folder.watching import watch
 
     configuration = load_configuration(config)
-    return await until_stopped(configuration.options.log_level, lambda log: watch(configuration, log))
+    return await run_until_stopped(configuration.options.log_level, lambda log: watch(configuration, log))

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Annotated, Any
 
 import typer
 
-from tools.connectors import ConfigOption, InsteadOfSiteOption, connectors, missing_library, until_stopped
+from tools.connectors import ConfigOption, InsteadOfSiteOption, connectors, missing_library, run_until_stopped
 from tools.output import ExitCode
 from tools.session import Session, command, group
 from tools.site.local import options_file
@@ -78,7 +78,7 @@ async def connector(session: Session, config: ConfigOption) -> ExitCode:
         return configuration
     from connectors.mail.running import run
 
-    return await until_stopped(configuration.options.log_level, lambda log: run(configuration, log))
+    return await run_until_stopped(configuration.options.log_level, lambda log: run(configuration, log))
 
 
 @command(mail, "preview")
@@ -125,13 +125,13 @@ async def send_test(
         configuration = load(session, file)
         if isinstance(configuration, ExitCode):
             return configuration
-        from connectors.mail.refusals import SEE_TEST, explained
+        from connectors.mail.refusals import SEE_TEST, explain_refusal
         from connectors.mail.trial import send_sample
 
         show_notices(session, configuration)
         delivery = await send_sample(configuration, address, template.value, language, session.output.note)
     accepted = delivery.fate.value == "accepted"
-    why = explained(delivery.why).removesuffix(f": {SEE_TEST}")
+    why = explain_refusal(delivery.why).removesuffix(f": {SEE_TEST}")
     line = "the email server accepted it" if accepted else f"the email server did not accept it: {why}"
     session.output.answer({"result": delivery.fate.value, "error": delivery.why or None}, line)
     return ExitCode.OK if accepted else ExitCode.REJECTED
@@ -218,8 +218,8 @@ def mail_document(mail: "Mail") -> dict[str, Any]:
 
 
 def mail_row(mail: dict[str, Any]) -> tuple[str, ...]:
-    from connectors.mail.refusals import explained
+    from connectors.mail.refusals import explain_refusal
 
     following = "never" if mail["failed"] else moment(mail["next_ms"] or 0) or "now"
     what = (mail["mail_id"], mail["kind"], mail["user_id"], mail["to"], moment(mail["created_ms"]))
-    return *what, str(mail["attempts"]), following, explained(mail["error"] or "")
+    return *what, str(mail["attempts"]), following, explain_refusal(mail["error"] or "")

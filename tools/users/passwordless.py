@@ -51,13 +51,13 @@ async def _check_directories(session: Session, client: "Client", user: str, conf
     """Raises WatchwordError unless each synchronized directory answers that no account has the user's name."""
     from connectors.directory.configuration import load_configuration
     from connectors.directory.explaining import has_account
-    from frontends.site.reading import parsed
+    from frontends.site.reading import parse_site_file
     from frontends.site.services import directories_in
     from tools.site.local import options_file
     from watchword.v1.identities_pb2 import STANDING_UNMATCHED
 
     found = (await client.get_user(user)).user
-    tables = {} if config else directories_in(parsed((await client.get_site()).file))
+    tables = {} if config else directories_in(parse_site_file((await client.get_site()).file))
     programs = [""] if config else [name for name, table in tables.items() if table.get("items")]
     if not programs and (tables or found.standing == STANDING_UNMATCHED):
         advice = "add --config with the file of a directory connector"

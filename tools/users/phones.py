@@ -7,9 +7,9 @@ from typing import TYPE_CHECKING, Annotated, Any
 
 import typer
 
-from tools.connectors import ConfigOption, connectors, until_stopped
+from tools.connectors import ConfigOption, connectors, run_until_stopped
 from tools.output import ExitCode
-from tools.prompt import confirmed, is_interactive
+from tools.prompt import ask_to_confirm, is_interactive
 from tools.session import Session, command, group
 from tools.times import moment, seconds_option
 from tools.users.detail_options import ALWAYS_ALLOWED, method_option
@@ -55,7 +55,7 @@ async def texts(_session: Session, config: ConfigOption) -> ExitCode:
     from connectors.sms.running import run
 
     configuration = load_configuration(config)
-    return await until_stopped(configuration.options.log_level, lambda log: run(configuration, log))
+    return await run_until_stopped(configuration.options.log_level, lambda log: run(configuration, log))
 
 
 @command(connectors, "push")
@@ -70,7 +70,7 @@ async def push(_session: Session, config: ConfigOption) -> ExitCode:
     from connectors.push.running import run
 
     configuration = load_configuration(config)
-    return await until_stopped(configuration.options.log_level, lambda log: run(configuration, log))
+    return await run_until_stopped(configuration.options.log_level, lambda log: run(configuration, log))
 
 
 @command(phones, "status", has_table=True)
@@ -244,7 +244,7 @@ async def allow(
     if not countries:
         countries = await known_countries(session)
         home = True
-        if not confirmed(f"Open {' '.join(countries)} as home countries?", yes=False):
+        if not ask_to_confirm(f"Open {' '.join(countries)} as home countries?", yes=False):
             return ExitCode.REJECTED
 
     from watchword.v1.phones_pb2 import Country
@@ -354,7 +354,7 @@ async def try_number(
             session.output.note(f"{'a text goes to' if text else 'calling'} {challenge.where}")
             challenge = await client.await_(challenge.challenge_id, timeout_s=RECEIPT_S if text else TEST_S * 4)
         if text and challenge.is_open:
-            challenge = await _confirmed(client, challenge)
+            challenge = await _wait_for_confirmation(client, challenge)
     tried = [
         {"where": each.where, "outcome": name_of(Outcome, each.outcome, "OUTCOME_"), "detail": each.detail or None}
         for each in challenge.tried
@@ -368,7 +368,7 @@ async def try_number(
     return ExitCode.OK if challenge.accepted or challenge.decision == "CHALLENGE" else ExitCode.REJECTED
 
 
-async def _confirmed(client: "Client", challenge: "Challenge") -> "Challenge":
+async def _wait_for_confirmation(client: "Client", challenge: "Challenge") -> "Challenge":
     """Wait until the connector confirms a test text, or reports its failure. Otherwise the decision is PENDING."""
     deadline = time.monotonic() + CONFIRMATION_S
     while challenge.is_open:

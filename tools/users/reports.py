@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Annotated
 
 import typer
 
-from frontends.report_columns import for_reading
+from frontends.report_columns import arrange_for_reading
 from tools.output import ExitCode, Output
 from tools.session import Session, command
 from tools.times import moment, moment_ms
@@ -68,7 +68,7 @@ async def report(
 
     For example: watchword report bypasses --from 30d --csv > bypasses.csv
     """
-    from tools.cluster.history import joined, missing_document, missing_line
+    from tools.cluster.history import merge_periods, missing_document, missing_line
     from watchword.v1 import console_pb2 as console
 
     if as_csv and session.output.as_json:
@@ -89,7 +89,7 @@ async def report(
     columns = tuple(pages[0].columns)
     rows = [tuple(row.cells) for page in pages for row in page.rows]
     complete_ms = max(page.complete_since_ms for page in pages)
-    missing = joined((gap.since_ms, gap.until_ms) for page in pages for gap in page.coverage.gaps)
+    missing = merge_periods((gap.since_ms, gap.until_ms) for page in pages for gap in page.coverage.gaps)
     if not missing and complete_ms > request.since_ms:  # from a node before release 0.5.0
         missing = [(0, complete_ms)]
     is_exemptions = kind is ReportName.EXEMPTIONS
@@ -118,7 +118,7 @@ def _names(columns: tuple[str, ...]) -> tuple[str, ...]:
 
 
 def _print_table(output: Output, columns: tuple[str, ...], rows: list[tuple[str, ...]], core: tuple[str, ...]) -> None:
-    columns, rows = for_reading(columns, rows)
+    columns, rows = arrange_for_reading(columns, rows)
     cells = [_cells(columns, row, moment) for row in rows]
     if "uses" in columns:
         cells = [
@@ -139,7 +139,7 @@ def _cells(
 
 def _print_csv(columns: tuple[str, ...], rows: list[tuple[str, ...]]) -> None:
     """Print CSV with a byte-order mark, so that Excel detects UTF-8. Excel reads all cells except times as text."""
-    from connectors.imports.tables.cells import kept
+    from connectors.imports.tables.cells import protect_from_spreadsheet
 
     table = io.StringIO(newline="")
     writer = csv.writer(table)
@@ -148,7 +148,12 @@ def _print_csv(columns: tuple[str, ...], rows: list[tuple[str, ...]]) -> None:
         for column, name in zip(columns, _names(columns), strict=True)
     )
     for row in rows:
-        cells = _cells(columns, row, lambda at_ms: moment(at_ms).rstrip("Z"), lambda cell: kept(cell) if cell else "")
+        cells = _cells(
+            columns,
+            row,
+            lambda at_ms: moment(at_ms).rstrip("Z"),
+            lambda cell: protect_from_spreadsheet(cell) if cell else "",
+        )
         writer.writerow(cells)
     sys.stdout.flush()
     sys.stdout.buffer.write(f"\ufeff{table.getvalue()}".encode())

@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING, Annotated, Any
 import typer
 
 from tools.output import ExitCode
-from tools.prompt import confirmed, is_interactive
+from tools.prompt import ask_to_confirm, is_interactive
 from tools.scopes import GroupsOption, scope_of, warn_of_groups, with_scope
 from tools.session import Session, command
 from tools.users import token_view
@@ -53,7 +53,7 @@ async def role(
         await warn_of_groups(client, scope, session.output.note)
         await client.set_user_role(user, Role.Value(f"ROLE_{wanted.name if is_staff else 'UNSPECIFIED'}"), scope=scope)
         tokens = (await client.get_user(user)).tokens if is_staff else ()
-        waiting = await _unapproved(client, user) if tokens else []
+        waiting = await _list_unapproved_devices(client, user) if tokens else []
     session.output.answer(
         {"user_id": user, "role": wanted.value if is_staff else None, "scope": scope, "unapproved_tokens": waiting},
         f"{user} works in the console as {with_scope(wanted, scope)}"
@@ -72,7 +72,7 @@ async def role(
     return ExitCode.OK
 
 
-async def _unapproved(client: "Client", user: str) -> list[str]:
+async def _list_unapproved_devices(client: "Client", user: str) -> list[str]:
     """The ids of the user's devices that need approval. A node of an earlier release knows no approvals."""
     try:
         return [token_id for each in await client.list_approvals(user) for token_id in each.token_ids]
@@ -124,7 +124,7 @@ async def approve(
             return ExitCode.OK
         for line in lines if not yes or is_interactive() else ():
             session.output.note(line)
-        if not confirmed("Discard this?" if reject else "Approve this?", yes):
+        if not ask_to_confirm("Discard this?" if reject else "Approve this?", yes):
             session.output.answer(document, "nothing was changed")
             return ExitCode.REJECTED
         if found[0].token_ids:

@@ -62,7 +62,7 @@ async def export(
             written = files.create(str(file))
             try:
                 with Progress("bytes") as shown:
-                    end = await _received(client, recipients, written, shown.count)
+                    end = await _receive_export(client, recipients, written, shown.count)
                 written.sync()
             except BaseException:
                 with contextlib.suppress(DatastoreError):
@@ -78,7 +78,7 @@ async def export(
     return ExitCode.OK
 
 
-async def _received(
+async def _receive_export(
     client: "Client", recipients: Sequence[str], written: "File", show: Callable[[int], None]
 ) -> "TokenExportEnd":
     async for part in client.export_tokens(recipients):

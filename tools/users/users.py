@@ -9,7 +9,7 @@ import typer
 
 from tools.completion import user_names
 from tools.output import ExitCode
-from tools.prompt import confirmed, is_interactive
+from tools.prompt import ask_to_confirm, is_interactive
 from tools.session import Session, command, group
 from tools.users import token_view
 from tools.users.detail_options import (
@@ -415,7 +415,7 @@ async def delete(
     if not yes and is_interactive():
         async with session.client() as client:
             await client.get_user(user)  # report an unknown user before asking
-    if not confirmed(f"Delete {user}?", yes):
+    if not ask_to_confirm(f"Delete {user}?", yes):
         session.output.answer({"user_id": user, "deleted": False}, "nothing was deleted")
         return ExitCode.REJECTED
     async with session.client() as client:

@@ -6,7 +6,7 @@ from typing import Annotated
 import typer
 
 from tools.output import ExitCode, Output
-from tools.radius import until_stopped
+from tools.radius import run_until_stopped
 from tools.session import Group, JsonOption, ProfileOption, Session, VerboseOption, begin_group, command, paragraphs
 from tools.unit_credentials import lend_credentials
 from tools.web.entra import entra
@@ -71,14 +71,14 @@ def serve(config: Path, output: Output, *, check: bool) -> int:
 
     import uvloop
 
-    from cluster.node.logs import Threshold, make_logger, take_standard_logs
+    from cluster.node.logs import Threshold, make_logger, redirect_standard_logs
     from frontends.errors import ConfigurationError
     from frontends.web_server.configuration import load_configuration
     from frontends.web_server.running import checked_services, run
 
     threshold = Threshold("info")
     log = make_logger(sys.stderr, threshold)
-    take_standard_logs(log)
+    redirect_standard_logs(log)
     try:
         configuration = load_configuration(config)
         threshold.level = configuration.options.log_level
@@ -86,7 +86,7 @@ def serve(config: Path, output: Output, *, check: bool) -> int:
             tables = asyncio.run(checked_services(configuration, log))
             output.answer({"tables": tables}, f"{config} is correct: it serves {', '.join(tables) or 'no pages yet'}")
         else:
-            uvloop.run(until_stopped(partial(run, configuration, log), log))
+            uvloop.run(run_until_stopped(partial(run, configuration, log), log))
     except ConfigurationError as error:
         return output.wrong_use(error.problem, error.advice)
     return ExitCode.OK

@@ -73,7 +73,7 @@ async def print_values(session: Session, config: Path | None) -> ExitCode:
     from frontends.entra.checks import check_all
     from frontends.entra.service import AUTHORIZE, DISCOVERY
 
-    web, options, access = await loaded(session, config)
+    web, options, access = await load_entra_options(session, config)
     base = web.base.removesuffix(":443")
     values = {
         "Name": f"{web.organisation or 'Watchword'} (shown to users; can't be changed later)",
@@ -99,7 +99,7 @@ async def print_values(session: Session, config: Path | None) -> ExitCode:
     return ExitCode.OK if all(each.is_fine for each in checks) else ExitCode.REJECTED
 
 
-async def loaded(session: Session, config: Path | None) -> "tuple[WebOptions, EntraOptions, HttpAccess]":
+async def load_entra_options(session: Session, config: Path | None) -> "tuple[WebOptions, EntraOptions, HttpAccess]":
     """Load the options, the `[entra]` table, and the HTTP settings for reaching Microsoft.
 
     No secret of `config` is read, so a copy of the file is enough. Raises InvalidArgument.
@@ -146,17 +146,17 @@ async def people(
     With --json: {"people": [{"user", "account", "state"}]}; "state" is registered, not registered, no account, refused
     or unknown (Microsoft answered with an error); "account" may be null
     """
-    from frontends.entra.graph import BUSY, accounts_of, connected
+    from frontends.entra.graph import BUSY, accounts_of, connect_to_graph
     from frontends.entra.service import DISCOVERY
 
-    web, options, access = await loaded(session, config)
+    web, options, access = await load_entra_options(session, config)
     if bind and config and not options.people_file:
         raise InvalidArgument("the table [entra] has no people_file", advice='add people_file = "people.csv"')
     secret = read_secret("client secret")
     async with session.client() as client:
         users = await enabled_users(client)
     base = web.base.removesuffix(":443")
-    async with connected(options, application, secret, access) as graph:
+    async with connect_to_graph(options, application, secret, access) as graph:
         method = await graph.method(f"{base}{DISCOVERY}")
         if method is None:
             raise NotFound(
@@ -165,7 +165,7 @@ async def people(
             )
         found = accounts_of(users, await graph.accounts())
         accounts = [each for each in found.values() if each is not None]
-        known = await graph.registered(accounts, method)
+        known = await graph.check_registrations(accounts, method)
         states = dict.fromkeys((each.id for each in accounts), UNKNOWN)
         states |= {account: REGISTERED if has else NOT_REGISTERED for account, has in known.items()}
         if register:

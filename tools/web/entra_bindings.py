@@ -21,7 +21,7 @@ _USE_IT: Final = f'add people_file = "secret:{NEW_SECRET}" to the application wi
 
 
 def write_file(path: Path, tenant: str, found: Accounts) -> None:
-    contents = _merged(path if path.exists() else None, tenant, found)
+    contents = _merge_bindings(path if path.exists() else None, tenant, found)
     making = path.with_name(f"{path.name}.making")
     with making.open("wb") as file:
         file.write(contents)
@@ -41,18 +41,18 @@ async def store_in_site(session: Session, tenant: str, found: Accounts) -> None:
             async with options_file(session, None, "entra") as file:
                 path = file.parent / json.loads(file.read_bytes())["entra"]["people_file"]
                 before = path.read_bytes()
-                after = _merged(path, tenant, found)
+                after = _merge_bindings(path, tenant, found)
             if after != before:
                 await client.set_secret(used[0].name, after, used[0].version)
-                await changes.taken(client, session.output)
+                await changes.wait_until_applied(client, session.output)
         elif any(each.name == NEW_SECRET for each in secrets):
             raise AlreadyExists(f"the secret {NEW_SECRET} exists, but is not the people_file", advice=_USE_IT)
         else:
-            await client.set_secret(NEW_SECRET, _merged(None, tenant, found), 0)
+            await client.set_secret(NEW_SECRET, _merge_bindings(None, tenant, found), 0)
             session.output.note(f"the accounts are stored, but not in use yet: {_USE_IT}")
 
 
-def _merged(present: Path | None, tenant: str, found: Accounts) -> bytes:
+def _merge_bindings(present: Path | None, tenant: str, found: Accounts) -> bytes:
     """Return the file's new contents. Existing rows, such as those for guests, are kept."""
     from frontends.entra.users import HEADER, read_bindings
 

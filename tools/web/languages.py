@@ -33,14 +33,14 @@ def languages(
     """
     if tag and not TAG.fullmatch(tag):
         raise InvalidArgument(f"{tag} is no language", advice="write its code in small letters, such as it or pt")
-    found = missing(tag) if translations is None else missing_pages(translations)
+    found = find_missing_texts(tag) if translations is None else missing_pages(translations)
     lines = [f"{tag}: {f'lacks {len(lacks)}' if lacks else 'complete'}" for tag, lacks in found.items()]
     details = [f"  {tag}  {each}" for tag, lacks in found.items() for each in lacks]
     session.output.answer({"languages": found}, *lines, *details)
     return ExitCode.REJECTED if details else ExitCode.OK
 
 
-def missing(further: str = "") -> dict[str, list[str]]:
+def find_missing_texts(further: str = "") -> dict[str, list[str]]:
     """Return the missing page texts, emails, text messages and call recordings, by language."""
     from connectors.sms.wording import Wording, texts_of
     from frontends.web.languages import ENGLISH, LANGUAGES, PAGES, catalogues, messages_of

@@ -111,12 +111,12 @@ class BackgroundCall:
 
     async def initial_metadata(self) -> Metadata:
         if self._initial_metadata is None:
-            self._initial_metadata = await self._take()
+            self._initial_metadata = await self._next_item()
         return self._initial_metadata
 
     async def read(self) -> Any:
         await self.initial_metadata()
-        response = await self._take()
+        response = await self._next_item()
         _call_in(self._thread_loop, self._may_read_on.release)
         return response
 
@@ -128,7 +128,7 @@ class BackgroundCall:
             self._last_item = asyncio.CancelledError()
             self._receiving.cancel()
 
-    async def _take(self) -> Any:
+    async def _next_item(self) -> Any:
         """Return what the thread has handed over next, or raise it. The last item is repeated."""
         try:
             item = self._last_item if self.done() else await self._handed_over.get()

@@ -17,14 +17,20 @@ from typing import Final, Protocol
 
 from structlog.typing import FilteringBoundLogger
 
-from cluster.node.backup.continuity import Continuity, OwnLog
+from cluster.node.backup.continuity import OwnHistoryCheck, OwnLog
 from cluster.node.backup.folder import BackupDirectory
-from cluster.node.backup.folder_contents import DirectoryContents, seconds_behind, start_after
+from cluster.node.backup.folder_contents import DirectoryContents, find_archive_start, seconds_behind
 from cluster.node.backup.idle_entries import IdleEntries
-from cluster.node.backup.log_positions import Point
-from cluster.node.backup.problems import WorkProblems, defect, describe, is_disk_full, not_responding
+from cluster.node.backup.log_positions import LogPoint
+from cluster.node.backup.problems import (
+    WorkProblems,
+    as_defect,
+    describe_backup_error,
+    describe_hanging_folder,
+    is_disk_full,
+)
 from cluster.node.offload import SingleTaskWorker
-from cluster.services.problems.comparisons import AHEAD, explained
+from cluster.services.problems.comparisons import AHEAD, explain_foreign_entry
 from cluster.state.apply import State
 from cluster.state.members.commands import RecordForeignEntry
 from cluster.state.members.foreign_entries import foreign_entry
@@ -62,7 +68,7 @@ class AppliedLog(OwnLog, Protocol):
     def running_digest(self) -> bytes:
         """The running digest at `applied_index`."""
 
-    def applied_after(self, index: int) -> Sequence[JournalEntry]:
+    def list_entries_after(self, index: int) -> Sequence[JournalEntry]:
         """The entries after `index` up to `applied_index`. All of them must be held."""
 
     def stamp_after(self, index: int) -> int | None:
@@ -105,7 +111,7 @@ class Archiver:
         self._still_since: float | None = None  # since when entries have been waiting without a new file appearing
         self._took_over = False
         self._writes_fail = False
-        self._continuity = Continuity(applied, monotonic)
+        self._continuity = OwnHistoryCheck(applied, monotonic)
         self._parted_ms: int | None = None  # when this log and the folder's foreign files went separate ways
         self._logged_gap = (0, 0)
         self._idle = IdleEntries(lambda: applied.state, applied.stamp_after)
@@ -119,13 +125,13 @@ class Archiver:
             return None
         if self.seen is None:
             return self._applied.base_index
-        return start_after(self.seen, self._started_over_after, self._applied.base_index)
+        return find_archive_start(self.seen, self._started_over_after, self._applied.base_index)
 
-    def through(self, index: int) -> int:
+    def extend_over_idle_entries(self, index: int) -> int:
         """The last entry whose data is in a copy that ends at `index`. Idle entries add no data: see `idle_entries`."""
         if self.seen is not None:
-            self._idle.note(self.seen.tip)
-        return self._idle.through(index)
+            self._idle.note_archived_index(self.seen.tip)
+        return self._idle.extend_over_idle_entries(index)
 
     def lag_s(self, now_ms: int) -> float | None:
         """How long the oldest entry that is not archived has waited for this archiver. None before the first listing.
@@ -134,7 +140,7 @@ class Archiver:
         """
         if self.seen is None or self.is_stopped:
             return None
-        after = self.through(max(self.seen.tip, self.needed_index or 0))
+        after = self.extend_over_idle_entries(max(self.seen.tip, self.needed_index or 0))
         age_s = seconds_behind(after, self._applied.applied_index, now_ms, self._applied.stamp_after)
         return min(age_s, self._monotonic() - self._first_listed_at)
 
@@ -142,7 +148,7 @@ class Archiver:
         """Take the next step if the worker is free: report a foreign entry, list the directory, or write a file."""
         if self._work.busy:
             if self._work.hangs:
-                self._problems.set(HANGING, not_responding(self._directory.path))
+                self._problems.set(HANGING, describe_hanging_folder(self._directory.path))
             return
         now = self._monotonic()
         if foreign_entry(self._applied.state) is not None:
@@ -150,20 +156,20 @@ class Archiver:
         else:
             self._continuity.tick()
             if self._continuity.foreign is not None:
-                self._record(self._continuity.foreign, now)
+                self._report_foreign_entry(self._continuity.foreign, now)
         if now < self._not_before or self._work.busy:
             return
         list_every_s = LIST_WHILE_LEADING_S if self._applied.leads else LIST_S
         if self.seen is None or now - self._listed_at >= list_every_s:
-            self._list(now)
+            self._begin_listing(now)
         elif self.is_own_since(-math.inf) and self._is_responsible(now) and now - self._wrote_at >= self._interval_s:
-            self._write(self.seen, now)
+            self._begin_writing(self.seen, now)
 
     def hurry(self) -> None:
         """Write at once from now on, without waiting for the interval: the node is about to stop."""
         self._interval_s = 0.0
 
-    def backup_ended(self, backup: DatedBackup | None) -> None:
+    def on_backup_ended(self, backup: DatedBackup | None) -> None:
         """Record that this node has written a backup and pruned the directory. `backup` is None if it failed."""
         if backup is not None and self.seen is not None:
             self.seen = self.seen.with_backup(backup)
@@ -197,18 +203,18 @@ class Archiver:
             self.list_again()
         return self._seen_at >= at and self._continuity.is_own and not self.is_stopped
 
-    def _record(self, foreign: Point, now: float) -> None:
+    def _report_foreign_entry(self, foreign: LogPoint, now: float) -> None:
         """Tell the cluster about a foreign entry. Until all nodes know that command, only this node reports it.
 
         The first call only begins to find out when the two histories parted. Later calls propose the command.
         """
         if self._parted_ms is None:
-            entries = self._applied.applied_after(self._applied.base_index)
+            entries = self._applied.list_entries_after(self._applied.base_index)
             own_ms = self._applied.state.position.stamp_ms
 
             def on_common_stamp(common_ms: int | None) -> None:
                 self._parted_ms = common_ms or min(own_ms, foreign.stamp_ms or own_ms)
-                self._log.error(AHEAD, reason=explained(self._directory.path, foreign.index))
+                self._log.error(AHEAD, reason=explain_foreign_entry(self._directory.path, foreign.index))
 
             self._work.begin(
                 lambda: self._directory.last_common_stamp(entries, self._pause),
@@ -216,7 +222,7 @@ class Archiver:
                 lambda _: on_common_stamp(None),
             )
         elif self._applied.state.identity.command_version < RecordForeignEntry.SINCE:
-            self._problems.set(AHEAD, explained(self._directory.path, foreign.index))
+            self._problems.set(AHEAD, explain_foreign_entry(self._directory.path, foreign.index))
         elif now >= self._not_before:
             self._not_before = now + RETRY_S
             command = RecordForeignEntry(
@@ -249,30 +255,30 @@ class Archiver:
 
     def _pause(self) -> None:
         self._yield_to_others()
-        self._work.progressed()
+        self._work.note_progress()
 
     # Listing
 
-    def _list(self, now: float) -> None:
+    def _begin_listing(self, now: float) -> None:
         base_index = self._applied.base_index
         applied_index = self._applied.applied_index
         self._listed_at = now
         self._work.begin(
             lambda: self._directory.read_contents(base_index, applied_index, self._pause),
-            lambda seen: self._listed(seen, applied_index, now),
-            self._failed,
+            lambda seen: self._on_listing(seen, applied_index, now),
+            self._on_failure,
         )
 
-    def _listed(self, seen: DirectoryContents, applied_index: int, began_at: float) -> None:
+    def _on_listing(self, seen: DirectoryContents, applied_index: int, began_at: float) -> None:
         """Process a directory listing. `applied_index` is this node's applied index when the listing began."""
         before = self.seen
         self.seen = seen
         self._seen_at = began_at
-        self._continuity.take(seen.ends)
+        self._continuity.judge_listing(seen.ends)
         self._report_other_writers(seen.other_writers)
-        is_current = self.through(seen.tip) >= applied_index
+        is_current = self.extend_over_idle_entries(seen.tip) >= applied_index
         if not self._writes_fail or is_current:
-            self._succeeded()
+            self._clear_failure()
         if seen.suspect:
             more = f" (and {len(seen.suspect) - 1} more)" if len(seen.suspect) > 1 else ""
             self._problems.set(SUSPECT, f"{seen.suspect[0]}{more}; the file is ignored: move it elsewhere")
@@ -293,9 +299,9 @@ class Archiver:
 
     # Writing
 
-    def _write(self, seen: DirectoryContents, now: float) -> None:
+    def _begin_writing(self, seen: DirectoryContents, now: float) -> None:
         """Archive the entries that the folder lacks, and ask for a backup if the archive has a gap."""
-        after = start_after(seen, self._started_over_after, self._applied.base_index)
+        after = find_archive_start(seen, self._started_over_after, self._applied.base_index)
         if after is None:
             after = self._applied.applied_index
             self._started_over_after = after
@@ -304,14 +310,16 @@ class Archiver:
             self._log_gap(seen.tip, after)
         if seen.tip > 0 and not seen.reaches_tip:
             self.wants_backup = True
-        if self._interval_s and self.through(after) >= self._applied.applied_index:
+        if self._interval_s and self.extend_over_idle_entries(after) >= self._applied.applied_index:
             return
-        entries = self._applied.applied_after(after)
+        entries = self._applied.list_entries_after(after)
         if not entries:
             return
         self._wrote_at = now
         running_digest = self._applied.running_digest
-        self._work.begin(lambda: self._directory.append(entries, running_digest), self._written, self._write_failed)
+        self._work.begin(
+            lambda: self._directory.append(entries, running_digest), self._on_written, self._on_write_failure
+        )
 
     def _log_gap(self, tip: int, after: int) -> None:
         """Log once that the journal begins after the last archived entry. A full backup bridges that gap."""
@@ -323,31 +331,31 @@ class Archiver:
         else:
             self._log.info("archive_begins", after_index=after, directory=self._directory.path)
 
-    def _written(self, summary: ArchiveSummary | None) -> None:
+    def _on_written(self, summary: ArchiveSummary | None) -> None:
         """Note a new archive file. None: the folder had changed, so it is listed again before the next attempt."""
         if summary is None:
             self._wrote_at = -math.inf
             self.list_again()
             return
-        self._succeeded()
+        self._clear_failure()
         assert self.seen is not None, "nothing is written before the first listing"
         self.seen = self.seen.with_entries(summary.first_index, summary.last_index)
         self._log.debug("archived", first_index=summary.first_index, last_index=summary.last_index)
 
-    def _succeeded(self) -> None:
+    def _clear_failure(self) -> None:
         self._writes_fail = False
         self.lacks_space = False
         self._problems.clear(FAILING)
         self._problems.clear(HANGING)
 
-    def _write_failed(self, error: Exception) -> None:
+    def _on_write_failure(self, error: Exception) -> None:
         self._writes_fail = True  # a listing that succeeds does not end this problem
         self.lacks_space = is_disk_full(error)
-        self._failed(error)
+        self._on_failure(error)
 
-    def _failed(self, error: Exception) -> None:
+    def _on_failure(self, error: Exception) -> None:
         """Report an error. The node keeps running, and lists the directory again before it writes."""
         self._problems.clear(HANGING)
-        self._problems.set(FAILING, f"nothing can be archived: {describe(error)}", defect(error))
+        self._problems.set(FAILING, f"nothing can be archived: {describe_backup_error(error)}", as_defect(error))
         self._not_before = self._monotonic() + RETRY_S
         self.list_again()

@@ -14,12 +14,12 @@ from structlog.typing import FilteringBoundLogger
 from cluster.node.backup.archiver import SECOND_COPY, Archiver
 from cluster.node.backup.folder import BackupDirectory
 from cluster.node.backup.folder_contents import seconds_behind
-from cluster.node.backup.log_positions import Point, points_of
-from cluster.node.backup.period_watch import PeriodWatch, Restorable
+from cluster.node.backup.log_positions import LogPoint, points_of
+from cluster.node.backup.period_watch import PeriodWatch, RestorableTimes
 from cluster.node.backup.problems import WorkProblems
 from cluster.node.backup.recipients import describe_ignored, permitted_recipients
 from cluster.node.backup.schedule import BackupSchedule
-from cluster.node.backup.sharing import Folder, Sharing
+from cluster.node.backup.sharing import FolderKind, SharingWatch
 from cluster.node.configuration.options import BackupOptions
 from cluster.node.consensus.proposer import Unavailable
 from cluster.node.offload import SingleTaskWorker, WorkerThread
@@ -59,10 +59,10 @@ class BackupStatus:
     backups_written: int
     archive_failing: bool
     backup_failing: bool
-    folder: Folder = Folder.UNKNOWN
+    folder: FolderKind = FolderKind.UNKNOWN
     is_idle: bool = False
     is_stopped: bool = False  # the folder has another history, and so have its off-site copies
-    restorable: Restorable | None = None
+    restorable: RestorableTimes | None = None
     was_shared: bool = False
 
 
@@ -92,7 +92,7 @@ class NodeLog:
 
     @property
     def trusts_clock(self) -> bool:
-        return self._consensus.clock.trusted()
+        return self._consensus.clock.is_trusted()
 
     @property
     def base_index(self) -> int:
@@ -106,27 +106,27 @@ class NodeLog:
     def running_digest(self) -> bytes:
         return self._consensus.state.running_digest
 
-    def applied_after(self, index: int) -> Sequence[JournalEntry]:
+    def list_entries_after(self, index: int) -> Sequence[JournalEntry]:
         self.update_recipients()
-        return self._consensus.journal.between(index, self.applied_index)
+        return self._consensus.journal.entries_between(index, self.applied_index)
 
     def stamp_after(self, index: int) -> int | None:
         """The stamp of the first applied entry after `index` that has one and is held."""
         journal = self._consensus.journal
         first = max(index, journal.base_index)
-        for entry in journal.between(first, min(first + STAMP_SEARCH_ENTRIES, self.applied_index)):
+        for entry in journal.entries_between(first, min(first + STAMP_SEARCH_ENTRIES, self.applied_index)):
             if (stamp_ms := stamp_of(entry.data)) is not None:
                 return stamp_ms
         return None
 
-    def point_from(self, index: int) -> Point:
+    def point_from(self, index: int) -> LogPoint:
         position = self.state.position
         journal = self._consensus.journal
         index = max(index, journal.base_index + 1)
         if index >= position.index:
-            return Point(position.index, position.term, position.stamp_ms, position.running_digest)
+            return LogPoint(position.index, position.term, position.stamp_ms, position.running_digest)
         # The entry before it has the stamp of a leader's first entry.
-        point = points_of(journal.between(max(index - 2, journal.base_index), index))[-1]
+        point = points_of(journal.entries_between(max(index - 2, journal.base_index), index))[-1]
         return replace(point, digest=self._consensus.replica.digest_at(index))
 
     def propose(self, command: Command, applied: Callable[[], None]) -> None:
@@ -168,12 +168,12 @@ class AutomaticBackups:
 
         def pause() -> None:
             consensus.pace.pause()
-            self._backup_work.progressed()
+            self._backup_work.note_progress()
 
         self._workers = [WorkerThread(name) for name in ("archive", "backups", "sharing", "inventory")]
         self._archive_work = SingleTaskWorker(self._workers[0], self._monotonic)
         self._backup_work = SingleTaskWorker(self._workers[1], self._monotonic)
-        self._sharing = Sharing(consensus, path, self._workers[2])
+        self._sharing = SharingWatch(consensus, path, self._workers[2])
         directory = BackupDirectory(
             BackupFiles(),
             path,
@@ -203,21 +203,21 @@ class AutomaticBackups:
             self._backup_work,
             self._backup_problems,
             every_s=options.schedule_s,
-            keep=self._keep,
+            keep=self._keep_numbers,
             monotonic=self._monotonic,
             wall_ms=self._wall_ms,
             is_own_since=self._archiver.is_own_since,
-            done=self._archiver.backup_ended,
+            done=self._archiver.on_backup_ended,
             log=log,
         )
-        self._period = self._period_watch(directory, keys, log)
+        self._period = self._make_period_watch(directory, keys, log)
 
     @property
-    def _keep(self) -> KeepNumbers:
+    def _keep_numbers(self) -> KeepNumbers:
         options = self.options
         return KeepNumbers(options.keep_hourly, options.keep_daily, options.keep_weekly, options.keep_monthly)
 
-    def _period_watch(
+    def _make_period_watch(
         self, directory: BackupDirectory, keys: Callable[[], KeyRing], log: FilteringBoundLogger
     ) -> PeriodWatch:
         work = SingleTaskWorker(self._workers[3], self._monotonic)
@@ -225,15 +225,15 @@ class AutomaticBackups:
 
         def pause() -> None:
             self._consensus.pace.pause()
-            work.progressed()
+            work.note_progress()
 
         return PeriodWatch(
             directory,
-            directory.inventory(pause),
+            directory.make_inventory(pause),
             self._node_log,
             work,
             member_id=opened.member_id,
-            keep=self._keep,
+            keep=self._keep_numbers,
             keys=keys,
             monotonic=self._monotonic,
             wall_ms=self._wall_ms,
@@ -287,10 +287,10 @@ class AutomaticBackups:
         point_s = None
         point_ms = None
         if is_own and seen is not None and seen.covered is not None:
-            covered = self._archiver.through(seen.covered)
+            covered = self._archiver.extend_over_idle_entries(seen.covered)
             point_s = seconds_behind(covered, node_log.applied_index, now_ms, node_log.stamp_after)
             point_ms = now_ms - round(1000 * point_s) - 1
-        archived = self._archiver.through(seen.tip) if seen else 0
+        archived = self._archiver.extend_over_idle_entries(seen.tip) if seen else 0
         return BackupStatus(
             archived_index=seen.tip if seen else None,
             archive_lag_s=self._archiver.lag_s(now_ms),
@@ -304,10 +304,10 @@ class AutomaticBackups:
             was_shared=self._sharing.was_shared,
             is_idle=is_own and seen is not None and archived >= node_log.applied_index,
             is_stopped=is_stopped,
-            restorable=None if is_stopped else self._period.restorable(point_ms, archived),
+            restorable=None if is_stopped else self._period.describe_restorable_times(point_ms, archived),
         )
 
-    async def last_turn(self, within_s: float) -> None:
+    async def archive_before_stop(self, within_s: float) -> None:
         """Archive the remaining entries before the node stops, if it leads. This takes at most `within_s`."""
         deadline = self._monotonic() + within_s
         self._archiver.hurry()

@@ -11,7 +11,7 @@ import math
 from collections.abc import Callable
 from typing import Final, Protocol
 
-from cluster.node.backup.log_positions import Point
+from cluster.node.backup.log_positions import LogPoint
 from cluster.state.core.commands import Barrier, Command
 
 BARRIER_AFTER_S: Final = 2.0  # a node that merely lags needs no barrier
@@ -22,30 +22,30 @@ class OwnLog(Protocol):
     @property
     def applied_index(self) -> int: ...
 
-    def point_from(self, index: int) -> Point:
+    def point_from(self, index: int) -> LogPoint:
         """The log at this applied entry, or at the first later one that is still known."""
 
     def propose(self, command: Command, applied: Callable[[], None]) -> None:
         """Propose a command once. `applied` is called only if this node applies it in time."""
 
 
-class Continuity:
+class OwnHistoryCheck:
     """Judges where the folder's files end. `foreign` is the first end that is not the log's. Event loop only."""
 
     def __init__(self, log: OwnLog, monotonic: Callable[[], float]) -> None:
         self._log = log
         self._monotonic = monotonic
-        self._known: frozenset[Point] = frozenset()
-        self._beyond: set[Point] = set()  # not judged yet, because this node has not applied their entries
+        self._known: frozenset[LogPoint] = frozenset()
+        self._beyond: set[LogPoint] = set()  # not judged yet, because this node has not applied their entries
         self._barrier_at = math.inf
-        self.foreign: Point | None = None
+        self.foreign: LogPoint | None = None
 
     @property
     def is_own(self) -> bool:
         """Whether all files were judged, and none is foreign."""
         return self.foreign is None and not self._beyond
 
-    def take(self, ends: frozenset[Point]) -> None:
+    def judge_listing(self, ends: frozenset[LogPoint]) -> None:
         """Judge the files of a new listing."""
         self._beyond = (self._beyond & ends) | (ends - self._known)
         self._known = ends
@@ -53,7 +53,7 @@ class Continuity:
 
     def tick(self) -> None:
         """Judge the files that the log has reached, and propose a barrier if others stay beyond it."""
-        self._compare()
+        self._compare_with_log()
         now = self._monotonic()
         if not self._beyond or self.foreign is not None:
             self._barrier_at = math.inf
@@ -62,9 +62,9 @@ class Continuity:
         elif now >= self._barrier_at:
             self._barrier_at = now + ASK_AGAIN_S
             seen_before = frozenset(self._beyond)
-            self._log.propose(Barrier(), lambda: self._caught_up(seen_before))
+            self._log.propose(Barrier(), lambda: self._on_barrier_applied(seen_before))
 
-    def _compare(self) -> None:
+    def _compare_with_log(self) -> None:
         applied_index = self._log.applied_index
         reached = [end for end in self._beyond if end.index <= applied_index]
         for end in sorted(reached, key=lambda point: point.index):
@@ -72,8 +72,8 @@ class Continuity:
             if self.foreign is None and end.contradicts(self._log.point_from(end.index)):
                 self.foreign = end
 
-    def _caught_up(self, seen_before: frozenset[Point]) -> None:
+    def _on_barrier_applied(self, seen_before: frozenset[LogPoint]) -> None:
         """Declare a file foreign if it was seen before the barrier, and the log still hasn't reached it."""
-        self._compare()
+        self._compare_with_log()
         if self.foreign is None:
             self.foreign = min(self._beyond & seen_before, key=lambda point: point.index, default=None)

@@ -10,19 +10,19 @@ from datastore.files import Files
 T = TypeVar("T")
 
 
-class Readings(Generic[T]):
+class FileCache(Generic[T]):
     """Caches one result for each path, but no errors. Threads that share it may read a file twice."""
 
     def __init__(self, files: Files) -> None:
         self._files = files
         self._known: dict[str, tuple[tuple[int, int, int], T]] = {}
 
-    def of(self, path: str, read: Callable[[], T], *, again: bool = False) -> T:
+    def get_or_read(self, path: str, read: Callable[[], T], *, again: bool = False) -> T:
         """Return the cached result, or call `read` if the file is new or has changed, or with `again`.
 
         Raises DatastoreError.
         """
-        if (status := self._files.stamp(path)) is None:
+        if (status := self._files.read_version(path)) is None:
             raise NotFound(path)
         version = status.mode, status.size_bytes, status.modified_ns  # some shares make up new inode numbers
         known = self._known.get(path)
@@ -32,6 +32,6 @@ class Readings(Generic[T]):
             self._known[path] = known
         return known[1]
 
-    def keep(self, paths: Iterable[str]) -> None:
+    def forget_all_except(self, paths: Iterable[str]) -> None:
         """Forget all other files."""
         self._known = {path: known for path in paths if (known := self._known.get(path))}

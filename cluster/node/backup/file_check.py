@@ -12,12 +12,12 @@ from cluster.node.errors import DataRefusedError
 from cluster.node.progress import OnProgress, no_progress
 from cluster.node.storage.state_file import load_data_file
 from cluster.state.apply import State
-from cluster.state.invariants import violations
+from cluster.state.invariants import find_violations
 from cluster.state.tokens.records import TOKENS
 from cluster.state.users.records import USERS
 from datastore.datafile import DataFileSummary
 from datastore.files import Files
-from datastore.wrapping import Opens
+from datastore.wrapping import KeyUnwrapper
 
 
 @dataclass(frozen=True, slots=True)
@@ -36,7 +36,7 @@ class CheckedBackup:
         return self.state.count(TOKENS)
 
 
-def check_backup(files: Files, path: str, keys: Opens, on_progress: OnProgress = no_progress) -> CheckedBackup:
+def check_backup(files: Files, path: str, keys: KeyUnwrapper, on_progress: OnProgress = no_progress) -> CheckedBackup:
     """The backup at `path`, of any cluster.
 
     Raises:
@@ -52,6 +52,6 @@ def check_backup(files: Files, path: str, keys: Opens, on_progress: OnProgress =
 
 def check_state(state: State, path: str, on_progress: OnProgress) -> None:
     """Raises DataRefusedError if the state of the file at `path` violates an invariant."""
-    violation = next(violations(state, lambda done, total: on_progress(done, total, "checking")), None)
+    violation = next(find_violations(state, lambda done, total: on_progress(done, total, "checking")), None)
     if violation is not None:
         raise DataRefusedError(f"{path}: its state is invalid: {violation}; use another copy")

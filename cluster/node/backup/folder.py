@@ -15,12 +15,12 @@ from dataclasses import dataclass, replace
 from functools import partial
 from typing import Final
 
-from cluster.node.backup.file_cache import Readings
+from cluster.node.backup.file_cache import FileCache
 from cluster.node.backup.folder_contents import DirectoryContents
 from cluster.node.backup.idle_entries import WAIT_MS
 from cluster.node.backup.inventory import Inventory
-from cluster.node.backup.log_positions import UNREADABLE, Point, archive_piece, backup_piece
-from cluster.node.backup.periods import Intact
+from cluster.node.backup.log_positions import UNREADABLE, LogPoint, read_archive_points, read_backup_points
+from cluster.node.backup.periods import IntactFile
 from cluster.node.backup.pruning import NodeFacts, delete_planned, plan_folder
 from cluster.node.storage.state_file import size_of, write_snapshot
 from cluster.raft.entries import NO_OP, stamp_of
@@ -34,7 +34,7 @@ from datastore.archive import (
     read_archive,
     write_archive,
 )
-from datastore.backups.listing import BACKUP_SUFFIX, ArchiveFile, list_archives, reach, read_entries
+from datastore.backups.listing import BACKUP_SUFFIX, ArchiveFile, last_reachable_index, list_archives, read_entries
 from datastore.backups.names import backup_name, parse_backup_name
 from datastore.backups.reading_again import reads_again_if_stale
 from datastore.backups.retention import DatedBackup, KeepNumbers
@@ -46,7 +46,7 @@ from datastore.backups.verification_record import (
     sha256_of,
     write_record,
 )
-from datastore.datafile import Pause, no_pause, paced
+from datastore.datafile import Pause, iterate_with_pauses, no_pause
 from datastore.errors import (
     ArchivesDiffer,
     Damaged,
@@ -76,7 +76,7 @@ OTHER_WRITER_MS: Final = WAIT_MS + 300_000  # an idle cluster adds an archive fi
 
 
 @dataclass(frozen=True, slots=True)
-class Pruned:
+class PruningResult:
     """The numbers of removed files. If an unreadable backup prevented archive pruning, `held_up` is its error."""
 
     backups: int
@@ -85,7 +85,7 @@ class Pruned:
 
 
 @dataclass(frozen=True, slots=True)
-class Merged:
+class MergeResult:
     """How many files were merged into larger ones. `damage`: the first archive file that is damaged."""
 
     files: int
@@ -120,10 +120,10 @@ class BackupDirectory:
         self._wall_ms = wall_ms
         self._pause = pause
         self._removed_temporary = False
-        self._places = Readings[tuple[Identity, int]](files)  # the cluster and the log index of backups
-        self._ends = Readings[Point](files)  # where in the log each file ends
-        self._verdicts = Readings[Intact | None](files)  # shared by all inventories
-        self.damaged: frozenset[str] = frozenset()  # the paths of the files that `inventory` has found damaged
+        self._places = FileCache[tuple[Identity, int]](files)  # the cluster and the log index of backups
+        self._ends = FileCache[LogPoint](files)  # where in the log each file ends
+        self._verdicts = FileCache[IntactFile | None](files)  # shared by all inventories
+        self.damaged: frozenset[str] = frozenset()  # the paths of the files that `make_inventory` has found damaged
         self._names: frozenset[str] | None = None  # at the last listing
         self._expected: set[str] = set()  # this incarnation's archive files among them, and those written since
         self._others_wrote_ms: dict[str, int] = {}  # by the name of their incarnation
@@ -138,11 +138,11 @@ class BackupDirectory:
         if not self._removed_temporary:
             self._remove_own_temporary()
         names = frozenset(self._files.list(self.path))
-        ends = dict[str, Point]()
-        backups = [each for each in self.backups() if each.path not in self.damaged]
+        ends = dict[str, LogPoint]()
+        backups = [each for each in self.list_backups() if each.path not in self.damaged]
         for backup in backups:
             with suppress(NotFound, *UNREADABLE):
-                ends[backup.path] = self._ends.of(backup.path, partial(self._backup_end, backup.path))
+                ends[backup.path] = self._ends.get_or_read(backup.path, partial(self._read_backup_end, backup.path))
         opened_index = max((end.index for end in ends.values()), default=0)
         # A backup under an earlier key counts by its header, as far as the log confirms that.
         backups = [backup for backup in backups if backup.path in ends or backup.index <= applied_index]
@@ -155,16 +155,16 @@ class BackupDirectory:
         newest = dated[0] if dated else None
         newest_index = 0 if newest is None else newest.index
         read_after = min(newest_index, max(opened_index, base_index))
-        archives, suspect = self._archives(read_after, newest_index, ends, pause)
-        other_writers = self._other_writers(names)
-        self._ends.keep(ends)
+        archives, suspect = self._check_archives(read_after, newest_index, ends, pause)
+        other_writers = self._find_other_writers(names)
+        self._ends.forget_all_except(ends)
         self._names = names
-        self._expected = self._own_archives(names)
+        self._expected = self._select_own_archives(names)
         return DirectoryContents(
             tip=max((archive.last_index for archive in archives), default=0),
             newest=newest,
             scheduled=next(filter(self._is_scheduled, dated), None),
-            covered=None if newest is None else reach(archives, newest.index),
+            covered=None if newest is None else last_reachable_index(archives, newest.index),
             oldest=min((backup.index for backup in backups), default=None),
             oldest_useful=min((backup.index for backup in backups if backup.index >= base_index), default=None),
             suspect=suspect,
@@ -176,14 +176,14 @@ class BackupDirectory:
         record = read_record(self._files, backup.path)
         return record is not None and record.scheduled
 
-    def _archive_end(self, archive: ArchiveFile, pause: Pause) -> Point:
-        return archive_piece(self._files, archive, self._keys(), self._identity, pause).end
+    def _read_archive_end(self, archive: ArchiveFile, pause: Pause) -> LogPoint:
+        return read_archive_points(self._files, archive, self._keys(), self._identity, pause).end
 
-    def _backup_end(self, path: str) -> Point:
-        return backup_piece(self._files, path, self._keys(), self._identity).end
+    def _read_backup_end(self, path: str) -> LogPoint:
+        return read_backup_points(self._files, path, self._keys(), self._identity).end
 
-    def _archives(
-        self, read_after: int, needed_after: int, ends: dict[str, Point], pause: Pause
+    def _check_archives(
+        self, read_after: int, needed_after: int, ends: dict[str, LogPoint], pause: Pause
     ) -> tuple[list[ArchiveFile], tuple[str, ...]]:
         """Return the archive files that count, and a problem for each that isn't what its name says. Adds to `ends`.
 
@@ -194,7 +194,9 @@ class BackupDirectory:
         for archive in list_archives(self._files, self.path, self._identity):
             try:
                 if archive.last_index > read_after:
-                    ends[archive.path] = self._ends.of(archive.path, partial(self._archive_end, archive, pause))
+                    ends[archive.path] = self._ends.get_or_read(
+                        archive.path, partial(self._read_archive_end, archive, pause)
+                    )
             except (NotFound, WrongKey, NewerFormat):
                 if archive.last_index > needed_after:
                     continue  # merged meanwhile, or this node can't read it: then a full backup bridges its entries
@@ -207,7 +209,7 @@ class BackupDirectory:
             good.append(archive)
         return good, tuple(suspect)
 
-    def _other_writers(self, names: frozenset[str]) -> tuple[str, ...]:
+    def _find_other_writers(self, names: frozenset[str]) -> tuple[str, ...]:
         """The other incarnations whose archives have grown while this node was watching, and still have files.
 
         A new name alone proves nothing: all names are new when a share is mounted again. An earlier incarnation's files
@@ -249,7 +251,7 @@ class BackupDirectory:
                 suppress(NotFound, *UNREADABLE),
                 read_archive(self._files, archive.path, self._keys(), self._identity) as reader,
             ):
-                for entry in paced(reader.entries(), pause):
+                for entry in iterate_with_pauses(reader.entries(), pause):
                     if entry.index <= after:
                         continue
                     if entry.index > last_index or entry != entries[entry.index - after - 1]:
@@ -258,10 +260,12 @@ class BackupDirectory:
                         common = entry
         return stamp_of(common.data) if common else None
 
-    def backups(self) -> list[DatedBackup]:
+    def list_backups(self) -> list[DatedBackup]:
         """The verified backups of this incarnation: only verified backups get such names."""
-        named_backups = [backup for counter, backup in self._named() if counter == self._identity.incarnation_counter]
-        self._places.keep(backup.path for backup in named_backups)
+        named_backups = [
+            backup for counter, backup in self._list_backups_by_name() if counter == self._identity.incarnation_counter
+        ]
+        self._places.forget_all_except(backup.path for backup in named_backups)
         return [backup for backup in named_backups if self._place_of(backup.path) == (self._identity, backup.index)]
 
     def _place_of(self, path: str) -> tuple[Identity, int] | None:
@@ -270,11 +274,11 @@ class BackupDirectory:
         The name may be wrong, and two restores may have started incarnations with the same number.
         """
         try:
-            return self._places.of(path, partial(data_file_place, self._files, path))
+            return self._places.get_or_read(path, partial(data_file_place, self._files, path))
         except (Damaged, NewerFormat, InsecurePermissions, NotFound, StorageFailed):
             return None  # this file is ignored; a disk that fails shows when the next file is written
 
-    def _named(self) -> Iterator[tuple[int, DatedBackup]]:
+    def _list_backups_by_name(self) -> Iterator[tuple[int, DatedBackup]]:
         """Yield each file that is named like a backup of this cluster, with the number of its incarnation."""
         for file_name in self._files.list(self.path):
             name = parse_backup_name(file_name)
@@ -296,13 +300,13 @@ class BackupDirectory:
 
         A node that is reverted to a snapshot of its memory resumes with an old listing, and can't know that.
         """
-        if self._own_archives(self._files.list(self.path)) != self._expected:
+        if self._select_own_archives(self._files.list(self.path)) != self._expected:
             return None
         written = self.write_entries(entries, running_digest)
         self._expected.add(archive_name(self._identity, written.first_index, written.last_index))
         return written
 
-    def _own_archives(self, names: Iterable[str]) -> set[str]:
+    def _select_own_archives(self, names: Iterable[str]) -> set[str]:
         prefix = f"{self._identity.name}-"
         return {name for name in names if name.startswith(prefix) and name.endswith(ARCHIVE_SUFFIX)}
 
@@ -311,13 +315,13 @@ class BackupDirectory:
     ) -> ArchiveSummary:
         """Writes these entries to a new archive file."""
         path = os.path.join(self.path, archive_name(self._identity, entries[0].index, entries[-1].index))
-        temporary = self._temporary(path)
+        temporary = self._make_temporary_path(path)
         keys = self._keys()
         created_ms = self._wall_ms()
         written = write_archive(
             self._files, temporary, self._identity, keys, self._random, created_ms, entries, running_digest, pause
         )
-        self._take_name(temporary, path)
+        self._rename_into_place(temporary, path)
         self._files.sync_directory(self.path)
         return written
 
@@ -330,12 +334,12 @@ class BackupDirectory:
         # The name has only the incarnation's number, which a copy of the cluster may have too.
         while self._files.exists(path := os.path.join(self.path, backup_name(self._identity, index, created_ms))):
             created_ms += 1000
-        temporary = self._temporary(path)
+        temporary = self._make_temporary_path(path)
         keys = replace(self._keys(), active=new_data_key(self._random))
         written = write_snapshot(
             self._files, temporary, self._identity, keys, self._random, snapshot, created_ms, self._pause
         )
-        self._take_name(temporary, path)
+        self._rename_into_place(temporary, path)
         size = size_of(self._files, path)
         sha256 = sha256_of(self._files, path, self._pause)
         record = VerificationRecord(
@@ -352,7 +356,7 @@ class BackupDirectory:
         write_record(self._files, path, record, f"{self.member_id}-{self._random(UNIQUE_BYTES).hex()}")
         return DatedBackup(created_ms // 1000 * 1000, index, path)  # to the second, as in the name
 
-    def _take_name(self, temporary: str, path: str) -> None:
+    def _rename_into_place(self, temporary: str, path: str) -> None:
         try:
             self._files.replace(temporary, path)
         except DatastoreError:
@@ -360,29 +364,29 @@ class BackupDirectory:
                 self._files.remove(temporary)
             raise
 
-    def _temporary(self, path: str) -> str:
+    def _make_temporary_path(self, path: str) -> str:
         return f"{path}.{self.member_id}-{self._random(UNIQUE_BYTES).hex()}{TEMPORARY_SUFFIX}"
 
     # Pruning and merging
 
-    def inventory(self, pause: Pause) -> Inventory:
+    def make_inventory(self, pause: Pause) -> Inventory:
         """An inventory for one thread. It doesn't read the files again that another one has checked."""
         return Inventory(self._files, self.path, self._identity.cluster_id, self._keys, pause, self._verdicts)
 
-    def prune(self, keep: KeepNumbers, facts: NodeFacts, is_allowed: Callable[[], bool]) -> Pruned:
+    def prune(self, keep: KeepNumbers, facts: NodeFacts, is_allowed: Callable[[], bool]) -> PruningResult:
         """Delete the files that the retention doesn't keep. `is_allowed` is asked twice, since planning takes time."""
         if not is_allowed():
-            return Pruned(0, 0)
-        plan = plan_folder(self.inventory(self._pause), keep, replace(facts, running=self._others_wrote_ms))
+            return PruningResult(0, 0)
+        plan = plan_folder(self.make_inventory(self._pause), keep, replace(facts, running=self._others_wrote_ms))
         if not is_allowed():
-            return Pruned(0, 0)
+            return PruningResult(0, 0)
         delete_planned(self._files, self.path, plan.reasons)
         deleted = [path for path, reason in plan.reasons.items() if reason.deletes]
         backups = sum(path.endswith(BACKUP_SUFFIX) for path in deleted)
-        return Pruned(backups, len(deleted) - backups, plan.unreadable)
+        return PruningResult(backups, len(deleted) - backups, plan.unreadable)
 
     @reads_again_if_stale
-    def merge(self) -> Merged:
+    def merge(self) -> MergeResult:
         """Merges runs of small archive files into larger ones. A crash leaves files that overlap, which is allowed.
 
         Files under a key that this node no longer holds stay as they are. So do damaged files, which are reported.
@@ -390,26 +394,26 @@ class BackupDirectory:
         archives = list_archives(self._files, self.path, self._identity)
         merged = 0
         damage: DatastoreError | None = None
-        for small_run in list(self._small_runs(archives[:-LATEST_NOT_MERGED])):
+        for small_run in list(self._find_small_runs(archives[:-LATEST_NOT_MERGED])):
             readable = []
             for archive in small_run:
                 try:
-                    self._archive_end(archive, self._pause)
+                    self._read_archive_end(archive, self._pause)
                     readable.append(archive)
                 except (WrongKey, NewerFormat):
                     pass
                 except UNREADABLE as error:
                     damage = damage or error
                 self._pause()
-            for run in list(self._small_runs(readable)):
+            for run in list(self._find_small_runs(readable)):
                 try:
-                    self._merge(run)
+                    self._merge_run(run)
                     merged += len(run)
                 except ArchivesDiffer as error:
                     damage = damage or error
-        return Merged(merged, damage)
+        return MergeResult(merged, damage)
 
-    def _merge(self, run: Sequence[ArchiveFile]) -> None:
+    def _merge_run(self, run: Sequence[ArchiveFile]) -> None:
         digests: dict[int, bytes] = {}
 
         def on_file_end(reader: ArchiveReader) -> None:
@@ -417,7 +421,9 @@ class BackupDirectory:
 
         before = run[0].first_index - 1
         entries = list(
-            paced(read_entries(self._files, run, self._keys(), self._identity, before, on_file_end), self._pause)
+            iterate_with_pauses(
+                read_entries(self._files, run, self._keys(), self._identity, before, on_file_end), self._pause
+            )
         )
         first = entries[0].index
         last = entries[-1].index
@@ -427,13 +433,13 @@ class BackupDirectory:
                 self._remove(archive.path)
         self._files.sync_directory(self.path)
 
-    def _small_runs(self, archives: Sequence[ArchiveFile]) -> Iterator[list[ArchiveFile]]:
+    def _find_small_runs(self, archives: Sequence[ArchiveFile]) -> Iterator[list[ArchiveFile]]:
         """Runs of at least MERGED_FILES_MIN small files without a gap, with MERGED_BYTES_MAX together at most."""
         run: list[ArchiveFile] = []
         run_bytes = 0
         reached = 0
         for archive in archives:
-            if (stamp := self._files.stamp(archive.path)) is None:
+            if (stamp := self._files.read_version(archive.path)) is None:
                 continue
             size = stamp.size_bytes
             if size > SMALL_BYTES or archive.first_index > reached + 1 or run_bytes + size > MERGED_BYTES_MAX:

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from dataclasses import dataclass, replace
 
-from cluster.node.backup.log_positions import Point
+from cluster.node.backup.log_positions import LogPoint
 from datastore.backups.retention import DatedBackup
 
 
@@ -25,7 +25,7 @@ class DirectoryContents:
     oldest: int | None = None  # the lowest log index of a backup: earlier archive files may be pruned
     oldest_useful: int | None = None  # the lowest log index of a backup at or after the journal's base
     suspect: tuple[str, ...] = ()  # one problem for each archive file whose contents differ from its name
-    ends: frozenset[Point] = frozenset()
+    ends: frozenset[LogPoint] = frozenset()
     other_writers: tuple[str, ...] = ()
     scheduled: DatedBackup | None = None  # the latest backup that is not a manual one
 
@@ -46,7 +46,7 @@ class DirectoryContents:
         return self.covered is not None and self.covered >= self.tip
 
 
-def start_after(contents: DirectoryContents, begun: int | None, base_index: int) -> int | None:
+def find_archive_start(contents: DirectoryContents, begun: int | None, base_index: int) -> int | None:
     """The index after which this node continues the archive. None if its journal begins too late for that.
 
     The journal holds the entries after `base_index`. `begun` is the index after which this node has started the

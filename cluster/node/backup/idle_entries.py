@@ -23,7 +23,7 @@ class IdleEntries:
         self._changed_index = 0
         self._last_index = 0
 
-    def note(self, archived_index: int) -> None:
+    def note_archived_index(self, archived_index: int) -> None:
         """Let the entries applied so far wait, if the archive has the latest change."""
         state = self._state()
         position = state.position
@@ -33,7 +33,7 @@ class IdleEntries:
             self._changed_index = state.changed_index
             self._last_index = position.index
 
-    def through(self, index: int) -> int:
+    def extend_over_idle_entries(self, index: int) -> int:
         """The last entry whose data is in a copy that ends at `index`.
 
         For example, if entry 10 changed a token and 11 to 14 only renewed leases, a copy up to 10 is as good as one up

@@ -12,9 +12,9 @@ from functools import partial
 
 import msgpack
 
-from cluster.node.backup.file_cache import Readings
-from cluster.node.backup.log_positions import UNREADABLE, archive_piece, backup_piece
-from cluster.node.backup.periods import Intact, spans_of
+from cluster.node.backup.file_cache import FileCache
+from cluster.node.backup.log_positions import UNREADABLE, read_archive_points, read_backup_points
+from cluster.node.backup.periods import IntactFile, spans_of
 from cluster.state.apply import State
 from cluster.state.members.origins import origins_of
 from cluster.state.members.records import Span
@@ -23,12 +23,12 @@ from datastore.backups.listing import ArchiveFile, BackupFile, IncarnationFiles,
 from datastore.backups.names import parse_backup_name
 from datastore.backups.reading_again import reads_again_if_stale
 from datastore.backups.verification_record import read_record, sha256_of
-from datastore.datafile import Pause, no_pause, paced
+from datastore.datafile import Pause, iterate_with_pauses, no_pause
 from datastore.errors import Damaged, NewerFormat, StorageFailed, WrongKey
 from datastore.files import Files
 from datastore.header import Header, header_of, incarnation_name
 from datastore.sealed import SealedReader
-from datastore.wrapping import Opens
+from datastore.wrapping import KeyUnwrapper
 
 NAME_PRECISION_MS = 1000
 
@@ -37,7 +37,7 @@ NAME_PRECISION_MS = 1000
 class CheckedFiles:
     """The result of an inventory. `damaged` has the paths of the files that are not intact."""
 
-    intact: tuple[Intact, ...]
+    intact: tuple[IntactFile, ...]
     damaged: frozenset[str]
     spans: tuple[Span, ...]
     tips: dict[int, int]  # the last entry that an archive file is named for, by incarnation
@@ -57,55 +57,55 @@ class Inventory:
         files: Files,
         path: str,
         cluster_id: str,
-        keys: Callable[[], Opens],
+        keys: Callable[[], KeyUnwrapper],
         pause: Pause = no_pause,
-        verdicts: Readings[Intact | None] | None = None,
+        verdicts: FileCache[IntactFile | None] | None = None,
     ) -> None:
         self.files = files
         self.path = path
         self.cluster_id = cluster_id
         self._keys = keys
         self._pause = pause
-        self._verdicts = verdicts or Readings[Intact | None](files)
-        self._ends = Readings[int | None](files)
+        self._verdicts = verdicts or FileCache[IntactFile | None](files)
+        self._ends = FileCache[int | None](files)
 
     @reads_again_if_stale
-    def take(self, incarnations: Collection[str] | None, again: str = "") -> CheckedFiles:
+    def check_files(self, incarnations: Collection[str] | None, again: str = "") -> CheckedFiles:
         """Check the files of these incarnations, or of all. The file at `again` is read even if it seems unchanged.
 
         Raises DatastoreError, also if a file is merged or pruned meanwhile.
         """
-        verdicts: dict[str, Intact | None] = {}
+        verdicts: dict[str, IntactFile | None] = {}
         listed = list_directory(self.files, self.path, self.cluster_id).holdings
         holdings = [each for each in listed if incarnations is None or each.name in incarnations]
         for holding in holdings:
-            for path, check in paced(self._checks(holding), self._pause):
+            for path, check in iterate_with_pauses(self._list_checks(holding), self._pause):
                 verdicts[path] = None
                 with suppress(StorageFailed):  # that is not remembered, since it may pass
-                    verdicts[path] = self._verdicts.of(path, check, again=path == again)
+                    verdicts[path] = self._verdicts.get_or_read(path, check, again=path == again)
         self.files.list(self.path)  # a share that has failed meanwhile says nothing about its files
-        self._verdicts.keep(verdicts)
-        self._ends.keep(verdicts)
+        self._verdicts.forget_all_except(verdicts)
+        self._ends.forget_all_except(verdicts)
         intact = tuple(filter(None, verdicts.values()))
-        spans = spans_of(intact, lambda file: self._ends.of(file.path, partial(self._end_ms, file)))
+        spans = spans_of(intact, lambda file: self._ends.get_or_read(file.path, partial(self._read_end_ms, file)))
         tips = {}
         for holding in holdings:
             tips[holding.incarnation_counter] = max((archive.last_index for archive in holding.archives), default=0)
         damaged = frozenset(path for path, verdict in verdicts.items() if verdict is None)
         return CheckedFiles(intact, damaged, tuple(spans), tips)
 
-    def _checks(self, holding: IncarnationFiles) -> Iterator[tuple[str, Callable[[], Intact | None]]]:
+    def _list_checks(self, holding: IncarnationFiles) -> Iterator[tuple[str, Callable[[], IntactFile | None]]]:
         """Yield each file's path, with the function that checks it.
 
         Backups that the operator has named don't count, since they are the operator's to delete.
         """
         for archive in holding.archives:
-            yield archive.path, partial(self._archive, holding, archive)
+            yield archive.path, partial(self._check_archive, holding, archive)
         for backup in holding.backups:
             if name := parse_backup_name(os.path.basename(backup.path)):
-                yield backup.path, partial(self._backup, holding, backup, name.created_ms + NAME_PRECISION_MS)
+                yield backup.path, partial(self._check_backup, holding, backup, name.created_ms + NAME_PRECISION_MS)
 
-    def _archive(self, holding: IncarnationFiles, archive: ArchiveFile) -> Intact | None:
+    def _check_archive(self, holding: IncarnationFiles, archive: ArchiveFile) -> IntactFile | None:
         header, is_checked = self.check(archive.path)
         place = (archive.first_index, archive.last_index)
         if (
@@ -113,16 +113,16 @@ class Inventory:
             and holding.is_of(header.identity)
             and (header.kind, header.attributes) == (KIND_ARCHIVE, msgpack.packb(place))
         ):
-            return Intact(holding.incarnation_counter, *place, archive.path, header.kek_ids, is_checked=is_checked)
+            return IntactFile(holding.incarnation_counter, *place, archive.path, header.kek_ids, is_checked=is_checked)
         return None
 
-    def _backup(self, holding: IncarnationFiles, backup: BackupFile, at_ms: int) -> Intact | None:
+    def _check_backup(self, holding: IncarnationFiles, backup: BackupFile, at_ms: int) -> IntactFile | None:
         header, is_checked = self.check(backup.path)
         if header is None:
             return None
         with suppress(*UNREADABLE):  # its writer's clock may have been behind the leader's
-            at_ms = max(at_ms, backup_piece(self.files, backup.path, self._keys(), None).end.stamp_ms or 0)
-        return Intact(
+            at_ms = max(at_ms, read_backup_points(self.files, backup.path, self._keys(), None).end.stamp_ms or 0)
+        return IntactFile(
             holding.incarnation_counter, backup.index, backup.index, backup.path, backup.key_ids, at_ms, is_checked
         )
 
@@ -143,9 +143,9 @@ class Inventory:
             return None, False
         return header, True
 
-    def _end_ms(self, file: Intact) -> int | None:
+    def _read_end_ms(self, file: IntactFile) -> int | None:
         archive = ArchiveFile(file.first_index, file.last_index, file.path)
         with suppress(*UNREADABLE):
-            points = archive_piece(self.files, archive, self._keys(), None, self._pause).points
+            points = read_archive_points(self.files, archive, self._keys(), None, self._pause).points
             return max((each.stamp_ms for each in points if each.stamp_ms), default=None)
         return None

@@ -17,12 +17,12 @@ from cluster.raft.entries import stamp_of
 from cluster.raft.errors import FrameRefused
 from datastore.archive import read_archive
 from datastore.backups.listing import ArchiveFile
-from datastore.datafile import Pause, no_pause, paced, read_data_file
+from datastore.datafile import Pause, iterate_with_pauses, no_pause, read_data_file
 from datastore.errors import Damaged, ForeignFile, InsecurePermissions, NewerFormat, StorageFailed, WrongKey
 from datastore.files import Files
 from datastore.header import Identity
 from datastore.segment import JournalEntry
-from datastore.wrapping import Opens
+from datastore.wrapping import KeyUnwrapper
 
 ENTRIES_AT_EACH_END: Final = 16  # of an archive file; these become its points
 # The errors of a single file that exists.
@@ -31,7 +31,7 @@ _index_of: Final = attrgetter("index")
 
 
 @dataclass(frozen=True, slots=True)
-class Point:
+class LogPoint:
     """What is known about a log after one entry. The stamp is that of the last entry that has one."""
 
     index: int
@@ -39,7 +39,7 @@ class Point:
     stamp_ms: int | None
     digest: bytes | None = None
 
-    def contradicts(self, other: Point) -> bool:
+    def contradicts(self, other: LogPoint) -> bool:
         """Whether no log can have both points. In one log, terms and stamps never go back."""
         first, second = (self, other) if self.index <= other.index else (other, self)
         gap_ms = 0 if first.stamp_ms is None or second.stamp_ms is None else second.stamp_ms - first.stamp_ms
@@ -50,30 +50,30 @@ class Point:
 
 
 @dataclass(frozen=True, slots=True)
-class Piece:
+class LogFile:
     """An authentic backup or archive file. `points` are in the order of the log, and the last one has a digest."""
 
     path: str
-    points: tuple[Point, ...]
+    points: tuple[LogPoint, ...]
     is_backup: bool
 
     @property
-    def end(self) -> Point:
+    def end(self) -> LogPoint:
         return self.points[-1]
 
 
-def backup_piece(files: Files, path: str, keys: Opens, identity: Identity | None) -> Piece:
+def read_backup_points(files: Files, path: str, keys: KeyUnwrapper, identity: Identity | None) -> LogFile:
     """Read where a backup ends in the log, from the beginning of the file alone. Raises DatastoreError."""
     with read_data_file(files, path, keys, identity) as reader:
         position = reader.position
-    return Piece(
-        path, (Point(position.index, position.term, position.stamp_ms, position.running_digest),), is_backup=True
+    return LogFile(
+        path, (LogPoint(position.index, position.term, position.stamp_ms, position.running_digest),), is_backup=True
     )
 
 
-def archive_piece(
-    files: Files, archive: ArchiveFile, keys: Opens, identity: Identity | None, pause: Pause = no_pause
-) -> Piece:
+def read_archive_points(
+    files: Files, archive: ArchiveFile, keys: KeyUnwrapper, identity: Identity | None, pause: Pause = no_pause
+) -> LogFile:
     """Read a whole archive file, and return the points at both of its ends.
 
     Raises DatastoreError, also if the file is not what its name says.
@@ -83,19 +83,19 @@ def archive_piece(
             raise Damaged(archive.path, 0, "its name and its contents state different entries")
         first: list[JournalEntry] = []
         last: deque[JournalEntry] = deque(maxlen=ENTRIES_AT_EACH_END)
-        for entry in paced(reader.entries(), pause):
+        for entry in iterate_with_pauses(reader.entries(), pause):
             if len(first) < ENTRIES_AT_EACH_END:
                 first.append(entry)
             else:
                 last.append(entry)
         digest = reader.summary.running_digest
     *points, end = points_of([*first, *last])
-    return Piece(archive.path, (*points, Point(end.index, end.term, end.stamp_ms, digest)), is_backup=False)
+    return LogFile(archive.path, (*points, LogPoint(end.index, end.term, end.stamp_ms, digest)), is_backup=False)
 
 
-def points_of(entries: Iterable[JournalEntry]) -> list[Point]:
+def points_of(entries: Iterable[JournalEntry]) -> list[LogPoint]:
     """A point for each entry. A leader's first entry has no stamp, and keeps that of the entry right before it."""
-    points: list[Point] = []
+    points: list[LogPoint] = []
     for entry in entries:
         try:
             stamp_ms = stamp_of(entry.data)
@@ -103,23 +103,23 @@ def points_of(entries: Iterable[JournalEntry]) -> list[Point]:
                 stamp_ms = points[-1].stamp_ms
         except FrameRefused:  # a later release has written it
             stamp_ms = None
-        points.append(Point(entry.index, entry.term, stamp_ms))
+        points.append(LogPoint(entry.index, entry.term, stamp_ms))
     return points
 
 
-class Line:
+class ConsistentPoints:
     """Points that don't contradict each other."""
 
     def __init__(self) -> None:
-        self._points: list[Point] = []
+        self._points: list[LogPoint] = []
 
-    def admits(self, point: Point) -> bool:
+    def admits(self, point: LogPoint) -> bool:
         """Whether the point agrees with all others. They are in order, so its neighbors are enough to compare."""
         first = bisect_left(self._points, point.index, key=_index_of)
         last = bisect_right(self._points, point.index, key=_index_of)
         return not any(point.contradicts(each) for each in self._points[max(0, first - 1) : last + 1])
 
-    def add(self, piece: Piece) -> bool:
+    def add(self, piece: LogFile) -> bool:
         """Add the file's points, unless one of them contradicts those here. Returns whether they were added."""
         if not all(map(self.admits, piece.points)):
             return False

@@ -18,7 +18,7 @@ class Mounts:
     mounted: dict[Path, str]
     expected: dict[Path, str]
 
-    def missing_for(self, folder: Path) -> Path | None:
+    def find_missing_mount(self, folder: Path) -> Path | None:
         """A mount point of /etc/fstab that holds the folder, but is not mounted."""
         above = (path for path in (folder, *folder.parents)[:-1] if path in self.expected)
         return next((path for path in above if self.mounted.get(path, "autofs") == "autofs"), None)
@@ -28,15 +28,15 @@ class Mounts:
         return next(kinds, "") in NETWORK_TYPES
 
 
-def mounts_for(folder: Path, root: Path = Path("/")) -> Mounts:
+def read_mounts(folder: Path, root: Path = Path("/")) -> Mounts:
     """Read the tables, after an automounter has had the chance to mount the folder. Blocks. Raises OSError."""
     os.path.isdir(f"{folder}/.")
     fstab = root / "etc/fstab"
-    expected = table_in(os.fsdecode(fstab.read_bytes())) if os.access(fstab, os.R_OK) else {}
-    return Mounts(table_in(os.fsdecode(Path("/proc/self/mounts").read_bytes())), expected)
+    expected = parse_mount_table(os.fsdecode(fstab.read_bytes())) if os.access(fstab, os.R_OK) else {}
+    return Mounts(parse_mount_table(os.fsdecode(Path("/proc/self/mounts").read_bytes())), expected)
 
 
-def table_in(text: str) -> dict[Path, str]:
+def parse_mount_table(text: str) -> dict[Path, str]:
     """Parse the format of fstab(5). Of several mounts at one place, the last one hides the others."""
     rows = (line.split() for line in text.splitlines() if not line.lstrip().startswith("#"))
     return {

@@ -28,7 +28,7 @@ from cluster.node.storage.state_file import write_snapshot
 from cluster.services import limits
 from cluster.services.backup.source import BackupFailed, BackupView, NoRecipient, NoRoom, TooManyBackups
 from cluster.state.apply import Snapshot
-from cluster.state.core.copy_on_write import Frozen
+from cluster.state.core.copy_on_write import FrozenPieces
 from cluster.state.core.records import SCHEMA_VERSION
 from datastore.backups.verification_record import sha256_of
 from datastore.datafile import Pause, no_pause
@@ -37,7 +37,7 @@ from datastore.files import File, Files, RealFiles
 from datastore.generations import Generations
 from datastore.header import Identity, header_of
 from datastore.recipients import Recipient, SealingKeys, parse_recipient
-from datastore.sealed import Sealing
+from datastore.sealed import StreamSealer
 from datastore.wrapping import KeyRing, new_data_key
 
 T = TypeVar("T")
@@ -63,7 +63,7 @@ def free_bytes(directory: str) -> int:
     return shutil.disk_usage(directory).free
 
 
-def backups_of(
+def make_on_demand_backups(
     consensus: Consensus, log: FilteringBoundLogger, recipients: Callable[[], Sequence[str]]
 ) -> OnDemandBackups:
     return OnDemandBackups(
@@ -137,14 +137,14 @@ class OnDemandBackups:
             job.close()
 
     @contextmanager
-    def export_tokens(self, tokens: Frozen, recipients: Sequence[str]) -> Iterator[TokenExport]:
+    def export_tokens(self, tokens: FrozenPieces, recipients: Sequence[str]) -> Iterator[TokenExport]:
         """Export the tokens. Only one export runs at a time."""
         parsed_recipients = _parse_recipients(recipients)
         assert parsed_recipients, "an export needs a recipient"
         if self._exporting:
             raise TooManyBackups
         keys = SealingKeys(new_data_key(self._random), parsed_recipients)
-        sealing = Sealing(self._identity, KIND, SCHEMA, keys, self._random)
+        sealing = StreamSealer(self._identity, KIND, SCHEMA, keys, self._random)
         export = TokenExport(tokens, sealing, parsed_recipients, self._pause)
         self._exporting = True
         try:
@@ -261,22 +261,22 @@ class BackupJob:
 
     # In the loop
 
-    async def made(self, timeout_s: float) -> BackupView | None:
+    async def wait_until_written(self, timeout_s: float) -> BackupView | None:
         if self._stalled_s >= STALLED_S:
             self._log.warning("backup_failed", reason=f"the disk has not answered for {STALLED_S:.0f} s")
             raise BackupFailed
         self._stalled_s += timeout_s
         done, _ = await asyncio.wait({self._view}, timeout=timeout_s)
-        return await self._or_failure(self._view) if done else None
+        return await self._await_or_fail(self._view) if done else None
 
     async def read(self, offset: int, length: int) -> bytes:
         if self._closed:
             raise BackupFailed
         assert self._file is not None, "a backup is read after it was made"
         reading = run_in(self._thread, partial(self._file.read_at, offset, length))
-        return await self._or_failure(asyncio.wait_for(reading, STALLED_S))
+        return await self._await_or_fail(asyncio.wait_for(reading, STALLED_S))
 
-    async def _or_failure(self, result: Awaitable[T]) -> T:
+    async def _await_or_fail(self, result: Awaitable[T]) -> T:
         try:
             return await result
         except DatastoreError as error:
@@ -289,8 +289,8 @@ class BackupJob:
         """Stops the writing. The thread closes the file after its current work, and ends."""
         if not self._closed:
             self._closed = True
-            self._thread(self._close_file, self._ended, self._ended)
+            self._thread(self._close_file, self._on_file_closed, self._on_file_closed)
 
-    def _ended(self, _outcome: object) -> None:
+    def _on_file_closed(self, _outcome: object) -> None:
         self._thread.close(wait=False)
         self._on_end(self)

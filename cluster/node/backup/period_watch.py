@@ -19,8 +19,8 @@ from cluster.node.backup import periods
 from cluster.node.backup.archiver import AppliedLog
 from cluster.node.backup.folder import CLOCK_DIFFERENCE_MS_MAX, BackupDirectory
 from cluster.node.backup.inventory import NAME_PRECISION_MS, CheckedFiles, Inventory, list_lineage
-from cluster.node.backup.problems import defect, describe
-from cluster.node.backup.sharing import Folder
+from cluster.node.backup.problems import as_defect, describe_backup_error
+from cluster.node.backup.sharing import FolderKind
 from cluster.node.offload import SingleTaskWorker
 from cluster.state.clients.authority import replacement
 from cluster.state.clients.records import Step
@@ -34,15 +34,15 @@ from datastore.errors import NotFound, UnusableKey
 from datastore.recipients import parse_recipient
 from datastore.wrapping import KeyRing
 
-LOOK_S: Final = 20.0
+INVENTORY_INTERVAL_S: Final = 20.0
 CONFIRM_S: Final = 10.0
 AWAY_MS: Final = 7 * 86_400_000  # after this time, a local folder is taken to have replaced the share
 BACKUPS_LISTED_MAX: Final = 500
-_PRESENT: Final = frozenset({Folder.SHARED, Folder.LOCAL, Folder.UNPROVEN})
+_PRESENT: Final = frozenset({FolderKind.SHARED, FolderKind.LOCAL, FolderKind.UNPROVEN})
 
 
 @dataclass(frozen=True, slots=True)
-class Restorable:
+class RestorableTimes:
     """The fields are those of `RestorablePeriod` in cluster.proto."""
 
     directory: str
@@ -79,7 +79,7 @@ class PeriodWatch:
         self._wall_ms = wall_ms
         self._log = log
         self._path = directory.path[-PATH_CHARACTERS_MAX:]
-        self._folder = Folder.UNKNOWN
+        self._folder = FolderKind.UNKNOWN
         self._next_at = -math.inf
         self._newest: DatedBackup | None = None
         self._spans: list[Span] | None = None  # of the last inventory; None if it has failed
@@ -90,10 +90,10 @@ class PeriodWatch:
         self._is_suspicious = False  # the last inventory has found a loss, which the next one must confirm
         self._has_new_loss = False  # confirmed, and not yet recorded by the cluster
 
-    def tick(self, folder: Folder, newest: DatedBackup | None) -> None:
+    def tick(self, folder: FolderKind, newest: DatedBackup | None) -> None:
         """Begin an inventory if one is due, or at once if `newest`, the archiver's latest backup, has changed."""
         self._folder = folder
-        if folder in {Folder.UNKNOWN, Folder.UNMOUNTED} or self._work.hangs:
+        if folder in {FolderKind.UNKNOWN, FolderKind.UNMOUNTED} or self._work.hangs:
             self._spans = None
             self._is_suspicious = False
             return
@@ -102,15 +102,15 @@ class PeriodWatch:
             return
         self._newest = newest
         lineage = list_lineage(self._applied.state)
-        key_ids = self._present_keys()
+        key_ids = self._list_present_key_ids()
 
         def take_inventory() -> tuple[CheckedFiles, int | None]:
-            checked = self._inventory.take(lineage)
+            checked = self._inventory.check_files(lineage)
             return checked, periods.opens_from_ms(checked.intact, key_ids)
 
-        self._work.begin(take_inventory, lambda result: self._looked(*result), self._failed)
+        self._work.begin(take_inventory, lambda result: self._on_inventory(*result), self._on_failure)
 
-    def _present_keys(self) -> list[str]:
+    def _list_present_key_ids(self) -> list[str]:
         ring = self._keys()
         kit = self._applied.state.read(KIT, SINGLE)
         with suppress(UnusableKey):
@@ -118,7 +118,7 @@ class PeriodWatch:
                 return [ring.kek.id, parse_recipient("the kit", kit.recipient).id]
         return [ring.kek.id, *(each.id for each in ring.recipients)]
 
-    def restorable(self, point_ms: int | None, archived_index: int) -> Restorable | None:
+    def describe_restorable_times(self, point_ms: int | None, archived_index: int) -> RestorableTimes | None:
         """Return what the folder can restore, or None without a successful inventory.
 
         `point_ms` is the recovery point, which moves on between two inventories. By now, the archive has the data of
@@ -137,7 +137,7 @@ class PeriodWatch:
         keys_ms = self._wall_ms() + 1 if self._opens_from_ms is None else self._opens_from_ms
         before_ms = max(keys_ms, self._authority_ms())
         needs_earlier_kit = bool(restorable_periods) and before_ms > restorable_periods[0][0]
-        return Restorable(self._path, restorable_periods, before_ms if needs_earlier_kit else 0, self._backups_ms)
+        return RestorableTimes(self._path, restorable_periods, before_ms if needs_earlier_kit else 0, self._backups_ms)
 
     def _authority_ms(self) -> int:
         """When the certificate authority was last replaced. The state forgets that during the next replacement."""
@@ -146,18 +146,18 @@ class PeriodWatch:
             return last.step_ms
         return self._known.authority_ms if self._known else 0
 
-    def _failed(self, error: Exception) -> None:
+    def _on_failure(self, error: Exception) -> None:
         """Try again soon. The failure is not reported here, since the archiver reports a folder that fails."""
         self._next_at = self._monotonic() + CONFIRM_S
         if not isinstance(error, NotFound) or error.path == self._directory.path:
             self._spans = None
             self._is_suspicious = False
-        if defect(error):
-            self._log.error("archive_failing", reason=describe(error), exc_info=error)
+        if as_defect(error):
+            self._log.error("archive_failing", reason=describe_backup_error(error), exc_info=error)
 
-    def _looked(self, checked: CheckedFiles, opens_from_ms: int | None) -> None:
+    def _on_inventory(self, checked: CheckedFiles, opens_from_ms: int | None) -> None:
         """Compare an inventory with what the folder had before, and report it unless a new loss needs confirming."""
-        self._next_at = self._monotonic() + LOOK_S
+        self._next_at = self._monotonic() + INVENTORY_INTERVAL_S
         self._opens_from_ms = opens_from_ms
         self._directory.damaged = checked.damaged
         state = self._applied.state
@@ -176,9 +176,9 @@ class PeriodWatch:
             still_lost = []
             newly_lost = []
         else:
-            still_lost = [*periods.missing(known.lost, spans)]
-            newly_lost = periods.lost(known.spans, spans, self._pruned_until_ms(spans))
-            if newly_lost and self._may_be_away(known):
+            still_lost = [*periods.find_missing_spans(known.lost, spans)]
+            newly_lost = periods.find_lost_spans(known.spans, spans, self._compute_pruning_horizon_ms(spans))
+            if newly_lost and self._may_be_unmounted(known):
                 self._is_suspicious = False
                 return
         if newly_lost and not self._is_suspicious:
@@ -189,7 +189,7 @@ class PeriodWatch:
         self._has_new_loss = bool(newly_lost) or (self._has_new_loss and bool(still_lost))
         self._known = BackupFolder(
             self._path,
-            self._folder is Folder.SHARED,
+            self._folder is FolderKind.SHARED,
             astuple(self._keep),
             tuple(spans[-SPANS_MAX:]),
             (*still_lost, *newly_lost)[:SPANS_MAX],
@@ -199,18 +199,18 @@ class PeriodWatch:
         )
         self._report(self._known, recorded)
 
-    def _may_be_away(self, known: BackupFolder) -> bool:
+    def _may_be_unmounted(self, known: BackupFolder) -> bool:
         """Whether a folder that was shared until recently is not shared now, which is a problem of its own.
 
         That is how a bare mount point looks if the node can write there, and /etc/fstab doesn't name it.
         """
-        return known.is_shared and self._folder is not Folder.SHARED and self._wall_ms() < known.seen_ms + AWAY_MS
+        return known.is_shared and self._folder is not FolderKind.SHARED and self._wall_ms() < known.seen_ms + AWAY_MS
 
     def _is_accepted(self, known: BackupFolder) -> bool:
         """Whether a loss was acknowledged since the last inventory. On a share, another node may have found it."""
         return accepted_ms(self._applied.state) > known.seen_ms and (bool(known.lost) or known.is_shared)
 
-    def _pruned_until_ms(self, spans: Sequence[Span]) -> int:
+    def _compute_pruning_horizon_ms(self, spans: Sequence[Span]) -> int:
         """The time up to which backups may have been pruned, by the shortest retention of any node on a share.
 
         Another node may prune by a shorter retention, which this one gets a moment later.
@@ -231,13 +231,15 @@ class PeriodWatch:
 
         state = self._applied.state
         is_current = (
-            recorded is not None and _outline(recorded) == _outline(known) and recorded.seen_ms >= accepted_ms(state)
+            recorded is not None
+            and _without_volatile_fields(recorded) == _without_volatile_fields(known)
+            and recorded.seen_ms >= accepted_ms(state)
         )
         if not is_current and state.identity.command_version >= ReportBackupFolder.SINCE:
             self._applied.propose(ReportBackupFolder(known, self._has_new_loss), on_applied)
 
 
-def _outline(folder: BackupFolder) -> BackupFolder:
+def _without_volatile_fields(folder: BackupFolder) -> BackupFolder:
     """A record without what changes with every archive file. So it is reported about once for each backup."""
     last = (replace(each, last_index=0, until_ms=0) for each in folder.spans[-1:])
     return replace(folder, spans=(*folder.spans[:-1], *last), lost_ms=0, seen_ms=0)

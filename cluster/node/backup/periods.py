@@ -15,7 +15,7 @@ APPLIED_WITHIN_MS: Final = 60_000  # how far the writer of a backup may have bee
 
 
 @dataclass(frozen=True, slots=True, order=True)
-class Intact:
+class IntactFile:
     """An archive file, or a backup. A backup has one entry, and restores the times from `backup_ms` on."""
 
     incarnation: int
@@ -27,7 +27,7 @@ class Intact:
     is_checked: bool = True  # False if only its header could be read, for lack of a key and a checksum
 
 
-def spans_of(files: Iterable[Intact], end_ms: Callable[[Intact], int | None]) -> list[Span]:
+def spans_of(files: Iterable[IntactFile], end_ms: Callable[[IntactFile], int | None]) -> list[Span]:
     """The spans in the order of the log. `end_ms` gives the time of an archive file's last entry, if it is known.
 
     A span is a backup and the archive files that follow it without a gap. For example, backups at the entries 10, 30
@@ -66,7 +66,7 @@ def with_known_ends(spans: Iterable[Span], known: Collection[Span]) -> Iterator[
         yield replace(span, until_ms=until_ms)
 
 
-def missing(known: Iterable[Span], present: Sequence[Span]) -> Iterator[Span]:
+def find_missing_spans(known: Iterable[Span], present: Sequence[Span]) -> Iterator[Span]:
     """The parts of the known spans that are not present. Their `backup_ms` is the time by which pruning judges them."""
     for span in known:
         rest = span
@@ -82,7 +82,7 @@ def missing(known: Iterable[Span], present: Sequence[Span]) -> Iterator[Span]:
             yield rest
 
 
-def lost(known: Iterable[Span], present: Sequence[Span], pruned_until_ms: int) -> list[Span]:
+def find_lost_spans(known: Iterable[Span], present: Sequence[Span], pruned_until_ms: int) -> list[Span]:
     """The missing spans that pruning would have left. So nodes need not tell each other what they prune.
 
     Pruning cuts off only what is older than the retention. Apart from that, it thins out backups that no archive file
@@ -94,10 +94,10 @@ def lost(known: Iterable[Span], present: Sequence[Span], pruned_until_ms: int) -
         return span.first_index == span.last_index and any(each.first_index < span.first_index for each in earlier)
 
     needed = (each for each in known if not may_be_thinned_out(each))
-    return [each for each in missing(needed, present) if each.backup_ms > pruned_until_ms]
+    return [each for each in find_missing_spans(needed, present) if each.backup_ms > pruned_until_ms]
 
 
-def opens_from_ms(files: Iterable[Intact], key_ids: Collection[str]) -> int | None:
+def opens_from_ms(files: Iterable[IntactFile], key_ids: Collection[str]) -> int | None:
     """The time from which these keys are enough: 0 if they open all files, None if they don't open the latest state."""
     ordered = sorted(files)
     locked = [each for each in ordered if {*each.key_ids}.isdisjoint(key_ids)]

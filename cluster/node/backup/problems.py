@@ -68,7 +68,7 @@ class WorkProblems:
             self._problems.clear(self._logged_at.popitem()[0])
 
 
-def not_responding(folder: str) -> str:
+def describe_hanging_folder(folder: str) -> str:
     return (
         f"the backup folder {folder} is not responding: {BRING_BACK_FILE_SERVER}; sign-ins continue, and backups resume"
         " by themselves"
@@ -90,7 +90,7 @@ def advise_mount_options() -> str:
     return f"on Azure Files or another SMB share, set the mount options {options}; elsewhere, use chmod go-w"
 
 
-def describe(error: Exception) -> str:
+def describe_backup_error(error: Exception) -> str:
     """One line for the operator: the error and what to do. The node needs no restart for it."""
     if isinstance(error, StorageFailed):
         # Without the long name of a temporary file, all nodes say the same about a full share.
@@ -103,6 +103,6 @@ def describe(error: Exception) -> str:
     return str(error) if isinstance(error, DatastoreError) else f"internal error: {type(error).__name__}; report it"
 
 
-def defect(error: Exception) -> Exception | None:
+def as_defect(error: Exception) -> Exception | None:
     """Return the error if it indicates a bug, or None if it is an expected failure."""
     return None if isinstance(error, DatastoreError) else error

@@ -58,7 +58,9 @@ def plan_folder(
 
     Without a `node`, the files must show which incarnation is live, and its newest backup must also pass `is_valid`.
     """
-    checked = retry_if_removed(lambda: inventory.take(node.lineage, node.newest.path) if node else inventory.take(None))
+    checked = retry_if_removed(
+        lambda: inventory.check_files(node.lineage, node.newest.path) if node else inventory.check_files(None)
+    )
     holdings, unreadable = _list_cluster(inventory.files, inventory.path, inventory.cluster_id)
     records = {}
     takeovers = set[Takeover]()
@@ -90,7 +92,7 @@ def plan_folder(
 
 def _loss_ms(node: NodeFacts, present: Sequence[Span], keep: KeepNumbers) -> int | None:
     """The time of the last loss. A new one is reported only after half a minute, and not while the share is full."""
-    if periods.lost(node.recorded, present, node.newest.created_ms + NAME_PRECISION_MS - horizon_ms(keep)):
+    if periods.find_lost_spans(node.recorded, present, node.newest.created_ms + NAME_PRECISION_MS - horizon_ms(keep)):
         return max(node.loss_ms or 0, *(each.backup_ms for each in node.recorded))
     return node.loss_ms
 

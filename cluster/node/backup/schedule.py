@@ -35,10 +35,16 @@ from typing import Final, Protocol
 
 from structlog.typing import FilteringBoundLogger
 
-from cluster.node.backup.folder import BackupDirectory, Merged, Pruned
+from cluster.node.backup.folder import BackupDirectory, MergeResult, PruningResult
 from cluster.node.backup.folder_contents import DirectoryContents
 from cluster.node.backup.inventory import list_lineage
-from cluster.node.backup.problems import WorkProblems, defect, describe, is_disk_full, not_responding
+from cluster.node.backup.problems import (
+    WorkProblems,
+    as_defect,
+    describe_backup_error,
+    describe_hanging_folder,
+    is_disk_full,
+)
 from cluster.node.backup.pruning import NodeFacts
 from cluster.node.offload import SingleTaskWorker
 from cluster.state.apply import Snapshot, State
@@ -87,12 +93,12 @@ class StateSource(Protocol):
 
 
 @dataclass(frozen=True, slots=True)
-class Finished:
+class ScheduledBackupResult:
     """A backup that was written, and what was pruned and merged after it."""
 
     backup: DatedBackup
-    pruned: Pruned
-    merged: Merged
+    pruned: PruningResult
+    merged: MergeResult
     not_pruned: DatastoreError | None = None
 
 
@@ -246,7 +252,7 @@ class BackupSchedule:
         now = self._monotonic()
         if isinstance(self._phase, _Writing | _FreeingSpace):
             if self._work.hangs:
-                self._problems.set(HANGING, not_responding(self._directory.path))
+                self._problems.set(HANGING, describe_hanging_folder(self._directory.path))
             self._lease.renew_if_due(now)
             return
         if seen is None:
@@ -361,23 +367,23 @@ class BackupSchedule:
         facts: _ClusterFacts,
         *,
         is_requested: bool,
-    ) -> Finished:
+    ) -> ScheduledBackupResult:
         """Write the backup, then prune and merge, in the worker thread. The backup counts even if the rest fails."""
         backup = self._directory.write_backup(snapshot, leased_ms, takeovers, is_requested=is_requested)
-        pruned = Pruned(0, 0)
+        pruned = PruningResult(0, 0)
         try:
             pruned = self._prune(backup, facts)
             merged = self._directory.merge()
         except DatastoreError as error:
-            return Finished(backup, pruned, Merged(0), error)
-        return Finished(backup, pruned, merged, pruned.held_up)
+            return ScheduledBackupResult(backup, pruned, MergeResult(0), error)
+        return ScheduledBackupResult(backup, pruned, merged, pruned.held_up)
 
-    def _prune(self, newest: DatedBackup, facts: _ClusterFacts) -> Pruned:
+    def _prune(self, newest: DatedBackup, facts: _ClusterFacts) -> PruningResult:
         """Apply the retention, in the worker thread."""
         node_facts = NodeFacts(newest, facts.lineage, facts.loss_ms, facts.recorded)
         return self._directory.prune(self._keep, node_facts, self._lease.allows_pruning)
 
-    def _on_written(self, finished: Finished) -> None:
+    def _on_written(self, finished: ScheduledBackupResult) -> None:
         self._phase = _Idle()
         self._seen_at_failure = None
         self._problems.clear(FAILING)
@@ -391,7 +397,9 @@ class BackupSchedule:
             archives_merged=finished.merged.files,
         )
         if finished.merged.damage is not None:
-            text = f"{describe(finished.merged.damage)}, since the backup just written replaces its entries"
+            text = (
+                f"{describe_backup_error(finished.merged.damage)}, since the backup just written replaces its entries"
+            )
             self._problems.set(DAMAGED, text)
         else:
             self._problems.clear(DAMAGED)
@@ -403,7 +411,9 @@ class BackupSchedule:
         writing = self._phase
         assert isinstance(writing, _Writing), "only the worker's result ends that phase"
         self._problems.clear(HANGING)
-        self._problems.set(FAILING, f"the scheduled backup can't be written: {describe(error)}", defect(error))
+        self._problems.set(
+            FAILING, f"the scheduled backup can't be written: {describe_backup_error(error)}", as_defect(error)
+        )
         retry_at = self._monotonic() + RETRY_S
         self._phase = _Idle(retry_at)
         self._seen_at_failure = writing.seen
@@ -413,7 +423,7 @@ class BackupSchedule:
             prune = partial(self._prune, writing.seen.newest, writing.facts)
             self._work.begin(prune, self._on_space_freed, self._end_freeing_space)
 
-    def _on_space_freed(self, pruned: Pruned) -> None:
+    def _on_space_freed(self, pruned: PruningResult) -> None:
         if pruned.backups or pruned.archives:
             self._log.info("backups_pruned", backups_removed=pruned.backups, archives_removed=pruned.archives)
         self._end_freeing_space(pruned.held_up)
@@ -426,6 +436,8 @@ class BackupSchedule:
     def _report_pruning(self, error: Exception | None) -> None:
         self._problems.clear(HANGING)
         if error is not None:
-            self._problems.set(NOT_PRUNED, f"old backups can't be removed: {describe(error)}", defect(error))
+            self._problems.set(
+                NOT_PRUNED, f"old backups can't be removed: {describe_backup_error(error)}", as_defect(error)
+            )
         else:
             self._problems.clear(NOT_PRUNED)

@@ -17,11 +17,11 @@ from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Final
 
-from cluster.node.backup.mounts import Mounts, mounts_for
+from cluster.node.backup.mounts import Mounts, read_mounts
 from cluster.node.offload import Offload, run_in
 from cluster.state.members import reads as member_reads
 from cluster.state.members.records import JOIN_CODES
-from datastore.folder_owner import at
+from datastore.folder_owner import call_as_folder_owner
 
 if TYPE_CHECKING:
     from cluster.node.consensus.consensus import Consensus
@@ -34,7 +34,7 @@ ANSWER_S: Final = 30.0
 NEW_CLUSTER_MS: Final = 86_400_000
 
 
-class Folder(StrEnum):
+class FolderKind(StrEnum):
     """The values of `ArchiveStatus.folder` in cluster.proto."""
 
     UNKNOWN = ""
@@ -48,8 +48,8 @@ class Folder(StrEnum):
 def has_mark(folder: Path, member_id: str, now_ms: int, within_ms: float = RECENT_MS) -> bool:
     """Whether the member has recently written to the folder. Blocks on the disk."""
     with suppress(OSError, ValueError):
-        descriptor = at(
-            _mark(folder, member_id), lambda path: os.open(path, os.O_RDONLY | os.O_NOFOLLOW | os.O_NONBLOCK)
+        descriptor = call_as_folder_owner(
+            _mark_path(folder, member_id), lambda path: os.open(path, os.O_RDONLY | os.O_NOFOLLOW | os.O_NONBLOCK)
         )
         try:
             return abs(now_ms - int(os.read(descriptor, 20))) < within_ms
@@ -58,7 +58,7 @@ def has_mark(folder: Path, member_id: str, now_ms: int, within_ms: float = RECEN
     return False
 
 
-def _mark(folder: Path, member_id: str) -> Path:
+def _mark_path(folder: Path, member_id: str) -> Path:
     return folder / f".watchword-node-{member_id}"
 
 
@@ -77,21 +77,23 @@ def check_folder(
     others: Collection[str],
     now_ms: int,
     within_ms: float = RECENT_MS,
-    mounts_of: Callable[[Path], Mounts] = mounts_for,
-) -> Folder:
+    mounts_of: Callable[[Path], Mounts] = read_mounts,
+) -> FolderKind:
     """Renew this member's mark if that is due, and look for those of the other members. Blocks on the disk."""
     try:
         folder = Path(os.path.realpath(path))
         mounts = mounts_of(folder)
-        if mounts.missing_for(folder):
-            return Folder.UNMOUNTED
+        if mounts.find_missing_mount(folder):
+            return FolderKind.UNMOUNTED
         if not has_mark(folder, own, now_ms, RENEW_MS):
-            _renew_mark(_mark(folder, own), now_ms)
+            _renew_mark(_mark_path(folder, own), now_ms)
     except OSError:
-        return Folder.UNWRITABLE
+        return FolderKind.UNWRITABLE
     if others:
-        return Folder.SHARED if any(has_mark(folder, each, now_ms, within_ms) for each in others) else Folder.LOCAL
-    return Folder.SHARED if mounts.is_on_network(folder) else Folder.LOCAL
+        return (
+            FolderKind.SHARED if any(has_mark(folder, each, now_ms, within_ms) for each in others) else FolderKind.LOCAL
+        )
+    return FolderKind.SHARED if mounts.is_on_network(folder) else FolderKind.LOCAL
 
 
 def is_being_set_up(state: State, now_ms: int) -> bool:
@@ -104,14 +106,14 @@ def is_being_set_up(state: State, now_ms: int) -> bool:
     )
 
 
-class Sharing:
+class SharingWatch:
     """Checks the backup folder every few seconds, and keeps the result in `folder`."""
 
     def __init__(self, consensus: Consensus, path: str, worker: Offload) -> None:
         self._consensus = consensus
         self._path = path
         self._worker = worker
-        self.folder = Folder.UNKNOWN
+        self.folder = FolderKind.UNKNOWN
         self.was_shared = False  # when it could last be written
 
     async def watch(self) -> None:
@@ -125,9 +127,9 @@ class Sharing:
             checking = run_in(self._worker, check)
             answered, _ = await asyncio.wait({checking}, timeout=ANSWER_S)
             if not answered:
-                self.folder = Folder.UNWRITABLE
+                self.folder = FolderKind.UNWRITABLE
             folder = await checking
-            is_undecided = folder is Folder.LOCAL and is_being_set_up(consensus.state, consensus.clock.wall_ms())
-            self.folder = Folder.UNPROVEN if is_undecided else folder
-            self.was_shared = folder is Folder.SHARED or (self.was_shared and folder is Folder.UNWRITABLE)
+            is_undecided = folder is FolderKind.LOCAL and is_being_set_up(consensus.state, consensus.clock.wall_ms())
+            self.folder = FolderKind.UNPROVEN if is_undecided else folder
+            self.was_shared = folder is FolderKind.SHARED or (self.was_shared and folder is FolderKind.UNWRITABLE)
             await asyncio.sleep(CHECK_S)

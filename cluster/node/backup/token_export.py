@@ -12,12 +12,12 @@ from functools import partial
 from typing import Final
 
 from cluster.node.offload import WorkerThread, run_in
-from cluster.state.core.copy_on_write import Frozen
+from cluster.state.core.copy_on_write import FrozenPieces
 from cluster.state.tokens.code_search import is_asked_for_codes
 from cluster.state.tokens.records import TOKENS, Token, TokenType
-from datastore.datafile import paced
+from datastore.datafile import iterate_with_pauses
 from datastore.recipients import Recipient
-from datastore.sealed import Sealing
+from datastore.sealed import StreamSealer
 from factors.otp import STEP_NONE
 from watchword.spreadsheets import escaped
 
@@ -42,8 +42,8 @@ class TokenExport:
 
     def __init__(
         self,
-        tokens: Frozen,
-        sealing: Sealing,
+        tokens: FrozenPieces,
+        sealing: StreamSealer,
         recipients: tuple[Recipient, ...],
         pause: Callable[[], None],
     ) -> None:
@@ -54,7 +54,7 @@ class TokenExport:
         self._pause = pause
         self._thread = WorkerThread("token-export")
 
-    async def next(self) -> bytes:
+    async def read_next_part(self) -> bytes:
         return await run_in(self._thread, partial(next, self._pieces, b""))
 
     def close(self) -> None:
@@ -62,22 +62,22 @@ class TokenExport:
         self._thread(self._pieces.close, lambda _: None, lambda _: None)
         self._thread.close(wait=False)
 
-    def _seal(self, tokens: Frozen, sealing: Sealing) -> Generator[bytes]:
+    def _seal(self, tokens: FrozenPieces, sealing: StreamSealer) -> Generator[bytes]:
         yield sealing.header
-        sealing.add(_line(COLUMNS))
+        sealing.add(_encode_row(COLUMNS))
         records = (packed for shard in tokens for packed in shard.values())
-        for packed in paced(records, self._pause):
+        for packed in iterate_with_pauses(records, self._pause):
             token = TOKENS.decode(packed)
             if not is_asked_for_codes(token):
                 self.left_out += 1
                 continue
             self.tokens += 1
-            if sealed := sealing.add(_line(_cells(token))):
+            if sealed := sealing.add(_encode_row(_list_cells(token))):
                 yield sealed
         yield sealing.end()
 
 
-def _cells(token: Token) -> tuple[str | int, ...]:
+def _list_cells(token: Token) -> tuple[str | int, ...]:
     """A token's row. TOTP tokens have no counter; HOTP tokens have no interval, last step or drift."""
     is_timed = token.type is TokenType.TOTP
     return (
@@ -94,7 +94,7 @@ def _cells(token: Token) -> tuple[str | int, ...]:
     )
 
 
-def _line(cells: tuple[str | int, ...]) -> bytes:
+def _encode_row(cells: tuple[str | int, ...]) -> bytes:
     text = io.StringIO(newline="")
     csv.writer(text).writerow(cells)
     return text.getvalue().encode()

@@ -14,7 +14,7 @@ from cluster.node.certificates.checks import UNREADABLE, check_authority, is_und
 from cluster.node.certificates.x509 import (
     Credential,
     issue_joiner,
-    parsed,
+    parse_certificate,
     sign_client,
     sign_node,
     valid_until_ms,
@@ -36,14 +36,14 @@ class IssuingAuthority:
     """Checks signing requests and issues certificates. Implements `cluster.services.clients.authority.Authority`."""
 
     def requested_key(self, csr: bytes) -> bytes:
-        request = _parsed(
+        request = _parse_or_refuse(
             lambda: x509.load_pem_x509_csr(csr), "must be a certificate signing request (PKCS #10) in PEM"
         )
-        key = _parsed(request.public_key, KEYS)
+        key = _parse_or_refuse(request.public_key, KEYS)
         # Check the key type first, so that an unsupported key cannot cause an expensive signature check.
         if not _is_supported(key):
             raise UnusableRequest(KEYS)
-        if not _parsed(lambda: request.is_signature_valid, "must be signed with a supported algorithm"):
+        if not _parse_or_refuse(lambda: request.is_signature_valid, "must be signed with a supported algorithm"):
             raise UnusableRequest("must be signed by its own key")
         return key.public_bytes(serialization.Encoding.DER, serialization.PublicFormat.SubjectPublicKeyInfo)
 
@@ -89,10 +89,10 @@ class IssuingAuthority:
         except CertificateError:
             raise UnusableRequest("must have signed the certificate of the issuing key") from None
 
-    def issued(self, chain: bytes, root: bytes) -> IssuedCertificate:
+    def record_of_certificate(self, chain: bytes, root: bytes) -> IssuedCertificate:
         if not is_under(chain, root):
             raise UnusableRequest("must be certificates under the new root, in PEM")
-        serial = parsed(chain).serial_number % 256**SERIAL_BYTES  # only those of nodes are longer
+        serial = parse_certificate(chain).serial_number % 256**SERIAL_BYTES  # only those of nodes are longer
         return IssuedCertificate(serial.to_bytes(SERIAL_BYTES), *validity(chain))
 
 
@@ -106,7 +106,7 @@ def _is_supported(key: CertificatePublicKeyTypes) -> bool:
             return False
 
 
-def _parsed(parse: Callable[[], T], otherwise: str) -> T:
+def _parse_or_refuse(parse: Callable[[], T], otherwise: str) -> T:
     """The result of `parse`, which reads bytes from outside. Raises UnusableRequest with `otherwise` if it fails."""
     try:
         return parse()

@@ -10,7 +10,7 @@ from cryptography.exceptions import InvalidSignature, UnsupportedAlgorithm
 from cryptography.hazmat.primitives.hashes import SHA256
 from cryptography.x509.verification import PolicyBuilder, Store, VerificationError
 
-from cluster.node.certificates.x509 import at, identity_of, parsed, private_key, validity
+from cluster.node.certificates.x509 import identity_of, parse_certificate, private_key, to_datetime, validity
 from cluster.node.errors import CertificateError
 from cluster.state.core.names import CertificateIdentity
 
@@ -36,7 +36,7 @@ def check_own(chain_pem: bytes, key_pem: bytes, expected: CertificateIdentity, n
         CertificateError: says what is wrong with `path`, and what to do.
     """
     try:
-        certificate = parsed(chain_pem)
+        certificate = parse_certificate(chain_pem)
         key = private_key(key_pem)
         identity = identity_of(chain_pem)
         fits = certificate.public_key() == key.public_key()
@@ -52,19 +52,19 @@ def check_own(chain_pem: bytes, key_pem: bytes, expected: CertificateIdentity, n
             f"{path}: identifies {identity.uri if identity else 'no node or client'}, but this node is {expected.uri};"
             " install the certificate that was issued to this node"
         )
-    if at(now_ms) > ends:
+    if to_datetime(now_ms) > ends:
         raise CertificateError(
             f"{path}: expired {ends:%Y-%m-%d %H:%M} UTC, and a node renews it only while it runs;"
             " install a valid one, or stop the node and run `watchword node renew --dir NODE_DIR`"
         )
-    if problem := not_yet_valid(chain_pem, now_ms, path):
+    if problem := describe_if_not_yet_valid(chain_pem, now_ms, path):
         raise CertificateError(problem)
 
 
-def not_yet_valid(chain_pem: bytes, now_ms: int, path: str) -> str | None:
+def describe_if_not_yet_valid(chain_pem: bytes, now_ms: int, path: str) -> str | None:
     """What to tell the operator about a certificate from the future; None for any other."""
-    begins = parsed(chain_pem).not_valid_before_utc
-    if at(now_ms) >= begins:
+    begins = parse_certificate(chain_pem).not_valid_before_utc
+    if to_datetime(now_ms) >= begins:
         return None
     return f"{path}: is not valid before {begins:%Y-%m-%d %H:%M} UTC; check this machine's clock; {RENEW_IF_RIGHT}"
 
@@ -74,7 +74,7 @@ def leads_to(chain_pem: bytes, roots_pem: bytes, now_ms: int) -> bool:
     try:
         leaf, *between = x509.load_pem_x509_certificates(chain_pem)
         store = Store(x509.load_pem_x509_certificates(roots_pem))
-        PolicyBuilder().store(store).time(at(now_ms)).build_client_verifier().verify(leaf, between)
+        PolicyBuilder().store(store).time(to_datetime(now_ms)).build_client_verifier().verify(leaf, between)
     except (VerificationError, *UNREADABLE):
         return False
     return True
@@ -89,9 +89,9 @@ def check_authority(certificate_pem: bytes, key_pem: bytes, root_pem: bytes) -> 
         CertificateError: one of them is not true.
     """
     try:
-        certificate = parsed(certificate_pem)
+        certificate = parse_certificate(certificate_pem)
         key = private_key(key_pem)
-        root = parsed(root_pem)
+        root = parse_certificate(root_pem)
         certificate.verify_directly_issued_by(root)
         fits = certificate.public_key() == key.public_key()
     except (InvalidSignature, *UNREADABLE):
@@ -108,9 +108,9 @@ def check_issuer_is_valid(certificate_pem: bytes, now_ms: int) -> None:
     from_ms, until_ms = validity(certificate_pem)
     if from_ms <= now_ms < until_ms:
         return
-    first = f"{at(from_ms):%Y-%m-%d}"
-    last = f"{at(until_ms):%Y-%m-%d}"
-    now = f"{at(now_ms):%Y-%m-%d}"
+    first = f"{to_datetime(from_ms):%Y-%m-%d}"
+    last = f"{to_datetime(until_ms):%Y-%m-%d}"
+    now = f"{to_datetime(now_ms):%Y-%m-%d}"
     advice = "correct the clock"
     if now_ms >= until_ms:
         advice += (
@@ -125,7 +125,7 @@ def check_issuer_is_valid(certificate_pem: bytes, now_ms: int) -> None:
 
 def fingerprint(certificate_pem: bytes) -> str:
     """SHA-256 of the certificate, hex."""
-    return parsed(certificate_pem).fingerprint(SHA256()).hex()
+    return parse_certificate(certificate_pem).fingerprint(SHA256()).hex()
 
 
 def roots_in(pem: bytes) -> frozenset[x509.Certificate]:

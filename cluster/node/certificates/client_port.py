@@ -13,7 +13,7 @@ from contextlib import suppress
 
 from grpc import aio
 
-from cluster.node.certificates.listening import bound_addresses, cannot_listen, listen
+from cluster.node.certificates.listening import bound_addresses, listen, make_listen_error
 from cluster.node.certificates.tls_files import TlsFiles
 from cluster.services import limits
 from cluster.services.server import TlsIdentity, server_credentials
@@ -46,7 +46,7 @@ class ClientPort:
         try:
             await self._listen(tls)
         except RuntimeError as error:
-            raise cannot_listen(self._address, OPTION, "in use, or not this machine's") from error
+            raise make_listen_error(self._address, OPTION, "in use, or not this machine's") from error
 
     async def change(self, tls: TlsFiles, *, distrusted: bool) -> None:
         """Use another certificate for new connections.

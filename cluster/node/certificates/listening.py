@@ -29,7 +29,7 @@ def listen(address: Address, option: str, advice: str = ANOTHER) -> socket.socke
         is_dual = address.host == ALL_ADDRESSES and family == socket.AF_INET6
         listening = socket.create_server(bound, family=family, backlog=BACKLOG, dualstack_ipv6=is_dual)
     except socket.gaierror as error:
-        raise cannot_listen(
+        raise make_listen_error(
             address, option, str(error.strerror), DNS_ADVICE if advice == ANOTHER else advice
         ) from error
     except OSError as error:
@@ -38,7 +38,7 @@ def listen(address: Address, option: str, advice: str = ANOTHER) -> socket.socke
         why = os.strerror(number) if number in errno.errorcode else error.strerror or "unknown host"
         if number == errno.EADDRNOTAVAIL and advice == ANOTHER:
             advice = "this machine does not have that address; if it has changed, run `watchword diagnose`"
-        raise cannot_listen(address, option, why.lower(), advice) from error
+        raise make_listen_error(address, option, why.lower(), advice) from error
     listening.setblocking(False)
     return listening
 
@@ -114,5 +114,5 @@ def try_listening(address: Address, option: str, advice: str, *, everywhere: boo
         listen(Address(ALL_ADDRESSES, address.port), option, advice).close()
 
 
-def cannot_listen(address: Address, option: str, why: str, advice: str = ANOTHER) -> AddressError:
+def make_listen_error(address: Address, option: str, why: str, advice: str = ANOTHER) -> AddressError:
     return AddressError(f"can't listen on {option} {address}: {why}; {advice}")

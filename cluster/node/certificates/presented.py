@@ -39,7 +39,7 @@ class PresentedCertificates:
             kept_until[until_ms] = now_ms + KEPT_MS
             self._kept[identity] = dict(sorted(kept_until.items())[:OF_A_CLIENT_MAX])
 
-    def outdated(self, state: State) -> Iterator[OutdatedCertificate]:
+    def list_outdated(self, state: State) -> Iterator[OutdatedCertificate]:
         """Yield the oldest certificate in use of each client that has been given a newer one.
 
         For any other client, the state itself shows that its certificate expires.

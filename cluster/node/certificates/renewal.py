@@ -18,17 +18,17 @@ from typing import Protocol
 
 from structlog.typing import FilteringBoundLogger
 
-from cluster.node.certificates.checks import is_under, leads_to, not_yet_valid
+from cluster.node.certificates.checks import describe_if_not_yet_valid, is_under, leads_to
 from cluster.node.certificates.key_file import sealed_key
 from cluster.node.certificates.tls_files import TlsFiles, check_tls_files, load_tls_files, peer_contexts
 from cluster.node.certificates.x509 import (
     DAY_MS,
     Credential,
-    at,
     days_left,
     hosts_of,
     renew_node,
     site_names_of,
+    to_datetime,
     validity,
     with_site_names,
 )
@@ -150,7 +150,7 @@ class NodeCertificate:
         `is_replacing`: the authority is being replaced, so the operator confirms each new certificate.
         """
         async with self._turn:
-            difference = _difference(self.tls.chain_pem, names)
+            difference = _describe_name_difference(self.tls.chain_pem, names)
             if not difference:
                 self._problems.clear(NAMES_DIFFER)
             elif self.at_rest:
@@ -179,7 +179,7 @@ class NodeCertificate:
 
     async def _check(self) -> None:
         stamp = await run_in(self._worker, lambda: stamp_of(self.paths))
-        changed = self._changes.completed(stamp)
+        changed = self._changes.has_finished_changing(stamp)
         now_ms = self._clock.wall_ms()
         # Refused files are read again: the cause may have been a wrong clock or a lack of file descriptors.
         if changed or (self._refused and now_ms >= self._read_at_ms):
@@ -196,17 +196,18 @@ class NodeCertificate:
         is_behind = self.tls.kek_id != keys.kek.id and not keys.other_keks
         if may_write and is_behind and now_ms >= self._seal_at_ms:
             self._seal_at_ms = now_ms + RETRY_MS
-            await self._seal()
+            await self._seal_private_key()
         self._report_expiry(now_ms)
         self._problems.set(
-            NOT_YET_VALID, not_yet_valid(self.tls.chain_pem, now_ms, str(self._configuration.certificate_file))
+            NOT_YET_VALID,
+            describe_if_not_yet_valid(self.tls.chain_pem, now_ms, str(self._configuration.certificate_file)),
         )
 
     def opens_with(self, kek_id: str) -> bool:
         """Whether that key-encryption key alone is enough to read the private key."""
         return self.tls.kek_id in ("", kek_id)
 
-    async def _seal(self) -> None:
+    async def _seal_private_key(self) -> None:
         """Encrypt the private key with the current key-encryption key."""
         tls = self.tls
         kek = self._keys().kek
@@ -241,7 +242,7 @@ class NodeCertificate:
 
     def _warn_before_expiry(self) -> None:
         advice = "the node renews it by itself; if it does not, see certificate_not_renewed in this log"
-        warn_before_expiry(self, "certificate_file", at(validity(self.tls.chain_pem).until_ms), advice)
+        warn_before_expiry(self, "certificate_file", to_datetime(validity(self.tls.chain_pem).until_ms), advice)
 
     def _report_expiry(self, now_ms: int) -> None:
         days = days_left(self.tls.chain_pem, now_ms)
@@ -325,7 +326,7 @@ class NodeCertificate:
         await self._read_again()
 
 
-def _difference(chain_pem: bytes, names: Sequence[str]) -> str:
+def _describe_name_difference(chain_pem: bytes, names: Sequence[str]) -> str:
     """How a certificate differs from the site file's names, or an empty string. Another CA may issue a wildcard."""
     of_site = site_names_of(chain_pem)
     present = {each.lower() for each in (*hosts_of(chain_pem), *of_site)}

@@ -71,18 +71,18 @@ def client_identity(cluster_id: str, name: str) -> CertificateIdentity:
 def make_root(cluster_id: str, now_ms: int) -> Credential:
     """Create the cluster's root CA. Its key should leave the machine once it has signed the issuing CA."""
     key = ec.generate_private_key(ec.SECP256R1())
-    name = _name(f"Watchword root {cluster_id[:8]}")
-    certificate = _authority(name, key, issuer=None, signing_key=key, path_length=1, days=ROOT_DAYS, now_ms=now_ms)
+    name = _make_subject(f"Watchword root {cluster_id[:8]}")
+    certificate = _sign_authority(name, key, issuer=None, signing_key=key, path_length=1, days=ROOT_DAYS, now_ms=now_ms)
     return Credential(_pem(certificate), _key_pem(key))
 
 
 def make_issuing(root: Credential, cluster_id: str, now_ms: int) -> Credential:
     """Create the issuing CA, with which every node signs certificates. It is kept in the replicated state."""
-    issuer = _certificate(root.chain_pem)
+    issuer = _load_pem_certificate(root.chain_pem)
     issuer_key = private_key(root.key_pem)
     key = ec.generate_private_key(ec.SECP256R1())
-    name = _name(f"Watchword issuing {cluster_id[:8]}")
-    certificate = _authority(
+    name = _make_subject(f"Watchword issuing {cluster_id[:8]}")
+    certificate = _sign_authority(
         name, key, issuer=issuer, signing_key=issuer_key, path_length=0, days=ISSUING_DAYS, now_ms=now_ms
     )
     return Credential(_pem(certificate), _key_pem(key))
@@ -105,7 +105,7 @@ def issue_server(issuing: Credential, hosts: Sequence[str], now_ms: int) -> Cred
     return _issue(
         issuing,
         common_name=hosts[0],
-        alternatives=[_host(host) for host in hosts],
+        alternatives=[_make_host_name(host) for host in hosts],
         usages=[ExtendedKeyUsageOID.SERVER_AUTH],
         days=NODE_DAYS,
         now_ms=now_ms,
@@ -143,7 +143,7 @@ def sign_client(
     return _sign(
         issuing,
         public_key,
-        subject=_name(f"{holder.kind} {holder.name}"[:64]),
+        subject=_make_subject(f"{holder.kind} {holder.name}"[:64]),
         alternatives=[x509.UniformResourceIdentifier(identity)],
         usages=[ExtendedKeyUsageOID.CLIENT_AUTH],
         validity=Validity(issued_ms, until_ms),
@@ -160,7 +160,7 @@ def sign_node(
     site_names: Sequence[str] = (),
 ) -> bytes:
     """A certificate for a node that keeps its private key; returns it, followed by the authority's (PEM)."""
-    own = [x509.UniformResourceIdentifier(identity), *(_host(host) for host in dict.fromkeys(hosts))]
+    own = [x509.UniformResourceIdentifier(identity), *(_make_host_name(host) for host in dict.fromkeys(hosts))]
     return _sign_node(issuing, public_key, identity, own, site_names, Validity(now_ms, now_ms + NODE_DAYS * DAY_MS))
 
 
@@ -170,7 +170,7 @@ def issue_joiner(issuing: Credential, identity: str, until_ms: int, now_ms: int)
     chain = _sign(
         issuing,
         key.public_key(),
-        subject=_name("joining node"),
+        subject=_make_subject("joining node"),
         alternatives=[x509.UniformResourceIdentifier(identity)],
         usages=[ExtendedKeyUsageOID.CLIENT_AUTH],
         validity=Validity(now_ms, until_ms),
@@ -193,7 +193,7 @@ def with_site_names(issuing: Credential, chain_pem: bytes, site_names: Sequence[
     It is valid for the same period, so a client with a slow clock accepts it whenever it accepted the former one.
     """
     from_ms, until_ms = validity(chain_pem)
-    return _sign_again(issuing, chain_pem, site_names, Validity(_ms(at(from_ms) + BACKDATED), until_ms))
+    return _sign_again(issuing, chain_pem, site_names, Validity(_to_ms(to_datetime(from_ms) + BACKDATED), until_ms))
 
 
 def hosts_of(certificate: bytes) -> list[str]:
@@ -208,8 +208,8 @@ def site_names_of(certificate: bytes) -> list[str]:
 
 def validity(certificate: bytes) -> Validity:
     """When a certificate (DER, or the first one of PEM) is valid."""
-    decoded = parsed(certificate)
-    return Validity(_ms(decoded.not_valid_before_utc), _ms(decoded.not_valid_after_utc))
+    decoded = parse_certificate(certificate)
+    return Validity(_to_ms(decoded.not_valid_before_utc), _to_ms(decoded.not_valid_after_utc))
 
 
 def valid_until_ms(certificate: bytes) -> int:
@@ -218,14 +218,14 @@ def valid_until_ms(certificate: bytes) -> int:
 
 def identity_of(certificate: bytes) -> CertificateIdentity | None:
     """The identity in a certificate (DER, or the first one of PEM); None unless there is exactly one."""
-    alternatives = parsed(certificate).extensions.get_extension_for_class(x509.SubjectAlternativeName).value
+    alternatives = parse_certificate(certificate).extensions.get_extension_for_class(x509.SubjectAlternativeName).value
     identities = [parse_identity(uri) for uri in alternatives.get_values_for_type(x509.UniformResourceIdentifier)]
     return identities[0] if len(identities) == 1 else None
 
 
 def days_left(certificate: bytes, now_ms: int) -> int:
     """Return the whole days until a certificate expires; negative once it has expired."""
-    left = parsed(certificate).not_valid_after_utc - at(now_ms)
+    left = parse_certificate(certificate).not_valid_after_utc - to_datetime(now_ms)
     return left // timedelta(days=1)
 
 
@@ -243,7 +243,7 @@ def _issue(
     chain = _sign(
         issuing,
         key.public_key(),
-        subject=_name(common_name),
+        subject=_make_subject(common_name),
         alternatives=alternatives,
         usages=usages,
         validity=Validity(now_ms, now_ms + days * DAY_MS),
@@ -261,12 +261,12 @@ def _sign_node(
     validity: Validity,
 ) -> bytes:
     """Sign a node's certificate. `own` includes its identity. A name that the site has too counts as the node's own."""
-    added = [name for name in map(_host, site_names) if name not in own]
+    added = [name for name in map(_make_host_name, site_names) if name not in own]
     count = [x509.NameAttribute(NameOID.ORGANIZATIONAL_UNIT_NAME, f"{_SITE_NAMES}{len(added)}")] if added else []
     return _sign(
         issuing,
         public_key,
-        subject=x509.Name([*count, *_name(f"node {identity.rpartition('/')[2]}")]),
+        subject=x509.Name([*count, *_make_subject(f"node {identity.rpartition('/')[2]}")]),
         alternatives=[*own, *added],
         usages=[ExtendedKeyUsageOID.SERVER_AUTH, ExtendedKeyUsageOID.CLIENT_AUTH],
         validity=Validity(validity.from_ms, min(validity.until_ms, valid_until_ms(issuing.chain_pem))),
@@ -277,12 +277,12 @@ def _sign_again(issuing: Credential, chain_pem: bytes, site_names: Sequence[str]
     identity = identity_of(chain_pem)
     own, _ = _alternatives_of(chain_pem)
     assert identity is not None, "the node's certificate was checked when it was read"
-    return _sign_node(issuing, _certificate(chain_pem).public_key(), identity.uri, own, site_names, validity)
+    return _sign_node(issuing, _load_pem_certificate(chain_pem).public_key(), identity.uri, own, site_names, validity)
 
 
 def _alternatives_of(certificate: bytes) -> tuple[list[x509.GeneralName], list[x509.GeneralName]]:
     """The subject alternative names: the holder's own, and those from the site file."""
-    decoded = parsed(certificate)
+    decoded = parse_certificate(certificate)
     names = list(decoded.extensions.get_extension_for_class(x509.SubjectAlternativeName).value)
     units = "".join(
         str(each.value) for each in decoded.subject.get_attributes_for_oid(NameOID.ORGANIZATIONAL_UNIT_NAME)
@@ -306,10 +306,10 @@ def _sign(
     validity: Validity,
     serial: int | None = None,
 ) -> bytes:
-    issuer = _certificate(issuing.chain_pem)
+    issuer = _load_pem_certificate(issuing.chain_pem)
     issuer_key = private_key(issuing.key_pem)
     certificate = (
-        _builder(subject, issuer.subject, public_key, validity, serial)
+        _make_builder(subject, issuer.subject, public_key, validity, serial)
         .add_extension(x509.BasicConstraints(ca=False, path_length=None), critical=True)
         .add_extension(_key_usage(signs_certificates=False), critical=True)
         .add_extension(x509.ExtendedKeyUsage(usages), critical=False)
@@ -320,7 +320,7 @@ def _sign(
     return _pem(certificate) + issuing.chain_pem
 
 
-def _authority(
+def _sign_authority(
     subject: x509.Name,
     key: ec.EllipticCurvePrivateKey,
     *,
@@ -332,7 +332,7 @@ def _authority(
 ) -> x509.Certificate:
     issuer_name = issuer.subject if issuer is not None else subject
     builder = (
-        _builder(subject, issuer_name, key.public_key(), Validity(now_ms, now_ms + days * DAY_MS))
+        _make_builder(subject, issuer_name, key.public_key(), Validity(now_ms, now_ms + days * DAY_MS))
         .add_extension(x509.BasicConstraints(ca=True, path_length=path_length), critical=True)
         .add_extension(_key_usage(signs_certificates=True), critical=True)
     )
@@ -341,7 +341,7 @@ def _authority(
     return builder.sign(signing_key, hashes.SHA256())
 
 
-def _builder(
+def _make_builder(
     subject: x509.Name,
     issuer: x509.Name,
     public_key: CertificatePublicKeyTypes,
@@ -354,8 +354,8 @@ def _builder(
         .issuer_name(issuer)
         .public_key(public_key)
         .serial_number(serial or x509.random_serial_number())
-        .not_valid_before(at(validity.from_ms) - BACKDATED)
-        .not_valid_after(at(validity.until_ms))
+        .not_valid_before(to_datetime(validity.from_ms) - BACKDATED)
+        .not_valid_after(to_datetime(validity.until_ms))
         .add_extension(x509.SubjectKeyIdentifier.from_public_key(public_key), critical=False)
     )
 
@@ -379,31 +379,35 @@ def _key_usage(*, signs_certificates: bool) -> x509.KeyUsage:
     )
 
 
-def _host(host: str) -> x509.GeneralName:
+def _make_host_name(host: str) -> x509.GeneralName:
     try:
         return x509.IPAddress(ipaddress.ip_address(host))
     except ValueError:
         return x509.DNSName(host)
 
 
-def _name(common_name: str) -> x509.Name:
+def _make_subject(common_name: str) -> x509.Name:
     return x509.Name([x509.NameAttribute(NameOID.COMMON_NAME, common_name)])
 
 
-def at(now_ms: int) -> datetime:
+def to_datetime(now_ms: int) -> datetime:
     return datetime.fromtimestamp(now_ms / 1000, tz=UTC)
 
 
-def _ms(moment: datetime) -> int:
+def _to_ms(moment: datetime) -> int:
     return round(moment.timestamp() * 1000)
 
 
-def parsed(certificate: bytes) -> x509.Certificate:
+def parse_certificate(certificate: bytes) -> x509.Certificate:
     """Parse a certificate in DER, or the first one of PEM."""
-    return _certificate(certificate) if b"-----BEGIN" in certificate else x509.load_der_x509_certificate(certificate)
+    return (
+        _load_pem_certificate(certificate)
+        if b"-----BEGIN" in certificate
+        else x509.load_der_x509_certificate(certificate)
+    )
 
 
-def _certificate(pem: bytes) -> x509.Certificate:
+def _load_pem_certificate(pem: bytes) -> x509.Certificate:
     return x509.load_pem_x509_certificate(pem)
 
 

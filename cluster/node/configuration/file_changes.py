@@ -25,7 +25,7 @@ class FileChanges:
         self._latest: Stamp | None = None
         self._reported: Stamp | None = None
 
-    def completed(self, stamp: Stamp) -> bool:
+    def has_finished_changing(self, stamp: Stamp) -> bool:
         """Record the latest stamp. Returns True once per change, when the files have stopped changing."""
         stable = stamp == self._latest
         self._latest = stamp

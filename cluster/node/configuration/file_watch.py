@@ -53,7 +53,7 @@ class FileWatch:
         places = places_of(paths)
         self._names = frozenset(name for names in places.values() for name in names)
         try:
-            self._observer = observe(places, self._reported)
+            self._observer = observe(places, self._on_file_event)
         except OSError as error:  # no watches or descriptors left, or a directory is missing, which the checks report
             way_out = "they are checked once a second instead"
             self._log.warning("files_not_watched", reason=error.strerror, way_out=way_out)
@@ -81,7 +81,7 @@ class FileWatch:
             async with asyncio.timeout(seconds):
                 await self._changed.wait()
 
-    def _reported(self, paths: frozenset[str], _written: bool) -> None:
+    def _on_file_event(self, paths: frozenset[str], _written: bool) -> None:
         """Wake the checks if one of the watched files has changed. Runs in the observer's thread."""
         if not paths & self._names:
             return

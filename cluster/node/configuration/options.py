@@ -272,7 +272,7 @@ class LoadedConfiguration(NamedTuple):
         """Root certificate, certificate chain and private key."""
         return self.ca_file, self.certificate_file, self.key_file
 
-    def listening(self, advertised: Address) -> Address:
+    def listen_address_for(self, advertised: Address) -> Address:
         """The address to listen on, for one by which others reach the node."""
         return Address(self.options.listen or advertised.host, advertised.port)
 
@@ -285,7 +285,7 @@ class LoadedConfiguration(NamedTuple):
     def ports(self) -> dict[str, Address]:
         """The addresses that the node always listens on, by the option that names each."""
         named = {"client_address": self.client, "peer_address": self.peer, "metrics_address": self.metrics}
-        return {option: self.listening(address) for option, address in named.items() if address is not None}
+        return {option: self.listen_address_for(address) for option, address in named.items() if address is not None}
 
 
 def load_configuration(path: Path) -> LoadedConfiguration:
@@ -340,7 +340,7 @@ def parse_configuration(text: str, path: Path) -> LoadedConfiguration:
     try:
         options = msgspec.convert(fields, NodeConfiguration, strict=True)
     except msgspec.ValidationError as error:
-        raise ConfigurationError(f"{path}: {_explained(str(error), fields)}") from error
+        raise ConfigurationError(f"{path}: {_explain_validation_error(str(error), fields)}") from error
     return _resolve(options, path)
 
 
@@ -407,7 +407,7 @@ _RANGE = re.compile(r"Expected `int` (?P<side>[<>]=) (?P<limit>[0-9]+)")
 _FIELD = re.compile(r"Object (?P<problem>contains unknown|missing required) field `(?P<name>.*)`", re.DOTALL)
 
 
-def _explained(message: str, fields: dict[str, Any]) -> str:
+def _explain_validation_error(message: str, fields: dict[str, Any]) -> str:
     """Rewrite a msgspec error to name the option with its table, what is wrong, and what to do."""
     problem, _, place = message.partition(" - at `$")
     option = place.strip(".`")

@@ -46,14 +46,14 @@ def changed_options(before: NodeConfiguration, after: NodeConfiguration) -> tupl
     return tuple(changed)
 
 
-def is_followed(option: str) -> bool:
+def is_reloadable(option: str) -> bool:
     return option in FOLLOWED or option.partition(".")[0] in FOLLOWED
 
 
-def followed(running: NodeConfiguration, wanted: NodeConfiguration) -> NodeConfiguration:
+def merge_reloadable_options(running: NodeConfiguration, wanted: NodeConfiguration) -> NodeConfiguration:
     """Return the running configuration with each reloadable option taken from `wanted`."""
     result = running
-    for option in filter(is_followed, changed_options(running, wanted)):
+    for option in filter(is_reloadable, changed_options(running, wanted)):
         table, _, name = option.partition(".")
         value = getattr(wanted, table)
         if name:
@@ -105,7 +105,7 @@ class ConfigurationWatch:
     async def check(self) -> None:
         paths = self.paths
         stamp = await run_in(self._worker, lambda: stamp_of(paths))
-        if not self._changes.completed(stamp):
+        if not self._changes.has_finished_changing(stamp):
             return
         try:
             configuration = await run_in(self._worker, lambda: load_configuration(self._path))
@@ -124,7 +124,7 @@ class ConfigurationWatch:
             await listener(configuration)
 
     def _follow(self, wanted: NodeConfiguration) -> None:
-        options = followed(self._running, wanted)
+        options = merge_reloadable_options(self._running, wanted)
         applied = changed_options(self._running, options)
         if applied:
             self._apply(options)

@@ -37,7 +37,7 @@ def compaction_index(
     return index
 
 
-def forget(journal: Journal, written_index: int, tail_bytes: int, needed: Iterable[int | None]) -> bool:
+def compact_one_step(journal: Journal, written_index: int, tail_bytes: int, needed: Iterable[int | None]) -> bool:
     """Run one compaction step. Returns True if more can be removed: call again after other work has run.
 
     `needed`: the indexes after which a follower and the archive still need the entries.

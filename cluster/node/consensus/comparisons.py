@@ -20,7 +20,7 @@ from cluster.raft.status import EngineStatus
 from cluster.state.apply import Snapshot, State
 from cluster.state.members import comparisons
 from cluster.state.members.commands import BeginComparison, ReportRecords
-from datastore.datafile import paced, state_digest
+from datastore.datafile import iterate_with_pauses, state_digest
 
 INTERVAL_S: Final = 1.0
 # How long a node waits before it asks for a comparison again. If its clock is ahead, it asks before one is due, and
@@ -41,7 +41,7 @@ def hash_of(snapshot: Snapshot) -> bytes:
         time.sleep(min(PAUSE_S_MAX, max(PAUSE_S_MIN, PAUSE_FACTOR * worked_s)))
         resumed_s = time.thread_time()
 
-    return state_digest(comparisons.comparable(paced(snapshot.records(pause), pause)))
+    return state_digest(comparisons.comparable(iterate_with_pauses(snapshot.records(pause), pause)))
 
 
 class Comparisons:
@@ -68,15 +68,15 @@ class Comparisons:
         self._worker = SingleTaskWorker(worker, monotonic)
         self._log = log
         self._next_at = -math.inf
-        self.state_replaced()
+        self.on_state_replaced()
 
-    def state_replaced(self) -> None:
+    def on_state_replaced(self) -> None:
         """Skip the comparison in a loaded state, whose records may be those of a later index."""
         self._begun_ms = comparisons.begun_ms(self._state())
         self._snapshot: Snapshot | None = None
         self._report: ReportRecords | None = None
 
-    def applied(self) -> None:
+    def on_entry_applied(self) -> None:
         """Take a snapshot if a comparison has just begun. Call this after each entry, so all nodes use one index."""
         state = self._state()
         if (begun_ms := comparisons.begun_ms(state)) != self._begun_ms:
@@ -99,8 +99,8 @@ class Comparisons:
         snapshot = self._snapshot
         self._snapshot = None
         if is_awaited and snapshot is not None:
-            on_hashed = partial(self._hashed, self._begun_ms, snapshot.position.index)
-            self._worker.begin(partial(hash_of, snapshot), on_hashed, self._failed)
+            on_hashed = partial(self._on_hashed, self._begun_ms, snapshot.position.index)
+            self._worker.begin(partial(hash_of, snapshot), on_hashed, self._on_hash_failure)
         elif is_awaited and self._report is not None and self._report.begun_ms == self._begun_ms:
             self._next_at = now + ANSWER_S
             self._node_commands.submit(self._report, "records", lambda _outcome: None)
@@ -108,10 +108,10 @@ class Comparisons:
             self._next_at = now + ASK_AGAIN_S
             self._node_commands.submit(BeginComparison(), "compare", lambda _outcome: None)
 
-    def _hashed(self, begun_ms: int, index: int, records_hash: bytes) -> None:
+    def _on_hashed(self, begun_ms: int, index: int, records_hash: bytes) -> None:
         self._report = ReportRecords(begun_ms, records_hash)
         self._next_at = -math.inf
         self._log.info("records_hashed", index=index)
 
-    def _failed(self, error: Exception) -> None:
+    def _on_hash_failure(self, error: Exception) -> None:
         self._log.error("records_not_hashed", reason=type(error).__name__)

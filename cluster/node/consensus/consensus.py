@@ -24,23 +24,23 @@ from structlog.typing import FilteringBoundLogger
 from cluster.node.certificates.tls_files import node_of_certificate
 from cluster.node.clock import NodeClock
 from cluster.node.configuration.options import NodeConfiguration
-from cluster.node.consensus.compaction import forget
+from cluster.node.consensus.compaction import compact_one_step
 from cluster.node.consensus.comparisons import Comparisons
 from cluster.node.consensus.file_keys import FileKeys
-from cluster.node.consensus.journal_syncs import JournalSyncing
+from cluster.node.consensus.journal_syncs import JournalSyncer
 from cluster.node.consensus.members import Members
 from cluster.node.consensus.node_commands import NodeCommands
 from cluster.node.consensus.observation import Observation
 from cluster.node.consensus.peer_addresses import addresses_in, own_address
 from cluster.node.consensus.proposer import Proposer, ProposerLimits
 from cluster.node.consensus.state_machine import StateMachineAdapter
-from cluster.node.consensus.versions import Versions
+from cluster.node.consensus.versions import VersionReporter
 from cluster.node.offload import WorkerThread
 from cluster.node.pace import Pace
 from cluster.node.progress import ProgressFile
 from cluster.node.storage.data_files import DataFiles
 from cluster.node.storage.opened_node import OpenedNode
-from cluster.raft.engine import Applied, Engine, Group, RaftSettings
+from cluster.raft.engine import AppliedPosition, Engine, Group, RaftSettings
 from cluster.raft.errors import AnotherProcess, FrameRefused, RemovedFromCluster
 from cluster.raft.handshake import Introduction
 from cluster.raft.links import Links, LinkSettings, PeerAddress
@@ -111,20 +111,20 @@ class Consensus:
             monotonic=clock.monotonic,
             random_bytes=random.randbytes,
             again=lambda result: result.code is Code.LATE,
-            call_soon=lambda call: self._loop.call_soon(self._guarded, call),
-            on_answered=observation.answered,
+            call_soon=lambda call: self._loop.call_soon(self._call_or_fail, call),
+            on_answered=observation.on_answer,
         )
         self.replica: StateMachineAdapter[Result] = StateMachineAdapter(
             opened.state,
-            on_results=self.proposer.applied,
-            on_newer_command=self._newer_command,
-            on_applied=self._applied,
+            on_results=self.proposer.on_group_applied,
+            on_newer_command=self._on_newer_command,
+            on_applied=self._on_entry_applied,
         )
-        self.syncing = JournalSyncing(
-            self.journal, self._sync_worker, self._synced, self.fail, observation.measures.sync_seconds.observe
+        self.syncing = JournalSyncer(
+            self.journal, self._sync_worker, self._on_sync, self.fail, observation.measures.sync_seconds.observe
         )
         self.data_files = self._make_data_files(files, random)
-        unapplied_entries = self.journal.between(opened.state.position.index, self.journal.last_index)
+        unapplied_entries = self.journal.entries_between(opened.state.position.index, self.journal.last_index)
         unapplied = addresses_in(unapplied_entries, opened.state.vocabulary)
         self.links = self._make_links(tls, random, unapplied)
         self.engine = self._make_engine(random)
@@ -133,10 +133,10 @@ class Consensus:
         self.versions = self._make_versions()
         self._comparisons = self._make_comparisons()
         self.members = self._make_members(unapplied)
-        self.engine.on_configuration_changed = self._configuration_changed
+        self.engine.on_configuration_changed = self._on_configuration_changed
 
     def _pack(self, commands: Sequence[bytes]) -> bytes:
-        return self.state.group(commands)
+        return self.state.pack_group(commands)
 
     def _make_data_files(self, files: Files, random: SystemRandom) -> DataFiles:
         return DataFiles(
@@ -149,8 +149,8 @@ class Consensus:
             written=lambda: self.journal.written,
             random=random.randbytes,
             wall_ms=self.clock.wall_ms,
-            take_state=self._take_state,
-            on_published=self._data_file_published,
+            take_state=self._install_state,
+            on_published=self._on_data_file_published,
             on_failure=self.fail,
             log=self._log,
             may_publish=lambda index: self.observation.events.wait_durable(index, EVENTS_DURABLE_S),
@@ -173,15 +173,15 @@ class Consensus:
             server_tls=tls[0],
             client_tls=tls[1],
             resolve=lookups.resolve,
-            receive=self._received,
-            connected=lambda member_id: self._guarded(partial(self.engine.connected, member_id)),
-            disconnected=lambda member_id: self._guarded(partial(self.engine.disconnected, member_id)),
+            receive=self._on_frame,
+            connected=lambda member_id: self._call_or_fail(partial(self.engine.on_peer_connected, member_id)),
+            disconnected=lambda member_id: self._call_or_fail(partial(self.engine.on_peer_disconnected, member_id)),
             random=random,
             log=self._log,
             was_removed=lambda member_id: member_reads.was_removed(self.state, member_id),
             told_of_removal=lambda _peer: self.fail(RemovedFromCluster()),
             told_of_another=lambda: self.fail(AnotherProcess()),
-            gone=lambda member_id: self._guarded(partial(self.engine.gone, member_id)),
+            gone=lambda member_id: self._call_or_fail(partial(self.engine.on_peer_gone, member_id)),
             settings=_link_settings(self.options),
         )
 
@@ -196,7 +196,7 @@ class Consensus:
             incarnation=self.opened.identity.incarnation_id,
             journal=self.journal,
             state_machine=self.replica,
-            applied=Applied(position.index, position.stamp_ms, position.running_digest),
+            applied=AppliedPosition(position.index, position.stamp_ms, position.running_digest),
             clock=self.clock,
             random=random,
             outbound=self.links,
@@ -206,11 +206,11 @@ class Consensus:
                 election_timeout_min=raft.election_timeout_min_ms / 1000,
                 election_timeout_max=raft.election_timeout_max_ms / 1000,
             ),
-            log_event=self._raft_event,
+            log_event=self._on_raft_event,
             unlisted=True,  # a node that joins gets its first snapshot before the log lists it as a member
         )
-        engine.on_leader_changed = self._leader_changed
-        engine.on_group_refused = self.proposer.refused
+        engine.on_leader_changed = self._on_leader_changed
+        engine.on_group_refused = self.proposer.on_group_refused
         return engine
 
     @property
@@ -234,8 +234,8 @@ class Consensus:
             log=self._log,
         )
 
-    def _make_versions(self) -> Versions:
-        return Versions(
+    def _make_versions(self) -> VersionReporter:
+        return VersionReporter(
             self.opened.member_id,
             self.own_proposals,
             state=lambda: self.state,
@@ -276,7 +276,7 @@ class Consensus:
         assert isinstance(state, State), "this node's replica uses the whole state"
         return state
 
-    def follow(self, options: NodeConfiguration) -> None:
+    def apply_options(self, options: NodeConfiguration) -> None:
         """Apply changed options: the location, [snapshots] and [limits]."""
         self.options = options
         self.links.settings = _link_settings(options)
@@ -328,12 +328,12 @@ class Consensus:
 
     def _turn(self) -> None:
         self._turn_due = False
-        self._guarded(self._advance)
+        self._call_or_fail(self._advance)
 
     def _advance(self) -> None:
         self.engine.tick()
         own_vote = self.journal.voted_for == self.opened.member_id
-        self.observation.saw_term(self.journal.current_term, own_vote=own_vote)
+        self.observation.note_term(self.journal.current_term, own_vote=own_vote)
         if self.engine.wants_sync():
             self.syncing.begin()
         if self.engine.busy:
@@ -344,17 +344,17 @@ class Consensus:
         # While no command is waiting, two ticks per heartbeat are enough and take half the processor time.
         between_ms = raft.tick_ms if self.proposer.unanswered else max(raft.tick_ms, raft.heartbeat_ms // 2)
         self._timer = self._loop.call_later(between_ms / 1000, self._tick)
-        self._guarded(self.proposer.tick)
+        self._call_or_fail(self.proposer.tick)
         if not self.replica.out_of_service:  # the state is current
             for part in (self.members, self.file_keys, self.versions, self._comparisons):
-                self._guarded(part.tick)
+                self._call_or_fail(part.tick)
         elif self.engine.leads:  # another node must lead, since a leader needs the current state
-            self._guarded(lambda: self.members.driver.hand_on(None))
+            self._call_or_fail(lambda: self.members.driver.request_transfer(None))
         if self._more_to_forget:
-            self._guarded(self._compact)
+            self._call_or_fail(self._compact)
         self._turn()
 
-    def _guarded(self, call: Callable[[], None]) -> None:
+    def _call_or_fail(self, call: Callable[[], None]) -> None:
         """Call into the engine. Any exception stops the node."""
         if self.failed:
             return
@@ -363,14 +363,14 @@ class Consensus:
         except Exception as error:  # noqa: BLE001 - a bug must stop the node, like a full disk
             self.fail(error)
 
-    def _received(self, member_id: str, frame: bytes) -> None:
+    def _on_frame(self, member_id: str, frame: bytes) -> None:
         def receive() -> None:
             try:
                 self.engine.receive(member_id, frame)
             except FrameRefused as refused:
                 self.links.refuse(member_id, refused.reason)
 
-        self._guarded(receive)
+        self._call_or_fail(receive)
         self.turn_soon()
 
     def _hand_over(self, group: Group) -> bool:
@@ -380,48 +380,48 @@ class Consensus:
             nonlocal taken
             taken = self.engine.hand_over(group)
 
-        self._guarded(hand_over)
+        self._call_or_fail(hand_over)
         self.turn_soon()
         return taken
 
-    def _applied(self, index: int, stamp_ms: int, results: Sequence[Sequence[Result]]) -> None:
-        self.observation.applied(index, stamp_ms, results, self.state)
-        self._comparisons.applied()
+    def _on_entry_applied(self, index: int, stamp_ms: int, results: Sequence[Sequence[Result]]) -> None:
+        self.observation.on_entry_applied(index, stamp_ms, results, self.state)
+        self._comparisons.on_entry_applied()
         if self.state.signed_in_ms >= stamp_ms:
             self.pace.note_sign_in()
 
-    def _synced(self) -> None:
-        self._guarded(self.engine.synced)
-        self._guarded(lambda: self.data_files.journal_synced(self.journal.synced))
+    def _on_sync(self) -> None:
+        self._call_or_fail(self.engine.on_journal_synced)
+        self._call_or_fail(lambda: self.data_files.on_journal_synced(self.journal.synced))
         self._turn()
 
-    def _leader_changed(self, leader: str | None) -> None:
+    def _on_leader_changed(self, leader: str | None) -> None:
         member = member_reads.members(self.state).get(leader) if leader else None
         self._log.info("leader_changed", leader=member.name if member else None, term=self.journal.current_term)
         for part in (self.observation, self.proposer, self.links):
-            part.leader_changed(leader)
+            part.on_leader_changed(leader)
 
-    def _configuration_changed(self) -> None:
+    def _on_configuration_changed(self) -> None:
         # Not within the engine's call: closing a connection calls the engine again.
-        self._loop.call_soon(self._guarded, self.members.follow)
+        self._loop.call_soon(self._call_or_fail, self.members.update_connections)
 
-    def _raft_event(self, event: str, **fields: object) -> None:
-        self.observation.raft_event(event)
+    def _on_raft_event(self, event: str, **fields: object) -> None:
+        self.observation.on_raft_event(event)
         self._log.warning(event, **fields)
 
-    def _newer_command(self, newer: NewerCommand) -> None:
+    def _on_newer_command(self, newer: NewerCommand) -> None:
         self._log.error("out_of_service", reason=str(newer))
         self.observation.problems.set("out_of_service", str(newer))
 
     # Data files
 
-    def _take_state(self, state: State) -> None:
-        self.observation.events.installed(self.state.position.index + 1, state.position.index)
-        self.observation.events.pseudonym = state.pseudonyms.of
+    def _install_state(self, state: State) -> None:
+        self.observation.events.on_snapshot_installed(self.state.position.index + 1, state.position.index)
+        self.observation.events.pseudonym = state.pseudonyms.pseudonym_of
         self.observation.measures.snapshots_installed += 1
         self.replica.replace(state)
-        self._comparisons.state_replaced()
-        self._loop.call_soon(self._guarded, self.proposer.snapshot_installed)
+        self._comparisons.on_state_replaced()
+        self._loop.call_soon(self._call_or_fail, self.proposer.on_snapshot_installed)
         self._loop.call_soon(self.observation.waiting_room.wake_all)
 
     def write_data_file(self, *, again: bool = False, aside: str | None = None) -> bool:
@@ -440,25 +440,27 @@ class Consensus:
             return False
         has_begun = self.data_files.write(state.snapshot(), aside)
         if has_begun:
-            event_writer.position(state.position.index)
+            event_writer.note_position(state.position.index)
         return has_begun
 
-    async def written_out(self) -> None:
+    async def finish_data_file(self) -> None:
         """Finish the data file that is being written, if there is one, at full speed."""
         self.data_files.hurry()
         while self.data_files.busy and not self.failed:  # noqa: ASYNC110 - only for a stop or a repair
             await asyncio.sleep(0.005)
 
-    def _data_file_published(self, oldest_index: int) -> None:
-        self._guarded(self._compact)
-        self._guarded(lambda: self.data_files.remove_segments(self.journal, oldest_index))
+    def _on_data_file_published(self, oldest_index: int) -> None:
+        self._call_or_fail(self._compact)
+        self._call_or_fail(lambda: self.data_files.remove_segments(self.journal, oldest_index))
 
     def _compact(self) -> None:
         """Remove log entries from memory that the data file includes; see `compaction`."""
         archive = self.archiving.needed_index if self.archiving else None
         written_index = self.data_files.current.position.index
         tail_bytes = self.options.snapshots.tail_bytes
-        self._more_to_forget = forget(self.journal, written_index, tail_bytes, (self.engine.needed_index, archive))
+        self._more_to_forget = compact_one_step(
+            self.journal, written_index, tail_bytes, (self.engine.needed_index, archive)
+        )
 
     async def hand_leadership_over(self, within_s: float) -> None:
         """If this node is the leader, transfer leadership to another node: if possible at the preferred location."""
@@ -467,7 +469,7 @@ class Consensus:
         with contextlib.suppress(TimeoutError):
             async with asyncio.timeout(within_s):
                 for target in (*self.members.preferred_successors()[:1], None):
-                    self._guarded(partial(self.engine.transfer_leadership, target))  # unless another leads by now
+                    self._call_or_fail(partial(self.engine.transfer_leadership, target))  # unless another leads by now
                     self.turn_soon()
                     while not self.failed and self.engine.transferring:  # noqa: ASYNC110 - once, at the end
                         await asyncio.sleep(0.01)

@@ -18,7 +18,7 @@ from structlog.typing import FilteringBoundLogger
 
 from cluster.node.consensus.node_commands import NodeCommands
 from cluster.node.consensus.proposer import Unavailable
-from cluster.node.key_ring import is_missing, ring_of
+from cluster.node.key_ring import lacks_current_kek, ring_of
 from cluster.node.offload import Offload
 from cluster.node.problems import Problems
 from cluster.node.storage.data_files import DataFiles
@@ -26,7 +26,7 @@ from cluster.node.storage.opened_node import OpenedNode
 from cluster.state.apply import State
 from cluster.state.core.results import Result
 from cluster.state.members.commands import FinishKeyExchange
-from cluster.state.members.key_rotation import behind, rotation
+from cluster.state.members.key_rotation import list_members_behind, rotation
 from cluster.state.members.records import MEMBER_REPORTS, KeyRotation, MemberReport
 from datastore.errors import Damaged, DatastoreError, ForeignFile, NewerFormat, StorageFailed, WrongKey
 from datastore.keys import KeyEncryptionKey, KeyRing, new_data_key
@@ -98,7 +98,7 @@ class FileKeys:
             state.vocabulary.version, __version__, tuple(sorted({kek.id for kek in self._held})), number
         )
 
-    def hold(self, keks: Sequence[KeyEncryptionKey]) -> None:
+    def hold_keks(self, keks: Sequence[KeyEncryptionKey]) -> None:
         """Take the key-encryption keys that the configuration names now, that of `kek` first."""
         self._held = tuple(keks)
         self._next_at = -math.inf
@@ -111,18 +111,18 @@ class FileKeys:
             return
         self._next_at = now + INTERVAL_S
         wanted = rotation(state)
-        is_kek_missing = is_missing(wanted, self._held)
-        self._set_problem(KEK_MISSING, _missing_text(wanted) if is_kek_missing else None)
+        is_kek_missing = lacks_current_kek(wanted, self._held)
+        self._set_problem(KEK_MISSING, _describe_missing_kek(wanted) if is_kek_missing else None)
         if is_kek_missing:
             # Go on with the keys in use: files can still be opened, and this node does not report the new rotation.
             held = tuple(kek for kek in self._held if kek not in self.ring.wrapping)
-            self._take(replace(self.ring, held=held))
+            self._use_ring(replace(self.ring, held=held))
         else:
-            self._take(self._wanted_ring(wanted))
-        self._reached = wanted.number if self._followed(wanted) else self._number_behind(wanted)
-        if wanted.previous_kek_id and not self._finishing and self._leads() and not behind(state):
+            self._use_ring(self._wanted_ring(wanted))
+        self._reached = wanted.number if self._advance_rotation(wanted) else self._number_behind(wanted)
+        if wanted.previous_kek_id and not self._finishing and self._leads() and not list_members_behind(state):
             command = FinishKeyExchange(wanted.number)
-            self._finishing = self._commands.submit(command, f"keys-{wanted.number}", self._finished)
+            self._finishing = self._commands.submit(command, f"keys-{wanted.number}", self._on_exchange_finished)
 
     def _wanted_ring(self, wanted: KeyRotation) -> KeyRing:
         ring = ring_of(wanted, self.ring.active, self._held, (self.ring.kek.id,))
@@ -130,7 +130,7 @@ class FileKeys:
             ring = replace(ring, active=new_data_key(self._random, wanted.number))
         return ring
 
-    def _take(self, ring: KeyRing) -> None:
+    def _use_ring(self, ring: KeyRing) -> None:
         before = self.ring
         if ring == before:
             return
@@ -144,7 +144,7 @@ class FileKeys:
         self._asked_of_journal = self.ring.active.number
         self._journal.use_keys(self.ring)
 
-    def _followed(self, wanted: KeyRotation) -> bool:
+    def _advance_rotation(self, wanted: KeyRotation) -> bool:
         """Begin the next step of the rotation, if there is one. Returns whether all files use the wanted keys."""
         number = wanted.number
         if self.ring.active.number < number:
@@ -204,11 +204,11 @@ class FileKeys:
 
         self._worker(lambda: self._data_files.seal_next(segments, ring, skipped), on_sealed, on_failure)
 
-    def _finished(self, _outcome: Result | Unavailable) -> None:
+    def _on_exchange_finished(self, _outcome: Result | Unavailable) -> None:
         self._finishing = False  # if the command had no effect, the next tick proposes it again
 
 
-def _missing_text(wanted: KeyRotation) -> str:
+def _describe_missing_kek(wanted: KeyRotation) -> str:
     return (
         f"key-encryption key {wanted.kek_id} is the cluster's current key, but this node's configuration lacks it: "
         "set it as"

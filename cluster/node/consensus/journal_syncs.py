@@ -17,7 +17,7 @@ RECENT_SYNCS: Final = 5  # their median counts, so a single sync neither begins 
 FORGOTTEN_S: Final = 300.0  # without any sync
 
 
-class JournalSyncing:
+class JournalSyncer:
     """Runs one sync at a time. Entries that are appended meanwhile share the next one (group commit).
 
     Syncs run in a worker thread: one takes 0.1 to 4 ms, depending on the disk, and the loop goes on receiving frames
@@ -65,14 +65,14 @@ class JournalSyncing:
         self.running = True
         self._began = self._monotonic()
         self._worker(
-            lambda: self._timed(pending), lambda seconds: self._finish_sync(pending, seconds), self._on_failure
+            lambda: self._run_and_time(pending), lambda seconds: self._finish_sync(pending, seconds), self._on_failure
         )
 
-    def in_turn(self, work: Callable[[], None]) -> None:
+    def run_between_syncs(self, work: Callable[[], None]) -> None:
         """Run `work` in the thread that syncs: after a running sync, and before the next one."""
         self._worker(work, lambda _: None, self._on_failure)
 
-    def _timed(self, pending: PendingSync) -> float:
+    def _run_and_time(self, pending: PendingSync) -> float:
         started = self._monotonic()
         pending.run()
         return self._monotonic() - started

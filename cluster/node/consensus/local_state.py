@@ -6,7 +6,7 @@ import asyncio
 from collections.abc import Callable
 
 from cluster.node.consensus.consensus import Consensus
-from cluster.services.core.ports import Cause, Unavailable
+from cluster.services.core.ports import Unavailable, UnavailableCause
 from cluster.state import handlers
 from cluster.state.apply import State
 from cluster.state.core.results import Result
@@ -43,12 +43,14 @@ class LocalReplicatedState:
     ) -> None:
         consensus = self._consensus
         if consensus.failed:
-            raise Unavailable(Cause.STOPPED)
+            raise Unavailable(UnavailableCause.STOPPED)
         if consensus.replica.out_of_service:
-            raise Unavailable(Cause.OUT_OF_SERVICE)
+            raise Unavailable(UnavailableCause.OUT_OF_SERVICE)
         if consensus.engine.is_behind():
             # This node answers a command when it applies it, which would be only after it has caught up.
-            raise Unavailable(Cause.CATCHING_UP if consensus.engine.status().quorum else Cause.NO_QUORUM)
+            raise Unavailable(
+                UnavailableCause.CATCHING_UP if consensus.engine.status().quorum else UnavailableCause.NO_QUORUM
+            )
 
         def resolve(outcome: Result | Unavailable) -> None:
             answer(Unavailable(self._cause(outcome)) if isinstance(outcome, Unavailable) else outcome)
@@ -56,10 +58,10 @@ class LocalReplicatedState:
         deadline = consensus.clock.monotonic() + timeout_s
         consensus.proposer.submit(command, handlers.command_cost(command), deadline, resolve, client)
 
-    def _cause(self, outcome: Unavailable) -> Cause:
+    def _cause(self, outcome: Unavailable) -> UnavailableCause:
         """The reason for a missing answer; the proposer itself knows only that the deadline has passed."""
-        if outcome.cause is Cause.STOPPED or self._consensus.failed:
-            return Cause.STOPPED
+        if outcome.cause is UnavailableCause.STOPPED or self._consensus.failed:
+            return UnavailableCause.STOPPED
         if self._consensus.replica.out_of_service:
-            return Cause.OUT_OF_SERVICE
-        return Cause.DEADLINE if self._consensus.engine.status().quorum else Cause.NO_QUORUM
+            return UnavailableCause.OUT_OF_SERVICE
+        return UnavailableCause.DEADLINE if self._consensus.engine.status().quorum else UnavailableCause.NO_QUORUM

@@ -31,7 +31,7 @@ from cluster.state.members import reads as member_reads
 from cluster.state.members.commands import SettleMember
 from cluster.state.members.records import Transfer
 
-LOOK_S: Final = 0.1
+CHECK_S: Final = 0.1
 TRANSFER_ASKED_MS_MAX: Final = 10_000
 # A leader that an operator has asked for stays this long, also outside the preferred location.
 TRANSFER_KEPT_MS: Final = 15 * 60_000
@@ -76,15 +76,17 @@ class Members:
         self._fulfilled: Transfer | None = None
         self._followed_ms = clock.wall_ms()  # when this node last was not the leader
         self._return = ReturnOfLeadership()
-        self.driver = MembershipDriver(engine, lambda: member_reads.members(state()), clock.monotonic, self._settle)
+        self.driver = MembershipDriver(
+            engine, lambda: member_reads.members(state()), clock.monotonic, self._end_removal
+        )
 
     def tick(self) -> None:
         """Update the connections and, on the leader, take the next step. Call this every few milliseconds."""
         now = self._clock.monotonic()
-        if now - self._checked_at < LOOK_S:
+        if now - self._checked_at < CHECK_S:
             return
         self._checked_at = now
-        self.follow()
+        self.update_connections()
         if not self._engine.leads:
             self._fulfilled = member_reads.transfer(self._state())
             self._followed_ms = self._clock.wall_ms()
@@ -93,10 +95,10 @@ class Members:
             return
         if not self._settling:
             self.driver.step()
-        self._hand_on_if_asked()
-        self._hand_back(now)
+        self._transfer_if_asked()
+        self._return_leadership(now)
 
-    def follow(self) -> None:
+    def update_connections(self) -> None:
         """Connect to all members, and disconnect from all other nodes."""
         peers = self._unapplied_peers()
         for member_id, member in member_reads.members(self._state()).items():
@@ -115,32 +117,32 @@ class Members:
             if member_id in self._unapplied and member_id != self._member_id
         }
 
-    def _hand_on_if_asked(self) -> None:
+    def _transfer_if_asked(self) -> None:
         """Transfer leadership if an operator has recently asked this leader to, and the target is able to lead."""
         transfer = member_reads.transfer(self._state())
         if transfer is None or transfer == self._fulfilled or transfer.from_member != self._member_id:
             return
         if transfer.to_member == self._member_id or self._clock.wall_ms() - transfer.asked_ms > TRANSFER_ASKED_MS_MAX:
             return
-        candidates = [peer.member_id for peer in self._able()]
+        candidates = [peer.member_id for peer in self._list_able_voters()]
         if transfer.to_member in candidates or (candidates and not transfer.to_member):
-            self.driver.hand_on(transfer.to_member or next(iter(self.preferred_successors()), None))
+            self.driver.request_transfer(transfer.to_member or next(iter(self.preferred_successors()), None))
 
-    def _able(self) -> list[PeerStatus]:
+    def _list_able_voters(self) -> list[PeerStatus]:
         """The other voters that answer this leader and have caught up."""
         voters = self._engine.configuration.voters
         return [
             peer
             for peer in self._engine.status().peers
-            if peer.connected and peer.member_id in voters and self._engine.is_filled(peer.member_id)
+            if peer.connected and peer.member_id in voters and self._engine.has_caught_up(peer.member_id)
         ]
 
     def preferred_successors(self) -> list[str]:
         """The voters at the preferred location that could take over from this leader, and would not give up at once."""
         state = self._state()
-        preferred = locations.preferred(state)
+        preferred = locations.preferred_location(state)
         members = member_reads.members(state)
-        voter_locations = locations.of_voters(state)
+        voter_locations = locations.locations_of_voters(state)
         there = {
             member_id
             for member_id, location in voter_locations.items()
@@ -148,20 +150,24 @@ class Members:
         }
         return [
             peer.member_id
-            for peer in self._able()
+            for peer in self._list_able_voters()
             if preferred and peer.member_id in there and abs(peer.clock_offset_ms or 0) < LEAD_MS_MAX
             if not self._engine.is_slow(peer.member_id)
         ]
 
-    def _hand_back(self, now: float) -> None:
+    def _return_leadership(self, now: float) -> None:
         """Return leadership to the preferred location, once a voter there has been fit for long enough."""
         state = self._state()
-        preferred = locations.preferred(state)
-        if not preferred or locations.of_voters(state).get(self._member_id) == preferred or self._was_asked_to_lead():
+        preferred = locations.preferred_location(state)
+        if (
+            not preferred
+            or locations.locations_of_voters(state).get(self._member_id) == preferred
+            or self._was_asked_to_lead()
+        ):
             self._return.pause()
-        elif (target := self._return.target(self.preferred_successors(), now)) is not None:
+        elif (target := self._return.choose_target(self.preferred_successors(), now)) is not None:
             self._log.info("leadership_returns", location=preferred, to=member_reads.members(state)[target].name)
-            self.driver.hand_on(target)
+            self.driver.request_transfer(target)
 
     def _was_asked_to_lead(self) -> bool:
         """Whether this node leads because of an operator's recent request, and not because of a later election."""
@@ -174,7 +180,7 @@ class Members:
             and self._clock.wall_ms() - transfer.asked_ms < TRANSFER_KEPT_MS
         )
 
-    def _settle(self, member_id: str, gone: bool) -> None:
+    def _end_removal(self, member_id: str, gone: bool) -> None:
         """Propose to end a removal, which is complete if the member is `gone`, and abandoned otherwise."""
         self._log.warning("removal_over" if gone else "removal_given_up", member=member_id, reason=self.driver.refused)
 

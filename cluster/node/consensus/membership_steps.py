@@ -22,13 +22,13 @@ HAND_ON_AGAIN_S: Final = 2.0
 
 
 @dataclass(frozen=True, slots=True)
-class HandOn:
+class TransferFirst:
     """The leader itself is to be removed, so another node must lead first."""
 
 
 def next_step(
     members: Mapping[str, Member], configuration: Configuration, leader: str, is_filled: Callable[[str], bool]
-) -> Configuration | HandOn | None:
+) -> Configuration | TransferFirst | None:
     """The next configuration; None if there is nothing to do, or not yet.
 
     `members`: the state's records by member id. Removals come first, because an addition may need them.
@@ -36,7 +36,7 @@ def next_step(
     for member_id in configuration.members:
         member = members.get(member_id)
         if member is None or member.leaving:
-            return HandOn() if member_id == leader else configuration.without(member_id)
+            return TransferFirst() if member_id == leader else configuration.without_member(member_id)
     for member_id in sorted(members):
         if member_id not in configuration.members and not members[member_id].leaving:
             return configuration.with_learner(member_id)
@@ -46,7 +46,7 @@ def next_step(
     return None
 
 
-class Changeable(Protocol):
+class ConfigurableEngine(Protocol):
     """The part of `cluster.raft.engine.Engine` that is used here."""
 
     @property
@@ -55,7 +55,7 @@ class Changeable(Protocol):
     def member_id(self) -> str: ...
     @property
     def transferring(self) -> bool: ...
-    def is_filled(self, member_id: str) -> bool: ...
+    def has_caught_up(self, member_id: str) -> bool: ...
     def change_configuration(self, new: Configuration) -> None: ...
     def transfer_leadership(self, member_id: str | None = None) -> None: ...
 
@@ -69,7 +69,7 @@ class MembershipDriver:
 
     def __init__(
         self,
-        engine: Changeable,
+        engine: ConfigurableEngine,
         members: Callable[[], Mapping[str, Member]],
         monotonic: Callable[[], float],
         settle: Callable[[str, bool], None],
@@ -85,17 +85,17 @@ class MembershipDriver:
 
     def step(self) -> None:
         members = self._members()
-        if not self._give_up(members):
-            self._change(members)
+        if not self._end_overdue_removal(members):
+            self._change_configuration(members)
 
-    def _change(self, members: Mapping[str, Member]) -> None:
+    def _change_configuration(self, members: Mapping[str, Member]) -> None:
         engine = self._engine
-        step = next_step(members, engine.configuration, engine.member_id, engine.is_filled)
+        step = next_step(members, engine.configuration, engine.member_id, engine.has_caught_up)
         match step:
             case None:
                 self.refused = None
-            case HandOn():
-                self.hand_on(None)
+            case TransferFirst():
+                self.request_transfer(None)
             case Configuration():
                 try:
                     engine.change_configuration(step)
@@ -103,7 +103,7 @@ class MembershipDriver:
                 except ChangeRefused as refused:
                     self.refused = refused.reason
 
-    def hand_on(self, member_id: str | None) -> None:
+    def request_transfer(self, member_id: str | None) -> None:
         """Transfer leadership to that member, or to any if None; at most once every HAND_ON_AGAIN_S."""
         now = self._monotonic()
         if not self._engine.transferring and now - self._handed_on_at >= HAND_ON_AGAIN_S:
@@ -115,7 +115,7 @@ class MembershipDriver:
         self._leaving = None
         self._handed_on_at = -math.inf
 
-    def _give_up(self, members: Mapping[str, Member]) -> bool:
+    def _end_overdue_removal(self, members: Mapping[str, Member]) -> bool:
         """End a removal that has lasted for GIVE_UP_S. Returns whether it did."""
         leaving = next((member_id for member_id in sorted(members) if members[member_id].leaving), None)
         now = self._monotonic()

@@ -38,7 +38,7 @@ class Observation:
         self._term = 0
         self._leader: str | None = None
 
-    def applied(self, index: int, stamp_ms: int, results: Sequence[Sequence[Result]], state: State) -> None:
+    def on_entry_applied(self, index: int, stamp_ms: int, results: Sequence[Sequence[Result]], state: State) -> None:
         """Record an applied entry, with its results by group and the state after it.
 
         Raises:
@@ -51,13 +51,13 @@ class Observation:
             self.measures.commands_per_group.observe(len(group))
         events = [event for group in results for result in group for event in result.events]
         if events:
-            self.events.applied(index, stamp_ms, events, key_for_writing(state), methods_of(state, events))
-            self.waiting_room.applied(events)
+            self.events.on_entry_applied(index, stamp_ms, events, key_for_writing(state), methods_of(state, events))
+            self.waiting_room.on_events_applied(events)
             for event in events:
                 if event.kind in CHALLENGES_OVER:
                     self.measures.challenges[event.token_id, event.reason.name] += 1
 
-    def answered(self, outcome: Result | Unavailable, seconds: float) -> None:
+    def on_answer(self, outcome: Result | Unavailable, seconds: float) -> None:
         """Record the outcome of a command of this node, and how long it took."""
         if isinstance(outcome, Unavailable):
             self.measures.unanswered[outcome.cause] += 1
@@ -68,19 +68,19 @@ class Observation:
             if tallies.is_sign_in(event) or (event.kind == refusals.KIND and outcome.reason is not Reason.NONE):
                 self.measures.decisions[event.reason.name] += 1
 
-    def saw_term(self, term: int, *, own_vote: bool) -> None:
+    def note_term(self, term: int, *, own_vote: bool) -> None:
         """Count elections that this node began: those in whose term it has voted for itself (`own_vote`)."""
         if term != self._term:
             self._term = term
             if own_vote:
                 self.measures.elections += 1
 
-    def leader_changed(self, leader: str | None) -> None:
+    def on_leader_changed(self, leader: str | None) -> None:
         if leader is not None and leader != self._leader:
             self._leader = leader
             self.measures.leader_changes += 1
 
-    def raft_event(self, event: str) -> None:
+    def on_raft_event(self, event: str) -> None:
         if event in DIGEST_EVENTS:
             self.measures.digest_mismatches += 1
 
@@ -96,7 +96,7 @@ def follow_trail_limits(limits: TrailLimits, options: EventOptions) -> None:
     limits.file_age_ms = options.file_age_s * 1000
 
 
-def event_writer(
+def open_event_writer(
     files: Files,
     opened: OpenedNode,
     limits: TrailLimits,
@@ -116,7 +116,7 @@ def event_writer(
     writer = EventWriter(
         lambda index: Trail.open(files, directory, owner, index, wall_ms, limits),
         opened.data_file.position.index,
-        pseudonym=opened.state.pseudonyms.of,
+        pseudonym=opened.state.pseudonyms.pseudonym_of,
         prefix=client_prefix(identity.cluster_id),
         log=log,
         on_defect=on_defect,

@@ -14,13 +14,13 @@ from cluster.raft.links import PeerAddress
 from cluster.state.apply import State
 from cluster.state.core import codec
 from cluster.state.core.names import parse_address
-from cluster.state.core.vocabulary import Vocabulary
+from cluster.state.core.vocabulary import CommandRegistry
 from cluster.state.members import reads as member_reads
 from cluster.state.members.commands import AddMember, Join
 from datastore.segment import JournalEntry
 
 
-def addresses_in(entries: Iterable[JournalEntry], vocabulary: Vocabulary) -> dict[str, PeerAddress]:
+def addresses_in(entries: Iterable[JournalEntry], vocabulary: CommandRegistry) -> dict[str, PeerAddress]:
     """The addresses in all commands that add a member, by member id, whether or not the commands succeed.
 
     A wrong address does no harm: the certificate of the node that answers there proves its identity. The entries come
@@ -46,7 +46,7 @@ def own_address(state: State, member_id: str, unapplied: Mapping[str, PeerAddres
     return PeerAddress(*parse_address(listening if member is None else member.peer_address))
 
 
-def _address_in(packed: bytes, vocabulary: Vocabulary) -> dict[str, PeerAddress]:
+def _address_in(packed: bytes, vocabulary: CommandRegistry) -> dict[str, PeerAddress]:
     try:
         envelope = codec.unpack(packed, vocabulary.version)
     except codec.Newer:

@@ -30,7 +30,7 @@ class ReturnOfLeadership:
         """Note that this node does not lead, or should go on leading."""
         self._fit_since = {}
 
-    def target(self, fit: Sequence[str], now: float) -> str | None:
+    def choose_target(self, fit: Sequence[str], now: float) -> str | None:
         """Return the member that should lead now, and count that as an attempt, or return None.
 
         `fit` are the voters at the preferred location that could lead.

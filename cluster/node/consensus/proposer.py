@@ -20,11 +20,11 @@ from typing import Generic, NamedTuple, TypeVar
 
 from cluster.raft.messages import Group
 from cluster.raft.settings import RaftSettings
-from cluster.services.core.ports import Cause, QueueFull, Unavailable
+from cluster.services.core.ports import QueueFull, Unavailable, UnavailableCause
 from cluster.state.core.shares import is_within_share
 from watchword.batching import NODE_SHARE, Batching
 
-__all__ = ["Cause", "CommandTooLarge", "Pace", "Proposer", "ProposerLimits", "QueueFull", "Unavailable"]
+__all__ = ["Backoff", "CommandTooLarge", "Proposer", "ProposerLimits", "QueueFull", "Unavailable", "UnavailableCause"]
 
 R = TypeVar("R")
 
@@ -35,15 +35,15 @@ class CommandTooLarge(ValueError):
     """A command is larger than the largest group. The services' limits should have refused it."""
 
 
-class Pace(NamedTuple):
+class Backoff(NamedTuple):
     """An exponential backoff: the delay before a group is sent again doubles each time, up to a maximum."""
 
     first_s: float
     most_s: float
 
 
-REFUSED_PACE = Pace(0.05, 0.4)
-SILENCE_PACE = Pace(0.4, 3.2)
+REFUSED_BACKOFF = Backoff(0.05, 0.4)
+SILENCE_BACKOFF = Backoff(0.4, 3.2)
 
 
 @dataclass(frozen=True, slots=True)
@@ -58,8 +58,8 @@ class ProposerLimits:
     groups_in_flight_max: int = 2
     queue_commands_max: int = 10_000  # waiting and in flight together
     queue_bytes_max: int = 16 * 1024 * 1024
-    refused: Pace = REFUSED_PACE  # after "not leader", "full" or "clock", or if no leader is known
-    silence: Pace = SILENCE_PACE  # handed over, but not applied here yet
+    refused: Backoff = REFUSED_BACKOFF  # after "not leader", "full" or "clock", or if no leader is known
+    silence: Backoff = SILENCE_BACKOFF  # handed over, but not applied here yet
 
     def __post_init__(self) -> None:
         assert self.group_commands_max > 0, "a group holds at least one command"
@@ -89,7 +89,7 @@ class _Command(Generic[R]):
         self.resolve: Callable[[R | Unavailable], None] | None = resolve
 
 
-class _InFlight(Generic[R]):
+class _GroupInFlight(Generic[R]):
     """A group that was handed over, its waiting commands, and the time to hand it over again."""
 
     __slots__ = ("again_at", "commands", "group", "wait_s")
@@ -135,7 +135,7 @@ class Proposer(Generic[R]):
         self._on_answered = on_answered
         self._log = log or logging.getLogger(__name__)
         self._waiting: deque[_Command[R]] = deque()
-        self._groups: dict[bytes, _InFlight[R]] = {}  # by group id, oldest first
+        self._groups: dict[bytes, _GroupInFlight[R]] = {}  # by group id, oldest first
         self._batching = Batching(NODE_SHARE)
         self._unanswered = 0
         self._held_bytes = 0
@@ -177,7 +177,7 @@ class Proposer(Generic[R]):
         self._bytes_of[client] += len(command)
         self._held_bytes += len(command)
         self._earliest_deadline = min(self._earliest_deadline, deadline)
-        self._pump_soon()
+        self._tick_soon()
 
     def tick(self) -> None:
         """Check deadlines, and hand over groups that are due. Call every 10 to 20 ms."""
@@ -186,19 +186,19 @@ class Proposer(Generic[R]):
             self.stop()
             return
         now = self._monotonic()
-        self._expire(now)
+        self._expire_commands(now)
         for group in list(self._groups.values()):
             if now >= group.again_at:
-                self._give(group, now)
-        self._fill(now)
+                self._send_group(group, now)
+        self._send_new_groups(now)
 
-    def applied(self, group_id: bytes, results: Sequence[R]) -> None:
+    def on_group_applied(self, group_id: bytes, results: Sequence[R]) -> None:
         """Answer the commands of a group that this node has applied. Groups of other nodes are ignored."""
         group = self._groups.pop(group_id, None)
         if group is None:
             return
         assert len(results) == len(group.commands), "there is one result for each command, in the same order"
-        self._forget(group)
+        self._release_bytes(group)
         for command, result in zip(reversed(group.commands), reversed(results), strict=True):
             if command.resolve is not None and self._again(result):
                 self._waiting.appendleft(command)
@@ -206,84 +206,84 @@ class Proposer(Generic[R]):
         for command, result in zip(group.commands, results, strict=True):
             if not self._again(result):
                 self._answer(command, result)
-        self._pump_soon()
+        self._tick_soon()
 
-    def leader_changed(self, leader: str | None) -> None:
+    def on_leader_changed(self, leader: str | None) -> None:
         """Resend all groups, since the previous leader may have lost them. `leader` is None if no leader is known."""
         if leader is not None:
-            self._give_all_again()
+            self._resend_all_groups()
 
-    def refused(self, group_id: bytes) -> None:
+    def on_group_refused(self, group_id: bytes) -> None:
         """Resend a group soon, because the receiver answered "not leader", "full" or "clock"."""
         group = self._groups.get(group_id)
         if group is not None:
             self._back_off(group, self._monotonic(), taken=False)
 
-    def snapshot_installed(self) -> None:
+    def on_snapshot_installed(self) -> None:
         """Resend all groups, since the snapshot may include groups whose results this node has not seen.
 
         The request IDs in the commands then retrieve the stored answers.
         """
-        self._give_all_again()
+        self._resend_all_groups()
 
     def stop(self) -> None:
         """Answer all commands with Unavailable and take no more: the node stops or has failed."""
         self._stopped = True
-        commands = list(self._all())
+        commands = list(self._list_all_commands())
         self._groups.clear()
         self._waiting.clear()
         self._held_bytes = 0
         for command in commands:
-            self._answer(command, Unavailable(Cause.STOPPED))
+            self._answer(command, Unavailable(UnavailableCause.STOPPED))
 
     def _is_within_share(self, client: str) -> bool:
         by_count = is_within_share(self._unanswered_of[client], self._unanswered, self._limits.queue_commands_max)
         return by_count and is_within_share(self._bytes_of[client], self._held_bytes, self._limits.queue_bytes_max)
 
-    def _all(self) -> Iterator[_Command[R]]:
+    def _list_all_commands(self) -> Iterator[_Command[R]]:
         for group in self._groups.values():
             yield from group.commands
         yield from self._waiting
 
-    def _pump_soon(self) -> None:
+    def _tick_soon(self) -> None:
         if not self._pump_due:
             self._pump_due = True
             self._call_soon(self.tick)
 
-    def _give_all_again(self) -> None:
+    def _resend_all_groups(self) -> None:
         for group in self._groups.values():
             group.again_at = -math.inf
             group.wait_s = 0.0
         if self._groups:
-            self._pump_soon()
+            self._tick_soon()
 
-    def _give(self, group: _InFlight[R], now: float) -> None:
+    def _send_group(self, group: _GroupInFlight[R], now: float) -> None:
         taken = self._hand_over(group.group)
         if group.group.group_id in self._groups:  # a lone leader may have applied it at once
             self._back_off(group, now, taken=taken)
 
-    def _back_off(self, group: _InFlight[R], now: float, *, taken: bool) -> None:
+    def _back_off(self, group: _GroupInFlight[R], now: float, *, taken: bool) -> None:
         pace = self._limits.silence if taken else self._limits.refused
         group.wait_s = min(max(pace.first_s, group.wait_s * 2), pace.most_s)
         group.again_at = now + group.wait_s
 
-    def _fill(self, now: float) -> None:
+    def _send_new_groups(self, now: float) -> None:
         """Pack waiting commands into groups, up to the number that may be in flight."""
         while self._waiting:
             is_collecting = self._batching.wait_s(now, unsent=len(self._waiting), unanswered=self._unanswered) > 0
             if is_collecting or len(self._groups) >= self._limits.groups_in_flight_max:
                 return
-            if commands := self._take():
+            if commands := self._take_next_commands():
                 self._batching.sent(now, unsent=len(self._waiting))
                 group_id = self._random_bytes(GROUP_ID_BYTES)
                 assert len(group_id) == GROUP_ID_BYTES, "the source of randomness returned another length"
                 assert group_id not in self._groups, "group ids must be random"
                 payload = self._pack([command.data for command in commands])
-                group = _InFlight(Group(group_id, payload, sum(command.cost for command in commands)), commands)
+                group = _GroupInFlight(Group(group_id, payload, sum(command.cost for command in commands)), commands)
                 self._groups[group_id] = group
-                self._give(group, now)
+                self._send_group(group, now)
 
-    def _take(self) -> list[_Command[R]]:
+    def _take_next_commands(self) -> list[_Command[R]]:
         """Take the commands for the next group. A command that exceeds a group's cost limit is sent alone."""
         limits = self._limits
         taken: list[_Command[R]] = []
@@ -303,26 +303,26 @@ class Proposer(Generic[R]):
             cost += command.cost
         return taken
 
-    def _expire(self, now: float) -> None:
+    def _expire_commands(self, now: float) -> None:
         """Answer commands whose deadline has passed. Looks at all of them, but only after the earliest deadline."""
         if now < self._earliest_deadline:
             return
-        unanswered = [command for command in self._all() if command.resolve is not None]
+        unanswered = [command for command in self._list_all_commands() if command.resolve is not None]
         self._earliest_deadline = min(
             (command.deadline for command in unanswered if command.deadline > now), default=math.inf
         )
         for command in unanswered:
             if command.deadline <= now:
-                self._answer(command, Unavailable(Cause.DEADLINE))
+                self._answer(command, Unavailable(UnavailableCause.DEADLINE))
         for group in [
             flight for flight in self._groups.values() if all(command.resolve is None for command in flight.commands)
         ]:
             del self._groups[group.group.group_id]
-            self._forget(group)
+            self._release_bytes(group)
         while self._waiting and self._waiting[0].resolve is None:
             self._held_bytes -= len(self._waiting.popleft().data)
 
-    def _forget(self, group: _InFlight[R]) -> None:
+    def _release_bytes(self, group: _GroupInFlight[R]) -> None:
         self._held_bytes -= sum(len(command.data) for command in group.commands)
 
     def _answer(self, command: _Command[R], outcome: R | Unavailable) -> None:

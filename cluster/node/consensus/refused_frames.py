@@ -11,13 +11,13 @@ from cluster.state.members import reads as member_reads
 FRAMES_REFUSED: Final = "peer_frames_refused"
 
 
-def look_for_refusals(consensus: Consensus) -> None:
+def report_refusals(consensus: Consensus) -> None:
     """Set or clear the problem. Call regularly."""
     names = {member_id: member.name for member_id, member in member_reads.members(consensus.state).items()}
-    consensus.observation.problems.set(FRAMES_REFUSED, text_of(consensus.links.refusing(), names))
+    consensus.observation.problems.set(FRAMES_REFUSED, describe_refusals(consensus.links.list_refused_peers(), names))
 
 
-def text_of(refusing: Mapping[str, str], names: Mapping[str, str]) -> str | None:
+def describe_refusals(refusing: Mapping[str, str], names: Mapping[str, str]) -> str | None:
     """The problem's text, or None. `refusing` has the reason by member id, `names` the nodes' names."""
     if not refusing:
         return None

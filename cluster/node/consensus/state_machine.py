@@ -18,7 +18,7 @@ R = TypeVar("R")
 DIGESTS_KEPT = 4096
 
 
-class Applies(Protocol[R_co]):
+class ApplicableState(Protocol[R_co]):
     """The part of `cluster.state.apply.State` that is used here."""
 
     @property
@@ -42,7 +42,7 @@ class StateMachineAdapter(Generic[R]):
 
     def __init__(
         self,
-        state: Applies[R],
+        state: ApplicableState[R],
         *,
         on_results: Callable[[bytes, Sequence[R]], None],
         on_newer_command: Callable[[NewerCommand], None],
@@ -56,7 +56,7 @@ class StateMachineAdapter(Generic[R]):
         self._out_of_service = False
 
     @property
-    def state(self) -> Applies[R]:
+    def state(self) -> ApplicableState[R]:
         return self._state
 
     @property
@@ -94,7 +94,7 @@ class StateMachineAdapter(Generic[R]):
         self._digests[index] = self._state.running_digest
         return self._state.running_digest
 
-    def replace(self, state: Applies[R]) -> None:
+    def replace(self, state: ApplicableState[R]) -> None:
         """Use another state from now on: a snapshot was installed."""
         self._state = state
         self._digests.clear()

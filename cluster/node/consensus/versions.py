@@ -28,7 +28,7 @@ INTERVAL_S: Final = 0.2
 RETRY_S: Final = 1.0
 
 
-def report_due(state: State, member_id: str, own: MemberReport) -> ReportMember | None:
+def find_due_report(state: State, member_id: str, own: MemberReport) -> ReportMember | None:
     """The report that this node should make; None if it has reported the same already, or is not a member."""
     if member_id not in member_reads.members(state):
         return None
@@ -38,7 +38,7 @@ def report_due(state: State, member_id: str, own: MemberReport) -> ReportMember 
     return ReportMember(own.command_version, own.release, own.kek_ids, own.data_key_number)
 
 
-def location_due(state: State, member_id: str, configured: str) -> SetLocation | None:
+def find_due_location(state: State, member_id: str, configured: str) -> SetLocation | None:
     """The command that reports the location in this node's configuration; None unless that is new to the cluster."""
     member = member_reads.members(state).get(member_id)
     if not configured or member is None or state.identity.command_version < SetLocation.SINCE:
@@ -47,7 +47,7 @@ def location_due(state: State, member_id: str, configured: str) -> SetLocation |
     return None if is_known else SetLocation(member.name, configured)
 
 
-def rise_due(state: State) -> RaiseVersion | None:
+def find_due_version_rise(state: State) -> RaiseVersion | None:
     """Return the command that raises the version to the highest that all members and this program support, or None."""
     version = min(common_version(state), state.vocabulary.version)
     if version <= state.identity.command_version or state.settings.version_rise_held:
@@ -56,7 +56,7 @@ def rise_due(state: State) -> RaiseVersion | None:
     return RaiseWithNewKeys(version) if needs_new_keys else RaiseVersion(version)
 
 
-class Versions:
+class VersionReporter:
     """Proposes reports and version upgrades. `own()` returns this node's up-to-date report."""
 
     def __init__(
@@ -92,21 +92,21 @@ class Versions:
         status = self._status()
         if not status.quorum or not status.caught_up:
             return
-        report = report_due(state, self._member_id, self._own())
+        report = find_due_report(state, self._member_id, self._own())
         if report is not None:
             self._propose(report, "report")
             return
-        location = location_due(state, self._member_id, self._location())
+        location = find_due_location(state, self._member_id, self._location())
         if location is not None:
             self._propose(location, "location")
-        elif status.role == "leader" and (rise := rise_due(state)) is not None:
+        elif status.role == "leader" and (rise := find_due_version_rise(state)) is not None:
             self._log.info("cluster_version_rises", command_version=rise.command_version)
             self._propose(rise, "raise", version=rise.command_version)
 
     def _propose(self, command: Command, name: str, *, version: int | None = None) -> None:
-        self._waiting = self._node_commands.submit(command, name, self._answered, version=version)
+        self._waiting = self._node_commands.submit(command, name, self._on_answer, version=version)
 
-    def _answered(self, outcome: Result | Unavailable) -> None:
+    def _on_answer(self, outcome: Result | Unavailable) -> None:
         self._waiting = False
         if isinstance(outcome, Unavailable) or outcome.code is not Code.OK:
             self._next_at = self._monotonic() + RETRY_S

@@ -46,7 +46,7 @@ class Block(NamedTuple):
         return data[: data.rfind(b"\n", 0, self.reach - begin) + 1]
 
 
-def files_of(directory: Path, end: tuple[int, int] | None = None) -> Iterator[list[Block]]:
+def list_blocks_by_file(directory: Path, end: tuple[int, int] | None = None) -> Iterator[list[Block]]:
     """Yield the blocks of each file, beginning with the newest file and its last block.
 
     `end` is a file's number and an offset in it. What comes after it is left out.
@@ -66,7 +66,7 @@ def files_of(directory: Path, end: tuple[int, int] | None = None) -> Iterator[li
         ]
 
 
-class Summary(NamedTuple):
+class BlockSummary(NamedTuple):
     """What a search needs to know about a block without reading it.
 
     `outline` has its notes, its damaged lines (as None), and the first and last event of each run between them.
@@ -96,10 +96,10 @@ def hashes_of(wanted: Wanted) -> dict[str, frozenset[str]]:
     """The hashes of the wanted values, by search term. The index can find an address, but not a network."""
     is_indexed = wanted.address and network_in(wanted.address) is None
     terms = {"address": {comparable(wanted.address)}, **wanted.terms} if is_indexed else wanted.terms
-    return {term: frozenset(_hashed(values)) for term, values in terms.items()}
+    return {term: frozenset(_hash_values(values)) for term, values in terms.items()}
 
 
-def _hashed(values: Iterable[str]) -> str:
+def _hash_values(values: Iterable[str]) -> str:
     """One character for each value: its 16-bit hash."""
     return "".join([chr(hash(value) & 0xFFFF) for value in values])
 
@@ -108,20 +108,20 @@ def contains(data: bytes, text: bytes) -> bool:
     return data.rfind(text) >= 0  # in these lines, it takes a third less time than `in`
 
 
-def outlined(data: bytes) -> Summary:
+def summarize_block(data: bytes) -> BlockSummary:
     """Summarize a block that is not indexed. If both of its ends are events and it notes no gap, they are enough."""
     ends = [peek(data[: data.find(b"\n")]), peek(data[data.rfind(b"\n", 0, -1) + 1 : -1])]
     if all(line and line.of for line in ends) and not contains(data, b'"kind":"%s"' % Note.GAP.encode()):
-        return Summary(ends, {})
-    return Summary(_outline([peek(each) for each in data.split(b"\n")[:-1]]), {})
+        return BlockSummary(ends, {})
+    return BlockSummary(_outline([peek(each) for each in data.split(b"\n")[:-1]]), {})
 
 
-def _indexed(data: bytes, key: AddressKey) -> Summary:
+def _index_block(data: bytes, key: AddressKey) -> BlockSummary:
     lines = [peek(each) for each in data.split(b"\n")[:-1]]
     readable = [line or Line(0, "", "") for line in lines]
-    hashes = {term: _hashed(map(value_of, readable)) for term, value_of in TERMS.items()}
-    hashes["address"] = _hashed(comparable(address_of(line, key)) for line in readable)
-    return Summary(_outline(lines), hashes)
+    hashes = {term: _hash_values(map(value_of, readable)) for term, value_of in TERMS.items()}
+    hashes["address"] = _hash_values(comparable(address_of(line, key)) for line in readable)
+    return BlockSummary(_outline(lines), hashes)
 
 
 def _outline(lines: Sequence[Line | None]) -> list[Line | None]:
@@ -135,13 +135,13 @@ class TrailIndex:
 
     def __init__(self, directory: Path) -> None:
         self._directory = directory
-        self.summaries: dict[Block, Summary] = {}
+        self.summaries: dict[Block, BlockSummary] = {}
 
     def refresh(self, key: AddressKey) -> Iterator[Block]:
         """Index the blocks that are new or have grown, newest first, and yield each of them."""
-        blocks = list(islice((block for file in files_of(self._directory) for block in file), INDEXED_MAX))
+        blocks = list(islice((block for file in list_blocks_by_file(self._directory) for block in file), INDEXED_MAX))
         self.summaries = {block: self.summaries[block] for block in blocks if block in self.summaries}
         for block in blocks:
             if block not in self.summaries:
-                self.summaries[block] = _indexed(block.read(self._directory), key)
+                self.summaries[block] = _index_block(block.read(self._directory), key)
                 yield block

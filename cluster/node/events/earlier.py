@@ -21,9 +21,9 @@ from typing import Final
 from msgspec.structs import replace
 
 from cluster.node.events.addresses import AddressKey
-from cluster.node.events.blocks import Block, Summary
-from cluster.node.events.imported import filled_page, imported_trails
-from cluster.node.events.pages import Reading, Search
+from cluster.node.events.blocks import Block, BlockSummary
+from cluster.node.events.imported import list_imported_trails, read_page_across_trails
+from cluster.node.events.pages import ReadContext, Search
 from cluster.node.events.trail import DIRECTORY
 from cluster.services.audit.event_source import EARLIER, EventPage, EventPlace, EventRecord, Missing, Wanted
 from cluster.state.core.records import ClusterIdentity
@@ -38,7 +38,7 @@ def kept_name(counter: int, incarnation_id: str) -> str:
     return f"{KEPT_PREFIX}{counter}-{incarnation_id[:8]}"
 
 
-def earlier_trails(node_directory: Path) -> dict[str, Path]:
+def list_earlier_trails(node_directory: Path) -> dict[str, Path]:
     """The trails that can be read, by `N-ID`, newest first."""
     trails = {each.name.removeprefix(KEPT_PREFIX): each / DIRECTORY for each in node_directory.glob(f"{KEPT_PREFIX}*")}
     names = sorted(filter(EARLIER.fullmatch, trails), key=_order, reverse=True)
@@ -60,39 +60,39 @@ def _order(name: str) -> tuple[int, str]:
     return _counter(name), name
 
 
-def _replaced(origin: Origin) -> str:
+def _name_predecessor(origin: Origin) -> str:
     """The `N-ID` of the incarnation that this restore or failover has replaced."""
     return kept_name(origin.from_counter, origin.from_incarnation).removeprefix(KEPT_PREFIX)
 
 
 @dataclass(frozen=True, slots=True)
-class History:
+class TrailHistory:
     """Searches the trail in `directory`, and the earlier ones. It reads files, so use it in a thread."""
 
     directory: Path
-    summaries: Mapping[Block, Summary]
+    summaries: Mapping[Block, BlockSummary]
     key: AddressKey
     identity: ClusterIdentity
     origins: Mapping[int, Origin]
     is_current: bool
     now_ms: int
-    reading: Reading | None = None
+    reading: ReadContext | None = None
 
     def page(self, wanted: Wanted, before: EventPlace | None, limit: int, within_s: float) -> EventPage:
         """Read one page of all trails, like `Search.page`. With `after_index`, only the present trail is read."""
-        trails = {"": [self.directory]} if wanted.after_index else self._trails()
-        page = self._page(trails, wanted, before, limit, within_s)
+        trails = {"": [self.directory]} if wanted.after_index else self._list_trails()
+        page = self._search_incarnations(trails, wanted, before, limit, within_s)
         if wanted.after_index:
             return page
         old_sides = self._old_sides(trails, max(wanted.since_ms, page.older_ms), wanted.until_ms)
         return EventPage(page.events, page.older, page.newest_index, [*page.missing, *old_sides], page.older_ms)
 
-    def _trails(self) -> dict[str, list[Path]]:
+    def _list_trails(self) -> dict[str, list[Path]]:
         """The trails of each incarnation, newest first. Its first trail is the one that reaches furthest."""
-        earlier = {name: [trail] for name, trail in earlier_trails(self.directory.parent).items()}
-        names = {name.partition("-")[2]: name for name in (*map(_replaced, self.origins.values()), *earlier)}
+        earlier = {name: [trail] for name, trail in list_earlier_trails(self.directory.parent).items()}
+        names = {name.partition("-")[2]: name for name in (*map(_name_predecessor, self.origins.values()), *earlier)}
         present = [self.directory]
-        for trail, incarnation in imported_trails(self.directory.parent).items():
+        for trail, incarnation in list_imported_trails(self.directory.parent).items():
             if not _is_readable(trail):
                 continue
             if self.identity.incarnation_id.startswith(incarnation):
@@ -111,12 +111,12 @@ class History:
             end_ms = old_side_until_ms(origin, self.now_ms)
             if 0 < end_ms < since_ms:
                 continue
-            kept = trails.get(_replaced(origin))
+            kept = trails.get(_name_predecessor(origin))
             last_ms = self._last_ms(kept[0]) if kept else origin.last_ms
             if not 0 < until_ms <= last_ms:
                 yield Missing(min(last_ms, end_ms or last_ms), end_ms, 0, old_side=True)
 
-    def _page(
+    def _search_incarnations(
         self,
         trails: Mapping[str, Sequence[Path]],
         wanted: Wanted,
@@ -127,7 +127,7 @@ class History:
         """Search one incarnation after another, from where the previous page has ended. The present one is named ""."""
         first = before.earlier if before else ""
         until_s = time.monotonic() + within_s
-        newest_index = self._latest(self.directory).newest_index if first else 0
+        newest_index = self._read_latest_event(self.directory).newest_index if first else 0
         if first not in trails:  # the previous page came from another node
             return EventPage([], None, newest_index, [Missing(0, 0, 0)])
         names = list(trails)
@@ -135,23 +135,23 @@ class History:
         events = list[EventRecord]()
         missing = list[Missing]()
         for name, previous in zip(names, [*names[1:], None], strict=True):
-            known_until_ms = self._known_until_ms(previous, trails[previous][0]) if previous else 0
-            searching = partial(self._search, trails[name][0], known_until_ms)
+            known_until_ms = self._find_coverage_end_ms(previous, trails[previous][0]) if previous else 0
+            searching = partial(self._make_search, trails[name][0], known_until_ms)
             start = before._replace(earlier="") if before and name == first else None
-            page = filled_page(searching, trails[name], wanted, start, limit - len(events), until_s)
+            page = read_page_across_trails(searching, trails[name], wanted, start, limit - len(events), until_s)
             if name:
                 events += [replace(event, earlier=name) for event in page.events]
             else:
                 events += page.events
                 newest_index = page.newest_index
             origin = self.origins.get(_counter(name) if name else max(self.origins, default=0))
-            inherited = origin.index if origin and _replaced(origin) == previous else -1
+            inherited = origin.index if origin and _name_predecessor(origin) == previous else -1
             missing += [each for each in page.missing if each.to_index > inherited]  # the rest is the old side's
             if page.older is not None:
                 return EventPage(events, page.older._replace(earlier=name), newest_index, missing, page.older_ms)
         return EventPage(events, None, newest_index, missing)
 
-    def _search(
+    def _make_search(
         self, first: Path, known_until_ms: int, trail: Path, wanted: Wanted, before: EventPlace | None
     ) -> Search:
         """Create the search of one trail. Only an incarnation's `first` trail is taken to reach its end."""
@@ -164,16 +164,16 @@ class History:
             before,
             is_current=self.is_current if is_own else trail == first,
             known_until_ms=known_until_ms,
-            reading=Reading(self.reading.is_abandoned) if self.reading and not is_own else self.reading,
+            reading=ReadContext(self.reading.is_abandoned) if self.reading and not is_own else self.reading,
         )
 
-    def _known_until_ms(self, name: str, trail: Path) -> int:
+    def _find_coverage_end_ms(self, name: str, trail: Path) -> int:
         """Until when an earlier trail tells the site's whole history: its last event, or the start of a successor."""
         starts = (each.at_ms for counter, each in self.origins.items() if counter > _counter(name))
         return min([self._last_ms(trail), *starts])
 
     def _last_ms(self, trail: Path) -> int:
-        return max((each.at_ms for each in self._latest(trail).events), default=0)
+        return max((each.at_ms for each in self._read_latest_event(trail).events), default=0)
 
-    def _latest(self, trail: Path) -> EventPage:
+    def _read_latest_event(self, trail: Path) -> EventPage:
         return Search(trail, self.summaries, self.key, Wanted(), None).page(1, math.inf)

@@ -19,7 +19,7 @@ from cluster.services.audit.event_source import EventPage, EventPlace, FilePart,
 
 IMPORTED: Final = re.compile(r"imported-(?P<incarnation>[0-9a-f]{8})-[0-9a-f]{8}")
 PART_BYTES: Final = 512 * 1024
-Searching = Callable[[Path, Wanted, EventPlace | None], Search]
+SearchFactory = Callable[[Path, Wanted, EventPlace | None], Search]
 
 
 def imported_name(begin: Line) -> str:
@@ -27,7 +27,7 @@ def imported_name(begin: Line) -> str:
     return f"imported-{begin.incarnation[:8]}-{begin.node[:8]}"
 
 
-def imported_trails(node_directory: Path) -> dict[Path, str]:
+def list_imported_trails(node_directory: Path) -> dict[Path, str]:
     """The imported trails, each with the beginning of its incarnation's ID."""
     matches = (IMPORTED.fullmatch(each.name) for each in sorted(node_directory.glob("imported-*")))
     return {node_directory / match[0] / DIRECTORY: match["incarnation"] for match in matches if match}
@@ -45,8 +45,13 @@ def file_parts(folder: Path) -> Iterator[FilePart]:
                     offset += len(data)
 
 
-def filled_page(
-    searching: Searching, trails: Sequence[Path], wanted: Wanted, before: EventPlace | None, limit: int, until_s: float
+def read_page_across_trails(
+    searching: SearchFactory,
+    trails: Sequence[Path],
+    wanted: Wanted,
+    before: EventPlace | None,
+    limit: int,
+    until_s: float,
 ) -> EventPage:
     """A page of the first trail, with its gaps filled from the others. `until_s` is a monotonic time."""
     search = searching(trails[0], wanted, before)
@@ -60,8 +65,10 @@ def filled_page(
     for gap in gaps:
         wanted_in_gap = replace(wanted, after_index=max(wanted.after_index, search.entry_before(gap)))
         end = EventPlace(gap.to_index + 1, 0)
-        pages.append(filled_page(searching, trails[1:], wanted_in_gap, min(before or end, end), limit, until_s))
-        missing += (_common(gap, each) for each in pages[-1].missing)
+        pages.append(
+            read_page_across_trails(searching, trails[1:], wanted_in_gap, min(before or end, end), limit, until_s)
+        )
+        missing += (_intersect_gaps(gap, each) for each in pages[-1].missing)
     by_place = {event.place: event for part in pages for event in part.events}
     events = [by_place[place] for place in sorted(by_place, reverse=True)]
     # The page ends where the first of these searches has stopped, or where it is full.
@@ -74,7 +81,7 @@ def filled_page(
     return EventPage([each for each in events if each.place >= older], older, page.newest_index, missing, older_ms)
 
 
-def _common(one: Missing, other: Missing) -> Missing:
+def _intersect_gaps(one: Missing, other: Missing) -> Missing:
     """The period that both trails lack. An `until_ms` of 0 means that it has no known end."""
     since_ms = max(one.since_ms, other.since_ms)
     ends = filter(None, (one.until_ms, other.until_ms))

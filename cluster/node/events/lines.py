@@ -86,7 +86,7 @@ class DamagedLine(Exception):
         self.what = what
 
 
-class Chained(NamedTuple):
+class ChainedLine(NamedTuple):
     """A line that was read, and the chain value after it."""
 
     line: Line
@@ -100,14 +100,14 @@ def place_of(line: Line) -> Place:
     return Place(line.index, line.number)
 
 
-def chained(line: Line, previous: bytes) -> tuple[bytes, bytes]:
+def chain_line(line: Line, previous: bytes) -> tuple[bytes, bytes]:
     """The bytes of a line, including the line end, and the chain value after it."""
     body = _encode(line)[:-1]
     chain = sha256(previous + body).digest()
     return b"".join((body, _OPENING, chain.hex().encode(), _CLOSING, b"\n")), chain
 
 
-def unchained(data: bytes, previous: bytes | None) -> Chained:
+def verify_line(data: bytes, previous: bytes | None) -> ChainedLine:
     """Read and verify one line (without its line end).
 
     `previous`: the chain value before it. None: this is the first line of a file, which names that value itself.
@@ -130,7 +130,7 @@ def unchained(data: bytes, previous: bytes | None) -> Chained:
     chain = sha256(previous + body).digest()
     if chain.hex().encode() != tail[len(_OPENING) : -len(_CLOSING)]:
         raise DamagedLine("was changed, or does not follow the line before it")
-    return Chained(line, chain)
+    return ChainedLine(line, chain)
 
 
 def peek(data: bytes) -> Line | None:
@@ -197,7 +197,7 @@ def lines_of(
             pseudonym=pseudonym(event.user_id) if event.user_id else "",
             subject=_without_name(getattr(event, "subject", ""), event.user_id),
             token_id=event.token_id,
-            client=_client(event.client.removeprefix(prefix), pseudonym),
+            client=_hide_staff_name(event.client.removeprefix(prefix), pseudonym),
             application=_without_name(event.application, event.user_id),
             request_id=event.request_id,
             number=number,
@@ -235,7 +235,7 @@ def address_of(line: Line, key: AddressKey) -> str:
     return key.open(line.sealed_address, line.index, line.number, line.time) if line.sealed_address else ""
 
 
-def _client(client: str, pseudonym: Callable[[str], str]) -> str:
+def _hide_staff_name(client: str, pseudonym: Callable[[str], str]) -> str:
     """Return the caller with any user name replaced by a pseudonym, because the trail is not encrypted."""
     return STAFF_USER + pseudonym(client.removeprefix(STAFF_USER)) if client.startswith(STAFF_USER) else client
 

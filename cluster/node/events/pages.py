@@ -15,7 +15,7 @@ from typing import Final, NamedTuple
 import msgspec
 
 from cluster.node.events.addresses import AddressKey
-from cluster.node.events.blocks import Block, Summary, contains, files_of, hashes_of, outlined
+from cluster.node.events.blocks import Block, BlockSummary, contains, hashes_of, list_blocks_by_file, summarize_block
 from cluster.node.events.lines import WHOLE, Line, Note, address_of, chain_of, peek
 from cluster.services.audit.event_source import EventPage, EventPlace, EventRecord, Missing, Wanted
 
@@ -25,11 +25,11 @@ NEEDLES_MAX: Final = 8  # with more alternatives, parsing the lines is faster
 _text: Final = msgspec.json.Encoder().encode
 
 
-class Reading(NamedTuple):
+class ReadContext(NamedTuple):
     """What a call of Events.Read adds to a search, which it runs without a time limit.
 
-    `end` is as in `files_of`: the call follows the trail from there. `notes` gets the notes of gaps, newest first,
-    from all files that the period touches and from the later ones.
+    `end` is as in `list_blocks_by_file`: the call follows the trail from there. `notes` gets the notes of gaps, newest
+    first, from all files that the period touches and from the later ones.
     """
 
     is_abandoned: Callable[[], bool] = lambda: False
@@ -46,14 +46,14 @@ class Search:
     def __init__(
         self,
         directory: Path,
-        summaries: Mapping[Block, Summary],
+        summaries: Mapping[Block, BlockSummary],
         key: AddressKey,
         wanted: Wanted,
         before: EventPlace | None,
         *,
         is_current: bool = True,
         known_until_ms: int = 0,
-        reading: Reading | None = None,
+        reading: ReadContext | None = None,
     ) -> None:
         self._directory = directory
         self._summaries = summaries
@@ -61,9 +61,9 @@ class Search:
         self._wanted = wanted
         self._before = before
         self._known_until_ms = known_until_ms
-        self._reading = reading or Reading()
+        self._reading = reading or ReadContext()
         self._hashes = hashes_of(wanted)
-        self._needles = _needles(wanted)
+        self._needles = _list_needles(wanted)
         self._gaps = _Gaps(is_current=is_current)
         self._found: list[EventRecord] = []
         self._newest = 0
@@ -73,13 +73,13 @@ class Search:
         began_s = paused_s = monotonic()
         reached: Line | None = None
         notes = self._reading.notes
-        for block in self._blocks():
+        for block in self._list_blocks():
             if (reached and monotonic() >= began_s + within_s) or self._reading.is_abandoned():
-                return self._up_to(reached)
+                return self._finish_page(reached)
             if monotonic() >= paused_s + WORK_S:
                 time.sleep(PAUSE_S)
                 paused_s = monotonic()
-            summary, data = self._summary(block)
+            summary, data = self._get_summary(block)
             self._gaps.read(block.file, summary.outline)
             if notes is not None:
                 notes += (line for line in reversed(summary.outline) if line and line.kind == Note.GAP)
@@ -87,46 +87,46 @@ class Search:
             first = summary.first
             if first is None or self._is_later(first):
                 continue
-            for record in self._matching(self._candidates(block, summary, data)):
+            for record in self._match_lines(self._list_candidate_lines(block, summary, data)):
                 self._found.append(record)
                 if len(self._found) == limit:
-                    return self._up_to(record)
+                    return self._finish_page(record)
             is_too_early = first.at_ms < self._wanted.since_ms and (notes is None or not block.offset)
             if first.index <= self._wanted.after_index or is_too_early:
-                return self._up_to(None)
+                return self._finish_page(None)
             reached = first
         self._gaps.end(self._known_until_ms)
-        return self._up_to(None)
+        return self._finish_page(None)
 
     def entry_before(self, gap: Missing) -> int:
         """The log entry of the last event before one of the page's gaps."""
         return min(place.entry for place, missing in self._gaps.found if missing == gap)
 
-    def _blocks(self) -> Iterator[Block]:
+    def _list_blocks(self) -> Iterator[Block]:
         """Yield the blocks, newest first. If a file begins too late, only its beginning matters, for a gap."""
-        for blocks in files_of(self._directory, self._reading.end):
+        for blocks in list_blocks_by_file(self._directory, self._reading.end):
             may_skip = (
                 blocks and self._newest and (self._before or self._wanted.until_ms) and self._reading.notes is None
             )
-            first = self._summary(blocks[-1])[0].first if may_skip else None
+            first = self._get_summary(blocks[-1])[0].first if may_skip else None
             if first and self._is_later(first):
                 yield blocks[-1]
             else:
                 yield from blocks
 
-    def _summary(self, block: Block) -> tuple[Summary, bytes]:
+    def _get_summary(self, block: Block) -> tuple[BlockSummary, bytes]:
         """Return a block's summary, and its contents if they had to be read."""
         if (summary := self._summaries.get(block)) is not None:
             return summary, b""
         data = block.read(self._directory)
-        return outlined(data), data
+        return summarize_block(data), data
 
     def _is_later(self, event: EventRecord) -> bool:
         """Whether the event is too new for this page."""
         is_on_earlier_page = self._before is not None and EventPlace(event.index, event.number) >= self._before
         return is_on_earlier_page or 0 < self._wanted.until_ms <= event.at_ms
 
-    def _candidates(self, block: Block, summary: Summary, data: bytes) -> Sequence[bytes]:
+    def _list_candidate_lines(self, block: Block, summary: BlockSummary, data: bytes) -> Sequence[bytes]:
         """The lines of a block that may match, by its index or else by a search for the needles."""
         if not summary.hashes:
             return list(filter(self._has_needles, data.split(b"\n"))) if self._has_needles(data) else ()
@@ -137,15 +137,15 @@ class Search:
     def _has_needles(self, data: bytes) -> bool:
         return all(any(contains(data, form) for form in forms) for forms in self._needles)
 
-    def _matching(self, lines: Sequence[bytes]) -> Iterator[EventRecord]:
+    def _match_lines(self, lines: Sequence[bytes]) -> Iterator[EventRecord]:
         for data in reversed(lines):
             line = peek(data)
             if line is None or self._is_later(line):
                 continue
-            if record := matched(line, data, self._wanted, self._key):
+            if record := match_line(line, data, self._wanted, self._key):
                 yield record
 
-    def _up_to(self, last: EventRecord | None) -> EventPage:
+    def _finish_page(self, last: EventRecord | None) -> EventPage:
         """Return the page that ends with this event, or the last page."""
         wanted = self._wanted
         before = self._before
@@ -199,7 +199,7 @@ class _Gaps:
             self._open = Missing(0, line.at_ms, line.index) if line else Missing(0, 0, WHOLE)
 
 
-def matched(line: Line, data: bytes, wanted: Wanted, key: AddressKey) -> EventRecord | None:
+def match_line(line: Line, data: bytes, wanted: Wanted, key: AddressKey) -> EventRecord | None:
     """Return the event with its address and chain value if it matches. `data` are the line's bytes."""
     if not line.of or not wanted.fits(line):
         return None
@@ -209,7 +209,7 @@ def matched(line: Line, data: bytes, wanted: Wanted, key: AddressKey) -> EventRe
     return msgspec.structs.replace(line, address=address, chain=chain_of(data))
 
 
-def _needles(wanted: Wanted) -> list[tuple[bytes, ...]]:
+def _list_needles(wanted: Wanted) -> list[tuple[bytes, ...]]:
     """Return the byte strings that a matching line must contain: one alternative from each tuple."""
     exact = {field: [value] for field in ("request_id", "token_id", "subject") if (value := getattr(wanted, field))}
     terms = {term: wanted.terms.get(term, ()) for term in ("pseudonym", "reason", "decision", "kind")}

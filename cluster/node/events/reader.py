@@ -21,10 +21,10 @@ from typing import Final
 
 from cluster.node.events.addresses import AddressKey, key_of
 from cluster.node.events.blocks import TrailIndex
-from cluster.node.events.earlier import History
+from cluster.node.events.earlier import TrailHistory
 from cluster.node.events.imported import file_parts
 from cluster.node.events.lines import LINE_BYTES_MAX, Line, Note, peek
-from cluster.node.events.pages import Reading, Search, matched
+from cluster.node.events.pages import ReadContext, Search, match_line
 from cluster.node.events.scan import raw_lines
 from cluster.node.events.trail import file_name, number_of
 from cluster.services.audit.event_source import (
@@ -38,7 +38,7 @@ from cluster.services.audit.event_source import (
     Wanted,
 )
 from cluster.state.apply import State
-from cluster.state.core.copy_on_write import Frozen
+from cluster.state.core.copy_on_write import FrozenPieces
 from cluster.state.members.origins import origins_of
 from cluster.state.users import former_users
 from cluster.state.users.records import FORMER_USERS, USERS
@@ -88,23 +88,23 @@ class TrailReader:
 
     def pseudonym_of(self, user_id: str) -> str:
         """The pseudonym of a user, with the key in the current state: a node that joins has no key at first."""
-        return self._state().pseudonyms.of(user_id)
+        return self._state().pseudonyms.pseudonym_of(user_id)
 
     def close(self) -> None:
         """End the calls of clients that follow the trail, because the node stops."""
         self._closed = True
 
     async def read(self, wanted: Wanted, *, limit: int, follow: bool) -> AsyncGenerator[EventBatch, None]:
-        cursor = await asyncio.to_thread(self._end, key_of(self._state()))
+        cursor = await asyncio.to_thread(self._find_end, key_of(self._state()))
         self._readers += 1
         try:
             if limit:
-                for batch in await self._past(wanted, limit, cursor):
+                for batch in await self._read_past_events(wanted, limit, cursor):
                     yield batch
             while follow:
                 if self._closed:
                     raise SourceClosed
-                batches = await asyncio.to_thread(self._next, wanted, cursor)
+                batches = await asyncio.to_thread(self._read_new_events, wanted, cursor)
                 for batch in batches:
                     yield batch
                 if not batches:
@@ -118,37 +118,37 @@ class TrailReader:
                 self._named_at = float("-inf")
 
     async def page(self, wanted: Wanted, before: EventPlace | None, limit: int, within_s: float) -> EventPage:
-        return await asyncio.to_thread(self._history().page, wanted, before, limit, within_s)
+        return await asyncio.to_thread(self._make_history().page, wanted, before, limit, within_s)
 
     async def files(self) -> AsyncGenerator[FilePart, None]:
         parts = file_parts(self._directory.parent)
         while part := await asyncio.to_thread(next, parts, None):
             yield part
 
-    async def _past(self, wanted: Wanted, limit: int, cursor: _Cursor) -> list[EventBatch]:
+    async def _read_past_events(self, wanted: Wanted, limit: int, cursor: _Cursor) -> list[EventBatch]:
         """The last `limit` events before `cursor`, oldest first, with the gaps among them."""
         notes: list[Line] = []
-        reading = Reading(
-            lambda: cursor.abandoned, (cursor.number, cursor.offset), notes if _has_gaps(wanted) else None
+        reading = ReadContext(
+            lambda: cursor.abandoned, (cursor.number, cursor.offset), notes if _wants_gaps(wanted) else None
         )
         if wanted.whole_history:
-            page = await asyncio.to_thread(self._history(reading).page, wanted, None, limit, math.inf)
+            page = await asyncio.to_thread(self._make_history(reading).page, wanted, None, limit, math.inf)
         else:
             search = Search(self._directory, self._index.summaries, cursor.key, wanted, None, reading=reading)
             page = await asyncio.to_thread(search.page, limit, math.inf)
         events = page.events[::-1]
         after = page.older.entry - 1 if page.older and not page.older.earlier else wanted.after_index
-        gaps = self._since_origin([each for each in reversed(notes) if each.index > after])
+        gaps = self._list_gaps_since_origin([each for each in reversed(notes) if each.index > after])
         present: list[EventRecord | GapRecord] = [each for each in events if not each.earlier]
-        batches = _parts(list(heapq.merge(present, gaps, key=_last_entry)))
+        batches = _group_into_batches(list(heapq.merge(present, gaps, key=_last_entry)))
         if wanted.whole_history:
             earlier = [event for event in events if event.earlier]
             batches.insert(0, EventBatch(earlier, missing=page.missing))
         return batches
 
-    def _history(self, reading: Reading | None = None) -> History:
+    def _make_history(self, reading: ReadContext | None = None) -> TrailHistory:
         state = self._state()
-        return History(
+        return TrailHistory(
             self._directory,
             self._index.summaries,
             key_of(state),
@@ -159,7 +159,7 @@ class TrailReader:
             reading,
         )
 
-    def _since_origin(self, notes: Sequence[Line]) -> list[GapRecord]:
+    def _list_gaps_since_origin(self, notes: Sequence[Line]) -> list[GapRecord]:
         """Limit gaps to this incarnation's own log entries. The node has not missed those from before it began."""
         state = self._state()
         origin = origins_of(state).get(state.identity.incarnation_counter)
@@ -180,7 +180,7 @@ class TrailReader:
             state = self._state()
             tables = state.snapshot().tables  # the thread needs a snapshot; copying a million names is slow
             users = (*tables[FORMER_USERS.name], *tables[USERS.name])
-            self._names = await asyncio.to_thread(_named, users, state.pseudonyms.digest)
+            self._names = await asyncio.to_thread(_index_names_by_digest, users, state.pseudonyms.digest)
             self._named_at = self._monotonic()
         resolved = ((text, self._names.get(digest)) for digest, text in wanted.items())
         # Resolve only current or former users: an unknown name typed at sign-in may be anything, even a password.
@@ -192,13 +192,13 @@ class TrailReader:
 
     # In threads
 
-    def _numbers(self) -> list[int]:
+    def _list_file_numbers(self) -> list[int]:
         numbers = (number_of(name) for name in os.listdir(self._directory))
         return sorted(number for number in numbers if number is not None)
 
-    def _end(self, key: AddressKey) -> _Cursor:
+    def _find_end(self, key: AddressKey) -> _Cursor:
         """The end of the trail's last complete line."""
-        numbers = self._numbers()
+        numbers = self._list_file_numbers()
         if not numbers:
             return _Cursor(key, 1, 0)
         with (self._directory / file_name(numbers[-1])).open("rb") as file:
@@ -207,9 +207,9 @@ class TrailReader:
             tail = file.read(LINE_BYTES_MAX)
             return _Cursor(key, numbers[-1], begin + tail.rfind(b"\n") + 1)
 
-    def _next(self, wanted: Wanted, cursor: _Cursor) -> list[EventBatch]:
+    def _read_new_events(self, wanted: Wanted, cursor: _Cursor) -> list[EventBatch]:
         """Return the events after `cursor`, and advance it."""
-        numbers = self._numbers()
+        numbers = self._list_file_numbers()
         later = [number for number in numbers if number > cursor.number]
         records = self._scan(wanted, cursor)
         # The next file begins only when this one is complete, but lines may have been added since it was read.
@@ -217,7 +217,7 @@ class TrailReader:
             cursor.number = later[0]
             cursor.offset = 0
             records = self._scan(wanted, cursor)
-        return _parts(records)
+        return _group_into_batches(records)
 
     def _is_read(self, cursor: _Cursor) -> bool:
         try:
@@ -234,22 +234,22 @@ class TrailReader:
         records: list[EventRecord | GapRecord] = []
         needle = wanted.pseudonym.encode()
         try:
-            for raw in raw_lines(_paced(descriptor), cursor.offset):
+            for raw in raw_lines(_make_paced_reader(descriptor), cursor.offset):
                 if not raw.complete or len(records) == BATCH_MAX:
                     break
                 cursor.offset = raw.end
                 if needle not in raw.data or (line := peek(raw.data)) is None:
                     continue
-                if line.kind == Note.GAP and _has_gaps(wanted) and line.index > wanted.after_index:
+                if line.kind == Note.GAP and _wants_gaps(wanted) and line.index > wanted.after_index:
                     records.append(GapRecord(line.from_index, line.index))
-                elif record := matched(line, raw.data, wanted, cursor.key):
+                elif record := match_line(line, raw.data, wanted, cursor.key):
                     records.append(record)
         finally:
             os.close(descriptor)
         return records
 
 
-def _has_gaps(wanted: Wanted) -> bool:
+def _wants_gaps(wanted: Wanted) -> bool:
     """Whether the answer names gaps between its events, as events.proto describes."""
     return not wanted.pseudonym and not wanted.kinds
 
@@ -258,7 +258,7 @@ def _last_entry(record: EventRecord | GapRecord) -> int:
     return record.index if isinstance(record, EventRecord) else record.to_index
 
 
-def _paced(descriptor: int) -> Callable[[int, int], bytes]:
+def _make_paced_reader(descriptor: int) -> Callable[[int, int], bytes]:
     """Read in small pieces with pauses, so that the event loop can run in between."""
 
     def read_at(offset: int, length: int) -> bytes:
@@ -268,7 +268,7 @@ def _paced(descriptor: int) -> Callable[[int, int], bytes]:
     return read_at
 
 
-def _parts(records: Sequence[EventRecord | GapRecord]) -> list[EventBatch]:
+def _group_into_batches(records: Sequence[EventRecord | GapRecord]) -> list[EventBatch]:
     """Records as batches, in their order."""
     batches: list[EventBatch] = []
     events: list[EventRecord] = []
@@ -285,7 +285,7 @@ def _parts(records: Sequence[EventRecord | GapRecord]) -> list[EventBatch]:
     return batches
 
 
-def _named(users: Frozen, digest: Callable[[bytes], bytes]) -> dict[bytes, bytes]:
+def _index_names_by_digest(users: FrozenPieces, digest: Callable[[bytes], bytes]) -> dict[bytes, bytes]:
     """The names of these users by the digests of their pseudonyms. It pauses often, so call it in a thread."""
     names: dict[bytes, bytes] = {}
     keys = chain.from_iterable(users)

@@ -9,13 +9,13 @@ from typing import Final, NamedTuple
 from cluster.node.events.lines import (
     CHAIN_START,
     LINE_BYTES_MAX,
-    Chained,
+    ChainedLine,
     DamagedLine,
     Line,
     Note,
     Place,
     place_of,
-    unchained,
+    verify_line,
 )
 
 CHUNK_BYTES: Final = 1 << 20
@@ -81,7 +81,7 @@ def scan(read_at: ReadAt, on_chain: Callable[[bytes], None] = lambda _chain: Non
     result = Scan()
     for raw in raw_lines(read_at):
         try:
-            verified = _read(raw, result)
+            verified = _verify_next_line(raw, result)
         except DamagedLine as error:
             result.problem = error.what
             return result
@@ -95,11 +95,11 @@ def scan(read_at: ReadAt, on_chain: Callable[[bytes], None] = lambda _chain: Non
     return result
 
 
-def _read(raw: RawLine, so_far: Scan) -> Chained:
+def _verify_next_line(raw: RawLine, so_far: Scan) -> ChainedLine:
     """Verify the line that follows the part in `found`. Raises DamagedLine."""
     if not raw.complete:
         raise DamagedLine(CUT)
-    verified = unchained(raw.data, None if so_far.last is None else so_far.chain)
+    verified = verify_line(raw.data, None if so_far.last is None else so_far.chain)
     if so_far.last is None:
         return verified
     if verified.line.kind == Note.BEGIN:

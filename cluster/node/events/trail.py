@@ -19,7 +19,7 @@ from cluster.node.events.lines import (
     Line,
     Note,
     Place,
-    chained,
+    chain_line,
     place_of,
     timestamp,
 )
@@ -140,7 +140,7 @@ class Trail:
 
     def _open_last(self, data_file_index: int) -> None:
         if not self._numbers:
-            self._begin("")
+            self._begin_file("")
             return
         self.number = self._numbers[-1]
         file = self._files.open(self._path(self.number))
@@ -153,14 +153,14 @@ class Trail:
             self._oldest = scanned.oldest
             self._remove_below_oldest()
         if scanned.problem and not scanned.torn:
-            self._after_damage(scanned, data_file_index)
+            self._continue_after_damage(scanned, data_file_index)
             return
         assert scanned.begin is not None, "an intact file has its first line"
         self.chain = scanned.chain
         self.place = scanned.place
         if not self._is_own(scanned.begin):
             self.place = Place(data_file_index, WHOLE)
-            self._begin("the files before this one are of another member or incarnation")
+            self._begin_file("the files before this one are of another member or incarnation")
             return
         if scanned.torn:
             file.truncate(scanned.good_bytes)
@@ -176,12 +176,12 @@ class Trail:
         self._numbers.pop()
         self._open_last(data_file_index)
 
-    def _after_damage(self, scanned: Scan, data_file_index: int) -> None:
+    def _continue_after_damage(self, scanned: Scan, data_file_index: int) -> None:
         self.trouble = f"{file_name(self.number)}, line {scanned.lines + 1}, {scanned.problem}"
         self.chain = CHAIN_START
         # Events after the data file are written again: those in the damaged file can't be trusted.
         self.place = Place(data_file_index, WHOLE)
-        self._begin(f"{self.trouble}; entries after {data_file_index} are written again here")
+        self._begin_file(f"{self.trouble}; entries after {data_file_index} are written again here")
 
     def _is_own(self, begin: Line) -> bool:
         return Owner(begin.node, begin.cluster, begin.incarnation) == self._owner
@@ -195,7 +195,7 @@ class Trail:
         chain = self.chain
         packed = []
         for line in lines:
-            data, chain = chained(line, chain)
+            data, chain = chain_line(line, chain)
             packed.append(data)
         data = b"".join(packed)
         assert self._file is not None, "an open trail has a file"
@@ -224,7 +224,7 @@ class Trail:
     def rotate(self) -> None:
         """Make this file durable, and begin the next one."""
         self.sync()
-        self._begin("")
+        self._begin_file("")
 
     def apply_limit(self) -> None:
         """Apply a lowered `keep_files`, and note it for `events verify`. Never between two events of one log entry."""
@@ -260,7 +260,7 @@ class Trail:
         )
         self.sync()
 
-    def _begin(self, why: str) -> None:
+    def _begin_file(self, why: str) -> None:
         """Create the next file with its first line, and make both durable."""
         self.close()
         number = (self._numbers[-1] if self._numbers else 0) + 1

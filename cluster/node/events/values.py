@@ -45,16 +45,16 @@ _UNITS_MS: Final = {"d": 86_400_000, "h": 3_600_000, "min": 60_000, "ms": 1}
 _rule: Final = msgspec.msgpack.Decoder(tuple[int, Rule])
 
 Options = Mapping[str, Any]
-Found = tuple[int, Event, tuple[Change, ...]]
+EventWithChanges = tuple[int, Event, tuple[Change, ...]]
 
 
-def with_changes(events: Sequence[Event], pseudonym: Callable[[str], str]) -> list[Found]:
+def with_changes(events: Sequence[Event], pseudonym: Callable[[str], str]) -> list[EventWithChanges]:
     """Return the position of each event in `events`, the event, and its changes.
 
     The state can't read the site file, so a new one is followed by a further event for each application that differs.
     If the same request has already had an event for that application, as in the console, that one gets the changes.
     """
-    expanded: list[Found] = []
+    expanded: list[EventWithChanges] = []
     for position, event in enumerate(events):
         expanded.append((position, event, ()))
         if not isinstance(event, ValuesEvent):
@@ -63,20 +63,20 @@ def with_changes(events: Sequence[Event], pseudonym: Callable[[str], str]) -> li
             if event.kind == "site_changed":
                 _add_applications(expanded, position, event)
             else:
-                old = _options(event, event.before, pseudonym)
-                new = _options(event, event.after, pseudonym)
-                expanded[-1] = position, event, _changes(old, new)
+                old = _decode_options(event, event.before, pseudonym)
+                new = _decode_options(event, event.after, pseudonym)
+                expanded[-1] = position, event, _compare_options(old, new)
         except Exception:  # noqa: BLE001 - every node would stop at this entry, and again after each restart
             _set_changes(expanded, -1, (Change(MORE, omitted=1),))
     return expanded
 
 
-def _set_changes(expanded: list[Found], place: int, changes: tuple[Change, ...]) -> None:
+def _set_changes(expanded: list[EventWithChanges], place: int, changes: tuple[Change, ...]) -> None:
     position, event, _ = expanded[place]
     expanded[place] = position, event, changes
 
 
-def _add_applications(expanded: list[Found], position: int, event: ValuesEvent) -> None:
+def _add_applications(expanded: list[EventWithChanges], position: int, event: ValuesEvent) -> None:
     """Record the changes of each application that differs between the event's old and new site file."""
     earlier = {}  # where in `expanded` this request already has an event, by application
     for place, (_, other, _) in enumerate(expanded):
@@ -85,7 +85,7 @@ def _add_applications(expanded: list[Found], position: int, event: ValuesEvent) 
     old = applications_in(event.before)
     new = applications_in(event.after)
     for name in sorted(old.keys() | new.keys())[: 2 * APPLICATIONS_MAX]:
-        changes = _changes(old.get(name, {}), new.get(name, {}))
+        changes = _compare_options(old.get(name, {}), new.get(name, {}))
         if name in earlier:
             _set_changes(expanded, earlier[name], changes)
         elif changes:
@@ -93,7 +93,7 @@ def _add_applications(expanded: list[Found], position: int, event: ValuesEvent) 
             expanded.append((position, replace(event, kind=kind, subject=_cut(name, VALUE_BYTES_MAX)), changes))
 
 
-def _options(event: ValuesEvent, data: bytes, pseudonym: Callable[[str], str]) -> Options:
+def _decode_options(event: ValuesEvent, data: bytes, pseudonym: Callable[[str], str]) -> Options:
     """Decode the old or new data of an event about a setting or a rule."""
     if event.kind == "settings_changed":
         return {event.subject.partition("=")[0]: data.decode()}
@@ -137,55 +137,55 @@ def _last_day(until_ms: int) -> str:
         return str(until_ms)
 
 
-def _changes(old: Options, new: Options) -> tuple[Change, ...]:
+def _compare_options(old: Options, new: Options) -> tuple[Change, ...]:
     """List the options that differ. Each gets an equal share of the space, so that a long one can't hide another."""
-    fields = [each for each in {**new, **old} if repr(_sorted(old.get(each))) != repr(_sorted(new.get(each)))]
+    fields = [each for each in {**new, **old} if repr(_sort_tables(old.get(each))) != repr(_sort_tables(new.get(each)))]
     share = TEXT_BYTES_MAX // (2 * min(len(fields), FIELDS_MAX) or 1)
     listed = fields if len(fields) <= FIELDS_MAX else fields[: FIELDS_MAX - 1]
-    changes = tuple(_change(each, old.get(each), new.get(each), share) for each in listed)
+    changes = tuple(_compare_values(each, old.get(each), new.get(each), share) for each in listed)
     return changes if listed == fields else (*changes, Change(MORE, omitted=len(fields) - len(listed)))
 
 
-def _sorted(value: object) -> object:
+def _sort_tables(value: object) -> object:
     """Return the value with all its tables sorted, since the order of their keys means nothing."""
-    return sorted((key, _sorted(each)) for key, each in value.items()) if isinstance(value, dict) else value
+    return sorted((key, _sort_tables(each)) for key, each in value.items()) if isinstance(value, dict) else value
 
 
-def _change(field: str, old: object, new: object, share_bytes: int) -> Change:
-    before = _entries(field, old)
-    after = _entries(field, new)
+def _compare_values(field: str, old: object, new: object, share_bytes: int) -> Change:
+    before = _list_entries(field, old)
+    after = _list_entries(field, new)
     omits_staying = max(len(before), len(after)) > WHOLE_MAX or isinstance(new, dict)
     staying = before.keys() & after.keys() if omits_staying else set()
     all_removed = [text for key, text in before.items() if key not in staying]
     all_added = [text for key, text in after.items() if key not in staying]
-    removed = _fitting(all_removed, share_bytes)
-    added = _fitting(all_added, share_bytes)
+    removed = _take_fitting_texts(all_removed, share_bytes)
+    added = _take_fitting_texts(all_added, share_bytes)
     omitted = len(all_removed) + len(all_added) - len(removed) - len(added)
     return Change(_cut(field, FIELD_BYTES_MAX), removed, added, len(staying), omitted)
 
 
-def _entries(field: str, value: object) -> dict[str, str]:
+def _list_entries(field: str, value: object) -> dict[str, str]:
     """The entries of a value as they are compared, each with the text that is recorded.
 
     A table has free-form values, such as RADIUS attributes, which may be passwords. Only its keys are recorded.
     """
     if isinstance(value, dict):
-        return {repr((key, _sorted(each))): f"{key} = {WITHHELD}" for key, each in value.items()}
+        return {repr((key, _sort_tables(each))): f"{key} = {WITHHELD}" for key, each in value.items()}
     if isinstance(value, list | tuple):
-        return {repr(entry): _text(field, entry) for entry in value}
+        return {repr(entry): _format_value(field, entry) for entry in value}
     if value in (None, ""):
         return {}
-    return {repr(value): _text(field, value)}
+    return {repr(value): _format_value(field, value)}
 
 
-def _text(field: str, value: object) -> str:
+def _format_value(field: str, value: object) -> str:
     if isinstance(value, dict | list) or (field in SECRET_OPTIONS and not _REFERENCE.fullmatch(str(value))):
         return WITHHELD
     text = str(value).lower() if isinstance(value, bool) else str(value)
     return _PRIVATE.sub(WITHHELD, text) if "://" in text else text
 
 
-def _fitting(texts: Sequence[str], room_bytes: int) -> tuple[str, ...]:
+def _take_fitting_texts(texts: Sequence[str], room_bytes: int) -> tuple[str, ...]:
     """The first texts that fit. The very first is shortened if necessary."""
     fitting: list[str] = []
     for text in texts[:ENTRIES_MAX]:

@@ -66,7 +66,7 @@ def verify(paths: Sequence[Path], *, whole: bool = False, chains: Sequence[bytes
     before: tuple[Path, Scan] | None = None
     for path, scanned in scans:
         if before is not None:
-            findings += _between(before[0], before[1], path, scanned)
+            findings += _check_continuation(before[0], before[1], path, scanned)
         if scanned.problem:
             findings.append(Finding(str(path), scanned.lines + 1, scanned.problem))
         elif scanned.begin is None:
@@ -77,7 +77,7 @@ def verify(paths: Sequence[Path], *, whole: bool = False, chains: Sequence[bytes
     last = max((scanned.last.index for _, scanned in scans if scanned.last is not None), default=0)
     oldest = next((scanned.oldest for _, scanned in reversed(scans) if scanned.begin is not None), first)
     if whole and oldest < first:
-        missing = _numbers(oldest, first - 1)
+        missing = _describe_missing_files(oldest, first - 1)
         findings.insert(0, Finding(str(scans[0][0]), 0, f"{missing}, which the node kept"))
     for chain in sorted(unseen) if scans else ():
         what = f"no line up to its end has the chain value {chain.hex()}"
@@ -94,14 +94,14 @@ def _order(scanned: tuple[Path, Scan]) -> tuple[int, str]:
     return number or 0, str(path)
 
 
-def _between(path: Path, before: Scan, next_path: Path, after: Scan) -> list[Finding]:
+def _check_continuation(path: Path, before: Scan, next_path: Path, after: Scan) -> list[Finding]:
     """Check that no line is missing between two files."""
     if before.begin is None or after.begin is None:
         return []
     if after.begin.file == before.begin.file:
         return [Finding(str(next_path), 0, f"has the same number as {path}: verify one node's files at a time")]
     if after.begin.file != before.begin.file + 1:
-        missing = _numbers(before.begin.file + 1, after.begin.file - 1)
+        missing = _describe_missing_files(before.begin.file + 1, after.begin.file - 1)
         return [Finding(str(next_path), 0, f"{missing} before it")]
     if before.problem and after.begin.previous == CHAIN_START.hex():
         return []  # the node found the damage itself, and that first line names it
@@ -112,7 +112,7 @@ def _between(path: Path, before: Scan, next_path: Path, after: Scan) -> list[Fin
     return []
 
 
-def _numbers(first: int, last: int) -> str:
+def _describe_missing_files(first: int, last: int) -> str:
     return f"file {first} is missing" if first == last else f"files {first} to {last} are missing"
 
 

@@ -70,7 +70,9 @@ class _Gap:
 
 
 class EventWriter:
-    """Writes the audit trail. Call `applied`, `position` and `installed` in the loop, `wait_durable` in any thread.
+    """Writes the audit trail.
+
+    Call `on_entry_applied`, `note_position` and `on_snapshot_installed` in the loop, `wait_durable` in any thread.
 
     `open_trail(index)` opens a trail that includes all events up to that index; it is called again after a failure. The
     writing thread calls `on_written` after each batch, and `on_defect` with an unexpected exception.
@@ -135,7 +137,7 @@ class EventWriter:
     def durable_index(self) -> int:
         return self._durable.entry
 
-    def applied(
+    def on_entry_applied(
         self,
         index: int,
         stamp_ms: int,
@@ -151,21 +153,21 @@ class EventWriter:
             StorageFailed: the trail can't be written, and the queue is full. The node must stop.
         """
         if events and index >= self._from:
-            self._take(_Entry(index, stamp_ms, tuple(events), key, methods))
+            self._enqueue(_Entry(index, stamp_ms, tuple(events), key, methods))
             if self.waiting > self._waiting_max:
                 self._drain_queue()
 
-    def position(self, index: int) -> None:
+    def note_position(self, index: int) -> None:
         """Note in the trail, durably and soon, that all events up to `index` were written."""
         self._sync_wanted = True
-        self._take(_Position(index))
+        self._enqueue(_Position(index))
 
-    def installed(self, from_index: int, index: int) -> None:
+    def on_snapshot_installed(self, from_index: int, index: int) -> None:
         """Note that the entries `from_index` to `index` were not applied here: a snapshot replaced them."""
         self._sync_wanted = True
-        self._take(_Gap(from_index, index))
+        self._enqueue(_Gap(from_index, index))
 
-    def _take(self, item: _Item) -> None:
+    def _enqueue(self, item: _Item) -> None:
         self._taken += item.count
         self._incoming.append(item)
         if not self._wake.is_set():
@@ -182,7 +184,7 @@ class EventWriter:
     def wait_durable(self, index: int, within_s: float) -> bool:
         """Wait until all events up to `index` are durable; False after `within_s`.
 
-        Call `position` or `installed` for that index before.
+        Call `note_position` or `on_snapshot_installed` for that index before.
         """
         with self._durable_changed:
             return self._durable_changed.wait_for(lambda: self._durable >= (index, WHOLE), within_s)
@@ -228,7 +230,7 @@ class EventWriter:
                     self._sync()
                 self._rotate()
             except DatastoreError as error:
-                self._failed(error)
+                self._on_disk_failure(error)
                 return False
             if self.trouble:
                 self._log.warning("events_written_again", waiting=self.waiting)
@@ -293,7 +295,7 @@ class EventWriter:
             if self._trail.is_full():
                 self._trail.rotate()
 
-    def _failed(self, error: DatastoreError) -> None:
+    def _on_disk_failure(self, error: DatastoreError) -> None:
         if self._trail is not None:
             self._trail.close()
         self._trail = None

@@ -28,7 +28,7 @@ from cluster.services.roles import ALLOWED, FOR_ANY_CERTIFICATE
 from cluster.state.challenges import reads as challenge_reads
 from cluster.state.challenges.records import HOUR_MS, LEASE_OF
 from cluster.state.core.results import Decision, Reason, decision_of
-from cluster.state.members.key_rotation import behind, rotation
+from cluster.state.members.key_rotation import list_members_behind, rotation
 from cluster.state.sign_in import failure_budget
 from cluster.state.table_limits import table_limits
 from cluster.state.tokens.records import TOKENS
@@ -101,10 +101,10 @@ class Exposition(Collector):
         return generate_latest(self._registry)
 
     def collect(self) -> Iterator[Metric]:
-        yield from self._counted()
-        yield from current(self._sources)
+        yield from self._collect_counters()
+        yield from collect_current_state(self._sources)
 
-    def _counted(self) -> Iterator[Metric]:
+    def _collect_counters(self) -> Iterator[Metric]:
         measures = self._measures
         yield counters(
             "decisions",
@@ -154,10 +154,10 @@ class Exposition(Collector):
         yield counter(
             "snapshots_installed", measures.snapshots_installed, "Snapshots that this node installed from a peer."
         )
-        yield from self._scrubbed()
+        yield from self._collect_scrub_counters()
         yield counter("scrapes_refused", measures.scrapes_refused, "Requests to the metrics port that were refused.")
 
-    def _scrubbed(self) -> Iterator[Metric]:
+    def _collect_scrub_counters(self) -> Iterator[Metric]:
         measures = self._measures
         for name, about, counted in (
             ("damage_found", "Files that were damaged, missing, or changed by another program.", measures.damage_found),
@@ -170,35 +170,35 @@ class Exposition(Collector):
         )
 
 
-def current(sources: Sources) -> Iterator[Metric]:
+def collect_current_state(sources: Sources) -> Iterator[Metric]:
     """The metrics of the node's state at this moment."""
     consensus = sources.consensus
     status = sources.views.cluster_status()
     engine = consensus.engine.status()
     yield gauge("serving", sources.views.serving, "1 if this node answers sign-ins.")
     yield gauge("fenced", 0, "1 if a failover has replaced this node's cluster.")  # see `cluster.node.fencing`
-    yield from _cluster(status, engine)
-    yield from _peers(status, engine)
-    yield from _phones(consensus, status)
+    yield from _collect_cluster(status, engine)
+    yield from _collect_peers(status, engine)
+    yield from _collect_phones(consensus, status)
     yield gauge(
-        "clock_trusted", consensus.clock.trusted(), "0 after a jump of the wall clock: this node proposes nothing."
+        "clock_trusted", consensus.clock.is_trusted(), "0 after a jump of the wall clock: this node proposes nothing."
     )
-    yield from _queues(sources)
+    yield from _collect_queues(sources)
     if sources.connections is not None:
-        yield from _connections(sources.connections)
-    yield from _files(consensus, status)
-    yield from _state(consensus)
+        yield from _collect_connections(sources.connections)
+    yield from _collect_files(consensus, status)
+    yield from _collect_state(consensus)
     days = days_left(sources.chain_pem(), consensus.clock.wall_ms())
     yield gauge("certificate_days_left", days, "Whole days until this node's certificate expires.")
-    yield from _events(consensus)
+    yield from _collect_events(consensus)
     if sources.views.archiving is not None:
-        yield from _archive(sources.views.archiving.status())
-    yield from _health(health_of({status.node.address: status}, [*sources.problems()], sources.machines()))
+        yield from _collect_archive(sources.views.archiving.status())
+    yield from _collect_health(health_of({status.node.address: status}, [*sources.problems()], sources.machines()))
     if (copy := sources.offsite()) is not None:
         yield gauge("offsite_age_seconds", copy.age_ms / 1000, "Seconds of changes that are not copied off site yet.")
 
 
-def _health(health: Health) -> Iterator[Metric]:
+def _collect_health(health: Health) -> Iterator[Metric]:
     """The summary, as this node knows it."""
     recovery = health.recovery
     yield gauge("site_health", health.verdict, "0 if the site is healthy, 1 with a warning, 2 if users cannot sign in.")
@@ -224,7 +224,7 @@ def _site_problems(problems: Iterable[SiteProblem]) -> Metric:
     return gauges("site_problems", about, ("name", "severity", "machine"), counts.items())
 
 
-def _phones(consensus: Consensus, status: GetStatusResponse) -> Iterator[Metric]:
+def _collect_phones(consensus: Consensus, status: GetStatusResponse) -> Iterator[Metric]:
     """The metrics of calls, text messages and app approvals. They come from the state, so all nodes agree."""
     yield gauges(
         "phone_connector",
@@ -246,7 +246,7 @@ def _phones(consensus: Consensus, status: GetStatusResponse) -> Iterator[Metric]
         ("application",),
         [
             ((name,), count / budget)
-            for name, count in failure_budget.failures(state, consensus.clock.wall_ms())
+            for name, count in failure_budget.list_failures(state, consensus.clock.wall_ms())
             if budget
         ],
     )
@@ -271,7 +271,7 @@ def _phones(consensus: Consensus, status: GetStatusResponse) -> Iterator[Metric]
     )
 
 
-def _cluster(status: GetStatusResponse, engine: EngineStatus) -> Iterator[Metric]:
+def _collect_cluster(status: GetStatusResponse, engine: EngineStatus) -> Iterator[Metric]:
     node = status.node
     yield gauges("info", "Always 1; the version of the software.", ("version",), [((node.version,), 1.0)])
     yield gauge("quorum", status.quorum, "1 if a leader is known that a majority follows.")
@@ -279,7 +279,7 @@ def _cluster(status: GetStatusResponse, engine: EngineStatus) -> Iterator[Metric
         yield gauge(
             "failure_tolerance", status.failure_tolerance, "Additional voter failures that the cluster tolerates."
         )
-        yield from _locations(status)
+        yield from _collect_locations(status)
     yield gauge("problems", len(node.problems), "Problems of this node; `watchword status` names each.")
     yield gauge("members", 1 + len(status.peers), "Members of the cluster.")
     roles = [((role,), float(role == engine.role)) for role in ROLES]
@@ -297,7 +297,7 @@ def _cluster(status: GetStatusResponse, engine: EngineStatus) -> Iterator[Metric
         yield gauge("clock_offset_seconds", engine.clock_offset_ms / 1000, about)
 
 
-def _locations(status: GetStatusResponse) -> Iterator[Metric]:
+def _collect_locations(status: GetStatusResponse) -> Iterator[Metric]:
     now = [((each.name,), float(each.loss_survived)) for each in status.locations]
     healthy = [((each.name,), float(each.loss_survived_when_healthy)) for each in status.locations]
     if status.locations:
@@ -306,7 +306,7 @@ def _locations(status: GetStatusResponse) -> Iterator[Metric]:
         yield gauges("location_loss_survived_when_healthy", f"{about}, with all nodes online.", ("location",), healthy)
 
 
-def _peers(status: GetStatusResponse, engine: EngineStatus) -> Iterator[Metric]:
+def _collect_peers(status: GetStatusResponse, engine: EngineStatus) -> Iterator[Metric]:
     """The metrics of peers. Values that this node does not know are omitted."""
     names = {peer.member_id: peer.id for peer in status.peers}
     connected = [
@@ -321,11 +321,11 @@ def _peers(status: GetStatusResponse, engine: EngineStatus) -> Iterator[Metric]:
     yield gauges("peer_clock_offset_seconds", "A peer's wall clock minus this node's.", ("peer",), offsets)
 
 
-def _queues(sources: Sources) -> Iterator[Metric]:
+def _collect_queues(sources: Sources) -> Iterator[Metric]:
     proposer = sources.consensus.proposer
     yield gauge("commands_unanswered", proposer.unanswered, "Commands that wait for their answer at this node.")
     yield gauge("groups_in_flight", proposer.groups_in_flight, "Groups handed to the leader and not applied here yet.")
-    in_flight = [((service,), float(sources.gate.in_flight(service))) for service in sorted(CALLS_IN_FLIGHT_MAX)]
+    in_flight = [((service,), float(sources.gate.count_in_flight(service))) for service in sorted(CALLS_IN_FLIGHT_MAX)]
     yield gauges("calls_in_flight", "Calls that are not answered yet.", ("service",), in_flight)
     used = []
     for load in sources.loads():
@@ -333,13 +333,13 @@ def _queues(sources: Sources) -> Iterator[Metric]:
     yield gauges("front_end_table_used_ratio", "How full a front end's table has been.", ("client", "table"), used)
 
 
-def _connections(connections: ConnectionWatch) -> Iterator[Metric]:
+def _collect_connections(connections: ConnectionWatch) -> Iterator[Metric]:
     if connections.count is not None:
         yield gauge("client_connections", connections.count, "Open connections on the client port.")
     yield gauge("client_connections_max", connections.limit, "Connections at which this node refuses new clients.")
 
 
-def _files(consensus: Consensus, status: GetStatusResponse) -> Iterator[Metric]:
+def _collect_files(consensus: Consensus, status: GetStatusResponse) -> Iterator[Metric]:
     files = consensus.data_files
     yield gauge("journal_tail_bytes", consensus.journal.tail_bytes, "Entries of the journal that are held in memory.")
     yield gauge("data_file_bytes", files.current.size_bytes, "Size of the current data file.")
@@ -356,10 +356,12 @@ def _files(consensus: Consensus, status: GetStatusResponse) -> Iterator[Metric]:
         yield gauge("last_backup_age_seconds", age_s, about)
 
 
-def _state(consensus: Consensus) -> Iterator[Metric]:
+def _collect_state(consensus: Consensus) -> Iterator[Metric]:
     state = consensus.state
     yield gauge("key_rotation", rotation(state).number, "The number of the latest rotation of keys.")
-    yield gauge("key_rotation_waits", len(behind(state)), "Members that have not followed the latest rotation.")
+    yield gauge(
+        "key_rotation_waits", len(list_members_behind(state)), "Members that have not followed the latest rotation."
+    )
     yield gauge("users", state.count(USERS), "Users.")
     yield gauge("tokens", state.count(TOKENS), "Tokens.")
     yield gauge("request_ids", state.requests_remembered, "Requests that are remembered.")
@@ -371,7 +373,7 @@ def _state(consensus: Consensus) -> Iterator[Metric]:
     yield gauges("table_records_max", "Records that a replicated table may hold.", ("table",), limits)
 
 
-def _events(consensus: Consensus) -> Iterator[Metric]:
+def _collect_events(consensus: Consensus) -> Iterator[Metric]:
     events = consensus.observation.events
     yield counter("events_written", events.lines_written, "Lines written to the audit trail.")
     yield gauge("events_waiting", events.waiting, "Events that are not durable in the audit trail yet.")
@@ -379,7 +381,7 @@ def _events(consensus: Consensus) -> Iterator[Metric]:
     yield gauge("events_index", events.durable_index, "The entry up to which the audit trail is durable.")
 
 
-def _archive(status: BackupStatus) -> Iterator[Metric]:
+def _collect_archive(status: BackupStatus) -> Iterator[Metric]:
     known = (
         ("archive_index", status.archived_index, "The last archived entry, according to this node."),
         ("archive_lag_seconds", status.archive_lag_s, "How long the oldest entry that is not archived has waited."),

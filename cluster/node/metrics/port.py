@@ -65,11 +65,14 @@ def readyz(sources: Sources) -> Page:
     serving = sources.views.takes_calls
     if serving and sources.views.awaits_services:
         return _page({"status": "not serving", "reason": "the services are starting"}, ok=False)
-    document = {"status": "serving" if serving else "not serving", "reason": "" if serving else reason(sources)}
+    document = {
+        "status": "serving" if serving else "not serving",
+        "reason": "" if serving else explain_not_serving(sources),
+    }
     return _page(document, ok=serving)
 
 
-def reason(sources: Sources) -> str:
+def explain_not_serving(sources: Sources) -> str:
     """Why the node does not serve."""
     consensus = sources.consensus
     if consensus.failed:

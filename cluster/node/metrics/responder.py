@@ -47,7 +47,7 @@ class HttpResponder:
 
     async def start(self, listening: socket.socket) -> None:
         self._server = await asyncio.start_server(
-            self._connected, sock=listening, limit=HEAD_BYTES_MAX, backlog=BACKLOG, start_serving=True
+            self._on_connection, sock=listening, limit=HEAD_BYTES_MAX, backlog=BACKLOG, start_serving=True
         )
 
     async def close(self) -> None:
@@ -59,7 +59,7 @@ class HttpResponder:
             task.cancel()
         await asyncio.gather(*tasks, return_exceptions=True)
 
-    def _connected(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+    def _on_connection(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         if len(self._connections) >= CONNECTIONS_MAX:
             self._on_refused()
             writer.transport.abort()
@@ -72,7 +72,7 @@ class HttpResponder:
         try:
             page = await self._answer(reader)
             if page is not None:
-                writer.write(_packed(page))
+                writer.write(_encode_response(page))
                 async with asyncio.timeout(ANSWER_S_MAX):
                     await writer.drain()
         except (OSError, TimeoutError):
@@ -87,18 +87,18 @@ class HttpResponder:
             async with asyncio.timeout(REQUEST_S_MAX):
                 head = await reader.readuntil(b"\r\n\r\n")
         except TimeoutError:
-            return self._refused(HTTPStatus.REQUEST_TIMEOUT)
+            return self._refuse(HTTPStatus.REQUEST_TIMEOUT)
         except asyncio.LimitOverrunError:
-            return self._refused(HTTPStatus.REQUEST_HEADER_FIELDS_TOO_LARGE)
+            return self._refuse(HTTPStatus.REQUEST_HEADER_FIELDS_TOO_LARGE)
         except asyncio.IncompleteReadError as error:
-            return self._refused(HTTPStatus.BAD_REQUEST) if error.partial else None
+            return self._refuse(HTTPStatus.BAD_REQUEST) if error.partial else None
         status, path = parse_head(head)
         if status is not HTTPStatus.OK:
-            return self._refused(status)
+            return self._refuse(status)
         make = self._pages.get(path)
-        return make() if make is not None else self._refused(HTTPStatus.NOT_FOUND)
+        return make() if make is not None else self._refuse(HTTPStatus.NOT_FOUND)
 
-    def _refused(self, status: HTTPStatus) -> Page:
+    def _refuse(self, status: HTTPStatus) -> Page:
         self._on_refused()
         return Page(status, f"{status.phrase}\n".encode())
 
@@ -116,7 +116,7 @@ def parse_head(head: bytes) -> tuple[HTTPStatus, str]:
     return HTTPStatus.OK, match[2].decode("ascii").partition("?")[0]
 
 
-def _packed(page: Page) -> bytes:
+def _encode_response(page: Page) -> bytes:
     allow = "Allow: GET\r\n" if page.status is HTTPStatus.METHOD_NOT_ALLOWED else ""
     head = (
         f"HTTP/1.1 {page.status.value} {page.status.phrase}\r\nContent-Type: {page.content_type}\r\n"

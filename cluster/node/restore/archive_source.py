@@ -12,18 +12,18 @@ from cluster.node.progress import OnProgress, no_progress
 from cluster.node.restore import renamed
 from cluster.node.restore.histories import (
     NO_CHOICE,
-    Choice,
     History,
+    HistorySelector,
     Undecided,
-    in_order,
-    moment,
-    of_cluster,
-    until_origin,
+    choose_histories,
+    format_time,
+    limit_to_origin,
+    select_cluster_histories,
 )
 from cluster.node.restore.state_copy import (
     COPY_ERRORS,
     AfterMomentError,
-    Recovered,
+    RecoveredState,
     StateCopy,
     read_copy,
 )
@@ -35,8 +35,8 @@ from datastore.backups.listing import (
     BackupFile,
     IncarnationFiles,
     Listing,
+    last_reachable_index,
     list_directory,
-    reach,
     read_entries,
 )
 from datastore.backups.names import parse_backup_name
@@ -51,21 +51,21 @@ from datastore.errors import (
 )
 from datastore.files import Files
 from datastore.recipients import OpeningKeys
-from datastore.wrapping import Opens
+from datastore.wrapping import KeyUnwrapper
 
 ARCHIVE = "archive"
 UNREAD_INCARNATIONS_MAX = 1_000
 _AFTER_MOMENT = " was made after the recovery target"
 
 
-def from_archive(
+def recover_from_archive(
     files: Files,
     directory: str,
-    keys: Opens,
+    keys: KeyUnwrapper,
     until: Until = EVERYTHING,
     on_progress: OnProgress = no_progress,
-    choice: Choice = NO_CHOICE,
-) -> Recovered:
+    choice: HistorySelector = NO_CHOICE,
+) -> RecoveredState:
     """Recovers the state at the recovery target from a directory of backups and archive files.
 
     1. Choose the history, as `histories` describes.
@@ -75,27 +75,27 @@ def from_archive(
     Raises as `recover_source`.
     """
     try:
-        return _from_chosen(files, directory, keys, until, on_progress, choice)
+        return _recover_from_chosen_history(files, directory, keys, until, on_progress, choice)
     except Undecided as error:
         if error.needs_key:
             raise WrongKey(directory, (), keys.ids, f"{directory}: {error}") from error
         raise DirectoryError(f"{directory}: {error}") from error
 
 
-def _from_chosen(
-    files: Files, directory: str, keys: Opens, until: Until, on_progress: OnProgress, choice: Choice
-) -> Recovered:
+def _recover_from_chosen_history(
+    files: Files, directory: str, keys: KeyUnwrapper, until: Until, on_progress: OnProgress, choice: HistorySelector
+) -> RecoveredState:
     """Try the backups of the chosen histories, newest first, and recover from the first one that can be used."""
     listing = list_directory(files, directory)
-    holdings, problems = histories_in(files, listing, keys, choice)
+    holdings, problems = find_histories(files, listing, keys, choice)
     wrong_key: WrongKey | None = None
     # The newest backup that another key or a retry might open: its incarnation, log index and problem.
     unread = (0, 0, "")
-    candidates = in_order(list(holdings), choice, until) if holdings else ()
+    candidates = choose_histories(list(holdings), choice, until) if holdings else ()
     for history, origin in candidates:
         holding = holdings[history]
         passed_over = ""
-        target = until_origin(until, origin)
+        target = limit_to_origin(until, origin)
         if not holding.backups:
             problems.append(f"{_first_file(holding)} is of incarnation {history.counter}, which has no backup")
         for backup in reversed(holding.backups):
@@ -113,32 +113,34 @@ def _from_chosen(
                 if isinstance(error, WrongKey | StorageFailed):
                     unread = max(unread, (holding.incarnation_counter, backup.index, passed_over))
                 continue
-            with _naming(passed_over):
-                on_entry = count_entries(holding, copy, on_progress)
+            with _mention_skipped_backup(passed_over):
+                on_entry = make_progress_callback(holding, copy, on_progress)
                 problems += apply_archives(files, holding, copy, keys, directory, target, on_entry)
             if target.index is None:
                 _check_not_behind(holding, copy, unread)
             recovered = _build_recovered(holdings, holding, backup, copy, problems)
             if origin is not None and origin.index == copy.state.position.index:
                 recovered = replace(recovered, resumed_ms=origin.at_ms, has_next_entry=False)
-            # `renamed.hiding` looks among the unrecognized files.
-            recovered = replace(recovered, unrecognized=tuple(renamed.unrecognized(files, directory, listing)))
-            hiding = tuple(renamed.hiding(files, directory, holding, recovered, until, choice))
+            # `renamed.find_files_with_missing_changes` looks among the unrecognized files.
+            recovered = replace(
+                recovered, unrecognized=tuple(renamed.list_unrecognized_files(files, directory, listing))
+            )
+            hiding = tuple(renamed.find_files_with_missing_changes(files, directory, holding, recovered, until, choice))
             return replace(recovered, hiding=hiding)
     if wrong_key is not None:
         raise wrong_key
-    raise no_good_backup(holdings, directory, until, problems)
+    raise make_no_backup_error(holdings, directory, until, problems)
 
 
-def count_entries(holding: IncarnationFiles, copy: StateCopy, on_progress: OnProgress) -> OnEntry:
+def make_progress_callback(holding: IncarnationFiles, copy: StateCopy, on_progress: OnProgress) -> OnEntry:
     """Return a callback that reports how far the replay from this copy has got."""
     first = copy.state.position.index
-    total = holding.reach(first) - first
+    total = holding.last_reachable_index(first) - first
     return lambda state, _stamp_ms, _results: on_progress(state.position.index - first, total, "replaying")
 
 
 @contextmanager
-def _naming(passed_over: str) -> Iterator[None]:
+def _mention_skipped_backup(passed_over: str) -> Iterator[None]:
     """Add to a refusal why a later backup was skipped, since that one may bridge the gap in the archive."""
     try:
         yield
@@ -148,12 +150,12 @@ def _naming(passed_over: str) -> Iterator[None]:
         raise type(error)(f"a later backup can't be used ({passed_over}), and {error}") from error
 
 
-def histories_in(
-    files: Files, listing: Listing, keys: Opens, choice: Choice
+def find_histories(
+    files: Files, listing: Listing, keys: KeyUnwrapper, choice: HistorySelector
 ) -> tuple[dict[History, IncarnationFiles], list[str]]:
     """The cluster's histories with their files, and the problems of its unreadable backups. Raises Undecided."""
     surveyed = survey(files, listing.holdings, keys, choice)
-    holdings = {each: surveyed[each] for each in of_cluster([*surveyed], choice)}
+    holdings = {each: surveyed[each] for each in select_cluster_histories([*surveyed], choice)}
     return holdings, [error.problem for path, error in listing.unreadable if _may_belong(path, holdings)]
 
 
@@ -170,10 +172,10 @@ def _build_recovered(
     backup: BackupFile,
     copy: StateCopy,
     problems: list[str],
-) -> Recovered:
+) -> RecoveredState:
     highest = _highest_incarnation(holdings.values(), copy.identity.incarnation_counter, problems)
     newest = max([*(each.index for each in holding.backups), *(each.last_index for each in holding.archives)])
-    return Recovered(
+    return RecoveredState(
         ARCHIVE,
         copy.path,
         copy.state,
@@ -183,12 +185,12 @@ def _build_recovered(
         passed_over=tuple(problem for problem in problems if not problem.endswith(_AFTER_MOMENT)),
         copy=copy,
         histories=holdings,
-        has_next_entry=holding.reach(copy.state.position.index) > copy.state.position.index,
-        archives=applied_archives(holding, copy),
+        has_next_entry=holding.last_reachable_index(copy.state.position.index) > copy.state.position.index,
+        archives=list_applied_archives(holding, copy),
     )
 
 
-def applied_archives(holding: IncarnationFiles, copy: StateCopy) -> tuple[str, ...]:
+def list_applied_archives(holding: IncarnationFiles, copy: StateCopy) -> tuple[str, ...]:
     """The paths of the archive files that have entries between the copy's backup and its present state."""
     after = copy.summary.position.index
     last = copy.state.position.index
@@ -197,7 +199,7 @@ def applied_archives(holding: IncarnationFiles, copy: StateCopy) -> tuple[str, .
     )
 
 
-def no_good_backup(
+def make_no_backup_error(
     holdings: Mapping[History, IncarnationFiles], directory: str, until: Until, problems: list[str]
 ) -> NodeError:
     if not holdings and not problems:
@@ -251,7 +253,9 @@ def _first_file(holding: IncarnationFiles) -> str:
     return os.path.basename(paths[0]) if paths else "nothing"
 
 
-def _read_backup(files: Files, backup: BackupFile, keys: Opens, until: Until, on_progress: OnProgress) -> StateCopy:
+def _read_backup(
+    files: Files, backup: BackupFile, keys: KeyUnwrapper, until: Until, on_progress: OnProgress
+) -> StateCopy:
     if until.index is not None and backup.index > until.index:
         raise AfterMomentError
     return read_copy(files, backup.path, keys, until, on_progress)
@@ -261,7 +265,7 @@ def apply_archives(
     files: Files,
     holding: IncarnationFiles,
     copy: StateCopy,
-    keys: Opens,
+    keys: KeyUnwrapper,
     directory: str,
     until: Until,
     on_entry: OnEntry | None = None,
@@ -285,8 +289,9 @@ def apply_archives(
         if has_mismatch:
             on_mismatch(reader.path)
             raise DataRefusedError(
-                f"{reader.path}, written {moment(summary.created_ms)}, does not continue"
-                f" {os.path.basename(copy.path)}, whose history ends at {moment(proven.stamp_ms)}: they have different"
+                f"{reader.path}, written {format_time(summary.created_ms)}, does not continue"
+                f" {os.path.basename(copy.path)}, whose history ends at"
+                f" {format_time(proven.stamp_ms)}: they have different"
                 f" histories; restore that one with --index {proven.index}, or name a later backup of the other one"
             )
         proven = position
@@ -294,7 +299,7 @@ def apply_archives(
     def check_unproven_entries() -> None:
         if has_mismatch:
             return
-        if path := _possibly_forged(files, holding, copy, keys, proven.index):
+        if path := _find_possibly_forged_file(files, holding, copy, keys, proven.index):
             on_mismatch(path)
             raise DataRefusedError(
                 f"{path} can't be verified to its end, and no key-encryption key opens it, so it may be forged; replace"
@@ -310,7 +315,9 @@ def apply_archives(
     return problems
 
 
-def _possibly_forged(files: Files, holding: IncarnationFiles, copy: StateCopy, keys: Opens, proven_index: int) -> str:
+def _find_possibly_forged_file(
+    files: Files, holding: IncarnationFiles, copy: StateCopy, keys: KeyUnwrapper, proven_index: int
+) -> str:
     """Return a file that may have supplied forged entries after the last digest that has matched, or an empty string.
 
     Anyone with the public recovery key can seal a file, but can't know the running digest at its end. A target or
@@ -320,7 +327,7 @@ def _possibly_forged(files: Files, holding: IncarnationFiles, copy: StateCopy, k
     if reached == proven_index or not isinstance(keys, OpeningKeys) or keys.keks == keys.keys:
         return ""
     used = [each for each in holding.archives if each.first_index <= reached and each.last_index > proven_index]
-    path = next((each.path for each in used if not _opens(files, each, OpeningKeys(keys.keks), copy)), "")
+    path = next((each.path for each in used if not _can_open(files, each, OpeningKeys(keys.keks), copy)), "")
     if not path:
         return ""
     # The entries are genuine after all if the rest of any of these files leads to its digest.
@@ -333,7 +340,7 @@ def _possibly_forged(files: Files, holding: IncarnationFiles, copy: StateCopy, k
     return path
 
 
-def _opens(files: Files, archive: ArchiveFile, keys: Opens, copy: StateCopy) -> bool:
+def _can_open(files: Files, archive: ArchiveFile, keys: KeyUnwrapper, copy: StateCopy) -> bool:
     with suppress(DatastoreError), read_archive(files, archive.path, keys, copy.identity):
         return True
     return False
@@ -343,7 +350,7 @@ def _apply_readable(
     files: Files,
     holding: IncarnationFiles,
     copy: StateCopy,
-    keys: Opens,
+    keys: KeyUnwrapper,
     directory: str,
     until: Until,
     on_entry: OnEntry | None,
@@ -370,7 +377,7 @@ def _apply_readable(
         except (ArchiveGap, ArchivesDiffer) as error:
             failure = error
         reached = copy.state.position.index
-        if reached != until.index and reach(archives, reached) == reached:
+        if reached != until.index and last_reachable_index(archives, reached) == reached:
             failure = next((error for archive, error in skipped.items() if archive.last_index > reached), failure)
         if failure is None:
             return [error.problem for error in skipped.values()]

@@ -11,8 +11,8 @@ from pathlib import Path
 from cluster.node.certificates.checks import check_authority, check_issuer_is_valid
 from cluster.node.container import how_to_end_rehearsal
 from cluster.node.errors import ConfigurationError, DataRefusedError, DirectoryError
-from cluster.node.restore.plan import Plan
-from cluster.node.restore.state_copy import Recovered
+from cluster.node.restore.plan import RestorePlan
+from cluster.node.restore.state_copy import RecoveredState
 from cluster.state.apply import State
 from cluster.state.clients import reads as client_reads
 from cluster.state.clients.reads import operators
@@ -20,7 +20,7 @@ from cluster.state.members.trials import trial_of
 from datastore.files import Files
 
 
-def check_restore(recovered: Recovered, plan: Plan, now_ms: int) -> None:
+def check_restore(recovered: RecoveredState, plan: RestorePlan, now_ms: int) -> None:
     """Raises NodeError if the planned node can't be created from the recovered state."""
     check_not_trial(recovered.state)
     _check_operator(recovered.state, plan.operator)

@@ -2,10 +2,10 @@
 
 from collections.abc import Iterator
 
-from cluster.node.restore.state_copy import Recovered
+from cluster.node.restore.state_copy import RecoveredState
 
 
-def describe_damage(recovered: Recovered) -> Iterator[str]:
+def describe_damage(recovered: RecoveredState) -> Iterator[str]:
     if skipped := recovered.passed_over:
         yield (
             f"a copy was skipped{count_rest(skipped)}: {skipped[0]}; check the storage and the keys, and replace"

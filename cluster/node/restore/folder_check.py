@@ -14,9 +14,9 @@ from dataclasses import dataclass, replace
 from functools import partial
 
 from cluster.node.errors import DataRefusedError, DirectoryError
-from cluster.node.restore.archive_source import apply_archives, from_archive
+from cluster.node.restore.archive_source import apply_archives, recover_from_archive
 from cluster.node.restore.damage import describe_damage
-from cluster.node.restore.histories import Choice
+from cluster.node.restore.histories import HistorySelector
 from cluster.node.restore.state_copy import StateCopy, read_copy
 from cluster.node.storage.replay import EVERYTHING
 from datastore.archive import verify_archive
@@ -25,7 +25,7 @@ from datastore.backups.listing import (
     ArchiveFile,
     Gap,
     IncarnationFiles,
-    bridged_at,
+    find_bridging_index,
     find_gaps,
     list_directory,
     read_entries,
@@ -34,7 +34,7 @@ from datastore.backups.reading_again import reads_again_if_stale
 from datastore.errors import ArchiveGap, ArchivesDiffer, Damaged, ForeignFile, NotFound, WrongKey
 from datastore.files import Files
 from datastore.header import Identity, header_of
-from datastore.wrapping import Opens
+from datastore.wrapping import KeyUnwrapper
 
 NOT_GOOD = (Damaged, ForeignFile, ArchivesDiffer, DataRefusedError)
 
@@ -75,7 +75,7 @@ class CheckedIncarnation:
 
 @reads_again_if_stale
 def check_directory(
-    files: Files, directory: str, keys: Opens, on_file: Callable[[int, int], None] = lambda _done, _of: None
+    files: Files, directory: str, keys: KeyUnwrapper, on_file: Callable[[int, int], None] = lambda _done, _of: None
 ) -> list[CheckedIncarnation]:
     """Checks every incarnation that has files in the directory, oldest first.
 
@@ -95,7 +95,7 @@ def check_directory(
         on_file(done, total)
 
     checked = [
-        _Incarnation(files, directory, keys, holding, count_file).check(is_latest=holding is listing.holdings[-1])
+        _IncarnationCheck(files, directory, keys, holding, count_file).check(is_latest=holding is listing.holdings[-1])
         for holding in listing.holdings
     ]
     unreadable = tuple(error.problem for _, error in listing.unreadable)
@@ -114,20 +114,20 @@ def check_directory(
     return checked
 
 
-def _try_restore(files: Files, directory: str, keys: Opens, latest: Identity) -> tuple[str, ...]:
+def _try_restore(files: Files, directory: str, keys: KeyUnwrapper, latest: Identity) -> tuple[str, ...]:
     """The damage that would fail a drill of this cluster."""
 
-    def find_damage(choice: Choice) -> tuple[str, ...]:
+    def find_damage(choice: HistorySelector) -> tuple[str, ...]:
         try:
-            recovered = retry_if_removed(partial(from_archive, files, directory, keys, choice=choice))
+            recovered = retry_if_removed(partial(recover_from_archive, files, directory, keys, choice=choice))
             return tuple(describe_damage(recovered))
         except NOT_GOOD as error:
             return (str(error),)
 
     try:
-        return find_damage(Choice(cluster_id=latest.cluster_id))
+        return find_damage(HistorySelector(cluster_id=latest.cluster_id))
     except DirectoryError:  # it is no damage that an operator would have to choose the history
-        return find_damage(Choice(latest.name, latest.cluster_id, is_running=True))
+        return find_damage(HistorySelector(latest.name, latest.cluster_id, is_running=True))
 
 
 def _read_identity(files: Files, holding: IncarnationFiles) -> Identity | None:
@@ -141,11 +141,11 @@ def _read_identity(files: Files, holding: IncarnationFiles) -> Identity | None:
     return None
 
 
-class _Incarnation:
+class _IncarnationCheck:
     """Checks the files of one incarnation, and collects their problems."""
 
     def __init__(
-        self, files: Files, directory: str, keys: Opens, holding: IncarnationFiles, count: Callable[[], None]
+        self, files: Files, directory: str, keys: KeyUnwrapper, holding: IncarnationFiles, count: Callable[[], None]
     ) -> None:
         self._files = files
         self._directory = directory
@@ -190,7 +190,7 @@ class _Incarnation:
         )
 
     def _describe_gap(self, gap: Gap) -> FoundGap:
-        return FoundGap(gap.first_index, gap.last_index, bridged_at(gap, self._holding.backups))
+        return FoundGap(gap.first_index, gap.last_index, find_bridging_index(gap, self._holding.backups))
 
     def _check_backups(self) -> StateCopy | None:
         """Verify all backups, and return the newest good one."""
@@ -204,7 +204,7 @@ class _Incarnation:
             except WrongKey as error:
                 self._locked[error.path] = error
             except NOT_GOOD as error:
-                self._add(error)
+                self._add_problem(error)
         return newest
 
     def _check_archives(self) -> None:
@@ -212,15 +212,15 @@ class _Incarnation:
         identity = _read_identity(self._files, self._holding)
         for archive in self._holding.archives:
             self._count()
-            self._note(partial(verify_archive, self._files, archive.path, self._keys, identity))
+            self._run_check(partial(verify_archive, self._files, archive.path, self._keys, identity))
         if self._problems or identity is None:
             return
-        for section in sections([each for each in self._holding.archives if each.path not in self._locked]):
+        for section in split_at_gaps([each for each in self._holding.archives if each.path not in self._locked]):
             before = section[0].first_index - 1
             entries = read_entries(self._files, section, self._keys, identity, before)
-            self._note(partial(deque, entries, maxlen=0))  # reading them all makes the comparison
+            self._run_check(partial(deque, entries, maxlen=0))  # reading them all makes the comparison
 
-    def _note(self, work: Callable[[], object]) -> None:
+    def _run_check(self, work: Callable[[], object]) -> None:
         """Run `work`, and add its error to the problems."""
         try:
             work()
@@ -229,9 +229,9 @@ class _Incarnation:
         except WrongKey as error:
             self._locked[error.path] = error
         except NOT_GOOD as error:
-            self._add(error)
+            self._add_problem(error)
 
-    def _add(self, error: Exception) -> None:
+    def _add_problem(self, error: Exception) -> None:
         """Add a problem once. The advice in a Damaged error is dropped, because it applies to a node's own files."""
         problem = error.problem if isinstance(error, Damaged) else str(error)
         if problem not in self._problems:
@@ -245,11 +245,11 @@ class _Incarnation:
             pass  # a node has merged the file meanwhile
         except NOT_GOOD as error:
             if not self._problems and not isinstance(error.__cause__, ArchiveGap):  # both are reported already
-                self._add(error)
+                self._add_problem(error)
         return newest.state.position.index
 
 
-def sections(archives: Sequence[ArchiveFile]) -> list[list[ArchiveFile]]:
+def split_at_gaps(archives: Sequence[ArchiveFile]) -> list[list[ArchiveFile]]:
     """Groups of consecutive files without a gap in between."""
     groups: list[list[ArchiveFile]] = []
     reached = -1

@@ -2,7 +2,7 @@
 
 A history is the log of one incarnation. The copies may hold several: each restore and failover begins a new one, a copy
 of the site may have written beside the real one, and reverted nodes continue their incarnation in another way. The
-highest number does not tell which one was in use, so `in_order` chooses only if the times leave no doubt.
+highest number does not tell which one was in use, so `choose_histories` chooses only if the times leave no doubt.
 """
 
 from __future__ import annotations
@@ -14,7 +14,7 @@ from dataclasses import dataclass, field, replace
 from typing import Final
 
 from cluster.node.backup.folder import CLOCK_DIFFERENCE_MS_MAX
-from cluster.node.backup.log_positions import Line, Piece, Point
+from cluster.node.backup.log_positions import ConsistentPoints, LogFile, LogPoint
 from cluster.node.storage.replay import EVERYTHING, Until
 from cluster.state.core.digest import hash_to_show
 from cluster.state.members.records import Origin
@@ -39,8 +39,8 @@ class History:
     began_ms: int | None = None
     written_ms: int | None = None
     origins: Mapping[int, Origin] = field(default_factory=dict)
-    pieces: tuple[Piece, ...] = ()
-    line: Line = field(default_factory=Line)
+    pieces: tuple[LogFile, ...] = ()
+    line: ConsistentPoints = field(default_factory=ConsistentPoints)
     branch: str = ""
     needs_key: bool = False
 
@@ -56,27 +56,27 @@ class History:
     def last_index(self) -> int:
         return max((each.end.index for each in self.pieces), default=0)
 
-    def admits(self, piece: Piece) -> bool:
+    def admits(self, piece: LogFile) -> bool:
         """Whether a file can belong to this history. A file that was written after its end belongs to another one."""
         is_within = (piece.end.stamp_ms or 0) <= (self.written_ms or 0)
         return not self.branch or (is_within and all(map(self.line.admits, piece.points)))
 
-    def passes(self, point: Point) -> bool:
+    def passes_through(self, point: LogPoint) -> bool:
         """Whether the point can be one of this history."""
         return point.index <= self.last_index and self.line.admits(point)
 
     def origin_after(self, earlier: History) -> Origin | None:
         """The restore or failover by which this history, or one before it, took over from `earlier`."""
-        origins = (origin for origin in self.origins.values() if _taken_over(origin) == earlier.incarnation)
+        origins = (origin for origin in self.origins.values() if _name_predecessor(origin) == earlier.incarnation)
         return next(origins, None)
 
 
-def _taken_over(origin: Origin) -> str:
+def _name_predecessor(origin: Origin) -> str:
     """The name of the incarnation that this restore or failover has continued."""
     return incarnation_name(origin.from_counter, origin.from_incarnation)
 
 
-def histories_of(incarnation: History, pieces: Sequence[Piece]) -> list[History]:
+def histories_of(incarnation: History, pieces: Sequence[LogFile]) -> list[History]:
     """Divide the authentic files of an incarnation into histories, the one that was written last first.
 
     Files from before two histories parted belong to both. `incarnation` has what is known without these files.
@@ -93,7 +93,7 @@ def histories_of(incarnation: History, pieces: Sequence[Piece]) -> list[History]
         if last.path in placed:
             continue
         # The latest file that no history has yet ends a new one. All earlier files that agree with it join it.
-        line = Line()
+        line = ConsistentPoints()
         joined = []
         for piece in ordered[place:]:
             if line.add(piece):
@@ -109,7 +109,7 @@ def histories_of(incarnation: History, pieces: Sequence[Piece]) -> list[History]
     return histories or [incarnation]
 
 
-def _find_earliest_ms(incarnation: History, pieces: Sequence[Piece]) -> int | None:
+def _find_earliest_ms(incarnation: History, pieces: Sequence[LogFile]) -> int | None:
     """The earliest time in these files, or in the names of the incarnation's other files."""
     times_ms = [incarnation.began_ms] if incarnation.began_ms else []
     for piece in pieces:
@@ -124,7 +124,7 @@ def _name_branch(history: History) -> str:
 
 
 @dataclass(frozen=True, slots=True)
-class Choice:
+class HistorySelector:
     """What the caller knows about the history that it wants.
 
     - `incarnation` is the `name` of a history, or that of its incarnation.
@@ -137,14 +137,14 @@ class Choice:
     incarnation: str = ""
     cluster_id: str = ""
     is_running: bool = False
-    through: Point | None = None
+    through: LogPoint | None = None
     now_ms: int | None = None
 
 
-NO_CHOICE: Final = Choice()
+NO_CHOICE: Final = HistorySelector()
 
 
-def find_last_by_name(files: Iterable[tuple[int, int]], choice: Choice) -> tuple[int, int] | None:
+def find_last_by_name(files: Iterable[tuple[int, int]], choice: HistorySelector) -> tuple[int, int] | None:
     """The index and the date of the last file in the log, by the files' names.
 
     Up to release 0.7.0, one node's wrong clock could put any date into a name. So the latest date proves nothing.
@@ -160,15 +160,15 @@ class Undecided(Exception):
         self.needs_key = needs_key
         ordered = sorted(candidates, key=lambda each: each.written_ms or 0, reverse=True)
         more = ", and others" if len(ordered) > LISTED_MAX else ""
-        listed = ", ".join(map(_described, ordered[:LISTED_MAX])) + more
+        listed = ", ".join(map(_describe_history, ordered[:LISTED_MAX])) + more
         advice = "use the key or kit of the newest one, or else add" if needs_key else "add"
         super().__init__(f"{why}: {listed}; {advice} --from-incarnation ID with the one that was in use")
 
 
-def _described(history: History) -> str:
+def _describe_history(history: History) -> str:
     details = []
     if history.began_ms is not None and history.written_ms is not None:
-        details.append(f"written from {moment(history.began_ms)} to {moment(history.written_ms)}")
+        details.append(f"written from {format_time(history.began_ms)} to {format_time(history.written_ms)}")
     if history.needs_key:
         details.append("needs another key")
     elif history.pieces:
@@ -176,11 +176,11 @@ def _described(history: History) -> str:
     return f"{history.name} ({', '.join(details) or 'no file can be read'})"
 
 
-def moment(at_ms: int) -> str:
+def format_time(at_ms: int) -> str:
     return time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime(at_ms // 1000))
 
 
-def of_cluster(histories: Sequence[History], choice: Choice) -> list[History]:
+def select_cluster_histories(histories: Sequence[History], choice: HistorySelector) -> list[History]:
     """Leave out other clusters. Files without a readable header may belong to any cluster, so they stay.
 
     Raises Undecided if the key opens several clusters.
@@ -196,8 +196,8 @@ def of_cluster(histories: Sequence[History], choice: Choice) -> list[History]:
     return [each for each in histories if each.cluster_id in {"", *(clusters or present)}]
 
 
-def in_order(
-    histories: Sequence[History], choice: Choice, until: Until = EVERYTHING
+def choose_histories(
+    histories: Sequence[History], choice: HistorySelector, until: Until = EVERYTHING
 ) -> Iterator[tuple[History, Origin | None]]:
     """Yield the history of one cluster that was in use last, or at the target time. Raises Undecided.
 
@@ -208,7 +208,7 @@ def in_order(
     remaining = [each for each in histories if _had_begun(each, at_ms)]
     live = None  # the history whose origins say from which earlier ones it descends
     if choice.incarnation:
-        chosen = named(histories, choice)
+        chosen = find_named_history(histories, choice)
         if _had_begun(chosen, at_ms):
             live = chosen
             yield chosen, None
@@ -217,7 +217,7 @@ def in_order(
         remaining = [history for history in remaining if history.counter < chosen.counter]
     while remaining:
         ancestors = [history for history in remaining if live and live.origin_after(history)]
-        chosen = _newest(ancestors or remaining)
+        chosen = _choose_newest(ancestors or remaining)
         yield chosen, (live.origin_after(chosen) if live else None)
         if at_ms is None:
             return
@@ -226,7 +226,7 @@ def in_order(
         remaining = [history for history in remaining if history.incarnation != chosen.incarnation]
 
 
-def until_origin(until: Until, origin: Origin | None) -> Until:
+def limit_to_origin(until: Until, origin: Origin | None) -> Until:
     """The target, limited to the entry from which a later incarnation has gone on."""
     return until if origin is None else replace(until, index=origin.index)
 
@@ -235,19 +235,19 @@ def _had_begun(history: History, at_ms: int | None) -> bool:
     return at_ms is None or (history.began_ms is not None and history.began_ms <= at_ms)
 
 
-def named(histories: Sequence[History], choice: Choice) -> History:
+def find_named_history(histories: Sequence[History], choice: HistorySelector) -> History:
     """The history that the choice names. Raises Undecided."""
     candidates = [each for each in histories if choice.incarnation in {each.name, each.incarnation}]
     if choice.through is not None:
-        candidates = [each for each in candidates if each.passes(choice.through)]
+        candidates = [each for each in candidates if each.passes_through(choice.through)]
     if not candidates:
         raise Undecided(f"there are no copies of {choice.incarnation}, but of these incarnations", histories)
     if len(candidates) > 1 and not choice.is_running and choice.through is None:
-        raise _two_histories(candidates)
+        raise _make_fork_error(candidates)
     return max(candidates, key=lambda each: each.written_ms or 0)
 
 
-def _newest(histories: Sequence[History]) -> History:
+def _choose_newest(histories: Sequence[History]) -> History:
     """The history that began last. Raises Undecided unless all others had ended by then."""
     # A restore with an earlier clock begins before the history that it continues.
     last_ones = [history for history in histories if not _is_continued(history, histories)] or histories
@@ -258,7 +258,7 @@ def _newest(histories: Sequence[History]) -> History:
         raise Undecided("the key does not open the newest incarnation", histories, needs_key=True)
     branches = [history for history in histories if history.incarnation == newest.incarnation]
     if len(branches) > 1:
-        raise _two_histories(branches)
+        raise _make_fork_error(branches)
     rivals = [other for other in histories if other is not newest and is_rival(other, newest)]
     if newest.pieces and rivals:
         raise Undecided("it is not clear which incarnation was in use, since these ran side by side", [newest, *rivals])
@@ -270,7 +270,7 @@ def _is_continued(history: History, histories: Sequence[History]) -> bool:
     return any(other.origin_after(history) for other in histories)
 
 
-def _two_histories(branches: Sequence[History]) -> Undecided:
+def _make_fork_error(branches: Sequence[History]) -> Undecided:
     return Undecided(f"incarnation {branches[0].counter} has {len(branches)} different histories", branches)
 
 
@@ -289,9 +289,12 @@ def _is_replaced(other: History, newest: History) -> bool:
 
     A failover fences the incarnation that it takes over from, and the earlier failovers from that incarnation.
     """
-    fenced = {_taken_over(each) for each in newest.origins.values() if each.is_failover}
+    fenced = {_name_predecessor(each) for each in newest.origins.values() if each.is_failover}
     origin = other.origins.get(other.counter)
     is_undone = (
-        origin is not None and origin.is_failover and _taken_over(origin) in fenced and not newest.origin_after(other)
+        origin is not None
+        and origin.is_failover
+        and _name_predecessor(origin) in fenced
+        and not newest.origin_after(other)
     )
     return other.incarnation in fenced or is_undone

@@ -16,12 +16,12 @@ from functools import partial
 from pathlib import Path
 from typing import NamedTuple
 
-from cluster.node.backup.log_positions import ENTRIES_AT_EACH_END, Piece, points_of
+from cluster.node.backup.log_positions import ENTRIES_AT_EACH_END, LogFile, points_of
 from cluster.node.directory import journal_directory
 from cluster.node.errors import NodeError
 from cluster.node.progress import OnProgress, no_progress
-from cluster.node.restore.archive_source import apply_archives, count_entries
-from cluster.node.restore.histories import Choice, History, histories_of
+from cluster.node.restore.archive_source import apply_archives, make_progress_callback
+from cluster.node.restore.histories import History, HistorySelector, histories_of
 from cluster.node.restore.source import data_files_of
 from cluster.node.restore.state_copy import StateCopy, read_copy
 from cluster.node.restore.survey import survey
@@ -31,13 +31,13 @@ from cluster.state.codes_used_later import shows_all_use
 from cluster.state.tokens.records import TOKENS
 from datastore.backups.files import retry_if_removed
 from datastore.backups.listing import BackupFile, IncarnationFiles, list_archives, list_directory
-from datastore.backups.names import backup_name_within, parse_backup_name
+from datastore.backups.names import find_embedded_backup_name, parse_backup_name
 from datastore.errors import DatastoreError, WrongKey
 from datastore.files import Files
-from datastore.generations import place_in
+from datastore.generations import parse_data_file_place
 from datastore.header import Identity, header_of
 from datastore.journal_recovery import read_log
-from datastore.wrapping import Opens
+from datastore.wrapping import KeyUnwrapper
 
 
 @dataclass(frozen=True, slots=True, eq=False)
@@ -100,7 +100,11 @@ class ReadProblem(NamedTuple):
 
 
 def list_folder_histories(
-    files: Files, folder: Path, keys: Opens, choice: Choice, surveyed: Mapping[History, IncarnationFiles] | None = None
+    files: Files,
+    folder: Path,
+    keys: KeyUnwrapper,
+    choice: HistorySelector,
+    surveyed: Mapping[History, IncarnationFiles] | None = None,
 ) -> list[HistoryFiles]:
     """The histories of the choice's cluster, including those of damaged and renamed backups. Raises DatastoreError."""
     listing = list_directory(files, str(folder), choice.cluster_id)
@@ -115,7 +119,7 @@ def list_folder_histories(
     # A backup that can't be read, or that was renamed, still shows by its name that an incarnation has existed.
     unreadable_names = [os.path.basename(path) for path, _ in listing.unreadable]
     for file_name in (*listing.others, *unreadable_names):
-        name = parse_backup_name(backup_name_within(file_name) or "")
+        name = parse_backup_name(find_embedded_backup_name(file_name) or "")
         if name is None or not choice.cluster_id.startswith(name.cluster_prefix):
             continue
         if all(known.history.counter != name.incarnation_counter for known in histories):
@@ -123,7 +127,9 @@ def list_folder_histories(
     return histories
 
 
-def list_node_history(files: Files, directory: Path, keys: Opens, choice: Choice) -> Iterator[HistoryFiles]:
+def list_node_history(
+    files: Files, directory: Path, keys: KeyUnwrapper, choice: HistorySelector
+) -> Iterator[HistoryFiles]:
     """The history of a stopped node of the choice's cluster. Raises DatastoreError after yielding what can be read."""
     data_files = []
     identity = None
@@ -131,7 +137,7 @@ def list_node_history(files: Files, directory: Path, keys: Opens, choice: Choice
     for path in data_files_of(files, directory):
         try:
             header = header_of(files, path)
-            identity, index = place_in(header, path)
+            identity, index = parse_data_file_place(header, path)
         except DatastoreError as error:
             header_error = error
         else:
@@ -143,7 +149,7 @@ def list_node_history(files: Files, directory: Path, keys: Opens, choice: Choice
 
 
 def _list_with_journal(
-    files: Files, directory: Path, keys: Opens, identity: Identity, data_files: Sequence[BackupFile]
+    files: Files, directory: Path, keys: KeyUnwrapper, identity: Identity, data_files: Sequence[BackupFile]
 ) -> Iterator[HistoryFiles]:
     holding = IncarnationFiles(identity.incarnation_counter, identity.incarnation_id[:8], (), tuple(data_files))
     history = next(iter(survey(files, [holding], keys)))
@@ -152,7 +158,7 @@ def _list_with_journal(
     try:
         last_entries = read_log(files, journal, identity, keys).entries[-ENTRIES_AT_EACH_END:]
         if last_entries:
-            journal_end = Piece(journal, tuple(points_of(last_entries)), False)
+            journal_end = LogFile(journal, tuple(points_of(last_entries)), False)
             history = histories_of(history, [*history.pieces, journal_end])[0]
     except DatastoreError as error:
         journal_error = error
@@ -189,7 +195,7 @@ class HistoryReplay:
     """
 
     parts: Sequence[HistoryFiles]
-    keys: Opens
+    keys: KeyUnwrapper
     check_room: Callable[[HistoryFiles, str], None]
     on_progress: OnProgress = no_progress
     may_skip_to: Callable[[Path], bool] = lambda _place: False
@@ -310,5 +316,5 @@ class HistoryReplay:
         holding = part.holding
         if not part.history.branch:  # a running site keeps merging its archive files
             holding = replace(holding, archives=list_archives(part.files, folder, copy.identity))
-        on_entry = count_entries(holding, copy, self.on_progress)
+        on_entry = make_progress_callback(holding, copy, self.on_progress)
         apply_archives(part.files, holding, copy, self.keys, folder, until, on_entry)

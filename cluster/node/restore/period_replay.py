@@ -10,8 +10,13 @@ from dataclasses import dataclass, field, replace
 from typing import Final, Generic, Protocol, TypeVar
 
 from cluster.node.errors import DataRefusedError, DirectoryError, NewerDataError, NodeError
-from cluster.node.restore.archive_source import applied_archives, apply_archives, histories_in, no_good_backup
-from cluster.node.restore.histories import Choice, History, Undecided, is_rival, named
+from cluster.node.restore.archive_source import (
+    apply_archives,
+    find_histories,
+    list_applied_archives,
+    make_no_backup_error,
+)
+from cluster.node.restore.histories import History, HistorySelector, Undecided, find_named_history, is_rival
 from cluster.node.restore.state_copy import StateCopy, read_copy
 from cluster.node.storage.replay import EVERYTHING, Until
 from cluster.state.apply import State
@@ -21,19 +26,19 @@ from datastore.backups.files import retry_if_removed
 from datastore.backups.listing import BackupFile, IncarnationFiles, list_archives, list_directory
 from datastore.errors import DatastoreError, NotFound, StorageFailed
 from datastore.files import Files
-from datastore.wrapping import Opens
+from datastore.wrapping import KeyUnwrapper
 
 END_MS: Final = 1 << 62
 
 
 class Observer(Protocol):
-    def began(self, state: State, last_ms: int) -> None:
+    def on_backup_loaded(self, state: State, last_ms: int) -> None:
         """Called when a backup was loaded. Its history will be replayed up to the time `last_ms` at most."""
 
-    def applied(self, state: State, stamp_ms: int, results: Sequence[Sequence[Result]]) -> None:
+    def on_entry_applied(self, state: State, stamp_ms: int, results: Sequence[Sequence[Result]]) -> None:
         """Called after each entry. It may be from before the period, or one that two histories have in common."""
 
-    def ended(self, state: State) -> None:
+    def on_history_end(self, state: State) -> None:
         """Called when no further entry follows this state."""
 
 
@@ -41,7 +46,7 @@ ObserverT = TypeVar("ObserverT", bound=Observer)
 
 
 @dataclass(slots=True)
-class Replayed(Generic[ObserverT]):
+class ReplayResult(Generic[ObserverT]):
     """The result of a replay. `missing` has the first and last time of each period left out; these may overlap."""
 
     observer: ObserverT
@@ -63,69 +68,69 @@ class PeriodReplay(Generic[ObserverT]):
 
     files: Files
     directory: str
-    keys: Opens
-    choice: Choice
+    keys: KeyUnwrapper
+    choice: HistorySelector
     since_ms: int
     last_ms: int
     check: Callable[[StateCopy], None]
     new_observer: Callable[[], ObserverT]
     _foreign: set[str] = field(default_factory=set)
 
-    def run(self) -> Replayed[ObserverT]:
+    def run(self) -> ReplayResult[ObserverT]:
         """Replay the period. Raises NodeError or DatastoreError if no backup can be used."""
         while True:
             try:
-                return self._run()
+                return self._replay_all_histories()
             except _StartOver:
                 continue  # each time, one more file is left out
             except Undecided as error:
                 raise DirectoryError(f"{self.directory}: {error}") from error
 
-    def _run(self) -> Replayed[ObserverT]:
+    def _replay_all_histories(self) -> ReplayResult[ObserverT]:
         holdings, problems = retry_if_removed(
-            lambda: histories_in(self.files, list_directory(self.files, self.directory), self.keys, self.choice)
+            lambda: find_histories(self.files, list_directory(self.files, self.directory), self.keys, self.choice)
         )
         if not any(each.backups for each in holdings.values()):
-            raise no_good_backup(holdings, self.directory, EVERYTHING, problems)
+            raise make_no_backup_error(holdings, self.directory, EVERYTHING, problems)
         problems += (f"{path} does not continue the history before it" for path in sorted(self._foreign))
-        result = Replayed(self.new_observer(), problems=problems)
-        histories = [named([*holdings], self.choice)] if self.choice.incarnation else [*holdings]
+        result = ReplayResult(self.new_observer(), problems=problems)
+        histories = [find_named_history([*holdings], self.choice)] if self.choice.incarnation else [*holdings]
         used: list[History] = []
         for history in sorted(histories, key=lambda each: (each.counter, each.written_ms or 0)):
             has_ended = bool(history.pieces) and (history.written_ms or END_MS) < self.since_ms
-            if has_ended or not self._history(history, holdings[history], result):
+            if has_ended or not self._replay_history(history, holdings[history], result):
                 continue
             if rivals := [earlier.name for earlier in used if is_rival(earlier, history)]:
                 result.rivals = sorted({*result.rivals, *rivals, history.name})
             used.append(history)
         if result.refusal and not used:
             raise result.refusal
-        periods = (*result.missing, *_uncovered(result.covered))
+        periods = (*result.missing, *_find_uncovered_periods(result.covered))
         result.missing = [(first, last) for first, last in periods if first <= self.last_ms and last >= self.since_ms]
         return result
 
-    def _history(self, history: History, holding: IncarnationFiles, result: Replayed[ObserverT]) -> bool:
+    def _replay_history(self, history: History, holding: IncarnationFiles, result: ReplayResult[ObserverT]) -> bool:
         """Replay one history. Returns whether it has a usable backup."""
         origin = history.origins.get(history.counter)
         is_used = False
         # How far the replay has got:
         index = origin.index if origin else GENESIS_INDEX
         at_ms = origin.at_ms if origin else 0
-        for backup in self._in_order(history, holding):
+        for backup in self._order_backups(history, holding):
             if at_ms > self.last_ms:
                 break
             if is_used and backup.index <= index:
                 continue
-            copy = self._load(backup, result)
+            copy = self._load_backup(backup, result)
             if copy is None:
                 continue
             if backup.index > index:
                 began_ms = copy.state.position.stamp_ms
                 result.missing.append((at_ms if is_used or origin else began_ms, began_ms))
                 at_ms = began_ms
-            result.observer.began(copy.state, min(self.last_ms, history.written_ms or END_MS))
-            has_passed = self._follow(history, holding, copy, result)
-            result.observer.ended(copy.state)
+            result.observer.on_backup_loaded(copy.state, min(self.last_ms, history.written_ms or END_MS))
+            has_passed = self._replay_archive(history, holding, copy, result)
+            result.observer.on_history_end(copy.state)
             end_ms = max(copy.state.position.stamp_ms, self.last_ms + 1 if has_passed else at_ms)
             result.covered.append((at_ms, end_ms))
             index = copy.state.position.index
@@ -134,13 +139,13 @@ class PeriodReplay(Generic[ObserverT]):
             del copy  # so that only one state is in memory at a time
         return is_used
 
-    def _in_order(self, history: History, holding: IncarnationFiles) -> list[BackupFile]:
+    def _order_backups(self, history: History, holding: IncarnationFiles) -> list[BackupFile]:
         """The backups from before the period, newest first, and then the others, oldest first."""
         early = {each.path for each in history.pieces if each.is_backup and (each.end.stamp_ms or 0) < self.since_ms}
         before = [each for each in reversed(holding.backups) if each.path in early]
         return before + [each for each in holding.backups if each.path not in early]
 
-    def _load(self, backup: BackupFile, result: Replayed[ObserverT]) -> StateCopy | None:
+    def _load_backup(self, backup: BackupFile, result: ReplayResult[ObserverT]) -> StateCopy | None:
         try:
             copy = read_copy(self.files, backup.path, self.keys, EVERYTHING)
             self.check(copy)
@@ -150,13 +155,13 @@ class PeriodReplay(Generic[ObserverT]):
             return None
         return copy
 
-    def _follow(
-        self, history: History, holding: IncarnationFiles, copy: StateCopy, result: Replayed[ObserverT]
+    def _replay_archive(
+        self, history: History, holding: IncarnationFiles, copy: StateCopy, result: ReplayResult[ObserverT]
     ) -> bool:
         """Apply the archive as far as it can be read. Returns whether it has reached the end of the period."""
         until = Until(stamp_ms=self.last_ms)
         archives = holding.archives
-        on_entry = result.observer.applied
+        on_entry = result.observer.on_entry_applied
         while True:
             holding = replace(holding, archives=tuple(each for each in archives if each.path not in self._foreign))
             try:
@@ -175,15 +180,15 @@ class PeriodReplay(Generic[ObserverT]):
                 result.problems.append(error.problem)
                 return False
             finally:
-                result.used.update((copy.path, *applied_archives(holding, copy)))
-            return holding.reach(copy.state.position.index) > copy.state.position.index
+                result.used.update((copy.path, *list_applied_archives(holding, copy)))
+            return holding.last_reachable_index(copy.state.position.index) > copy.state.position.index
 
     def _leave_out(self, path: str) -> None:
         self._foreign.add(path)
         raise _StartOver
 
 
-def _uncovered(covered: Sequence[tuple[int, int]]) -> Iterator[tuple[int, int]]:
+def _find_uncovered_periods(covered: Sequence[tuple[int, int]]) -> Iterator[tuple[int, int]]:
     """Yield the periods before, between and after the covered ones."""
     reached_ms = 0
     for first_ms, last_ms in sorted(covered):

@@ -13,7 +13,7 @@ from datastore.keys import KeyEncryptionKey
 
 
 @dataclass(frozen=True, slots=True)
-class Plan:
+class RestorePlan:
     """The node to create.
 
     - `directory` is absolute, and empty or missing.

@@ -24,8 +24,8 @@ from cluster.node.errors import ClockError
 from cluster.node.interpreter import without_collections
 from cluster.node.progress import OnProgress, no_progress
 from cluster.node.restore.checks import check_free, check_restore
-from cluster.node.restore.plan import Plan
-from cluster.node.restore.state_copy import Recovered
+from cluster.node.restore.plan import RestorePlan
+from cluster.node.restore.state_copy import RecoveredState
 from cluster.services.site.node_names import file_with_names, site_names_in
 from cluster.state.apply import State
 from cluster.state.clients import reads as client_reads
@@ -35,7 +35,7 @@ from cluster.state.clients.records import SERIAL_BYTES, IssuedCertificate, Issui
 from cluster.state.core.names import parse_identity
 from cluster.state.members.records import Member
 from cluster.state.rekeyed_state import rekey
-from cluster.state.restored_state import ClockIsEarlier, Closed, Options, Successor, reincarnate
+from cluster.state.restored_state import ClockIsEarlier, InvalidationReport, Options, Successor, reincarnate
 from datastore.datafile import Identity
 from datastore.errors import DatastoreError
 from datastore.files import Files, Lock, write_file
@@ -53,11 +53,16 @@ class Restoration:
     identity: Identity
     member_id: str
     state: State
-    closed: Closed
+    closed: InvalidationReport
 
 
 def restore(
-    files: Files, recovered: Recovered, plan: Plan, random: Random, now_ms: int, on_progress: OnProgress = no_progress
+    files: Files,
+    recovered: RecoveredState,
+    plan: RestorePlan,
+    random: Random,
+    now_ms: int,
+    on_progress: OnProgress = no_progress,
 ) -> Restoration:
     """Creates the node. If NodeError or DatastoreError is raised, the directory holds no node."""
     restoration = restore_in_memory(recovered, plan, random, now_ms)
@@ -66,7 +71,7 @@ def restore(
 
 
 @without_collections()
-def restore_in_memory(recovered: Recovered, plan: Plan, random: Random, now_ms: int) -> Restoration:
+def restore_in_memory(recovered: RecoveredState, plan: RestorePlan, random: Random, now_ms: int) -> Restoration:
     """Check the data and build the new state: the first half of `restore`. A dry run ends here. Raises NodeError."""
     check_restore(recovered, plan, now_ms)
     member = Member(plan.node.name, str(plan.node.peer), str(plan.node.client))
@@ -81,7 +86,7 @@ def restore_in_memory(recovered: Recovered, plan: Plan, random: Random, now_ms: 
 
 
 def begin_incarnation(
-    recovered: Recovered,
+    recovered: RecoveredState,
     member: Member,
     incarnation: int,
     options: Options,
@@ -109,7 +114,7 @@ def begin_incarnation(
 
 def write_restored(
     files: Files,
-    plan: Plan,
+    plan: RestorePlan,
     restoration: Restoration,
     random: Random,
     now_ms: int,
@@ -120,7 +125,7 @@ def write_restored(
     issuing = client_reads.issuing_key(restoration.state)
     keys = KeyRing.generate(plan.kek, random)
     temporary = plan.directory.with_name(f".{plan.directory.name}.restoring")
-    lock = _new_directory(files, temporary)
+    lock = _create_locked_directory(files, temporary)
     try:
         _write_configuration(files, temporary, plan, restoration, issuing, now_ms)
         bootstrap.write_state(
@@ -142,7 +147,7 @@ def write_restored(
         lock.release()
 
 
-def _new_directory(files: Files, temporary: Path) -> Lock:
+def _create_locked_directory(files: Files, temporary: Path) -> Lock:
     """Creates the temporary directory and locks it. Raises InUse if another restore is using it."""
     if files.exists(str(temporary)):
         files.lock(str(temporary)).release()
@@ -157,7 +162,7 @@ def _new_directory(files: Files, temporary: Path) -> Lock:
 
 
 def _write_configuration(
-    files: Files, directory: Path, plan: Plan, restoration: Restoration, issuing: IssuingKey, now_ms: int
+    files: Files, directory: Path, plan: RestorePlan, restoration: Restoration, issuing: IssuingKey, now_ms: int
 ) -> None:
     authority = Credential(issuing.certificate, issuing.private_key)
     node = node_identity(restoration.identity.cluster_id, restoration.member_id)
@@ -180,7 +185,7 @@ def _write_configuration(
     write_file(files, directory / bootstrap.CONFIGURATION_FILE, text.encode())
 
 
-def _write_profile(files: Files, directory: Path, plan: Plan, name: str, credential: Credential) -> None:
+def _write_profile(files: Files, directory: Path, plan: RestorePlan, name: str, credential: Credential) -> None:
     write_file(files, directory / f"{name}.pem", credential.chain_pem)
     write_file(files, directory / f"{name}.key", credential.key_pem)
     lines = [

@@ -15,12 +15,12 @@ from pathlib import Path
 from cluster.node.directory import DATA_FILE, JOURNAL, holder_of, journal_directory, received_path
 from cluster.node.errors import DataRefusedError, DirectoryError, NewerDataError
 from cluster.node.progress import OnProgress, no_progress
-from cluster.node.restore.archive_source import ARCHIVE, from_archive
-from cluster.node.restore.histories import NO_CHOICE, Choice
+from cluster.node.restore.archive_source import ARCHIVE, recover_from_archive
+from cluster.node.restore.histories import NO_CHOICE, HistorySelector
 from cluster.node.restore.state_copy import (
     COPY_ERRORS,
     AfterMomentError,
-    Recovered,
+    RecoveredState,
     StateCopy,
     read_copy,
 )
@@ -36,7 +36,7 @@ from datastore.errors import Damaged, NotFound, WrongKey
 from datastore.files import Files
 from datastore.folder_owner import is_folder
 from datastore.journal_recovery import RecoveredLog, read_log
-from datastore.wrapping import Opens
+from datastore.wrapping import KeyUnwrapper
 
 NODE = "node"
 BACKUP = "backup"
@@ -46,23 +46,25 @@ BACKUP = "backup"
 def recover_source(
     files: Files,
     source: Path,
-    keys: Opens,
+    keys: KeyUnwrapper,
     until: Until = EVERYTHING,
     on_progress: OnProgress = no_progress,
-    choice: Choice = NO_CHOICE,
-) -> Recovered:
+    choice: HistorySelector = NO_CHOICE,
+) -> RecoveredState:
     """The state at the target `until`; by default, the latest.
 
     Raises NodeError or DatastoreError if the source has no such state. The message says what to do.
     """
     if not is_folder(source):
-        recovered = from_file(files, str(source), keys, until, on_progress)
+        recovered = recover_from_file(files, str(source), keys, until, on_progress)
     elif _is_node(files, source):
-        recovered = from_node(files, source, keys, until, on_progress)
+        recovered = recover_from_node(files, source, keys, until, on_progress)
     elif not _has_backups(files, source) and files.exists(str(source / NODE / DATA_FILE)):
         raise DirectoryError(f"{source}: the node's files are in its subfolder; specify {source / NODE}")
     else:
-        recovered = retry_if_removed(partial(from_archive, files, str(source), keys, until, on_progress, choice))
+        recovered = retry_if_removed(
+            partial(recover_from_archive, files, str(source), keys, until, on_progress, choice)
+        )
     source_incarnation = recovered.identity.name
     if recovered.kind != ARCHIVE and choice.incarnation not in {"", source_incarnation}:
         raise DirectoryError(
@@ -77,9 +79,9 @@ def recover_source(
     return recovered
 
 
-def from_file(
-    files: Files, path: str, keys: Opens, until: Until = EVERYTHING, on_progress: OnProgress = no_progress
-) -> Recovered:
+def recover_from_file(
+    files: Files, path: str, keys: KeyUnwrapper, until: Until = EVERYTHING, on_progress: OnProgress = no_progress
+) -> RecoveredState:
     """Recover the state from a backup or another data file. Raises the same errors as `recover_source`."""
     try:
         copy = read_copy(files, path, keys, until, on_progress)
@@ -87,7 +89,7 @@ def from_file(
         raise DataRefusedError(
             f"{path}: was made after the recovery target; specify an older backup, or the directory of the archive"
         ) from None
-    return Recovered(
+    return RecoveredState(
         BACKUP, path, copy.state, copy.identity, copy.identity.incarnation_counter, summary=copy.summary, copy=copy
     )
 
@@ -107,9 +109,9 @@ def _has_backups(files: Files, directory: Path) -> bool:
     return any(name.endswith((BACKUP_SUFFIX, ARCHIVE_SUFFIX)) for name in files.list(str(directory)))
 
 
-def from_node(
-    files: Files, directory: Path, keys: Opens, until: Until = EVERYTHING, on_progress: OnProgress = no_progress
-) -> Recovered:
+def recover_from_node(
+    files: Files, directory: Path, keys: KeyUnwrapper, until: Until = EVERYTHING, on_progress: OnProgress = no_progress
+) -> RecoveredState:
     """Recover the state from a stopped node's directory. Raises the same errors as `recover_source`."""
     journal_path = journal_directory(directory)
     holder = holder_of(directory)
@@ -117,12 +119,12 @@ def from_node(
         raise DirectoryError(f"{directory}: is in use by process {holder}; stop that node first")
     if not files.exists(journal_path):
         raise NotFound(journal_path, f"restore from {directory / DATA_FILE} alone; all later changes are lost")
-    with _held(files, journal_path):
+    with _lock_journal(files, journal_path):
         return read_node(files, directory, keys, until, on_progress)
 
 
 @contextmanager
-def _held(files: Files, journal_path: str) -> Iterator[None]:
+def _lock_journal(files: Files, journal_path: str) -> Iterator[None]:
     """Keeps a node from starting with these files."""
     lock = files.lock(journal_path)
     try:
@@ -132,8 +134,8 @@ def _held(files: Files, journal_path: str) -> Iterator[None]:
 
 
 def read_node(
-    files: Files, directory: Path, keys: Opens, until: Until = EVERYTHING, on_progress: OnProgress = no_progress
-) -> Recovered:
+    files: Files, directory: Path, keys: KeyUnwrapper, until: Until = EVERYTHING, on_progress: OnProgress = no_progress
+) -> RecoveredState:
     """Recover the state from a node's directory without locking it. This may fail if the node runs."""
     journal_path = journal_directory(directory)
     log: RecoveredLog | None = None
@@ -154,12 +156,12 @@ def read_node(
             problems.append(error.problem)
             continue
         if log is None:
-            log = _log(files, journal_path, copy, keys)
+            log = _read_journal(files, journal_path, copy, keys)
         if copy.state.position.index > log.last[0]:
-            return _without_journal(copy, log, journal_path, problems)
-        problem = _gap_between(copy, log)
+            return _recover_without_journal(copy, log, journal_path, problems)
+        problem = _describe_gap(copy, log)
         if problem is None:
-            return _replayed(copy, log, journal_path, until, problems)
+            return _recover_with_journal(copy, log, journal_path, until, problems)
         problems.append(problem)
     if wrong_key is not None:
         raise wrong_key
@@ -171,7 +173,7 @@ def read_node(
     )
 
 
-def _log(files: Files, journal_path: str, copy: StateCopy, keys: Opens) -> RecoveredLog:
+def _read_journal(files: Files, journal_path: str, copy: StateCopy, keys: KeyUnwrapper) -> RecoveredLog:
     """Read the journal. If it is damaged or lost, the error says that the copy can be restored without it."""
     remedy = (
         f"restore from {copy.path} alone (entry {copy.state.position.index}), or from a backup or an archive that is"
@@ -185,11 +187,13 @@ def _log(files: Files, journal_path: str, copy: StateCopy, keys: Opens) -> Recov
         raise NotFound(error.path, remedy) from error
 
 
-def _without_journal(copy: StateCopy, log: RecoveredLog, journal_path: str, problems: list[str]) -> Recovered:
+def _recover_without_journal(
+    copy: StateCopy, log: RecoveredLog, journal_path: str, problems: list[str]
+) -> RecoveredState:
     """Recover the state from the data file alone, because the journal is older and ends before it."""
     index = copy.state.position.index
     problems.append(f"{journal_path} ends at entry {log.last[0]}, before {copy.path}")
-    return Recovered(
+    return RecoveredState(
         NODE,
         copy.path,
         copy.state,
@@ -206,10 +210,10 @@ def data_files_of(files: Files, directory: Path) -> list[str]:
     """The paths of the data files, newest first: a received one, the current one, and the generations before it."""
     current = str(directory / DATA_FILE)
     newest = [path for path in (received_path(directory), current) if files.exists(path)]
-    return newest + [older.path for older in Generations(files, str(directory)).older()]
+    return newest + [older.path for older in Generations(files, str(directory)).list_older()]
 
 
-def _gap_between(copy: StateCopy, log: RecoveredLog) -> str | None:
+def _describe_gap(copy: StateCopy, log: RecoveredLog) -> str | None:
     """The problem if the journal does not continue the data file; None if it does."""
     position = copy.state.position
     last_index, _ = log.last
@@ -225,7 +229,9 @@ def _gap_between(copy: StateCopy, log: RecoveredLog) -> str | None:
     return None
 
 
-def _replayed(copy: StateCopy, log: RecoveredLog, journal_path: str, until: Until, problems: list[str]) -> Recovered:
+def _recover_with_journal(
+    copy: StateCopy, log: RecoveredLog, journal_path: str, until: Until, problems: list[str]
+) -> RecoveredState:
     """Apply the journal to the copy, up to the target."""
     replay(copy.state, log.entries, journal_path, until)
     newest_ms = None
@@ -236,7 +242,7 @@ def _replayed(copy: StateCopy, log: RecoveredLog, journal_path: str, until: Unti
             break  # an entry after the target, which is not applied
         if newest_ms is not None:
             break
-    return Recovered(
+    return RecoveredState(
         NODE,
         copy.path,
         copy.state,

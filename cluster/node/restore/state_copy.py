@@ -16,14 +16,14 @@ from datastore.backups.listing import IncarnationFiles
 from datastore.datafile import DataFileSummary, Identity, read_data_file
 from datastore.errors import Damaged, StorageFailed, WrongKey
 from datastore.files import Files
-from datastore.wrapping import Opens
+from datastore.wrapping import KeyUnwrapper
 
 # Errors of one copy, after which another copy may still be good.
 COPY_ERRORS = (Damaged, DataRefusedError, StorageFailed, WrongKey)
 
 
 @dataclass(frozen=True, slots=True)
-class Recovered:
+class RecoveredState:
     """The state at the recovery target.
 
     - `newest_index` is the last entry that the source knows of; None if it does not tell.
@@ -79,7 +79,9 @@ class AfterMomentError(Exception):
     """The copy was made after the recovery target."""
 
 
-def read_copy(files: Files, path: str, keys: Opens, until: Until, on_progress: OnProgress = no_progress) -> StateCopy:
+def read_copy(
+    files: Files, path: str, keys: KeyUnwrapper, until: Until, on_progress: OnProgress = no_progress
+) -> StateCopy:
     """Reads a whole data file. Raises AfterMomentError before that if the file's position is after the target."""
     with read_data_file(files, path, keys, None) as reader:
         if not until.admits(reader.position.index, reader.position.stamp_ms):

@@ -10,8 +10,8 @@ from functools import partial
 
 import msgspec
 
-from cluster.node.backup.log_positions import UNREADABLE, Piece, archive_piece, backup_piece
-from cluster.node.restore.histories import NO_CHOICE, Choice, History, find_last_by_name, histories_of
+from cluster.node.backup.log_positions import UNREADABLE, LogFile, read_archive_points, read_backup_points
+from cluster.node.restore.histories import NO_CHOICE, History, HistorySelector, find_last_by_name, histories_of
 from cluster.state.members.records import ORIGINS, Origin
 from datastore.backups.listing import ArchiveFile, IncarnationFiles
 from datastore.backups.names import parse_backup_name
@@ -19,20 +19,20 @@ from datastore.datafile import read_data_file
 from datastore.errors import WrongKey
 from datastore.files import Files
 from datastore.header import Identity, header_of
-from datastore.wrapping import Opens
+from datastore.wrapping import KeyUnwrapper
 
 
 def survey(
-    files: Files, holdings: Iterable[IncarnationFiles], keys: Opens, choice: Choice = NO_CHOICE
+    files: Files, holdings: Iterable[IncarnationFiles], keys: KeyUnwrapper, choice: HistorySelector = NO_CHOICE
 ) -> dict[History, IncarnationFiles]:
     """The histories, each with its files. A file that can't be read stays with all histories of its incarnation."""
     histories: dict[History, IncarnationFiles] = {}
     for holding in holdings:
-        histories |= _Incarnation(files, holding, keys).histories(choice)
+        histories |= _IncarnationSurvey(files, holding, keys).find_histories(choice)
     return histories
 
 
-def origins_in(files: Files, backups: Iterable[Piece], keys: Opens) -> dict[int, Origin]:
+def read_origins(files: Files, backups: Iterable[LogFile], keys: KeyUnwrapper) -> dict[int, Origin]:
     """The restores and failovers that the first intact backup records. Releases before 0.5.0 recorded none."""
     for backup in backups:
         with suppress(*UNREADABLE, msgspec.DecodeError), read_data_file(files, backup.path, keys, None) as reader:
@@ -42,23 +42,23 @@ def origins_in(files: Files, backups: Iterable[Piece], keys: Opens) -> dict[int,
 
 
 @dataclass(slots=True)
-class _Incarnation:
+class _IncarnationSurvey:
     """Reads the files of one incarnation. `has_other_key`: one of them was sealed under another key."""
 
     files: Files
     holding: IncarnationFiles
-    keys: Opens
+    keys: KeyUnwrapper
     has_other_key: bool = False
 
-    def histories(self, choice: Choice) -> dict[History, IncarnationFiles]:
+    def find_histories(self, choice: HistorySelector) -> dict[History, IncarnationFiles]:
         """Divide the files into histories. The whole archive is read only if a few files show more than one."""
         holding = self.holding
-        identity = self._identity()
-        backups = self._read(
-            partial(backup_piece, self.files, backup.path, self.keys, identity) for backup in holding.backups
+        identity = self._read_identity()
+        backups = self._read_each_file(
+            partial(read_backup_points, self.files, backup.path, self.keys, identity) for backup in holding.backups
         )
         from_index = min((each.end.index for each in backups[-2:]), default=0)
-        pieces = backups + self._archives(_telling(holding.archives, from_index), identity)
+        pieces = backups + self._read_archives(_select_archives_to_compare(holding.archives, from_index), identity)
         opened = {each.path for each in backups}
         named = []  # the index and the date of the other backups, according to their names
         for backup in holding.backups:
@@ -76,16 +76,16 @@ class _Incarnation:
             holding.prefix,
             min((at_ms for _, at_ms in named), default=None),
             written_ms,
-            origins_in(self.files, backups, self.keys) if holding.incarnation_counter > 1 else {},
+            read_origins(self.files, backups, self.keys) if holding.incarnation_counter > 1 else {},
             needs_key=self.has_other_key and not pieces,
         )
         histories = histories_of(known, pieces)
         if len(histories) == 1:
             return {histories[0]: holding}
-        pieces = backups + self._archives(holding.archives, identity)
+        pieces = backups + self._read_archives(holding.archives, identity)
         return {each: self._files_of(each, pieces) for each in histories_of(known, pieces)}
 
-    def _identity(self) -> Identity | None:
+    def _read_identity(self) -> Identity | None:
         """The identity in the first header that agrees with the names."""
         paths = [backup.path for backup in self.holding.backups] + [archive.path for archive in self.holding.archives]
         for path in paths:
@@ -95,12 +95,14 @@ class _Incarnation:
                     return identity
         return None
 
-    def _archives(self, archives: Iterable[ArchiveFile], identity: Identity | None) -> list[Piece]:
+    def _read_archives(self, archives: Iterable[ArchiveFile], identity: Identity | None) -> list[LogFile]:
         if identity is None:
             return []
-        return self._read(partial(archive_piece, self.files, each, self.keys, identity) for each in archives)
+        return self._read_each_file(
+            partial(read_archive_points, self.files, each, self.keys, identity) for each in archives
+        )
 
-    def _read(self, readers: Iterable[Callable[[], Piece]]) -> list[Piece]:
+    def _read_each_file(self, readers: Iterable[Callable[[], LogFile]]) -> list[LogFile]:
         pieces = []
         for read in readers:
             try:
@@ -109,7 +111,7 @@ class _Incarnation:
                 self.has_other_key |= isinstance(error, WrongKey)
         return pieces
 
-    def _files_of(self, history: History, pieces: Sequence[Piece]) -> IncarnationFiles:
+    def _files_of(self, history: History, pieces: Sequence[LogFile]) -> IncarnationFiles:
         foreign = {each.path for each in pieces} - {each.path for each in history.pieces}
         return replace(
             self.holding,
@@ -118,7 +120,7 @@ class _Incarnation:
         )
 
 
-def _telling(archives: Sequence[ArchiveFile], from_index: int) -> list[ArchiveFile]:
+def _select_archives_to_compare(archives: Sequence[ArchiveFile], from_index: int) -> list[ArchiveFile]:
     """Select the files in which a second history would show, so that a restore need not read the whole archive.
 
     These are the files with entries from `from_index` on, and all files that have an entry number in common with

@@ -53,7 +53,7 @@ class _Download:
 
 
 @dataclass(frozen=True, slots=True)
-class _Published:
+class _PublishedFile:
     data_file: DataFile
     oldest_index: int
     file: File
@@ -134,7 +134,7 @@ class DataFiles:
         self.current = opened.data_file
         self.kept = KeptDataFiles(files, opened.generations, opened.identity, opened.data_file.position.index, log)
         current = self._files.open(self.kept.generations.path, writable=False)
-        self._shared = SharedDataFiles(current, self._meta_of(opened.data_file), self._close_in_turn)
+        self._shared = SharedDataFiles(current, self._meta_of(opened.data_file), self._close_after_reads)
 
     # Writing
 
@@ -147,7 +147,7 @@ class DataFiles:
 
         Runs in the worker thread. `segments` are the journal's finished segments, which are not removed meanwhile.
         """
-        for generation in self.kept.generations.older():
+        for generation in self.kept.generations.list_older():
             path = generation.path
             if path not in skipped and not opens_only_with(self._files, path, keys.kek.id):
                 temporary = self.kept.generations.temporary_path(self._new_name())
@@ -165,7 +165,7 @@ class DataFiles:
         if not self._is_awaited:
             self._pace()
 
-    def _report(self, done: int, total: int, step: str) -> None:
+    def _report_progress(self, done: int, total: int, step: str) -> None:
         if self._is_abandoned:
             raise _Abandoned
         if self._progress is not None:
@@ -173,14 +173,14 @@ class DataFiles:
 
     def _report_if_awaited(self, done: int, total: int, step: str) -> None:
         if self._is_awaited:
-            self._report(done, total, step)
+            self._report_progress(done, total, step)
 
     def _end_report(self) -> None:
         if self._progress is not None:
             self._progress.end()
 
     @property
-    def settled(self) -> bool:
+    def is_settled(self) -> bool:
         """Whether no data file is being written and no installed snapshot is waiting for the journal."""
         return not self.busy and self._installed is None
 
@@ -189,36 +189,36 @@ class DataFiles:
 
         `aside` is given if the current data file is damaged: it is then renamed, with this suffix.
         """
-        if not self.settled or snapshot.position.index < self.current.position.index:
+        if not self.is_settled or snapshot.position.index < self.current.position.index:
             return False
         self.busy = True
         path = self.kept.generations.temporary_path(self._new_name())
         created_ms = self._wall_ms()
         keys = self._keys
 
-        def write_in_worker() -> _Published | None:
+        def write_in_worker() -> _PublishedFile | None:
             try:
                 return self._write(snapshot, path, created_ms, keys, aside)
             finally:
                 if self._is_awaited:
                     self._end_report()
 
-        def on_written(published: _Published | None) -> None:
+        def on_written(published: _PublishedFile | None) -> None:
             self._is_awaited = False
             if published is None:
                 self.busy = False
                 self._log.warning("data_file_withheld", reason="the audit trail has not caught up with it")
             else:
                 self.written_count += 1
-                self._published(published)
-            self.journal_synced(self._synced)  # a peer's snapshot may have been installed meanwhile
+                self._on_publication(published)
+            self.on_journal_synced(self._synced)  # a peer's snapshot may have been installed meanwhile
 
         self._worker(write_in_worker, on_written, self._on_failure)
         return True
 
     def _write(
         self, snapshot: Snapshot, path: str, created_ms: int, keys: KeyRing, aside: str | None
-    ) -> _Published | None:
+    ) -> _PublishedFile | None:
         position = snapshot.position
         report = self._report_if_awaited
         write_snapshot(self._files, path, self._identity, keys, self._random, snapshot, created_ms, self._pause, report)
@@ -228,13 +228,15 @@ class DataFiles:
             return None
         return self._publish(path, DataFile(position, created_ms, size, keys.active.number), aside)
 
-    def _publish(self, path: str, data_file: DataFile, aside: str | None = None) -> _Published:
+    def _publish(self, path: str, data_file: DataFile, aside: str | None = None) -> _PublishedFile:
         """Make the file at `path` the current data file, in the worker thread."""
         index = data_file.position.index
         file = self.kept.publish(path, index, self._wall_ms(), aside)
-        return _Published(data_file, self.kept.expected.oldest_index, file)
+        return _PublishedFile(data_file, self.kept.expected.oldest_index, file)
 
-    def in_turn(self, work: Callable[[], T], then: Callable[[T], None], failed: Callable[[Exception], None]) -> None:
+    def run_between_writes(
+        self, work: Callable[[], T], then: Callable[[T], None], failed: Callable[[Exception], None]
+    ) -> None:
         """Run `work` in the thread that writes data files, so that none is written meanwhile.
 
         Afterward, the event loop calls `then` with its result, or `failed` with its error.
@@ -255,7 +257,7 @@ class DataFiles:
         """Make the threads give up their long work, whose results are no longer wanted: the node stops."""
         self._is_abandoned = True
 
-    def _published(self, published: _Published) -> None:
+    def _on_publication(self, published: _PublishedFile) -> None:
         data_file = published.data_file
         self.busy = False
         self.current = data_file
@@ -292,9 +294,9 @@ class DataFiles:
             self._download = progress
             done(True)
 
-        self._transfers(lambda: self._store(meta, offset, chunk), on_stored, self._on_failure)
+        self._transfers(lambda: self._store_part(meta, offset, chunk), on_stored, self._on_failure)
 
-    def _store(self, meta: SnapshotMeta, offset: int, chunk: bytes) -> _Download:
+    def _store_part(self, meta: SnapshotMeta, offset: int, chunk: bytes) -> _Download:
         if offset == 0:
             if self._download is not None:
                 self._download.file.close()
@@ -306,7 +308,7 @@ class DataFiles:
             download = self._download
         download.stored += len(chunk)
         append_to_large_file(download.file, chunk, download.stored)
-        self._report(download.stored, meta.size_bytes, "receiving")
+        self._report_progress(download.stored, meta.size_bytes, "receiving")
         return download
 
     def install(self, meta: SnapshotMeta, done: Callable[[VerifiedSnapshot | None], None]) -> None:
@@ -324,15 +326,15 @@ class DataFiles:
                 self._log.info("snapshot_not_needed", index=meta.index)
                 self._transfers(lambda: self._remove(received_path(self._directory)), lambda _: None, self._on_failure)
 
-        self._transfers(lambda: self._verify(download), on_verified, self._on_failure)
+        self._transfers(lambda: self._verify_download(download), on_verified, self._on_failure)
 
-    def _verify(self, download: _Download) -> VerifiedSnapshot | None:
+    def _verify_download(self, download: _Download) -> VerifiedSnapshot | None:
         download.file.sync()
         download.file.close()
         meta = download.meta
         try:
             state, data_file, _ = load_data_file(
-                self._files, download.path, self._keys, self._identity, self._vocabulary, self._report
+                self._files, download.path, self._keys, self._identity, self._vocabulary, self._report_progress
             )
         except StorageFailed:
             raise
@@ -356,12 +358,12 @@ class DataFiles:
         return VerifiedSnapshot(self, state, data_file)
 
     def take_over(self, verified: VerifiedSnapshot) -> None:
-        """Install the snapshot in memory only. `journal_synced` later makes it the current data file."""
+        """Install the snapshot in memory only. `on_journal_synced` later makes it the current data file."""
         self._installed = verified
         self._take_state(verified.state)
         self.hurry()
 
-    def journal_synced(self, synced: int) -> None:
+    def on_journal_synced(self, synced: int) -> None:
         """Record that the journal's first `synced` changes are on disk, and publish a waiting snapshot."""
         verified = self._installed
         self._synced = synced
@@ -370,16 +372,16 @@ class DataFiles:
         self.busy = True
         self._is_awaited = True
 
-        def publish_in_worker() -> _Published:
+        def publish_in_worker() -> _PublishedFile:
             # Wait for the audit trail, and publish in any case: the journal begins after this snapshot already. The
             # trail marks the missing events with a `gap`.
             self._may_publish(verified.data_file.position.index)
             return self._publish(received_path(self._directory), verified.data_file)
 
-        def on_published(current: _Published) -> None:
+        def on_published(current: _PublishedFile) -> None:
             self._installed = None
             self._is_awaited = False
-            self._published(current)
+            self._on_publication(current)
 
         self._worker(publish_in_worker, on_published, self._on_failure)
 
@@ -394,7 +396,7 @@ class DataFiles:
             self._new_name(),
         )
 
-    def _close_in_turn(self, file: File) -> None:
+    def _close_after_reads(self, file: File) -> None:
         self._transfers(file.close, lambda _: None, self._on_failure)
 
     def _new_name(self) -> str:

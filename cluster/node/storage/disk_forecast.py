@@ -83,7 +83,7 @@ class DiskForecast:
     def check(self) -> str | None:
         """Take a sample if one is due, and return the problem. Blocks on the disk."""
         if self._samples is None:
-            self._samples = self._stored()
+            self._samples = self._read_samples()
         with suppress(OSError):  # the scrub and `disk_nearly_full` report a disk that can't be used
             free_bytes = shutil.disk_usage(self._directory).free
             is_due = self._monotonic() >= self._sampled_s + SAMPLE_S
@@ -95,7 +95,7 @@ class DiskForecast:
                 replace_file(self._directory / FREE_SPACE, msgspec.json.encode(self._samples))
         return self._problem
 
-    def _stored(self) -> list[int]:
+    def _read_samples(self) -> list[int]:
         with suppress(OSError, msgspec.DecodeError), (self._directory / FREE_SPACE).open("rb") as file:
             return msgspec.json.decode(file.read(FILE_BYTES_MAX), type=_Samples)
         return []

@@ -42,7 +42,7 @@ class KeptDataFiles:
         self.expected = ExpectedDataFiles(current, self._older_indexes())
 
     def _older_indexes(self) -> tuple[int, ...]:
-        return tuple(generation.index for generation in self.generations.older())
+        return tuple(generation.index for generation in self.generations.list_older())
 
     def publish(self, path: str, index: int, wall_ms: int, aside: str | None) -> File:
         """Makes a verified file the current data file, and opens it.

@@ -22,11 +22,11 @@ from datastore.errors import Damaged, DatastoreError, ForeignFile, NotFound
 from datastore.files import Files
 from datastore.header import Identity
 from datastore.journal_recovery import RecoveredLog, read_log
-from datastore.wrapping import Opens
+from datastore.wrapping import KeyUnwrapper
 
 
 @dataclass(frozen=True, slots=True)
-class Copy:
+class GoodCopy:
     """A good data file. `goes_on`: the journal holds the entries that follow it."""
 
     path: Path
@@ -39,7 +39,7 @@ class Copy:
 
 
 @dataclass(frozen=True, slots=True)
-class Examined:
+class ExaminedFiles:
     """The result of examining a node's files.
 
     `copies` lists the newest first. `problems` lists what would prevent a start, and is empty if the node can start.
@@ -47,7 +47,7 @@ class Examined:
     """
 
     directory: Path
-    copies: tuple[Copy, ...]
+    copies: tuple[GoodCopy, ...]
     problems: tuple[str, ...]
     is_alone: bool = False
     last_index: int = 0  # of the journal, if that is intact
@@ -57,50 +57,52 @@ class Examined:
         return not self.problems
 
 
-def examine(files: Files, directory: Path, keys: Opens) -> Examined:
+def examine(files: Files, directory: Path, keys: KeyUnwrapper) -> ExaminedFiles:
     """Reads all data files and the journal.
 
     Raises:
         DatastoreError: a problem other than damage: a wrong key, a newer format, permissions, a disk that fails.
     """
     current = directory / DATA_FILE
-    older = [Path(each.path) for each in Generations(files, str(directory)).older()]
+    older = [Path(each.path) for each in Generations(files, str(directory)).list_older()]
     received = [Path(received_path(directory))] if files.exists(received_path(directory)) else []
     # If a crash came between the renames of two data files, a start uses the newest of the older ones.
     first = older[0] if older and not files.exists(str(current)) else current
     paths = (*received, *dict.fromkeys((current, first)), *older)
-    outcomes = {path: _read(files, path, keys) for path in paths}
-    copies = [outcome for outcome in outcomes.values() if isinstance(outcome, Copy)]
+    outcomes = {path: _read_copy(files, path, keys) for path in paths}
+    copies = [outcome for outcome in outcomes.values() if isinstance(outcome, GoodCopy)]
     first_outcome = outcomes[first]
     problems = [first_outcome] if isinstance(first_outcome, str) else []
     copies.sort(key=lambda copy: -copy.index)
-    log = _log(files, directory, keys, copies, problems)
+    log = _read_journal(files, directory, keys, copies, problems)
     is_alone = False
     last_index = 0
     if log is not None:
         last_index = log.base_index + len(log.entries)
-        copies = [_with_log(copy, log) for copy in copies]
+        copies = [_match_with_journal(copy, log) for copy in copies]
         is_alone = _is_alone(copies[0], log)
         can_start = any(copy.goes_on for copy in copies if copy.path in (first, *received))
         if not problems and not can_start:
             problems.append(f"{first} and the journal do not belong together")
     if problems:  # the empty state with which a node joined is of no use for recovery
         copies = [copy for copy in copies if copy.index]
-    return Examined(directory, tuple(copies), tuple(problems), is_alone, last_index)
+    return ExaminedFiles(directory, tuple(copies), tuple(problems), is_alone, last_index)
 
 
-def _read(files: Files, path: Path, keys: Opens) -> Copy | str:
+def _read_copy(files: Files, path: Path, keys: KeyUnwrapper) -> GoodCopy | str:
     """Read a data file to its end. Returns the copy, or the problem with it."""
     try:
         with read_data_file(files, str(path), keys, None, SCHEMA_VERSION) as reader:
             members = sum(1 for record in reader.records() if record[0] == MEMBERS.name)
             position = reader.summary.position
-            return Copy(path, position.index, position.term, reader.created_ms, members, reader.identity)
+            return GoodCopy(path, position.index, position.term, reader.created_ms, members, reader.identity)
     except (Damaged, NotFound, ForeignFile) as error:
         return error.problem
 
 
-def _log(files: Files, directory: Path, keys: Opens, copies: list[Copy], problems: list[str]) -> RecoveredLog | None:
+def _read_journal(
+    files: Files, directory: Path, keys: KeyUnwrapper, copies: list[GoodCopy], problems: list[str]
+) -> RecoveredLog | None:
     """Read the journal. None if it is damaged, which is added to `problems`, or if no copy tells its cluster."""
     if not copies:
         return None
@@ -111,7 +113,7 @@ def _log(files: Files, directory: Path, keys: Opens, copies: list[Copy], problem
         return None
 
 
-def _with_log(copy: Copy, log: RecoveredLog) -> Copy:
+def _match_with_journal(copy: GoodCopy, log: RecoveredLog) -> GoodCopy:
     """Return the copy with `goes_on` set if the journal continues it."""
     held = copy.index - log.base_index
     if not 0 <= held <= len(log.entries):
@@ -120,7 +122,7 @@ def _with_log(copy: Copy, log: RecoveredLog) -> Copy:
     return replace(copy, goes_on=term == copy.term)
 
 
-def _is_alone(copy: Copy, log: RecoveredLog) -> bool:
+def _is_alone(copy: GoodCopy, log: RecoveredLog) -> bool:
     """Whether the cluster has one member. Nodes may have joined after `copy`, so later entries are read too."""
     if not copy.goes_on:
         return False
@@ -134,15 +136,17 @@ def _is_alone(copy: Copy, log: RecoveredLog) -> bool:
     return members == 1
 
 
-def recovery_options(examined: Examined, configuration: Path, now_ms: int, *, is_service: bool = False) -> list[str]:
+def recovery_options(
+    examined: ExaminedFiles, configuration: Path, now_ms: int, *, is_service: bool = False
+) -> list[str]:
     """Return the recovery options, best first. Each says what is lost and includes its command.
 
     `is_service`: only systemd can start the node.
     """
     start = "systemctl start watchword" if is_service else f"watchword serve --config {configuration}"
-    restore = partial(_restore, examined.directory, is_service=is_service)
+    restore = partial(_advise_restore, examined.directory, is_service=is_service)
     if not examined.copies:
-        return [_from_others(configuration), f"if no other node is left: {restore(None)}"]
+        return [_advise_recovery_from_peers(configuration), f"if no other node is left: {restore(None)}"]
     directory = examined.directory
     newest = examined.copies[0]
     current = directory / DATA_FILE
@@ -155,7 +159,7 @@ def recovery_options(examined: Examined, configuration: Path, now_ms: int, *, is
             f" {set_aside}mv {newest.path} {current} && {start}"
         )
     if not examined.is_alone:
-        options.append(_from_others(configuration))
+        options.append(_advise_recovery_from_peers(configuration))
     if newest.goes_on:
         options.append(
             f"if no other node is left, restore the cluster from all the data that this node had: {restore(directory)}"
@@ -169,7 +173,7 @@ def recovery_options(examined: Examined, configuration: Path, now_ms: int, *, is
     return options
 
 
-def _restore(directory: Path, source: Path | None, *, is_service: bool) -> str:
+def _advise_restore(directory: Path, source: Path | None, *, is_service: bool) -> str:
     """How to restore from `source`, which is in the node's directory, or else from a backup."""
     if not is_service:
         return f"watchword restore {source or 'BACKUP'} --dir NEW_DIR"
@@ -181,23 +185,23 @@ def _restore(directory: Path, source: Path | None, *, is_service: bool) -> str:
     )
 
 
-def _from_others(configuration: Path) -> str:
+def _advise_recovery_from_peers(configuration: Path) -> str:
     return (
         "if the cluster's other nodes are running, this node can get its data from them, with an operator's profile:"
         f" watchword node recover --dir {configuration.parent}"
     )
 
 
-def interrupted(directory: Path, configuration: Path) -> list[str]:
+def advise_on_interrupted_recovery(directory: Path, configuration: Path) -> list[str]:
     """Return the instruction to finish an interrupted recovery, or an empty list if there is none."""
     if not (directory / RECOVERING).exists():
         return []
     return [f"a recovery was interrupted; finish it: watchword node recover --dir {configuration.parent}"]
 
 
-def explained(error: Exception, files: Files, directory: Path, keys: Opens, configuration: Path) -> str:
+def explain_damage(error: Exception, files: Files, directory: Path, keys: KeyUnwrapper, configuration: Path) -> str:
     """One line: the error, the last known good copy, and the command that lists the recovery options."""
-    if instructions := interrupted(directory, configuration):
+    if instructions := advise_on_interrupted_recovery(directory, configuration):
         return f"{error}. {instructions[0]}"
     what = f"{error}."
     if isinstance(error, Damaged | DataRefusedError):

@@ -17,7 +17,7 @@ from cluster.node.storage.state_file import DataFile, load_data_file
 from cluster.raft.entries import stamp_of
 from cluster.raft.errors import FrameRefused
 from cluster.state.apply import Position, State
-from cluster.state.core.vocabulary import Vocabulary
+from cluster.state.core.vocabulary import CommandRegistry
 from cluster.state.handlers import CURRENT
 from cluster.state.members import reads as member_reads
 from cluster.state.members.key_rotation import rotation
@@ -28,7 +28,7 @@ from datastore.files import Files
 from datastore.journal import Journal
 from datastore.keys import KeyEncryptionKey, KeyRing
 from datastore.segment import DEFAULT_LIMITS, JournalLimits
-from datastore.wrapping import Opens, Random
+from datastore.wrapping import KeyUnwrapper, Random
 
 
 @dataclass(frozen=True, slots=True)
@@ -59,7 +59,7 @@ def open_node(
     random: Random,
     keep: int,
     limits: JournalLimits = DEFAULT_LIMITS,
-    vocabulary: Vocabulary = CURRENT,
+    vocabulary: CommandRegistry = CURRENT,
     other_keks: tuple[KeyEncryptionKey, ...] = (),
     on_progress: OnProgress = no_progress,
 ) -> OpenedNode:
@@ -137,7 +137,7 @@ def check_reconciled(at: Position, journal: Journal, path: str) -> None:
 
 
 def _load_current(
-    files: Files, generations: Generations, keys: KeyRing, vocabulary: Vocabulary, on_progress: OnProgress
+    files: Files, generations: Generations, keys: KeyRing, vocabulary: CommandRegistry, on_progress: OnProgress
 ) -> tuple[State, DataFile, DataFileReader]:
     path = generations.path
     try:
@@ -149,7 +149,7 @@ def _load_current(
     except NewerDataError:
         raise  # an older copy does not help: the other nodes would send the same newer state
     except (Damaged, DataRefusedError) as error:
-        good = [older.path for older in generations.older() if _is_good(files, older.path, keys)]
+        good = [older.path for older in generations.list_older() if _is_good(files, older.path, keys)]
         if not good:
             raise
         raise DataRefusedError(
@@ -157,7 +157,7 @@ def _load_current(
         ) from error
 
 
-def _is_good(files: Files, path: str, keys: Opens) -> bool:
+def _is_good(files: Files, path: str, keys: KeyUnwrapper) -> bool:
     try:
         load_data_file(files, path, keys, None)
     except (Damaged, DataRefusedError, NotFound):

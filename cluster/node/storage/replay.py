@@ -60,7 +60,7 @@ def replay(
                 f"{source}: entries {index} to {entry.index - 1} are missing; restore up to the entry before them with"
                 f" --index {index - 1}, or from another copy"
             )
-        envelope = _unpacked(entry, source)
+        envelope = _unpack_entry(entry, source)
         if envelope.stamp_ms is not None:
             stamp_ms = envelope.stamp_ms
         if not until.admits(index, stamp_ms):
@@ -72,7 +72,7 @@ def replay(
             return
 
 
-def _unpacked(entry: JournalEntry, source: str) -> envelopes.Envelope:
+def _unpack_entry(entry: JournalEntry, source: str) -> envelopes.Envelope:
     try:
         return envelopes.unpack(entry.data)
     except FrameRefused as error:

@@ -13,13 +13,13 @@ from cluster.node.interpreter import without_collections
 from cluster.node.progress import OnProgress, no_progress
 from cluster.state.apply import DamagedState, NewerState, Position, Record, Snapshot, State
 from cluster.state.core.records import SCHEMA_VERSION
-from cluster.state.core.vocabulary import Vocabulary
+from cluster.state.core.vocabulary import CommandRegistry
 from cluster.state.handlers import CURRENT
-from cluster.state.migrations import migrated
+from cluster.state.migrations import migrate_records
 from datastore import datafile
 from datastore.datafile import DataFileReader, DataFileSummary, Identity, no_pause, read_data_file, write_data_file
 from datastore.files import Files
-from datastore.wrapping import KeyRing, Opens, Random
+from datastore.wrapping import KeyRing, KeyUnwrapper, Random
 
 PROGRESS_RECORDS: Final = 1_000
 
@@ -67,9 +67,9 @@ def write_snapshot(
 def load_data_file(
     files: Files,
     path: str,
-    keys: Opens,
+    keys: KeyUnwrapper,
     expected: Identity | None,
-    vocabulary: Vocabulary = CURRENT,
+    vocabulary: CommandRegistry = CURRENT,
     on_progress: OnProgress = no_progress,
 ) -> tuple[State, DataFile, DataFileReader]:
     """The state in a data file, what is known of the file, and its reader, which has read the whole file.
@@ -80,7 +80,7 @@ def load_data_file(
         NewerDataError: a newer version wrote the records.
     """
     with read_data_file(files, path, keys, expected, SCHEMA_VERSION) as reader, without_collections():
-        records = migrated(chain.from_iterable(_read_records(reader, on_progress)), reader.schema)
+        records = migrate_records(chain.from_iterable(_read_records(reader, on_progress)), reader.schema)
         try:
             state = State.load(reader.position, records, vocabulary)
         except NewerState as error:

@@ -36,10 +36,10 @@ class ApiKeysService(api_keys_pb2_grpc.ApiKeysServicer):
     async def AddApiKey(self, request: messages.AddApiKeyRequest, context: Context) -> messages.AddApiKeyResponse:
         command = AddApiKey(
             _name(request.name),
-            fields.exactly("digest", request.digest, records.DIGEST_BYTES),
+            fields.check_length("digest", request.digest, records.DIGEST_BYTES),
             tuple(sorted({ROLES[each] for each in _roles(request.roles)})),
             _networks(request.networks),
-            fields.within("lifetime_ms", request.lifetime_ms, records.LIFETIME_MS_MIN, records.LIFETIME_MS_MAX),
+            fields.check_range("lifetime_ms", request.lifetime_ms, records.LIFETIME_MS_MIN, records.LIFETIME_MS_MAX),
         )
         if application := application_in(request, command.roles):
             command = AddProgramApiKey(**asdict(command), application=application)
@@ -47,20 +47,20 @@ class ApiKeysService(api_keys_pb2_grpc.ApiKeysServicer):
             command = AddScopedApiKey(
                 **asdict(command), scope=scope_in(self._gateway.state, request.scope, command.roles)
             )
-        await self._gateway.change(command, request.request_id, context)
+        await self._gateway.propose_or_raise(command, request.request_id, context)
         key = self._gateway.state.read(API_KEYS, command.name.encode())
         assert key is not None, "names are never removed"
         return messages.AddApiKeyResponse(key=_message(command.name, key))
 
     async def ListApiKeys(self, _: messages.ListApiKeysRequest, context: Context) -> messages.ListApiKeysResponse:
-        state = await self._gateway.fresh(context)
+        state = await self._gateway.read_latest_state(context)
         found = ((name.decode(), state.read(API_KEYS, name)) for name in state.keys(API_KEYS))
         return messages.ListApiKeysResponse(keys=[_message(name, key) for name, key in found if key])
 
     async def RevokeApiKey(
         self, request: messages.RevokeApiKeyRequest, context: Context
     ) -> messages.RevokeApiKeyResponse:
-        await self._gateway.change(RevokeApiKey(_name(request.name)), request.request_id, context)
+        await self._gateway.propose_or_raise(RevokeApiKey(_name(request.name)), request.request_id, context)
         return messages.RevokeApiKeyResponse()
 
     def identity_of(self, key: str, address: str) -> str:
@@ -79,7 +79,7 @@ class ApiKeysService(api_keys_pb2_grpc.ApiKeysServicer):
         return client_prefix(state.identity.cluster_id) + path_of(name, found)
 
     async def catch_up(self, context: Context) -> None:
-        await self._gateway.barrier(context)
+        await self._gateway.wait_until_current(context)
 
 
 def _is_in(address: str, networks: Sequence[str]) -> bool:

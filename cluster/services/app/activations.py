@@ -20,8 +20,8 @@ _MINUTE_MS: Final = 60_000
 _GROUP: Final = 4  # characters between two hyphens
 
 
-def generated(state: State, request_id: str, whose: str) -> bytes:
-    """Return the `generated` part of the command that issues a code. `whose` is the command's user or session."""
+def make_generated(state: State, request_id: str, whose: str) -> bytes:
+    """Return the `make_generated` part of the command that issues a code. `whose` is the command's user or session."""
     return app_devices.digest_of(state, _code(state, request_id, whose))
 
 

@@ -15,11 +15,11 @@ from cluster.services.challenges.challenges import await_s, challenge_id
 from cluster.services.challenges.waiting_room import WaitingRoom
 from cluster.services.core import fields
 from cluster.services.core.gate import current_caller
-from cluster.services.core.refusals import check, refusal
+from cluster.services.core.refusals import error_of_result, raise_if_refused
 from cluster.services.core.state_gateway import StateGateway
 from cluster.services.errors import CallError, ErrorKind, invalid
 from cluster.services.sessions.self_service import device_name
-from cluster.services.sign_in.authentication import origin_of
+from cluster.services.sign_in.authentication import request_context_of
 from cluster.services.tokens.passkeys import Passkeys
 from cluster.state.app import app_devices
 from cluster.state.app.app_devices import Visit
@@ -74,14 +74,14 @@ class AppService(app_pb2_grpc.AppServicer):
         if activation.device:
             # Another user may have seen the code. This command is refused, but records an event, at most once a
             # minute for each code.
-            await self._gateway.change(Activate(digest, b"", ""), f"spent-{digest.hex()}", context)
+            await self._gateway.propose_or_raise(Activate(digest, b"", ""), f"spent-{digest.hex()}", context)
             return messages.BeginActivationResponse()
         options = self._passkeys.activation_options(activation.user_id, digest)
         return messages.BeginActivationResponse(passkey_options=options)
 
     async def Activate(self, request: messages.ActivateRequest, context: Context) -> messages.ActivateResponse:
         name = device_name(request.name)
-        origin = origin_of(request.request_id, context)
+        origin = request_context_of(request.request_id, context)
         digest, activation = await self.activation(request.code, context)
         if activation is None:
             return messages.ActivateResponse(outcome=messages.ActivateResponse.OUTCOME_CODE)
@@ -90,10 +90,10 @@ class AppService(app_pb2_grpc.AppServicer):
             return messages.ActivateResponse(outcome=messages.ActivateResponse.OUTCOME_PASSKEY)
         command = Activate(digest, made.credential, made.domain, made.synced, name)
         left_s = origin.deadline - asyncio.get_running_loop().time()
-        result = await self._gateway.answer(command, origin.request_id, origin.client, left_s, made.facts)
+        result = await self._gateway.propose(command, origin.request_id, origin.client, left_s, made.facts)
         if (result.code, result.field) == (Code.FAILED_PRECONDITION, "tokens_per_user"):
             return messages.ActivateResponse(outcome=messages.ActivateResponse.OUTCOME_FULL)
-        check(result)
+        raise_if_refused(result)
         answer = messages.ActivateResponse(
             outcome=_ACTIVATED.get(result.reason, messages.ActivateResponse.OUTCOME_CODE), device_id=result.token_id
         )
@@ -103,12 +103,12 @@ class AppService(app_pb2_grpc.AppServicer):
 
     async def activation(self, typed: str, context: Context) -> tuple[bytes, Activation | None]:
         """Return the digest of a code and its activation, if any. Another node may have just issued the code."""
-        code = recovery.canonical(normalise(fields.bounded("code", typed, limits.PASSCODE_BYTES_MAX)))
+        code = recovery.canonical(normalise(fields.check_max_bytes("code", typed, limits.PASSCODE_BYTES_MAX)))
         state = self._gateway.state
         digest = app_devices.digest_of(state, code)
         found = app_devices.find(state, digest, state.position.stamp_ms)
         if found is None and self._searches.may_begin():
-            state = await self._gateway.fresh(context)
+            state = await self._gateway.read_latest_state(context)
             found = app_devices.find(state, digest, state.position.stamp_ms)
         return digest, None if found is None else found[1]
 
@@ -118,9 +118,11 @@ class AppService(app_pb2_grpc.AppServicer):
         return messages.BeginVisitResponse(passkey_options=self._passkeys.visit_options())
 
     async def OpenVisit(self, request: messages.OpenVisitRequest, context: Context) -> messages.OpenVisitResponse:
-        answer = await self._passkeys.check(request.passkey, origin_of(request.request_id, context), Role.RELAY)
+        answer = await self._passkeys.check(
+            request.passkey, request_context_of(request.request_id, context), Role.RELAY
+        )
         command = OpenVisit(answer.token_id, answer.challenge)
-        result = await self._gateway.change(command, request.request_id, context, answer.facts)
+        result = await self._gateway.propose_or_raise(command, request.request_id, context, answer.facts)
         if not result.token_id:
             return messages.OpenVisitResponse()
         visit = self._visit_of(request.request_id, result.token_id)
@@ -134,9 +136,9 @@ class AppService(app_pb2_grpc.AppServicer):
         with suppress(Refused):
             return app_devices.device_of(self._gateway.state, *visit)
         try:
-            return app_devices.device_of(await self._gateway.fresh(context), *visit)
+            return app_devices.device_of(await self._gateway.read_latest_state(context), *visit)
         except Refused as refused:
-            raise refusal(refused.result) or CallError(ErrorKind.INTERNAL) from None
+            raise error_of_result(refused.result) or CallError(ErrorKind.INTERNAL) from None
 
     async def SetPush(self, request: messages.SetPushRequest, context: Context) -> messages.SetPushResponse:
         visit = visit_of(request.visit)
@@ -147,7 +149,7 @@ class AppService(app_pb2_grpc.AppServicer):
         same = (device.push_address, device.push_p256dh, device.push_auth) == (address, request.p256dh, request.auth)
         if not same or self._wall_ms() >= device.seen_ms + SEEN_MS:
             command = SetPush(*visit, address, request.p256dh, request.auth)
-            await self._gateway.change(command, request.request_id, context)
+            await self._gateway.propose_or_raise(command, request.request_id, context)
         return messages.SetPushResponse()
 
     # Questions
@@ -167,7 +169,7 @@ class AppService(app_pb2_grpc.AppServicer):
             is_same = {each.question_id for each in answer.questions} == known
             if not request.wait or not is_same or left_s <= 0 or self._room.closed:
                 return answer
-            await self._room.changed(token.user_id, min(left_s, limits.AWAIT_LOOK_S))
+            await self._room.wait_for_change(token.user_id, min(left_s, limits.AWAIT_LOOK_S))
             caller.authorize()
 
     def _questions(self, token_id: str, token: Token, device: AppDevice) -> messages.GetQuestionsResponse:
@@ -209,17 +211,19 @@ class AppService(app_pb2_grpc.AppServicer):
         number = ""
         facts = b""
         if answer is Answer.APPROVE:
-            number = "".join(fields.bounded("number", request.number, limits.APP_NUMBER_BYTES_MAX).split())
+            number = "".join(fields.check_max_bytes("number", request.number, limits.APP_NUMBER_BYTES_MAX).split())
             token, _device = await self._device(visit, context)
             challenge = self._gateway.state.read(CHALLENGES, key)
             if challenge is None:
-                challenge = (await self._gateway.fresh(context)).read(CHALLENGES, key)
+                challenge = (await self._gateway.read_latest_state(context)).read(CHALLENGES, key)
             signed = (key.hex(), challenge.application if challenge is not None else "", number)
-            origin = origin_of(request.request_id, context)
+            origin = request_context_of(request.request_id, context)
             facts = _encode(await self._passkeys.check_approval(request.passkey, token, signed, origin))
         command = AnswerQuestion(*visit, key, answer, number)
-        result = await self._gateway.change(command, request.request_id, context, facts)
-        return messages.AnswerResponse(outcome=messages.AnswerResponse.Outcome.ValueType(command.ANSWER.of(result)))
+        result = await self._gateway.propose_or_raise(command, request.request_id, context, facts)
+        return messages.AnswerResponse(
+            outcome=messages.AnswerResponse.Outcome.ValueType(command.ANSWER.value_of(result))
+        )
 
 
 def open_question(state: State, user_id: str, now_ms: int) -> tuple[bytes, Challenge] | None:
@@ -233,7 +237,7 @@ def open_question(state: State, user_id: str, now_ms: int) -> tuple[bytes, Chall
 
 def visit_of(secret: bytes) -> Visit:
     """Parse a visit secret. Raises CallError (INVALID_ARGUMENT)."""
-    return app_devices.parts_of(fields.exactly("visit", secret, app_devices.VISIT_BYTES))
+    return app_devices.parts_of(fields.check_length("visit", secret, app_devices.VISIT_BYTES))
 
 
 def push_key(state: State) -> str:

@@ -28,7 +28,7 @@ from cluster.services.app.app import AppService, open_question
 from cluster.services.core import fields
 from cluster.services.core.deadline import budget_s
 from cluster.services.core.gate import current_caller
-from cluster.services.core.refusals import check
+from cluster.services.core.refusals import raise_if_refused
 from cluster.services.core.state_gateway import StateGateway
 from cluster.services.errors import invalid
 from cluster.services.sign_in.hashing import HashPool
@@ -81,13 +81,13 @@ class StoreAppService(store_app_pb2_grpc.StoreAppServicer):
         own = b"" if has_key else await self._run(_new_key, context)
         command = EnrollStoreApp(digest, request.public_key)
         client = current_caller().identity
-        result = await self._gateway.answer(command, request.request_id, client, budget_s(context.time_remaining), own)
+        result = await self._gateway.propose(command, request.request_id, client, budget_s(context.time_remaining), own)
         if (result.code, result.field) == (Code.FAILED_PRECONDITION, "tokens_per_user"):
             return messages.EnrolPhoneResponse(outcome=ActivateResponse.OUTCOME_FULL)
-        check(result)
+        raise_if_refused(result)
         if result.reason is not Reason.ACCEPTED:
             return messages.EnrolPhoneResponse(outcome=ActivateResponse.OUTCOME_CODE)
-        public = _loaded(self._private_key()).public_key().public_bytes(Encoding.DER, PublicFormat.PKCS1)
+        public = _load_key(self._private_key()).public_key().public_bytes(Encoding.DER, PublicFormat.PKCS1)
         return messages.EnrolPhoneResponse(outcome=ActivateResponse.OUTCOME_ACTIVATED, public_key=public)
 
     async def ListSigned(self, request: messages.ListSignedRequest, context: Context) -> messages.ListSignedResponse:
@@ -96,7 +96,7 @@ class StoreAppService(store_app_pb2_grpc.StoreAppServicer):
             raise invalid("timestamp", "the phone's clock is more than a minute off")
         if not await self._is_signed(token, request.signature, [request.serial, request.timestamp], context):
             raise invalid("signature", "must be made by the phone with this serial")
-        state = await self._gateway.fresh(context)
+        state = await self._gateway.read_latest_state(context)
         now_ms = max(self._wall_ms(), state.position.stamp_ms)
         found = open_question(state, token.user_id, now_ms)
         if found is None:
@@ -104,7 +104,7 @@ class StoreAppService(store_app_pb2_grpc.StoreAppServicer):
         question = question_of(token.user_id, *found, state.settings)
         private = self._private_key()
         return messages.ListSignedResponse(
-            questions=[await self._run(lambda: _signed(question, request.serial, private), context)]
+            questions=[await self._run(lambda: _sign_question(question, request.serial, private), context)]
         )
 
     async def AnswerSigned(
@@ -114,19 +114,21 @@ class StoreAppService(store_app_pb2_grpc.StoreAppServicer):
         answer = Answer.APPROVE
         if request.decline:
             answer = Answer.NOT_ME if request.decline_reason == NOT_ME else Answer.DECLINE
-        number = fields.bounded("number", request.number, limits.APP_NUMBER_BYTES_MAX)
+        number = fields.check_max_bytes("number", request.number, limits.APP_NUMBER_BYTES_MAX)
         parts = ["decline" if request.decline else "", request.decline_reason, number]
         signed = [request.nonce, request.serial, *filter(None, parts)]
         right = await self._is_signed(token, request.signature, signed, context)
         command = AnswerByKey(request.serial, _challenge_id(request.nonce), answer, number)
         facts = _encode(PasskeyFacts(right, digest_of(token.secret)))
-        result = await self._gateway.change(command, request.request_id, context, facts)
-        return messages.AnswerSignedResponse(outcome=AnswerResponse.Outcome.ValueType(command.ANSWER.of(result)))
+        result = await self._gateway.propose_or_raise(command, request.request_id, context, facts)
+        return messages.AnswerSignedResponse(outcome=AnswerResponse.Outcome.ValueType(command.ANSWER.value_of(result)))
 
     async def _token(self, serial: str, context: Context) -> Token:
         """Return the token of the phone with this serial. Raises CallError (INVALID_ARGUMENT)."""
         key = fields.token_id(serial).encode()
-        token = self._gateway.state.read(TOKENS, key) or (await self._gateway.fresh(context)).read(TOKENS, key)
+        token = self._gateway.state.read(TOKENS, key) or (await self._gateway.read_latest_state(context)).read(
+            TOKENS, key
+        )
         if token is None or token.type is not TokenType.STORE_APP or token.status is not TokenStatus.ACTIVE:
             raise invalid("serial", "must belong to a phone that is not disabled")
         return token
@@ -190,7 +192,7 @@ def is_signed(public_key: bytes, signature: bytes, parts: Sequence[str]) -> bool
     return True
 
 
-def _signed(question: messages.SignedQuestion, serial: str, private: bytes) -> messages.SignedQuestion:
+def _sign_question(question: messages.SignedQuestion, serial: str, private: bytes) -> messages.SignedQuestion:
     parts = [question.nonce, question.url, serial, question.question, question.title, SSL_VERIFY]
     if question.numbers:
         parts.append(",".join(question.numbers))
@@ -204,11 +206,11 @@ def _signed(question: messages.SignedQuestion, serial: str, private: bytes) -> m
 
 @lru_cache(maxsize=1_000)  # phones poll repeatedly
 def _signature(private: bytes, text: str) -> bytes:
-    return _loaded(private).sign(text.encode(), padding.PKCS1v15(), SHA256())
+    return _load_key(private).sign(text.encode(), padding.PKCS1v15(), SHA256())
 
 
 @lru_cache(maxsize=1)
-def _loaded(private: bytes) -> rsa.RSAPrivateKey:
+def _load_key(private: bytes) -> rsa.RSAPrivateKey:
     key = load_der_private_key(private, None, unsafe_skip_rsa_key_validation=True)  # a node generated this key
     assert isinstance(key, rsa.RSAPrivateKey), "a node made it"
     return key

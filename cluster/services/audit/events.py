@@ -61,7 +61,7 @@ class EventsService(events_pb2_grpc.EventsServicer):
             await self._send_files(context)
             return
         wanted = wanted_events(request, self._pseudonym)
-        limit = fields.within("limit", request.limit or limits.EVENTS_DEFAULT, 1, limits.EVENTS_MAX)
+        limit = fields.check_range("limit", request.limit or limits.EVENTS_DEFAULT, 1, limits.EVENTS_MAX)
         caller = current_caller()
         batches = self._source.read(wanted, limit=0 if request.only_new else limit, follow=request.follow)
         try:
@@ -83,7 +83,7 @@ class EventsService(events_pb2_grpc.EventsServicer):
     async def _send(self, batch: EventBatch, context: Context) -> None:
         if batch.missing is not None:
             periods = [
-                events_pb2.MissingPeriod(since_ms=e.since_ms, until_ms=e.until_ms) for e in limited(batch.missing)
+                events_pb2.MissingPeriod(since_ms=e.since_ms, until_ms=e.until_ms) for e in limit_gaps(batch.missing)
             ]
             missing = events_pb2.MissingPeriods(periods=periods)
             await self._write(context, events_pb2.ReadEventsResponse(missing=missing))
@@ -95,7 +95,7 @@ class EventsService(events_pb2_grpc.EventsServicer):
             names = await self._source.names(pseudonyms_in(part))
             messages = [event_message(event, names, self._node) for event in part]
             while messages:
-                count = fitting(messages)
+                count = count_fitting(messages)
                 await self._write(context, events_pb2.ReadEventsResponse(events=messages[:count]))
                 messages = messages[count:]
 
@@ -143,7 +143,7 @@ def wanted_events(request: events_pb2.ReadEventsRequest, pseudonym: Callable[[st
     )
 
 
-def limited(missing: Sequence[Missing]) -> list[Missing]:
+def limit_gaps(missing: Sequence[Missing]) -> list[Missing]:
     """At most GAPS_MAX periods, newest first. The last one includes any further gaps."""
     found = sorted(set(missing), key=lambda each: (not each.until_ms, each.until_ms, each), reverse=True)
     if len(rest := found[GAPS_MAX - 1 :]) > 1:
@@ -163,7 +163,7 @@ def user_in(client: str) -> str:
     return client.removeprefix(STAFF_USER) if client.startswith(STAFF_USER) else ""
 
 
-def fitting(messages: Sequence[events_pb2.AuditEvent]) -> int:
+def count_fitting(messages: Sequence[events_pb2.AuditEvent]) -> int:
     """How many of these events fit into one response. Those with old and new values can have several kilobytes."""
     sizes = accumulate(each.ByteSize() for each in messages)
     return max(1, sum(size <= limits.MESSAGE_SENT_BYTES_MAX // 2 for size in sizes))
@@ -202,7 +202,7 @@ def client_shown(client: str, names: dict[str, str]) -> str:
 
 
 def _text(request: events_pb2.ReadEventsRequest, field: str) -> str:
-    return fields.bounded(field, getattr(request, field), limits.EVENT_TEXT_BYTES_MAX)
+    return fields.check_max_bytes(field, getattr(request, field), limits.EVENT_TEXT_BYTES_MAX)
 
 
 def choice(field: str, choices: Any, value: int, prefix: str) -> str:
@@ -219,8 +219,8 @@ def event_message(event: EventRecord, names: dict[str, str], node: str) -> event
         index=event.index,
         at_ms=event.at_ms,
         kind=event.kind,
-        decision=numbered(decisions, DECISION_PREFIX, event.decision),
-        reason=numbered(reasons, REASON_PREFIX, event.reason),
+        decision=enum_number(decisions, DECISION_PREFIX, event.decision),
+        reason=enum_number(reasons, REASON_PREFIX, event.reason),
         user_id=names.get(event.pseudonym, ""),
         pseudonym=event.pseudonym,
         subject=event.subject,
@@ -242,6 +242,6 @@ def event_message(event: EventRecord, names: dict[str, str], node: str) -> event
     )
 
 
-def numbered(choices: Any, prefix: str, name: str) -> Any:
+def enum_number(choices: Any, prefix: str, name: str) -> Any:
     """The number of an enumeration's name; 0 for an empty name, and for a name that only newer nodes know."""
     return choices.Value(prefix + name) if name and prefix + name in choices.keys() else 0  # noqa: SIM118 - no mapping

@@ -10,16 +10,16 @@ from grpc import aio
 from cluster.services import limits
 from cluster.services.backup.source import (
     BackupFailed,
+    BackupInProgress,
     BackupSource,
     BackupView,
-    Making,
     NoRecipient,
     NoRoom,
     TooManyBackups,
 )
 from cluster.services.core import fields
 from cluster.services.core.gate import current_caller
-from cluster.services.core.refusals import check
+from cluster.services.core.refusals import raise_if_refused
 from cluster.services.core.state_gateway import StateGateway
 from cluster.services.errors import CallError, ErrorKind, invalid
 from cluster.state.core.commands import Command
@@ -50,12 +50,12 @@ class BackupService(backup_pb2_grpc.BackupServicer):
         self, request: backup_pb2.CreateBackupRequest, context: Context
     ) -> None:
         request_id = fields.request_id(request.request_id)
-        recipients = _recipients(request)
+        recipients = _check_recipients(request)
         # From here on the state has every change that was acknowledged before this call.
-        state = await self._gateway.fresh(context)
+        state = await self._gateway.read_latest_state(context)
         try:
             with self._source.make(state.snapshot(), recipients) as in_progress:
-                backup = await self._made(in_progress, context)
+                backup = await self._wait_with_progress(in_progress, context)
                 # Record it before sending the first byte: a client that disconnects at the end still has the backup.
                 await self._record(backup, request_id)
                 await self._send(in_progress, backup, context)
@@ -67,7 +67,7 @@ class BackupService(backup_pb2_grpc.BackupServicer):
         except NoRoom:
             raise CallError(ErrorKind.NO_ROOM) from None
         except NoRecipient as error:
-            raise _no_recipient(error) from None
+            raise _recipient_error(error) from None
         except BackupFailed:
             raise CallError(ErrorKind.BACKUP_FAILED) from None
         except TimeoutError:
@@ -79,8 +79,8 @@ class BackupService(backup_pb2_grpc.BackupServicer):
         request_id = fields.request_id(request.request_id)
         if len(request.digest) != STATE_DIGEST_BYTES:
             raise invalid("digest", f"must have {STATE_DIGEST_BYTES} bytes")
-        state = await self._gateway.fresh(context)
-        index = fields.within("index", request.index, 1, state.position.index)
+        state = await self._gateway.read_latest_state(context)
+        index = fields.check_range("index", request.index, 1, state.position.index)
         await self._confirm(index, request.digest, request_id)
         return backup_pb2.ConfirmBackupResponse()
 
@@ -97,15 +97,15 @@ class BackupService(backup_pb2_grpc.BackupServicer):
         self, request: backup_pb2.ExportTokensRequest, context: Context
     ) -> None:
         request_id = fields.request_id(request.request_id)
-        recipients = _recipients(request)
+        recipients = _check_recipients(request)
         if not recipients:
             raise invalid("recipients", "must name at least one recipient")
-        state = await self._gateway.fresh(context)
+        state = await self._gateway.read_latest_state(context)
         try:
             with self._source.export_tokens(state.snapshot().tables[TOKENS.name], recipients) as export:
                 # Before the first byte is sent, as above.
                 await self._propose(RecordTokenExport(export.recipient_ids), request_id)
-                while data := await export.next():
+                while data := await export.read_next_part():
                     current_caller().authorize()
                     for start in range(0, len(data), limits.BACKUP_PART_BYTES_MAX):
                         part = data[start : start + limits.BACKUP_PART_BYTES_MAX]
@@ -115,13 +115,13 @@ class BackupService(backup_pb2_grpc.BackupServicer):
         except TooManyBackups:
             raise CallError(ErrorKind.TOO_MANY_BACKUPS, "exporting tokens") from None
         except NoRecipient as error:
-            raise _no_recipient(error) from None
+            raise _recipient_error(error) from None
         except TimeoutError:
             raise CallError(ErrorKind.ANSWERS_NOT_READ) from None
 
-    async def _made(self, in_progress: Making, context: Context) -> BackupView:
+    async def _wait_with_progress(self, in_progress: BackupInProgress, context: Context) -> BackupView:
         """Send the progress until the backup is written, and return its description."""
-        while (backup := await in_progress.made(limits.BACKUP_PROGRESS_S)) is None:
+        while (backup := await in_progress.wait_until_written(limits.BACKUP_PROGRESS_S)) is None:
             current_caller().authorize()
             done, total = in_progress.progress
             await self._write(context, Response(progress=backup_pb2.BackupProgress(done=done, of=total)))
@@ -136,10 +136,10 @@ class BackupService(backup_pb2_grpc.BackupServicer):
     async def _propose(self, command: Command, request_id: str, generated: bytes = b"") -> None:
         """Propose with the default deadline: the call's own deadline covers the transfer of the whole file."""
         caller = current_caller().identity
-        result = await self._gateway.answer(command, request_id, caller, limits.DEADLINE_S_DEFAULT, generated)
-        check(result)
+        result = await self._gateway.propose(command, request_id, caller, limits.DEADLINE_S_DEFAULT, generated)
+        raise_if_refused(result)
 
-    async def _send(self, in_progress: Making, backup: BackupView, context: Context) -> None:
+    async def _send(self, in_progress: BackupInProgress, backup: BackupView, context: Context) -> None:
         await self._write(context, Response(description=description_of(backup)))
         offset = 0
         while offset < backup.size_bytes:
@@ -159,16 +159,16 @@ class BackupService(backup_pb2_grpc.BackupServicer):
             await context.write(response)
 
 
-def _recipients(request: backup_pb2.CreateBackupRequest | backup_pb2.ExportTokensRequest) -> tuple[str, ...]:
+def _check_recipients(request: backup_pb2.CreateBackupRequest | backup_pb2.ExportTokensRequest) -> tuple[str, ...]:
     if len(request.recipients) > limits.BACKUP_RECIPIENTS_MAX:
         raise invalid("recipients", f"must be at most {limits.BACKUP_RECIPIENTS_MAX}")
     recipients = (
-        fields.bounded("recipients", recipient, limits.RECIPIENT_BYTES_MAX) for recipient in request.recipients
+        fields.check_max_bytes("recipients", recipient, limits.RECIPIENT_BYTES_MAX) for recipient in request.recipients
     )
     return tuple(dict.fromkeys(recipients))
 
 
-def _no_recipient(error: NoRecipient) -> CallError:
+def _recipient_error(error: NoRecipient) -> CallError:
     return invalid("recipients", f"number {error.position + 1} is not a recipient: {error}")
 
 

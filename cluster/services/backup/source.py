@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from typing import Protocol
 
 from cluster.state.apply import Snapshot
-from cluster.state.core.copy_on_write import Frozen
+from cluster.state.core.copy_on_write import FrozenPieces
 
 
 @dataclass(frozen=True, slots=True)
@@ -51,7 +51,7 @@ class BackupFailed(Exception):
     """The disk failed, or the node stopped. The node's log has the details."""
 
 
-class Making(Protocol):
+class BackupInProgress(Protocol):
     """A backup in progress. Leaving its context deletes its file, even if it is incomplete."""
 
     @property
@@ -59,7 +59,7 @@ class Making(Protocol):
         """The number of records processed, and the total. Each counts twice: when written, and when read back."""
         ...
 
-    async def made(self, timeout_s: float) -> BackupView | None:
+    async def wait_until_written(self, timeout_s: float) -> BackupView | None:
         """Wait for the finished backup. None if it is not finished within `timeout_s`. Raises BackupFailed."""
         ...
 
@@ -75,13 +75,13 @@ class TokenExport(Protocol):
     left_out: int  # disabled or unconfirmed tokens
     recipient_ids: tuple[str, ...]
 
-    async def next(self) -> bytes:
+    async def read_next_part(self) -> bytes:
         """The next part, about 64 KiB; empty at the end."""
         ...
 
 
 class BackupSource(Protocol):
-    def make(self, snapshot: Snapshot, recipients: Sequence[str]) -> AbstractContextManager[Making]:
+    def make(self, snapshot: Snapshot, recipients: Sequence[str]) -> AbstractContextManager[BackupInProgress]:
         """Start a backup in a thread of its own. `snapshot` is released as soon as it is written.
 
         Raises:
@@ -89,7 +89,7 @@ class BackupSource(Protocol):
         """
         ...
 
-    def export_tokens(self, tokens: Frozen, recipients: Sequence[str]) -> AbstractContextManager[TokenExport]:
+    def export_tokens(self, tokens: FrozenPieces, recipients: Sequence[str]) -> AbstractContextManager[TokenExport]:
         """Start an export of this table for at least one recipient.
 
         Raises:

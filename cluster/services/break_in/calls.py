@@ -9,8 +9,8 @@ from typing import Final, NamedTuple, TypeVar
 from cluster.services import limits
 from cluster.services.break_in import lost_methods, remaining
 from cluster.services.core import fields
-from cluster.services.core.refusals import check
-from cluster.services.core.slices import in_slices
+from cluster.services.core.refusals import raise_if_refused
+from cluster.services.core.slices import run_in_slices
 from cluster.services.errors import invalid
 from cluster.services.rules import group_reading
 from cluster.services.rules.applications import Application
@@ -46,9 +46,9 @@ class _Change(NamedTuple):
     generated: bytes
 
     def with_result(self, result: Result) -> messages.ExposedOwner:
-        check(result)
+        raise_if_refused(result)
         is_token = isinstance(self.command, DeleteToken)
-        self.message.outcome = Outcome.RETIRED if is_token else ReplaceExposed.ANSWER.of(result)
+        self.message.outcome = Outcome.RETIRED if is_token else ReplaceExposed.ANSWER.value_of(result)
         return self.message
 
 
@@ -56,7 +56,7 @@ class SiteWithBreakIn(SiteService):
     """A plan tries the very commands that a replacement proposes, so the two can't differ."""
 
     async def GetBreakIn(self, request: messages.GetBreakInRequest, context: Context) -> messages.GetBreakInResponse:
-        state = await self._gateway.fresh(context)
+        state = await self._gateway.read_latest_state(context)
         if (break_in := exposure.open_break_in(state)) is None:
             return messages.GetBreakInResponse()
         answer = messages.GetBreakInResponse(
@@ -64,47 +64,47 @@ class SiteWithBreakIn(SiteService):
         )
         if not request.after:
             answer.versions.update({each.value: reviews.version_of(state, each) for each in REVIEWED_AS_A_WHOLE})
-            answer.items.extend(await in_slices(remaining.of_site(state, break_in)))
+            answer.items.extend(await run_in_slices(remaining.list_site_items(state, break_in)))
         if owners := remaining.owners_after(state, request.after):
-            answer.items.extend(await in_slices(remaining.list_items_of_owners(state, break_in, owners)))
+            answer.items.extend(await run_in_slices(remaining.list_items_of_owners(state, break_in, owners)))
             answer.next_after = owners[-1]
         return answer
 
     async def ChangeBreakIn(
         self, request: messages.ChangeBreakInRequest, context: Context
     ) -> messages.ChangeBreakInResponse:
-        fields.within("items", len(request.items), 0, reviews.ENTRIES_MAX)
+        fields.check_range("items", len(request.items), 0, reviews.ENTRIES_MAX)
         command = ChangeBreakIn(
             _word("step", Step, request.step),
             request.began_ms,
             _word("kind", Kind, request.kind) if request.kind else None,
-            tuple((_bounded("user_id", each.user_id), _bounded("name", each.name)) for each in request.items),
-            _bounded("version", request.version),
+            tuple((_check_text("user_id", each.user_id), _check_text("name", each.name)) for each in request.items),
+            _check_text("version", request.version),
         )
-        await self._gateway.change(command, request.request_id, context)
+        await self._gateway.propose_or_raise(command, request.request_id, context)
         return messages.ChangeBreakInResponse()
 
     async def ReplaceExposed(
         self, request: messages.ReplaceExposedRequest, context: Context
     ) -> messages.ReplaceExposedResponse:
         request_id = fields.visible_ascii("request_id", request.request_id, limits.BATCH_REQUEST_ID_CHARACTERS_MAX)
-        fields.within("owners", len(request.owners), 0, reviews.ENTRIES_MAX)
+        fields.check_range("owners", len(request.owners), 0, reviews.ENTRIES_MAX)
         also = tuple(sorted({_word("also", Also, each) for each in request.also}))
-        state = await self._gateway.fresh(context)
-        check(self._gateway.trial(ReplaceExposed("")))  # it refuses even if there is nothing to replace
+        state = await self._gateway.read_latest_state(context)
+        raise_if_refused(self._gateway.dry_run(ReplaceExposed("")))  # it refuses even if there is nothing to replace
         present = state.read(REVISIONS, revisions.key_of(revisions.head_of(state).revision))
         tables = await asyncio.to_thread(applications_in, content_of(state, present.parts if present else ()))
         applications = lost_methods.applications_of(state, tables)
         if not request.owners:
             group = await self._group(request.group, request_id, context) if request.group else None
-            return await in_slices(self._plan(request.after, group, also, applications))
+            return await run_in_slices(self._plan(request.after, group, also, applications))
         changes = []
         for place, owner in enumerate(request.owners):
             if change := self._change_for(owner, also, applications):
                 changes.append((f"{request_id}.{place}", change))
             await asyncio.sleep(0)
         results = await asyncio.gather(
-            *(self._gateway.change(each.command, own_id, context, each.generated) for own_id, each in changes)
+            *(self._gateway.propose_or_raise(each.command, own_id, context, each.generated) for own_id, each in changes)
         )
         done = (each.with_result(result) for (_, each), result in zip(changes, results, strict=True))
         return messages.ReplaceExposedResponse(owners=done)
@@ -112,14 +112,14 @@ class SiteWithBreakIn(SiteService):
     async def _group(self, text: str, request_id: str, context: Context) -> SourcedGroup:
         """The one group that has this name. The directories are asked for it if nothing uses it yet."""
         state = self._gateway.state
-        group = SourcedGroup.of(fields.shown_text("group", text, _TEXT_BYTES_MAX))
-        known = known_groups.of(state, state.position.stamp_ms)
-        if unread := group_reading.pending(state, known.followed_for(group)):
+        group = SourcedGroup.parse(fields.shown_text("group", text, _TEXT_BYTES_MAX))
+        known = known_groups.current_view(state, state.position.stamp_ms)
+        if unread := group_reading.select_pending(state, known.groups_followed_for(group)):
             await group_reading.read(self._gateway, unread, request_id, context)
             state = self._gateway.state
-            if group_reading.pending(state, unread):
+            if group_reading.select_pending(state, unread):
                 raise invalid("group", "has not been read from the directory yet; try again in a minute")
-            known = known_groups.of(state, state.position.stamp_ms)
+            known = known_groups.current_view(state, state.position.stamp_ms)
         sources = [each for each in known.candidates(state, group.name) if group.source in ("", each)]
         if not sources:
             raise invalid("group", "is neither a local group with members nor a group in a directory")
@@ -136,7 +136,7 @@ class SiteWithBreakIn(SiteService):
             answer.next_after = owner
             member = self._membership(owner, group)
             if member is not Membership.NO and (change := self._change_for(owner, also, applications)):
-                message = change.with_result(self._gateway.trial(change.command, change.generated))
+                message = change.with_result(self._gateway.dry_run(change.command, change.generated))
                 if member is Membership.POSSIBLY:
                     message.outcome = "possible-member"
                 answer.owners.append(message)
@@ -161,9 +161,9 @@ class SiteWithBreakIn(SiteService):
         letter = owner[:1]
         break_in = exposure.open_break_in(state)
         user_id, items = remaining.list_owner_items(state, break_in, owner) if break_in else ("", [])
-        if not (secrets := replacing.chosen(items, tuple(Also))):
+        if not (secrets := replacing.select_items(items, tuple(Also))):
             return None
-        covered = replacing.chosen(items, also)
+        covered = replacing.select_items(items, also)
         lost = (
             lost_methods.find_unusable_applications(state, applications, user_id, covered)
             if letter == remaining.USER
@@ -185,8 +185,8 @@ class SiteWithBreakIn(SiteService):
         return _Change(message, command, b"link" if lost else b"")
 
 
-def _bounded(field: str, text: str) -> str:
-    return fields.bounded(field, text, _TEXT_BYTES_MAX)
+def _check_text(field: str, text: str) -> str:
+    return fields.check_max_bytes(field, text, _TEXT_BYTES_MAX)
 
 
 def _word(field: str, words: type[W], text: str) -> W:

@@ -42,11 +42,11 @@ def find_unusable_applications(
         return []
     key = user_id.encode()
     now_ms = state.position.stamp_ms
-    draft = state.draft()
+    draft = state.begin_draft()
     left = remaining.list_user_items(state, key)
     for item in left:
         draft.delete(TOKENS, item.name.encode())
-    working = working_factors.methods(draft, key, now_ms, slack_ms=working_factors.SET_UP_MS)
+    working = working_factors.working_methods(draft, key, now_ms, slack_ms=working_factors.SET_UP_MS)
     lasting = {Proof.PASSKEY, *(PROOF_OF[each] for each in working)}
     if any(each.kind is Kind.PHONES for each in left):
         lasting -= {Proof.PHONE_CALL, Proof.TEXT_MESSAGE}
@@ -58,13 +58,15 @@ def find_unusable_applications(
 
     found = []
     for name, application in applications.items():
-        if permitted.exclusion_of(state, name, user_id, now_ms) or (name == CONSOLE and not state.packed(STAFF, key)):
+        if permitted.exclusion_of(state, name, user_id, now_ms) or (
+            name == CONSOLE and not state.read_packed(STAFF, key)
+        ):
             continue
         offered = methods_for(state, application, key)
         rules = [None] if name == UNNAMED else []
         asking = (each for each in _rules(state, name, user_id) if each is None or each.action is Action.REQUIRE)
         if any(
-            is_lost(enforcement.narrowed(Verdict(candidate), application.access).rule, offered)
+            is_lost(enforcement.narrow_verdict(Verdict(candidate), application.access).rule, offered)
             for candidate in (*rules, *asking)
         ):
             found.append(name)

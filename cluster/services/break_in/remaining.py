@@ -54,10 +54,10 @@ def list_owner_items(state: State, break_in: BreakIn, owner: bytes) -> tuple[str
     """The owner's user name, and what is left to do there."""
     letter = owner[:1]
     key = owner[1:]
-    if letter == USER and state.packed(USERS, key) is not None:
+    if letter == USER and state.read_packed(USERS, key) is not None:
         return key.decode(), list_user_items(state, key)
     if letter == DELETED and (deleted := state.read(DELETED_USERS, key)):
-        return deleted.user_id, exposure.of_deleted(break_in, deleted)
+        return deleted.user_id, exposure.list_deleted_user_items(break_in, deleted)
     if letter == STOCK and (token_id := state.read(SERIAL_NUMBERS, key)):
         token = state.read(TOKENS, token_id.encode())
         if token and not token.user_id and exposure.is_old(break_in, token.created_ms):
@@ -68,7 +68,7 @@ def list_owner_items(state: State, break_in: BreakIn, owner: bytes) -> tuple[str
 def list_user_items(state: State, key: bytes) -> list[Item]:
     if (break_in := exposure.open_break_in(state)) is None:
         return []
-    return [*exposure.of_user(state, key, state.position.stamp_ms), *_store_apps(state, break_in, key)]
+    return [*exposure.list_user_items(state, key, state.position.stamp_ms), *_store_apps(state, break_in, key)]
 
 
 def _store_apps(state: State, break_in: BreakIn, key: bytes) -> Iterator[Item]:
@@ -97,7 +97,7 @@ def _describe(state: State, user_id: str, item: Item, *, is_deleted: bool) -> Br
     if is_deleted:
         message.detail = "deleted user"
     elif token := state.read(TOKENS, name.encode()):
-        is_app = state.packed(APP_DEVICES, name.encode()) is not None
+        is_app = state.read_packed(APP_DEVICES, name.encode()) is not None
         message.detail = ("app: " if is_app else "") + (token.serial or token.name)
         message.added_ms = token.created_ms
     elif name:
@@ -169,7 +169,7 @@ _OF_SITE: Final[Mapping[Kind, Callable[[State, BreakIn, Kind], Iterator[BreakInI
 }
 
 
-def of_site(state: State, break_in: BreakIn) -> Generator[None, None, list[BreakInItem]]:
+def list_site_items(state: State, break_in: BreakIn) -> Generator[None, None, list[BreakInItem]]:
     """The items that have no owner."""
     found = []
     for kind in WORK:
@@ -180,9 +180,9 @@ def of_site(state: State, break_in: BreakIn) -> Generator[None, None, list[Break
     return found
 
 
-def counted(state: State, break_in: BreakIn) -> Generator[None, None, Counter[str]]:
+def count_items(state: State, break_in: BreakIn) -> Generator[None, None, Counter[str]]:
     """The number of items of each kind."""
-    items = yield from of_site(state, break_in)
+    items = yield from list_site_items(state, break_in)
     counts = Counter(each.kind for each in items)
     owners = [b""]
     while owners := owners_after(state, owners[-1]):

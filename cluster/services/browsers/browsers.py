@@ -33,7 +33,7 @@ from cluster.state.browsers.commands import (
     UseWebSession,
     WantedClaims,
 )
-from cluster.state.browsers.forgetting import remembered
+from cluster.state.browsers.forgetting import list_remembered
 from cluster.state.browsers.records import METHODS, NAME_BYTES_MAX, SESSION_MS_MAX, SIGN_IN_ID_BYTES
 from cluster.state.core import expiring
 from cluster.state.core.names import client_prefix
@@ -93,10 +93,14 @@ class BrowserCalls(challenges_pb2_grpc.ChallengesServicer):
         command = RememberBrowser(
             user_id, _digest(request.secret), method, name, *client_info(request.client), request.needs_factor
         )
-        result = await self._gateway.change(command, request.request_id, context, access=access_of(request.client))
+        result = await self._gateway.propose_or_raise(
+            command, request.request_id, context, access=access_of(request.client)
+        )
         state = self._gateway.state
         found = (
-            each for each in remembered(state, user_id, state.position.stamp_ms) if each.id == command.ANSWER.of(result)
+            each
+            for each in list_remembered(state, user_id, state.position.stamp_ms)
+            if each.id == command.ANSWER.value_of(result)
         )
         return messages.RememberBrowserResponse(until_ms=next((each.until_ms for each in found), 0))
 
@@ -110,8 +114,10 @@ class BrowserCalls(challenges_pb2_grpc.ChallengesServicer):
             *client_info(request.client),
             request.needs_factor,
         )
-        result = await self._gateway.change(command, request.request_id, context, access=access_of(request.client))
-        signed_in = command.ANSWER.of(result)
+        result = await self._gateway.propose_or_raise(
+            command, request.request_id, context, access=access_of(request.client)
+        )
+        signed_in = command.ANSWER.value_of(result)
         if signed_in is None:
             return messages.UseBrowserResponse(decision=authentication.DECISION_REJECT)
         method, signed_in_ms = signed_in
@@ -129,7 +135,9 @@ class BrowserCalls(challenges_pb2_grpc.ChallengesServicer):
         user_id = fields.user_id(request.user_id)
         method = Proof(request.method)
         command = RecheckSignIn(user_id, method, request.proved_ms, *client_info(request.client), request.needs_factor)
-        result = await self._gateway.change(command, request.request_id, context, access=access_of(request.client))
+        result = await self._gateway.propose_or_raise(
+            command, request.request_id, context, access=access_of(request.client)
+        )
         stands = result.reason is Reason.ACCEPTED
         return messages.RecheckSignInResponse(checked_ms=self._gateway.state.position.stamp_ms if stands else 0)
 
@@ -143,15 +151,15 @@ class BrowserCalls(challenges_pb2_grpc.ChallengesServicer):
         if isinstance(command, FinishWithSession) and not await self._may_have_sessions(command, access):
             command = replace(command, session=b"", opens=b"")
             is_refused = True
-        result = await self._gateway.change(command, request.request_id, context, access=access)
+        result = await self._gateway.propose_or_raise(command, request.request_id, context, access=access)
         state = self._gateway.state
-        cause = command.ANSWER.of(result)
+        cause = command.ANSWER.value_of(result)
         response = messages.FinishSignInResponse(accepted=result.reason is Reason.ACCEPTED, cause=cause)
         response.sessions_refused = is_refused
         if not cause:
             response.generation = forgetting.generation(state, command.user_id)
         if isinstance(command, FinishWithSession) and not cause:
-            if session := web_sessions.after_finish(state, command, state.position.stamp_ms):
+            if session := web_sessions.session_after_finish(state, command, state.position.stamp_ms):
                 application = enforcement.place_of(command, access).key
                 response.session_index = session.index_at(application)
                 response.signed_in_ms = session.signed_in_ms
@@ -174,17 +182,17 @@ class BrowserCalls(challenges_pb2_grpc.ChallengesServicer):
         """FinishSignIn decides in the log. So this needs an entry only if this node may not have the session yet."""
         if len(request.hints) > HINTS_MAX:
             raise invalid("hints", f"must be at most {HINTS_MAX}")
-        hints = tuple(fields.bounded("hints", each, limits.USER_TEXT_BYTES_MAX) for each in request.hints)
+        hints = tuple(fields.check_max_bytes("hints", each, limits.USER_TEXT_BYTES_MAX) for each in request.hints)
         user_id = fields.user_id(request.user_id)
         access = access_of(request.client)
         command = UseWebSession(user_id, _digest(request.secret), hints, *client_info(request.client))
         if not await self._may_have_sessions(command, access):
             return messages.UseWebSessionResponse()
-        result = self._gateway.trial(command, access=access)
+        result = self._gateway.dry_run(command, access=access)
         if result.code is not Code.OK or not result.value:
-            result = await self._gateway.change(command, request.request_id, context, access=access)
+            result = await self._gateway.propose_or_raise(command, request.request_id, context, access=access)
         state = self._gateway.state
-        method = command.ANSWER.of(result)
+        method = command.ANSWER.value_of(result)
         session = web_sessions.find(state, user_id, command.digest, state.position.stamp_ms)
         if method is None or session is None:
             return messages.UseWebSessionResponse()
@@ -204,12 +212,14 @@ class BrowserCalls(challenges_pb2_grpc.ChallengesServicer):
     ) -> messages.EndWebSessionResponse:
         if not request.cause or request.cause not in set(map(int, EndCause)):
             raise invalid("cause", "must be a value of EndCause")
-        index = fields.bounded("index", request.index, _INDEX_BYTES_MAX) if request.HasField("index") else None
+        index = fields.check_max_bytes("index", request.index, _INDEX_BYTES_MAX) if request.HasField("index") else None
         user_id = fields.user_id(request.user_id)
         cause = EndCause(request.cause)
         command = EndWebSession(user_id, _digest(request.secret), cause, index, *client_info(request.client))
-        result = await self._gateway.change(command, request.request_id, context, access=access_of(request.client))
-        return messages.EndWebSessionResponse(is_open=bool(command.ANSWER.of(result)))
+        result = await self._gateway.propose_or_raise(
+            command, request.request_id, context, access=access_of(request.client)
+        )
+        return messages.EndWebSessionResponse(is_open=bool(command.ANSWER.value_of(result)))
 
     async def RequestSetupLink(
         self, request: messages.RequestSetupLinkRequest, context: Context
@@ -221,14 +231,14 @@ class BrowserCalls(challenges_pb2_grpc.ChallengesServicer):
         only_emails = caller.is_api_key or Role.PROGRAM in self._gateway.state.roles_of(caller.identity)
         kind = EmailSetupLink if only_emails else RequestSetupLink
         command = kind(user_id, request.by_email, *client_info(request.client), request.needs_factor)
-        result = await self._gateway.change(command, request.request_id, context, access=access)
-        key = command.ANSWER.of(result)
+        result = await self._gateway.propose_or_raise(command, request.request_id, context, access=access)
+        key = command.ANSWER.value_of(result)
         if not key:
             return messages.RequestSetupLinkResponse(granted=key is not None)
         state = self._gateway.state
         place = enforcement.place_of(command, access)
         rule = enforcement.verdict_at(state, state.access_rules, place, user_id, state.position.stamp_ms).rule
-        drawn = links.drawn_for(state, caller.identity, request.request_id, user_id)
+        drawn = links.derive_secret(state, caller.identity, request.request_id, user_id)
         return messages.RequestSetupLinkResponse(
             granted=True,
             secret=links.text_of(key[: expiring.MINUTE_BYTES] + drawn),
@@ -240,7 +250,7 @@ def _finish_command(request: messages.FinishSignInRequest, command_version: int)
     for name, values in (("method", Proof), ("first", FirstProof), ("account_check", AccountCheck)):
         if getattr(request, name) not in list(values):
             raise invalid(name, f"must be a value of {values.__name__}")
-    email = fields.bounded("claims.email", request.claims.email, limits.USER_TEXT_BYTES_MAX)
+    email = fields.check_max_bytes("claims.email", request.claims.email, limits.USER_TEXT_BYTES_MAX)
     claims = WantedClaims(checked_groups(request.claims.groups, command_version), request.claims.needs_email, email)
     command = FinishSignIn(
         fields.user_id(request.user_id),
@@ -248,11 +258,11 @@ def _finish_command(request: messages.FinishSignInRequest, command_version: int)
         request.proved_ms,
         *client_info(request.client),
         request.needs_factor,
-        sign_in_id=fields.exactly("sign_in_id", request.sign_in_id, SIGN_IN_ID_BYTES),
+        sign_in_id=fields.check_length("sign_in_id", request.sign_in_id, SIGN_IN_ID_BYTES),
         remembered=request.remembered,
         first=FirstProof(request.first),
-        permanent_id=fields.bounded("permanent_id", request.permanent_id, 2 * PERMANENT_ID_BYTES),
-        directory_id=fields.bounded("directory_id", request.directory_id, limits.SOURCE_ID_CHARACTERS_MAX),
+        permanent_id=fields.check_max_bytes("permanent_id", request.permanent_id, 2 * PERMANENT_ID_BYTES),
+        directory_id=fields.check_max_bytes("directory_id", request.directory_id, limits.SOURCE_ID_CHARACTERS_MAX),
         passkey_id=request.passkey_id and fields.token_id(request.passkey_id),
         passwordless=request.passwordless,
         account_check=AccountCheck(request.account_check),

@@ -15,17 +15,17 @@ from cluster.services.challenges.phones import country_of, last_digits
 from cluster.services.challenges.waiting_room import WaitingRoom
 from cluster.services.core import fields
 from cluster.services.core.gate import current_caller
-from cluster.services.core.refusals import check
+from cluster.services.core.refusals import raise_if_refused
 from cluster.services.core.state_gateway import StateGateway
 from cluster.services.disconnects.calls import DisconnectCalls
 from cluster.services.errors import CallError, ErrorKind, invalid
 from cluster.services.roles import may_know_reasons
 from cluster.services.rules.assessing import assess_sign_in
 from cluster.services.sign_in import hashing
-from cluster.services.sign_in.authentication import access_of, origin_of
+from cluster.services.sign_in.authentication import access_of, request_context_of
 from cluster.services.sign_in.hashing import HashPool
 from cluster.services.sign_in.programs import confine
-from cluster.services.sign_in.sign_ins import Origin, findings_of, repeat_while_stale, version
+from cluster.services.sign_in.sign_ins import RequestContext, findings_of, repeat_while_stale, version_of_hash
 from cluster.services.views import enrollment_status
 from cluster.state.challenges import reads as challenges
 from cluster.state.challenges.challenges import ID_BYTES, is_portal
@@ -86,7 +86,7 @@ class Beginner:
     async def begin(
         self,
         command: Asked | TryOwnPhone,
-        origin: Origin,
+        origin: RequestContext,
         numbers: Callable[[], tuple[str, ...]],
         user_id: str = "",
         pin: str = "",
@@ -98,15 +98,15 @@ class Beginner:
             countries = tuple((number, country_of(number)) for number in numbers())
             facts = BeginFacts(random, countries)
             if pin:
-                facts = BeginFacts(random, countries, version(current), await self.is_pin(pin, current, origin))
+                facts = BeginFacts(random, countries, version_of_hash(current), await self.is_pin(pin, current, origin))
             left_s = origin.deadline - asyncio.get_running_loop().time()
-            return await self._gateway.answer(
+            return await self._gateway.propose(
                 command, origin.request_id, origin.client, left_s, _encode(facts), origin.access
             )
 
         return await repeat_while_stale(self._gateway, user_id, decide)
 
-    async def is_pin(self, typed: str, current: PinHash | None, origin: Origin) -> PinFinding:
+    async def is_pin(self, typed: str, current: PinHash | None, origin: RequestContext) -> PinFinding:
         """Return whether the text is the PIN. It takes the same time if the user has no PIN."""
         split = Split(typed, "", LETTERED)
         checked = await self._hashes.run(
@@ -134,7 +134,7 @@ class ChallengesService(BrowserCalls, DisconnectCalls):
 
     async def Assess(self, request: messages.AssessRequest, context: Context) -> messages.Requirement:
         confine(self._gateway.state, current_caller().identity, request)
-        return await assess_sign_in(self._gateway, request, context, self._others)
+        return await assess_sign_in(self._gateway, request, context, self._list_other_methods)
 
     async def Begin(self, request: messages.BeginRequest, context: Context) -> messages.Challenge:
         state = self._gateway.state
@@ -154,9 +154,9 @@ class ChallengesService(BrowserCalls, DisconnectCalls):
             return messages.Challenge(
                 decision=authentication.DECISION_CHALLENGE,
                 method=people_pb2.Method.ValueType(method),
-                others=self._others(command.user_id, method, rule),
+                others=self._list_other_methods(command.user_id, method, rule),
             )
-        return self.begun(await self._begin(command, request, context), command.user_id, method, rule)
+        return self.response_to_begin(await self._begin(command, request, context), command.user_id, method, rule)
 
     def _code_only(self, method: Method) -> messages.Challenge:
         """The answer for a program that has checked no password. It is the same for all names, and rings no phone."""
@@ -177,14 +177,14 @@ class ChallengesService(BrowserCalls, DisconnectCalls):
         All rejections look alike, so they reveal neither which users exist nor their methods.
         """
         result = await self._begin(command, request, context)
-        if challenge_id := Asked.ANSWER.of(result):
+        if challenge_id := Asked.ANSWER.value_of(result):
             return self._message(challenge_id)
         reason = result.reason if result.reason is Reason.PIN_MISSING else Reason.WRONG
         return self._rejection(reason, "", command.method)
 
     async def _begin(self, command: BeginChallenge, request: messages.BeginRequest, context: Context) -> Result:
         pin = normalise(request.pin)
-        origin = origin_of(request.request_id, context, access_of(request.client))
+        origin = request_context_of(request.request_id, context, access_of(request.client))
         numbers = partial(self.numbers_of, command.user_id)
         return await self._beginner.begin(command, origin, numbers, command.user_id, pin)
 
@@ -193,9 +193,11 @@ class ChallengesService(BrowserCalls, DisconnectCalls):
         own = get_details(self._gateway.state, user_id)
         return tuple(dict.fromkeys((*own.phones, *own.phones_before)))
 
-    def begun(self, result: Result, user_id: str, method: Method, rule: Rule | None = None) -> messages.Challenge:
+    def response_to_begin(
+        self, result: Result, user_id: str, method: Method, rule: Rule | None = None
+    ) -> messages.Challenge:
         """Build the response from the result of a command that begins a challenge."""
-        if challenge_id := Asked.ANSWER.of(result):
+        if challenge_id := Asked.ANSWER.value_of(result):
             return self._message(challenge_id)
         return self._rejection(result.reason, user_id, method, rule)
 
@@ -206,7 +208,7 @@ class ChallengesService(BrowserCalls, DisconnectCalls):
         is_program = Role.PROGRAM in self._gateway.state.roles_of(caller.identity)
         until_s = loop.time() + await_s(context.time_remaining)
         if challenges.get_challenge(self._gateway.state, key, caller.identity) is None:
-            await self._gateway.fresh(context)  # another node may have just begun it
+            await self._gateway.read_latest_state(context)  # another node may have just begun it
         while True:
             answer = self._message(key)
             moved = request.attempt and answer.attempt > request.attempt
@@ -218,10 +220,10 @@ class ChallengesService(BrowserCalls, DisconnectCalls):
             if not is_open or moved or left_s <= 0 or self._room.closed:
                 return answer
             if self._is_over_by_clock(key, caller.identity):
-                await self._gateway.fresh(context)  # advances log time, so that all nodes decide alike
+                await self._gateway.read_latest_state(context)  # advances log time, so that all nodes decide alike
                 if self._message(key).decision != answer.decision:
                     continue
-            await self._room.changed(key, min(left_s, limits.AWAIT_LOOK_S))
+            await self._room.wait_for_change(key, min(left_s, limits.AWAIT_LOOK_S))
             caller.authorize()
 
     def _is_over_by_clock(self, key: bytes, client: str) -> bool:
@@ -229,18 +231,19 @@ class ChallengesService(BrowserCalls, DisconnectCalls):
         state = self._gateway.state
         challenge = challenges.get_challenge(state, key, client)
         return (
-            challenge is not None and challenges.standing(state, challenge, self._wall_ms()).reason is not Reason.NONE
+            challenge is not None
+            and challenges.standing_of(state, challenge, self._wall_ms()).reason is not Reason.NONE
         )
 
     async def Exempt(self, request: messages.ExemptRequest, context: Context) -> messages.Challenge:
         command = exempt_command(request)
         access = access_of(request.client)
         state = self._gateway.state
-        result = self._gateway.trial(command, access=access)
-        check(result)
+        result = self._gateway.dry_run(command, access=access)
+        raise_if_refused(result)
         # Without an exemption the log needs no entry, unless this may be the retry of a request that was accepted.
         if result.token_id or was_exempted(state, command.user_id):
-            result = await self._gateway.change(command, request.request_id, context, access=access)
+            result = await self._gateway.propose_or_raise(command, request.request_id, context, access=access)
         if not result.token_id:
             rule = self._rule(command.user_id, place_of(command, access))
             return self._rejection(result.reason, command.user_id, Method.UNSPECIFIED, rule)
@@ -256,7 +259,7 @@ class ChallengesService(BrowserCalls, DisconnectCalls):
         self, request: messages.GetEnrollmentRequest, context: Context
     ) -> messages.GetEnrollmentResponse:
         user_id = fields.user_id(request.user_id)
-        state = await self._gateway.fresh(context)
+        state = await self._gateway.read_latest_state(context)
         enrollment = {
             EnrollmentStatus.UNKNOWN: messages.ENROLLMENT_UNKNOWN_USER,
             EnrollmentStatus.NEVER_HAD_A_TOKEN: messages.ENROLLMENT_NOT_ENROLLED,
@@ -265,7 +268,9 @@ class ChallengesService(BrowserCalls, DisconnectCalls):
         return messages.GetEnrollmentResponse(enrollment=enrollment)
 
     async def Cancel(self, request: messages.CancelRequest, context: Context) -> messages.CancelResponse:
-        await self._gateway.change(CancelChallenge(challenge_id(request.challenge_id)), request.request_id, context)
+        await self._gateway.propose_or_raise(
+            CancelChallenge(challenge_id(request.challenge_id)), request.request_id, context
+        )
         return messages.CancelResponse()
 
     def _message(self, key: bytes) -> messages.Challenge:
@@ -273,7 +278,7 @@ class ChallengesService(BrowserCalls, DisconnectCalls):
         challenge = challenges.get_challenge(state, key, current_caller().identity)
         if challenge is None:
             return self._rejection(Reason.EXPIRED, "", Method.UNSPECIFIED)
-        standing = challenges.standing(state, challenge, state.position.stamp_ms)
+        standing = challenges.standing_of(state, challenge, state.position.stamp_ms)
         rule = self._rule(challenge.user_id, challenge.place)
         if standing.decision is Decision.REJECT:
             answer = self._rejection(standing.reason, challenge.user_id, challenge.method, rule)
@@ -281,10 +286,10 @@ class ChallengesService(BrowserCalls, DisconnectCalls):
             answer = messages.Challenge(
                 decision=authentication.Decision.ValueType(standing.decision),
                 method=people_pb2.Method.ValueType(challenge.method),
-                others=self._others(challenge.user_id, challenge.method, rule),
+                others=self._list_other_methods(challenge.user_id, challenge.method, rule),
             )
         answer.challenge_id = key.hex()
-        answer.where = self._where(challenge)
+        answer.where = self._describe_destination(challenge)
         answer.until_ms = challenge.until_ms
         answer.attempt = challenge.attempt
         answer.reply = challenge.reply
@@ -300,7 +305,7 @@ class ChallengesService(BrowserCalls, DisconnectCalls):
             answer.tried.extend(tried_messages(challenge))
         return answer
 
-    def _where(self, challenge: Challenge) -> str:
+    def _describe_destination(self, challenge: Challenge) -> str:
         """Return the phone's last digits, or the name of the app device if it is the only one or has responded."""
         if challenge.method is not Method.APP:
             return last_digits(challenge.phone.number)
@@ -316,16 +321,16 @@ class ChallengesService(BrowserCalls, DisconnectCalls):
             method=people_pb2.Method.ValueType(method),
             reason=authentication.Reason.ValueType(reason) if knows else authentication.REASON_UNSPECIFIED,
             advice=_ADVICE.get(reason, authentication.ADVICE_TRY_AGAIN),
-            others=self._others(user_id, method, rule),
+            others=self._list_other_methods(user_id, method, rule),
         )
 
-    def _others(self, user_id: str, but: Method, rule: Rule | None) -> list[people_pb2.Method.ValueType]:
+    def _list_other_methods(self, user_id: str, but: Method, rule: Rule | None) -> list[people_pb2.Method.ValueType]:
         if not user_id:
             return []
         state = self._gateway.state
         key = user_id.encode()
-        first = working_factors.asked_first(state, key, get_details(state, user_id))
-        found = working_factors.choices(state, key, state.position.stamp_ms)
+        first = working_factors.method_to_ask_first(state, key, get_details(state, user_id))
+        found = working_factors.selectable_methods(state, key, state.position.stamp_ms)
         allowed = (method for method in found if rule is None or rule.allows(PROOF_OF[method]))
         sorted_ = sorted(allowed, key=lambda method: method is not first)
         return [people_pb2.Method.ValueType(method) for method in sorted_ if method is not but]
@@ -371,7 +376,7 @@ def exempt_command(request: messages.ExemptRequest) -> Exempt:
         user_id=fields.user_id(request.user_id),
         network=request.network,
         remembered_ms=1000
-        * fields.within("remembered_seconds", request.remembered_seconds, 0, REMEMBERED_MS_MAX // 1000),
+        * fields.check_range("remembered_seconds", request.remembered_seconds, 0, REMEMBERED_MS_MAX // 1000),
         bypass=request.bypass,
         application=fields.shown_text("client.application", request.client.application, limits.APPLICATION_BYTES_MAX),
         address=fields.shown_text("client.address", request.client.address, limits.ADDRESS_BYTES_MAX),

@@ -16,8 +16,8 @@ from cluster.services.core import fields
 from cluster.services.core.gate import current_caller
 from cluster.services.core.state_gateway import StateGateway
 from cluster.services.errors import CallError, ErrorKind, invalid
-from cluster.services.sign_in.authentication import origin_of
-from cluster.services.sign_in.sign_ins import Origin, repeat_while_stale, version
+from cluster.services.sign_in.authentication import request_context_of
+from cluster.services.sign_in.sign_ins import RequestContext, repeat_while_stale, version_of_hash
 from cluster.services.users.user_details import held_lease
 from cluster.state.app.commands import ForgetPush
 from cluster.state.app.records import PUSH_ADDRESS_CHARACTERS_MAX, is_listed
@@ -63,9 +63,9 @@ class ErrandsService(errands_pb2_grpc.ErrandsServicer):
         name = fields.lease_name(request.lease.name)
         if name not in LEASE_OF.values():
             raise invalid("lease.name", f"must be {' or '.join(sorted(LEASE_OF.values()))}")
-        await self._gateway.fresh(context)
+        await self._gateway.read_latest_state(context)
         if not request.lease.epoch:
-            await self._until_free(name, context)
+            await self._wait_until_free(name, context)
             return
         held = held_lease(request.lease)
         self._attending[held] = self._attending.get(held, 0) + 1
@@ -81,7 +81,7 @@ class ErrandsService(errands_pb2_grpc.ErrandsServicer):
                     self._returning.add(task)
                     task.add_done_callback(self._returning.discard)
 
-    async def _until_free(self, name: str, context: Context) -> None:
+    async def _wait_until_free(self, name: str, context: Context) -> None:
         """Wait until no connector holds the lease, then send one message that says so."""
         while (lease := get_lease(self._gateway.state, name, 0)) is not None and lease.held:
             await self._go_on(context, messages.Errand())
@@ -92,7 +92,7 @@ class ErrandsService(errands_pb2_grpc.ErrandsServicer):
         """Send each job once, and send a notice when its challenge ends, because the phone may still be ringing."""
         told: dict[bytes, int] = {}  # the last attempt sent, by challenge
         while True:
-            changed = await watch.next(BEAT_S)
+            changed = await watch.wait_for_changes(BEAT_S)
             state = self._gateway.state
             lease = get_lease(state, held[0], 0)
             if lease is None or not lease.held or (lease.epoch, lease.holder) != (held[1], current_caller().identity):
@@ -141,8 +141,10 @@ class ErrandsService(errands_pb2_grpc.ErrandsServicer):
         if request.gone:
             if len(request.gone) > limits.PUSH_ADDRESSES_MAX:
                 raise invalid("gone", f"must be at most {limits.PUSH_ADDRESSES_MAX}")
-            gone = tuple(fields.bounded("gone", each, PUSH_ADDRESS_CHARACTERS_MAX) for each in request.gone)
-            await self._gateway.change(ForgetPush(*held_lease(request.lease), key, gone), request.request_id, context)
+            gone = tuple(fields.check_max_bytes("gone", each, PUSH_ADDRESS_CHARACTERS_MAX) for each in request.gone)
+            await self._gateway.propose_or_raise(
+                ForgetPush(*held_lease(request.lease), key, gone), request.request_id, context
+            )
             return messages.ReportResponse()
         if request.outcome not in set(map(int, Outcome)):
             raise invalid("outcome", "must be one of the values defined in watchword.v1")
@@ -155,8 +157,8 @@ class ErrandsService(errands_pb2_grpc.ErrandsServicer):
             fields.shown_text("detail", request.detail, limits.JOB_DETAIL_CHARACTERS_MAX),
         )
         if self._gateway.state.read(CHALLENGES, key) is None:
-            await self._gateway.fresh(context)
-        origin = origin_of(request.request_id, context)
+            await self._gateway.read_latest_state(context)
+        origin = request_context_of(request.request_id, context)
         challenge = self._gateway.state.read(CHALLENGES, key)
 
         async def decide(_: Pin | None, current: PinHash | None) -> Result:
@@ -164,12 +166,14 @@ class ErrandsService(errands_pb2_grpc.ErrandsServicer):
             if challenge is not None and command.outcome in TYPED:
                 facts = await self._facts(challenge, normalise(digits), current, origin)
             left_s = origin.deadline - asyncio.get_running_loop().time()
-            return await self._gateway.answer(command, origin.request_id, origin.client, left_s, _encode(facts))
+            return await self._gateway.propose(command, origin.request_id, origin.client, left_s, _encode(facts))
 
         result = await repeat_while_stale(self._gateway, challenge.user_id if challenge else "", decide)
-        return messages.ReportResponse(next=messages.Next.ValueType(command.ANSWER.of(result)))
+        return messages.ReportResponse(next=messages.Next.ValueType(command.ANSWER.value_of(result)))
 
-    async def _facts(self, challenge: Challenge, digits: str, current: PinHash | None, origin: Origin) -> ReportFacts:
+    async def _facts(
+        self, challenge: Challenge, digits: str, current: PinHash | None, origin: RequestContext
+    ) -> ReportFacts:
         """Check the digits that the user entered. The PIN follows the digit or number, and never enters the log."""
         if challenge.method is Method.TEXT_MESSAGE:
             answer, pin = _split_reply(digits, challenge)
@@ -180,7 +184,7 @@ class ErrandsService(errands_pb2_grpc.ErrandsServicer):
         is_right = compare_digest(answer.encode(), challenge.answer.encode())
         if not challenge.pin:
             return ReportFacts(is_right and not pin)
-        return ReportFacts(is_right, version(current), await self._beginner.is_pin(pin, current, origin))
+        return ReportFacts(is_right, version_of_hash(current), await self._beginner.is_pin(pin, current, origin))
 
 
 def push_addresses(state: State, user_id: str) -> Iterator[messages.PushAddress]:

@@ -15,7 +15,7 @@ from cluster.services.core import fields
 from cluster.services.core.state_gateway import StateGateway
 from cluster.services.errors import invalid
 from cluster.services.rules.policies import site_file
-from cluster.services.sign_in.authentication import origin_of
+from cluster.services.sign_in.authentication import request_context_of
 from cluster.services.site.file_facts import portal_url_in
 from cluster.state.apply import State
 from cluster.state.challenges import reads as challenges
@@ -53,7 +53,7 @@ class PhonesService(phones_pb2_grpc.PhonesServicer):
         self._challenges = challenges_service
 
     async def GetPhones(self, request: messages.GetPhonesRequest, context: Context) -> messages.GetPhonesResponse:
-        state = await self._gateway.fresh(context)
+        state = await self._gateway.read_latest_state(context)
         leases = (get_lease(state, name, 0) for name in sorted(LEASE_OF.values()))
         counts = challenges.open_counts(state)
         return messages.GetPhonesResponse(
@@ -67,7 +67,7 @@ class PhonesService(phones_pb2_grpc.PhonesServicer):
                 messages.Reached(
                     hour_ms=hour_ms, country=code, begun=each.begun, accepted=each.accepted, denied=each.missed
                 )
-                for hour_ms, code, each in challenges.reached_by_country(state)
+                for hour_ms, code, each in challenges.list_counts_by_country(state)
             ],
             ended=[
                 messages.Ended(
@@ -98,7 +98,7 @@ class PhonesService(phones_pb2_grpc.PhonesServicer):
             CountryRule(fields.visible_ascii("countries", each.country, 3), each.calls, each.texts, each.home)
             for each in request.countries
         )
-        await self._gateway.change(SetCountries(rules), request.request_id, context)
+        await self._gateway.propose_or_raise(SetCountries(rules), request.request_id, context)
         return messages.SetCountriesResponse()
 
     async def SetGroupMethods(
@@ -111,7 +111,7 @@ class PhonesService(phones_pb2_grpc.PhonesServicer):
             raise invalid("methods", "must be values defined in watchword.v1")
         name = fields.shown_text("group", group.group, GROUP_BYTES_MAX)
         methods = tuple(sorted({Method(method) for method in group.methods} - {Method.OATH_TOKEN}))
-        await self._gateway.change(SetGroupMethods(name, methods), request.request_id, context)
+        await self._gateway.propose_or_raise(SetGroupMethods(name, methods), request.request_id, context)
         return messages.SetGroupMethodsResponse()
 
     async def TestPhone(self, request: messages.TestPhoneRequest, context: Context) -> challenges_pb2.Challenge:
@@ -122,25 +122,27 @@ class PhonesService(phones_pb2_grpc.PhonesServicer):
                 "to", "must be a number with a country code, such as +493012345678, with an extension after x"
             )
         command = TryPhone(request.to, Method(request.method), language(request.language))
-        origin = origin_of(request.request_id, context)
+        origin = request_context_of(request.request_id, context)
         result = await self._beginner.begin(command, origin, lambda: (command.to,))
-        return self._challenges.begun(result, "", command.method)
+        return self._challenges.response_to_begin(result, "", command.method)
 
     async def VerifyCaller(self, request: messages.VerifyCallerRequest, context: Context) -> challenges_pb2.Challenge:
         if request.method not in {people_pb2.METHOD_APP, people_pb2.METHOD_TEXT_MESSAGE}:
             raise invalid("method", "must be METHOD_APP or METHOD_TEXT_MESSAGE")
         command = VerifyCaller(fields.user_id(request.user_id), Method(request.method))
-        origin = origin_of(request.request_id, context)
+        origin = request_context_of(request.request_id, context)
         result = await self._beginner.begin(command, origin, lambda: self._challenges.numbers_of(command.user_id))
-        answer = self._challenges.begun(result, "", command.method)
-        if begun := challenges.get_challenge(self._gateway.state, command.ANSWER.of(result), origin.client):
+        answer = self._challenges.response_to_begin(result, "", command.method)
+        if begun := challenges.get_challenge(self._gateway.state, command.ANSWER.value_of(result), origin.client):
             answer.number = begun.answer
         return answer
 
     async def BeginCallerCheck(
         self, request: messages.BeginCallerCheckRequest, context: Context
     ) -> messages.BeginCallerCheckResponse:
-        await self._gateway.change(BeginCallerCheck(fields.user_id(request.user_id)), request.request_id, context)
+        await self._gateway.propose_or_raise(
+            BeginCallerCheck(fields.user_id(request.user_id)), request.request_id, context
+        )
         url = await asyncio.to_thread(portal_url_in, site_file(self._gateway.state))
         return messages.BeginCallerCheckResponse(portal_url=url)
 
@@ -150,7 +152,7 @@ class PhonesService(phones_pb2_grpc.PhonesServicer):
         # Only letters enter the log, even if the caller has read out a PIN or a code.
         word = "".join(filter(str.isalpha, fields.shown_text("word", request.word, WORD_BYTES_MAX))).upper()
         command = FinishCallerCheck(fields.user_id(request.user_id), word)
-        reason = (await self._gateway.change(command, request.request_id, context)).reason
+        reason = (await self._gateway.propose_or_raise(command, request.request_id, context)).reason
         return messages.FinishCallerCheckResponse(verified=reason is Reason.ACCEPTED, open=reason is Reason.WRONG)
 
     async def ReportFraud(self, request: messages.ReportFraudRequest, context: Context) -> messages.ReportFraudResponse:
@@ -159,19 +161,19 @@ class PhonesService(phones_pb2_grpc.PhonesServicer):
             fields.shown_text("client.application", request.client.application, limits.APPLICATION_BYTES_MAX),
             fields.shown_text("client.address", request.client.address, limits.ADDRESS_BYTES_MAX),
         )
-        await self._gateway.change(command, request.request_id, context)
+        await self._gateway.propose_or_raise(command, request.request_id, context)
         return messages.ReportFraudResponse()
 
     async def BlockUser(self, request: messages.BlockUserRequest, context: Context) -> messages.BlockUserResponse:
         if request.seconds:
-            fields.within("seconds", request.seconds, limits.BLOCK_SECONDS_MIN, limits.BLOCK_SECONDS_MAX)
+            fields.check_range("seconds", request.seconds, limits.BLOCK_SECONDS_MIN, limits.BLOCK_SECONDS_MAX)
         if not request.reason:
             raise invalid("reason", "must not be empty")
         reason = fields.shown_text("reason", request.reason, limits.BYPASS_REASON_BYTES_MAX)
         command = BlockUser(fields.user_id(request.user_id), request.seconds, reason)
-        await self._gateway.change(command, request.request_id, context)
+        await self._gateway.propose_or_raise(command, request.request_id, context)
         return messages.BlockUserResponse()
 
     async def UnblockUser(self, request: messages.UnblockUserRequest, context: Context) -> messages.UnblockUserResponse:
-        await self._gateway.change(UnblockUser(fields.user_id(request.user_id)), request.request_id, context)
+        await self._gateway.propose_or_raise(UnblockUser(fields.user_id(request.user_id)), request.request_id, context)
         return messages.UnblockUserResponse()

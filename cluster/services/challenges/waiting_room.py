@@ -15,7 +15,7 @@ KINDS: Final = frozenset({"challenge_begun", "phone_tried", "challenge_ended"})
 
 
 class Watch:
-    """Collects the ids of the challenges that have changed since the last call of `next`."""
+    """Collects the ids of the challenges that have changed since the last call of `wait_for_changes`."""
 
     def __init__(self) -> None:
         self._changed: set[bytes] = set()
@@ -30,7 +30,7 @@ class Watch:
         self._all = True
         self._wake.set()
 
-    async def next(self, wait_s: float) -> set[bytes] | None:
+    async def wait_for_changes(self, wait_s: float) -> set[bytes] | None:
         """Wait for changes and return their ids, or an empty set after `wait_s`. None means: check all of them."""
         if not self._all:
             with suppress(TimeoutError):
@@ -56,7 +56,7 @@ class WaitingRoom:
     def waiting(self) -> int:
         return sum(map(len, self._waiting.values()))
 
-    def applied(self, events: Iterable[Event]) -> None:
+    def on_events_applied(self, events: Iterable[Event]) -> None:
         """Wake the calls that these events concern. Called with each entry of the log, so it must be quick."""
         if not self._waiting and not self._watches:
             return
@@ -80,7 +80,7 @@ class WaitingRoom:
         self.closed = True
         self.wake_all()
 
-    async def changed(self, what: bytes | str, wait_s: float) -> None:
+    async def wait_for_change(self, what: bytes | str, wait_s: float) -> None:
         """Return when the challenge with this id, or one of this user, may have changed; or after `wait_s`."""
         wake = asyncio.Event()
         own = self._waiting.setdefault(what, set())
@@ -96,7 +96,7 @@ class WaitingRoom:
 
     @contextmanager
     def watch(self) -> Iterator[Watch]:
-        """Watch all challenges. The first `next` returns None."""
+        """Watch all challenges. The first `wait_for_changes` returns None."""
         watch = Watch()
         self._watches.add(watch)
         try:

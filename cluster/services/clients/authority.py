@@ -68,7 +68,7 @@ class Authority(Protocol):
         """Raises UnusableRequest unless the key belongs to the certificate, and the root has signed that."""
         ...
 
-    def issued(self, chain: bytes, root: bytes) -> IssuedCertificate:
+    def record_of_certificate(self, chain: bytes, root: bytes) -> IssuedCertificate:
         """The record of a certificate that was signed elsewhere. Raises UnusableRequest if it has another root."""
         ...
 

@@ -65,7 +65,7 @@ class ClientAdministration(administration_pb2_grpc.AdministrationServicer):
             command = AddScopedClient(
                 **asdict(command), scope=scope_in(self._gateway.state, request.scope, command.roles)
             )
-        await self._gateway.change(command, request.request_id, context)
+        await self._gateway.propose_or_raise(command, request.request_id, context)
         found = client_reads.client_with(self._gateway.state, name, self._serial(request.request_id, key))
         if found is None:
             # A late retry: after many renewals the state no longer has this certificate.
@@ -78,9 +78,9 @@ class ClientAdministration(administration_pb2_grpc.AdministrationServicer):
         )
 
     async def ListClients(self, request: messages.ListClientsRequest, context: Context) -> messages.ListClientsResponse:
-        limit = fields.within("page_size", request.page_size or limits.PAGE_SIZE_DEFAULT, 1, limits.PAGE_SIZE_MAX)
+        limit = fields.check_range("page_size", request.page_size or limits.PAGE_SIZE_DEFAULT, 1, limits.PAGE_SIZE_MAX)
         after = decode_page_token(request.page_token)
-        page = client_reads.list_clients(await self._gateway.fresh(context), after, limit)
+        page = client_reads.list_clients(await self._gateway.read_latest_state(context), after, limit)
         return messages.ListClientsResponse(
             clients=[client_message(client) for client in page.clients],
             next_page_token="" if page.next_after is None else encode_page_token(page.next_after),
@@ -89,14 +89,16 @@ class ClientAdministration(administration_pb2_grpc.AdministrationServicer):
     async def RevokeClient(
         self, request: messages.RevokeClientRequest, context: Context
     ) -> messages.RevokeClientResponse:
-        await self._gateway.change(RevokeClient(fields.client_name(request.name)), request.request_id, context)
+        await self._gateway.propose_or_raise(
+            RevokeClient(fields.client_name(request.name)), request.request_id, context
+        )
         return messages.RevokeClientResponse()
 
     async def RenewClient(self, request: messages.RenewClientRequest, context: Context) -> messages.RenewClientResponse:
         key = requested_key(self._authority, request.csr)
         check_may_issue(self._gateway.state, current_caller().identity)
         command = RenewClient(sha256(key).digest(), limits.CLIENT_LIFETIME_MS, self._issuer_until_ms())
-        await self._gateway.change(command, request.request_id, context)
+        await self._gateway.propose_or_raise(command, request.request_id, context)
         client = client_reads.get_client(self._gateway.state, current_caller().identity)
         serial = self._serial(request.request_id, key)
         for certificate in client.certificates if client else ():
@@ -127,7 +129,7 @@ def application_in(request: messages.AddClientRequest | AddApiKeyRequest, roles:
         raise invalid("application", "must name the program to which the role program is limited")
     if request.application and (roles != (Role.PROGRAM,) or request.scope):
         raise invalid("roles", "must be only program, without a scope, for the credential of an application")
-    return fields.bounded("application", request.application, limits.APPLICATION_BYTES_MAX)
+    return fields.check_max_bytes("application", request.application, limits.APPLICATION_BYTES_MAX)
 
 
 def client_roles(request: messages.AddClientRequest) -> tuple[Role, ...]:

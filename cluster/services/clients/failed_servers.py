@@ -82,7 +82,7 @@ class StatusWithReports:
         reporter = fields.visible_ascii("reporter", request.reporter, WORD_CHARACTERS_MAX)
         if len(request.servers) > SERVERS_OF_A_CLIENT_MAX:
             raise invalid("servers", f"must have at most {SERVERS_OF_A_CLIENT_MAX} entries")
-        reported = [(*_checked(client, reporter, each), each.outage) for each in request.servers]
+        reported = [(*_check_report(client, reporter, each), each.outage) for each in request.servers]
         self._report_load(client, reporter, _checked_load(request.load))
         before = self._current()
         now_ms = self._wall_ms()
@@ -109,7 +109,7 @@ class StatusWithReports:
         return {key: each for key, each in self._failures.items() if abs(now_ms - each.reported_ms) < KEPT_MS}
 
 
-def _checked(client: str, reporter: str, failed: FailedServer) -> tuple[_Key, str]:
+def _check_report(client: str, reporter: str, failed: FailedServer) -> tuple[_Key, str]:
     kind = fields.visible_ascii("servers.kind", failed.kind, WORD_CHARACTERS_MAX)
     server = fields.shown_text("servers.server", failed.server, TEXT_BYTES_MAX)
     return _Key(client, kind, server, reporter), fields.shown_text("servers.problem", failed.problem, TEXT_BYTES_MAX)

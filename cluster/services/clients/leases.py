@@ -30,28 +30,30 @@ class LeaseAdministration(cluster_pb2_grpc.ClusterServicer):
         self, request: messages.AcquireLeaseRequest, context: Context
     ) -> messages.AcquireLeaseResponse:
         command = AcquireLease(fields.lease_name(request.name), _ttl_ms(request.ttl_ms))
-        result = await self._gateway.change(command, request.request_id, context)
-        return messages.AcquireLeaseResponse(lease=self._held(command.name, command.ANSWER.of(result)))
+        result = await self._gateway.propose_or_raise(command, request.request_id, context)
+        return messages.AcquireLeaseResponse(
+            lease=self._require_held_lease(command.name, command.ANSWER.value_of(result))
+        )
 
     async def RenewLease(self, request: messages.RenewLeaseRequest, context: Context) -> messages.RenewLeaseResponse:
         command = RenewLease(fields.lease_name(request.name), _epoch(request.epoch), _ttl_ms(request.ttl_ms))
-        await self._gateway.change(command, request.request_id, context)
-        return messages.RenewLeaseResponse(lease=self._held(command.name, command.epoch))
+        await self._gateway.propose_or_raise(command, request.request_id, context)
+        return messages.RenewLeaseResponse(lease=self._require_held_lease(command.name, command.epoch))
 
     async def ReleaseLease(
         self, request: messages.ReleaseLeaseRequest, context: Context
     ) -> messages.ReleaseLeaseResponse:
         command = ReleaseLease(fields.lease_name(request.name), _epoch(request.epoch))
-        await self._gateway.change(command, request.request_id, context)
+        await self._gateway.propose_or_raise(command, request.request_id, context)
         return messages.ReleaseLeaseResponse()
 
     async def ListLeases(self, request: messages.ListLeasesRequest, context: Context) -> messages.ListLeasesResponse:
-        state = await self._gateway.fresh(context)
+        state = await self._gateway.read_latest_state(context)
         return messages.ListLeasesResponse(
             leases=[lease_message(lease) for lease in list_leases(state, self._wall_ms())]
         )
 
-    def _held(self, name: str, epoch: int) -> messages.Lease:
+    def _require_held_lease(self, name: str, epoch: int) -> messages.Lease:
         """Return the current lease. Raises CallError if it was lost, so that a late retry does not report success."""
         lease = get_lease(self._gateway.state, name, 0)
         if lease is None or lease.epoch != epoch or not lease.held:
@@ -71,8 +73,8 @@ def lease_message(lease: LeaseView) -> messages.Lease:
 
 
 def _ttl_ms(value: int) -> int:
-    return fields.within("ttl_ms", value, limits.LEASE_TTL_MS_MIN, limits.LEASE_TTL_MS_MAX)
+    return fields.check_range("ttl_ms", value, limits.LEASE_TTL_MS_MIN, limits.LEASE_TTL_MS_MAX)
 
 
 def _epoch(value: int) -> int:
-    return fields.within("epoch", value, 1, limits.LEASE_EPOCH_MAX)
+    return fields.check_range("epoch", value, 1, limits.LEASE_EPOCH_MAX)

@@ -8,7 +8,7 @@ from grpc import aio
 
 from cluster.services.clients.authority import Authority, UnusableRequest
 from cluster.services.core.gate import current_caller
-from cluster.services.core.refusals import check
+from cluster.services.core.refusals import raise_if_refused
 from cluster.services.core.state_gateway import StateGateway
 from cluster.services.errors import invalid
 from cluster.services.roles import AUDIT
@@ -38,7 +38,7 @@ class AuthorityAdministration(cluster_pb2_grpc.ClusterServicer):
     async def GetAuthority(
         self, request: messages.GetAuthorityRequest, context: Context
     ) -> messages.GetAuthorityResponse:
-        state = await self._gateway.fresh(context)
+        state = await self._gateway.read_latest_state(context)
         caller = current_caller().identity
         response = authority_message(state, caller.split("/", 3)[-1])
         if not request.with_holders:
@@ -81,26 +81,28 @@ class AuthorityAdministration(cluster_pb2_grpc.ClusterServicer):
             if request.after_break_in:
                 files = tuple(sorted((each.number, tuple(each.file)) for each in request.revisions))
                 command = FinishNewKeys(Step.DONE, command.root, command.certificate, command.private_key, files)
-            await self._gateway.fresh(context)
-            check(self._gateway.trial(command))  # even a refused command would bring the key into the log
-        await self._gateway.change(command, request.request_id, context)
+            await self._gateway.read_latest_state(context)
+            raise_if_refused(self._gateway.dry_run(command))  # even a refused command would bring the key into the log
+        await self._gateway.propose_or_raise(command, request.request_id, context)
         return messages.StepAuthorityResponse()
 
     async def ReportHolder(
         self, request: messages.ReportHolderRequest, context: Context
     ) -> messages.ReportHolderResponse:
-        await self._gateway.change(report_command(request), request.request_id, context)
+        await self._gateway.propose_or_raise(report_command(request), request.request_id, context)
         return messages.ReportHolderResponse()
 
     async def CertifyHolder(
         self, request: messages.CertifyHolderRequest, context: Context
     ) -> messages.CertifyHolderResponse:
         try:
-            first = self._authority.issued(request.chains[0] if request.chains else b"", request.root_certificate)
+            first = self._authority.record_of_certificate(
+                request.chains[0] if request.chains else b"", request.root_certificate
+            )
         except UnusableRequest as unusable:
             raise invalid("chains", str(unusable)) from None
         command = CertifyHolder(request.root_certificate, request.holder, tuple(request.chains), first)
-        await self._gateway.change(command, request.request_id, context)
+        await self._gateway.propose_or_raise(command, request.request_id, context)
         return messages.CertifyHolderResponse()
 
 

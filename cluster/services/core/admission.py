@@ -18,7 +18,7 @@ from cluster.state.core.shares import is_within_share
 SIGN_IN: Final = "/watchword.v1.Authentication/Verify"
 
 
-class Shares:
+class CallShares:
     """Counts calls in progress, and limits each certificate to its share of them."""
 
     def __init__(self, what: str) -> None:
@@ -40,7 +40,7 @@ class Shares:
             del self._own[certificate]
 
     @contextmanager
-    def place(self, certificate: str, limit: int) -> Iterator[None]:
+    def hold_place(self, certificate: str, limit: int) -> Iterator[None]:
         self.take(certificate, limit)
         try:
             yield
@@ -64,7 +64,7 @@ class Admission:
         self._waiting_max = waiting_max
         self._wait_s_max = wait_s_max
 
-    def refuses(self) -> bool:
+    def is_full(self) -> bool:
         """Whether the queue is full."""
         return self._waiting >= self._waiting_max
 
@@ -72,7 +72,7 @@ class Admission:
         """Acquire a slot, waiting if necessary. Returns False if the queue is full or no slot became free in time."""
         if not self._places.locked():
             return await self._places.acquire()
-        if self.refuses():
+        if self.is_full():
             return False
         self._waiting += 1
         try:

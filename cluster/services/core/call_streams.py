@@ -109,7 +109,7 @@ class _CallStream(Stream[CallBatch, CallResult]):
             context = _CallContext(call, self._auth_context, read_at)
             task = self._running[call.number] = self._loop.create_task(self._handle(call, context))
             timer = self._loop.call_at(context.deadline, task.cancel)
-            task.add_done_callback(partial(self._done, context, timer))
+            task.add_done_callback(partial(self._on_call_done, context, timer))
 
     async def _handle(self, call: StreamedCall, context: _CallContext) -> None:
         handler: Any = self._guarded.get(call.method)
@@ -119,7 +119,7 @@ class _CallStream(Stream[CallBatch, CallResult]):
             response = await handler.unary_unary(handler.request_deserializer(call.request), context)
             context.result.response = handler.response_serializer(response)
 
-    def _done(self, context: _CallContext, timer: asyncio.TimerHandle, task: asyncio.Task[None]) -> None:
+    def _on_call_done(self, context: _CallContext, timer: asyncio.TimerHandle, task: asyncio.Task[None]) -> None:
         timer.cancel()
         result = context.result
         del self._running[result.number]
@@ -128,9 +128,9 @@ class _CallStream(Stream[CallBatch, CallResult]):
             result.error.code = DEADLINE_EXCEEDED if is_late else CANCELLED
         elif task.exception() and not result.HasField("error"):
             result.error.CopyFrom(CallError(ErrorKind.INTERNAL).status())
-        self._answer(result)
+        self._queue_answer(result)
 
-    def _message(self, answers: list[CallResult]) -> tuple[CallResults, int]:
+    def _build_message(self, answers: list[CallResult]) -> tuple[CallResults, int]:
         message = CallResults()
         size = 0
         for result in answers:

@@ -3,12 +3,12 @@
 from collections.abc import Iterable, Mapping
 from itertools import zip_longest
 
-from cluster.state.core.copy_on_write import Frozen
+from cluster.state.core.copy_on_write import FrozenPieces
 
 Piece = Mapping[bytes, bytes]
 
 
-def changed_pieces(pieces: Frozen, former: Frozen) -> list[tuple[Piece, Piece]]:
+def changed_pieces(pieces: FrozenPieces, former: FrozenPieces) -> list[tuple[Piece, Piece]]:
     """Return the pieces that are no longer the same object, each paired with its predecessor."""
     nothing: Piece = {}
     pairs = zip_longest(pieces, former, fillvalue=nothing)

@@ -3,7 +3,7 @@
 from collections.abc import Iterator
 from typing import Final
 
-from cluster.services.errors import PLACE, ErrorKind
+from cluster.services.errors import PLACEHOLDER, ErrorKind
 from watchword import errors
 
 INTRODUCTION: Final = """# Errors
@@ -43,16 +43,16 @@ OF_THE_CLIENT: Final = """
 
 def reference() -> str:
     """The page, as Markdown."""
-    return "".join([INTRODUCTION, *sorted(_of_the_cluster()), OF_THE_CLIENT, *sorted(_of_the_client())])
+    return "".join([INTRODUCTION, *sorted(_cluster_error_rows()), OF_THE_CLIENT, *sorted(_client_error_rows())])
 
 
-def _of_the_cluster() -> Iterator[str]:
+def _cluster_error_rows() -> Iterator[str]:
     for kind in ErrorKind:
         row = kind.value
-        yield PLACE.sub(r"*\1*", f"| `{kind.reason}` | {row.status.name} | {row.text} | {row.advice} |\n")
+        yield PLACEHOLDER.sub(r"*\1*", f"| `{kind.reason}` | {row.status.name} | {row.text} | {row.advice} |\n")
 
 
-def _of_the_client() -> Iterator[str]:
+def _client_error_rows() -> Iterator[str]:
     for kind in vars(errors).values():
         if isinstance(kind, type) and issubclass(kind, errors.WatchwordError):
             about = " ".join((kind.__doc__ or "").split("\n\n")[0].split())

@@ -31,28 +31,30 @@ def token_id(value: str) -> str:
 
 def serial_number(value: str) -> str:
     shape = "must be 1 to 64 letters, digits or any of . _ : / -, the first a letter or a digit"
-    return _matching("serial", value, names.SERIAL_NUMBER, shape)
+    return _check_pattern("serial", value, names.SERIAL_NUMBER, shape)
 
 
 def client_name(value: str) -> str:
-    return _matching("name", value, names.CLIENT_NAME, "must be 1 to 64 letters, digits or any of . _ @ -")
+    return _check_pattern("name", value, names.CLIENT_NAME, "must be 1 to 64 letters, digits or any of . _ @ -")
 
 
 def lease_name(value: str) -> str:
-    return _matching("name", value, names.LEASE_NAME, "must be 1 to 64 letters, digits or any of . _ @ / -")
+    return _check_pattern("name", value, names.LEASE_NAME, "must be 1 to 64 letters, digits or any of . _ @ / -")
 
 
 def node_name(value: str) -> str:
     shape = "must be 1 to 64 letters, digits or any of . _ : -, the first a letter or a digit"
-    return _matching("name", value, names.NODE_NAME, shape)
+    return _check_pattern("name", value, names.NODE_NAME, shape)
 
 
 def kek_id(value: str) -> str:
     """Validate the id of a key-encryption key."""
-    return _matching("kek_id", value, names.KEK_ID, "must be the 16 hexadecimal digits that `watchword key list` shows")
+    return _check_pattern(
+        "kek_id", value, names.KEK_ID, "must be the 16 hexadecimal digits that `watchword key list` shows"
+    )
 
 
-def _matching(field: str, value: str, pattern: re.Pattern[str], shape: str) -> str:
+def _check_pattern(field: str, value: str, pattern: re.Pattern[str], shape: str) -> str:
     if not pattern.fullmatch(value):
         raise invalid(field, shape)
     return value
@@ -61,7 +63,7 @@ def _matching(field: str, value: str, pattern: re.Pattern[str], shape: str) -> s
 def node_address(field: str, value: str) -> tuple[str, str]:
     """Validate the HOST:PORT at which other machines reach a node. Returns it, and the host alone."""
     try:
-        address = names.parse_address(bounded(field, value, limits.MEMBER_ADDRESS_BYTES_MAX))
+        address = names.parse_address(check_max_bytes(field, value, limits.MEMBER_ADDRESS_BYTES_MAX))
     except ValueError:
         address = None
     # An IPv6 zone (%eth0) has a meaning on one machine only.
@@ -104,13 +106,13 @@ def name_part(field: str, value: str) -> str:
 
 def shown_text(field: str, value: str, bytes_max: int) -> str:
     """Validate text for display, which must have no control or invisible characters. It may be empty."""
-    bounded(field, value, bytes_max)
+    check_max_bytes(field, value, bytes_max)
     if not is_visible(value):
         raise invalid(field, "must not contain control or invisible characters")
     return value
 
 
-def bounded(field: str, value: str, bytes_max: int) -> str:
+def check_max_bytes(field: str, value: str, bytes_max: int) -> str:
     """Validate the length of a text in UTF-8. Characters are counted first, so that a long text is never copied."""
     try:
         fits = len(value) <= bytes_max and len(value.encode()) <= bytes_max
@@ -128,16 +130,16 @@ def passcode(field: str, value: str) -> str:
     """
     if not value:
         raise invalid(field, "must not be empty")
-    return without_identifier(in_ascii(bounded(field, value, limits.PASSCODE_BYTES_MAX)))
+    return without_identifier(in_ascii(check_max_bytes(field, value, limits.PASSCODE_BYTES_MAX)))
 
 
-def exactly(field: str, value: bytes, length: int) -> bytes:
+def check_length(field: str, value: bytes, length: int) -> bytes:
     if len(value) != length:
         raise invalid(field, f"must be {length} bytes")
     return value
 
 
-def within(field: str, value: int, least: int, most: int) -> int:
+def check_range(field: str, value: int, least: int, most: int) -> int:
     if not least <= value <= most:
         raise invalid(field, f"must be {least:,} to {most:,}, not {value:,}")
     return value

@@ -21,7 +21,7 @@ from structlog.typing import FilteringBoundLogger
 
 from cluster.services import limits
 from cluster.services.core import fields
-from cluster.services.core.admission import SIGN_IN, Admission, Shares
+from cluster.services.core.admission import SIGN_IN, Admission, CallShares
 from cluster.services.core.identity import certificate_identity
 from cluster.services.core.ports import SESSION_KEY, UNATTENDED_KEY, ApiKeys, Sessions
 from cluster.services.errors import CallError, ErrorKind, abort
@@ -127,8 +127,8 @@ class Gate(aio.ServerInterceptor):
         self._on_certificate = on_certificate
         self._on_incarnation = on_incarnation
         self._monotonic = monotonic
-        self._in_flight = {service: Shares(f"calls of {service}") for service in limits.CALLS_IN_FLIGHT_MAX}
-        self._sign_ins = Shares("sign-ins")
+        self._in_flight = {service: CallShares(f"calls of {service}") for service in limits.CALLS_IN_FLIGHT_MAX}
+        self._sign_ins = CallShares("sign-ins")
         self._guarded: dict[str, Handler] = {}
         self._admission = Admission()
 
@@ -147,13 +147,13 @@ class Gate(aio.ServerInterceptor):
             guarded = self._guarded[method] = self.guard(method, handler)
         return guarded
 
-    def in_flight(self, service: str) -> int:
+    def count_in_flight(self, service: str) -> int:
         """Return the number of calls of a service ("package.Service") that are in progress."""
         return self._in_flight[service].used
 
     def guard(self, method: str, handler: Handler) -> Handler:
         """Return a handler that lets each call pass the gate before it reaches `handler`."""
-        deserializer = _safe(handler.request_deserializer)
+        deserializer = _wrap_deserializer(handler.request_deserializer)
         if handler.response_streaming:
             stream = handler.stream_stream or handler.unary_stream
             assert stream is not None, "a streaming handler has a streaming behaviour"
@@ -167,20 +167,20 @@ class Gate(aio.ServerInterceptor):
         assert handler.unary_unary is not None, "no method of the contract streams only requests"
         behaviour: Callable[..., Any] = handler.unary_unary
         if method == SIGN_IN:
-            behaviour = self._queued(behaviour)
+            behaviour = self._wrap_with_queue(behaviour)
         elif method in FOR_KEYS:
-            behaviour = self._caught_up(behaviour)
+            behaviour = self._wrap_with_catch_up(behaviour)
         if method in FOR_STAFF:
-            behaviour = self._within_scope(behaviour)
+            behaviour = self._wrap_with_scope(behaviour)
         return grpc.unary_unary_rpc_method_handler(
             self._guard_unary(method, behaviour), deserializer, handler.response_serializer
         )
 
-    def _queued(self, behaviour: Callable[..., Any]) -> Callable[..., Any]:
+    def _wrap_with_queue(self, behaviour: Callable[..., Any]) -> Callable[..., Any]:
         """Wrap `behaviour` so that it runs only after the sign-in queue has admitted the call."""
 
         async def handle(request: object, context: Context) -> object:
-            with self._sign_ins.place(current_caller().certificate, self._admission.places):
+            with self._sign_ins.hold_place(current_caller().certificate, self._admission.places):
                 if not await self._admission.enter():
                     raise CallError(ErrorKind.TOO_MANY_CALLS, "sign-ins")
                 try:
@@ -190,7 +190,7 @@ class Gate(aio.ServerInterceptor):
 
         return handle
 
-    def _caught_up(self, behaviour: Callable[..., Any]) -> Callable[..., Any]:
+    def _wrap_with_catch_up(self, behaviour: Callable[..., Any]) -> Callable[..., Any]:
         """Wrap `behaviour` so that a node that lags behind, or is cut off, does not answer a revoked API key."""
 
         async def handle(request: object, context: Context) -> object:
@@ -202,7 +202,7 @@ class Gate(aio.ServerInterceptor):
 
         return handle
 
-    def _within_scope(self, behaviour: Callable[..., Any]) -> Callable[..., Any]:
+    def _wrap_with_scope(self, behaviour: Callable[..., Any]) -> Callable[..., Any]:
         """Wrap `behaviour` so that its answer in a console session has only what that staff member may see."""
 
         async def handle(request: object, context: Context) -> object:
@@ -220,7 +220,7 @@ class Gate(aio.ServerInterceptor):
             status = grpc.StatusCode.CANCELLED
             context.set_trailing_metadata(self._metadata)
             try:
-                with self._admitted(method, request, context):
+                with self._admit(method, request, context):
                     response = await behaviour(request, context)
                     status = grpc.StatusCode.OK
                     return response
@@ -229,7 +229,7 @@ class Gate(aio.ServerInterceptor):
             except Exception as error:  # noqa: BLE001
                 # gRPC would send the error's text to the client.
                 status = _status_of(error)
-                await self._end(method, request, context, error)
+                await self._end_with_error(method, request, context, error)
             finally:
                 self._on_call(method, status.name, self._monotonic() - started)
 
@@ -240,9 +240,9 @@ class Gate(aio.ServerInterceptor):
             status = grpc.StatusCode.CANCELLED
             context.set_trailing_metadata(self._metadata)  # an error has no initial metadata
             try:
-                with self._admitted(method, request, context):
+                with self._admit(method, request, context):
                     await context.send_initial_metadata(self._metadata)
-                    responses = behaviour(_decoded(request) if requests_stream else request, context)
+                    responses = behaviour(_refuse_malformed(request) if requests_stream else request, context)
                     if isinstance(responses, AsyncIterator):
                         async for response in responses:
                             await context.write(response)
@@ -253,14 +253,14 @@ class Gate(aio.ServerInterceptor):
                 raise
             except Exception as error:  # noqa: BLE001 - as above
                 status = _status_of(error)
-                await self._end(method, request, context, error)
+                await self._end_with_error(method, request, context, error)
             finally:
                 self._on_call(method, status.name, None)
 
         return without_cycle(handle)
 
     @contextmanager
-    def _admitted(self, method: str, request: object, context: Context) -> Iterator[None]:
+    def _admit(self, method: str, request: object, context: Context) -> Iterator[None]:
         """Authenticate, authorize and count a call.
 
         Raises:
@@ -272,7 +272,7 @@ class Gate(aio.ServerInterceptor):
         # This needs no role: the client may have been added after the time to which this node was restored.
         if INCARNATION_KEY in metadata and identity.kind != "join" and not self._is_revoked(identity.uri):
             self._on_incarnation(identity, str(metadata[INCARNATION_KEY]))
-        acting_identity, authorize, session = self._entered(method, identity, metadata)
+        acting_identity, authorize, session = self._identify_caller(method, identity, metadata)
         authorize()
         if identity.kind == "client" and method != _RENEWAL:
             for pem in peer.get("x509_pem_cert", ()):
@@ -281,12 +281,12 @@ class Gate(aio.ServerInterceptor):
             raise CallError(ErrorKind.MALFORMED_MESSAGE)
         service = method[1:].partition("/")[0]
         certificate = identity.uri
-        with self._in_flight[service].place(certificate, limits.CALLS_IN_FLIGHT_MAX[service]):
+        with self._in_flight[service].hold_place(certificate, limits.CALLS_IN_FLIGHT_MAX[service]):
             # Each call runs in its own task, so the value does not outlive the call.
             _caller.set(Caller(acting_identity or identity.client, method, authorize, certificate, session))
             yield
 
-    def _entered(
+    def _identify_caller(
         self, method: str, identity: CertificateIdentity, metadata: Mapping[str, object]
     ) -> tuple[str, Callable[[], object], bytes]:
         """Return the console user or API key, if any, a function that authorizes the call, and the console session."""
@@ -351,7 +351,7 @@ class Gate(aio.ServerInterceptor):
         if not is_allowed(method, roles):
             raise not_allowed(identity.uri, roles, method) if self._is_current() else CallError(ErrorKind.NOT_FILLED)
 
-    async def _end(self, method: str, request: object, context: Context, error: Exception) -> NoReturn:
+    async def _end_with_error(self, method: str, request: object, context: Context, error: Exception) -> NoReturn:
         """End a call with the status of an error. Defects, and refusals that an operator should see, are logged."""
         request_id = _request_id(request)
         error_traceback = error.__traceback__
@@ -400,7 +400,7 @@ def _request_id(request: object) -> str:
         return ""
 
 
-def _safe(deserializer: Callable[[bytes], Any] | None) -> Callable[[bytes], Any]:
+def _wrap_deserializer(deserializer: Callable[[bytes], Any] | None) -> Callable[[bytes], Any]:
     """A deserializer that returns MALFORMED instead of raising: gRPC would answer UNKNOWN with the error's text."""
     assert deserializer is not None, "every method of the contract takes a message"
 
@@ -413,7 +413,7 @@ def _safe(deserializer: Callable[[bytes], Any] | None) -> Callable[[bytes], Any]
     return deserialize
 
 
-async def _decoded(requests: AsyncIterator[Any]) -> AsyncIterator[Any]:
+async def _refuse_malformed(requests: AsyncIterator[Any]) -> AsyncIterator[Any]:
     """Yield the requests of a stream. Raises CallError at the first one that could not be decoded."""
     async for request in requests:
         if request is MALFORMED:

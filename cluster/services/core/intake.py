@@ -4,7 +4,7 @@ grpc.aio takes one call of a method in about four iterations of the event loop. 
 its own, and pass them through the same interceptors. Each stays with its call, which limits what a burst adds to one
 iteration, and so to the delay of other calls.
 
-Only this module uses private names of grpcio, and any release may change them. So a node first calls `failure`.
+Only this module uses private names of grpcio, and any release may change them. So a node first calls `find_failure`.
 """
 
 # ruff: noqa: SLF001
@@ -55,11 +55,11 @@ class Takers:
     async def _start(self) -> None:
         await self._start_server()
         methods = (method for method, count in self._counts.items() for _ in range(count))
-        self.tasks = [asyncio.create_task(self._take(method)) for method in methods]
+        self.tasks = [asyncio.create_task(self._take_calls(method)) for method in methods]
 
-    async def _take(self, method: str) -> None:
+    async def _take_calls(self, method: str) -> None:
         """Take one call of this method after the other, as grpc.aio's own task does, until the server stops."""
-        private = _private()
+        private = _import_grpc_internals()
         core = self._server._server
         loop = asyncio.get_running_loop()
         resolver = private._MethodResolver([], {method: self._handlers[method]})
@@ -76,11 +76,11 @@ class Takers:
             del call
 
 
-def _private() -> Any:
+def _import_grpc_internals() -> Any:
     return importlib.import_module("grpc._cython.cygrpc")
 
 
-async def failure() -> str | None:
+async def find_failure() -> str | None:
     """Try the takers on a server of their own, which has no data. Returns why they can't be used, or None."""
     try:
         await _probe()
@@ -100,12 +100,12 @@ class _Guard(aio.ServerInterceptor):
         return grpc.stream_unary_rpc_method_handler(answer) if is_known else None
 
 
-async def _unguarded(_request: object, _context: object) -> bytes:
+async def _answer_unguarded(_request: object, _context: object) -> bytes:
     return b"unguarded"
 
 
 async def _probe() -> None:
-    handler: Any = grpc.unary_unary_rpc_method_handler(_unguarded)
+    handler: Any = grpc.unary_unary_rpc_method_handler(_answer_unguarded)
     guards = (_Guard(),)
     address = f"unix-abstract:watchword-probe-{secrets.token_hex(8)}"
     server: Any = aio.server(interceptors=guards)
@@ -124,10 +124,10 @@ async def _probe() -> None:
                 if takers.taken == before or any(each.done() for each in takers.tasks):
                     raise RuntimeError("the takers don't take calls")
     finally:
-        await _end(server, takers)
+        await _stop_probe(server, takers)
 
 
-async def _end(server: aio.Server, takers: Takers) -> None:
+async def _stop_probe(server: aio.Server, takers: Takers) -> None:
     """Stop the probe's server, and raise the error of a taker, if one has failed."""
     stopping = asyncio.ensure_future(server.stop(grace=PROBE_S / 5))
     await asyncio.wait(takers.tasks, timeout=PROBE_S)

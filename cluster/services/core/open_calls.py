@@ -14,7 +14,7 @@ import grpc
 from grpc import aio
 
 from cluster.services import limits
-from cluster.services.core.admission import Shares
+from cluster.services.core.admission import CallShares
 from cluster.services.core.gate import MALFORMED, Context, Handler, without_cycle
 from cluster.services.errors import CallError, abort
 
@@ -23,7 +23,7 @@ class OpenCalls(aio.ServerInterceptor):
     """The interceptor in front of the gate."""
 
     def __init__(self) -> None:
-        self._shares = Shares("calls")
+        self._shares = CallShares("calls")
         self._counted: dict[str, Handler] = {}
 
     async def intercept_service(
@@ -35,14 +35,14 @@ class OpenCalls(aio.ServerInterceptor):
         if method not in self._counted:
             if (handler := await continuation(handler_call_details)) is None:
                 return None
-            self._counted[method] = self._count(handler)
+            self._counted[method] = self._wrap_with_count(handler)
         return self._counted[method]
 
-    def _count(self, handler: Handler) -> Handler:
+    def _wrap_with_count(self, handler: Handler) -> Handler:
         behaviour: Any = handler.unary_unary or handler.unary_stream or handler.stream_stream
 
         async def handle(request: Any, context: Context) -> object:
-            if (refusal := self._enter(context)) is not None:
+            if (refusal := self._take_place(context)) is not None:
                 await abort(context, refusal)
             if not handler.request_streaming:
                 request = await context.read()
@@ -56,7 +56,7 @@ class OpenCalls(aio.ServerInterceptor):
         )
         return counted
 
-    def _enter(self, context: Context) -> CallError | None:
+    def _take_place(self, context: Context) -> CallError | None:
         """Take a place for the current call until its task ends. Returns the error if the certificate has its share."""
         certificate = b" ".join(context.auth_context().get("peer_uri", ())).decode(errors="replace")
         try:

@@ -13,7 +13,7 @@ from cluster.state.sessions.records import Session
 from watchword.v1.cluster_pb2 import GetStatusResponse
 
 
-class Cause(StrEnum):
+class UnavailableCause(StrEnum):
     """The reason why a command got no result."""
 
     # There is no leader, or no majority is reachable. The command may still be applied.
@@ -35,7 +35,7 @@ class Unavailable(Exception):
     `ReplicatedState.submit` passes it as a value.
     """
 
-    cause: Cause
+    cause: UnavailableCause
 
 
 class QueueFull(Exception):
@@ -109,7 +109,7 @@ SESSION_KEY: Final = "watchword-session-bin"
 UNATTENDED_KEY: Final = "watchword-unattended"
 
 
-class Entered(NamedTuple):
+class StaffSession(NamedTuple):
     """The console session that a call carried, and the identity of its user."""
 
     identity: str
@@ -125,11 +125,11 @@ class Sessions(Protocol):
         """Remove from a response what this staff member may not see."""
         ...
 
-    def enter(self, secret: bytes) -> Entered:
+    def enter(self, secret: bytes) -> StaffSession:
         """Look up the session with this secret. Raises CallError (FAILED_PRECONDITION)."""
         ...
 
-    def note_use(self, entered: Entered, client: str) -> None: ...
+    def note_use(self, entered: StaffSession, client: str) -> None: ...
 
 
 class ApiKeys(Protocol):

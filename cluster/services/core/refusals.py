@@ -5,7 +5,7 @@ from typing import Final
 
 from google.rpc.status_pb2 import Status
 
-from cluster.services.core.ports import Cause, Unavailable
+from cluster.services.core.ports import Unavailable, UnavailableCause
 from cluster.services.errors import CallError, ErrorKind, invalid
 from cluster.state.core.commands import Command
 from cluster.state.core.results import Code, Result
@@ -61,16 +61,16 @@ _KINDS: Final[Mapping[tuple[Code, str] | Code, ErrorKind]] = {
     Code.STALE: ErrorKind.CHANGED_MEANWHILE,
 }
 
-_NO_ANSWER: Final[Mapping[Cause, ErrorKind]] = {
-    Cause.NO_QUORUM: ErrorKind.NO_QUORUM,
-    Cause.DEADLINE: ErrorKind.OUTCOME_UNKNOWN,
-    Cause.STOPPED: ErrorKind.STOPPING,
-    Cause.OUT_OF_SERVICE: ErrorKind.OUT_OF_SERVICE,
-    Cause.CATCHING_UP: ErrorKind.CATCHING_UP,
+_NO_ANSWER: Final[Mapping[UnavailableCause, ErrorKind]] = {
+    UnavailableCause.NO_QUORUM: ErrorKind.NO_QUORUM,
+    UnavailableCause.DEADLINE: ErrorKind.OUTCOME_UNKNOWN,
+    UnavailableCause.STOPPED: ErrorKind.STOPPING,
+    UnavailableCause.OUT_OF_SERVICE: ErrorKind.OUT_OF_SERVICE,
+    UnavailableCause.CATCHING_UP: ErrorKind.CATCHING_UP,
 }
 
 
-def refusal(result: Result, about: str = "") -> CallError | None:
+def error_of_result(result: Result, about: str = "") -> CallError | None:
     """Return the error for a result, or None if it is OK. `about` is the command's subject (`subject_of`)."""
     code = result.code
     field = result.field
@@ -85,9 +85,9 @@ def refusal(result: Result, about: str = "") -> CallError | None:
     return CallError(kind, about)
 
 
-def check(result: Result, about: str = "") -> None:
+def raise_if_refused(result: Result, about: str = "") -> None:
     """Raises the error for a result that is not OK."""
-    error = refusal(result, about)
+    error = error_of_result(result, about)
     if error is not None:
         raise error
 
@@ -97,7 +97,7 @@ _OF_ONE: Final = frozenset({"INVALID_ARGUMENT", "NOT_FOUND", "ALREADY_EXISTS", "
 _OF_ALL: Final = frozenset({ErrorKind.LEASE_LOST.reason, ErrorKind.CLUSTER_VERSION.reason})
 
 
-def status_of_one(refused: CallError) -> Status:
+def status_of_element(refused: CallError) -> Status:
     """The error of one element of a batch. An error that concerns the whole batch is raised instead."""
     if refused.code.name not in _OF_ONE or refused.reason in _OF_ALL:
         raise refused
@@ -110,6 +110,6 @@ def subject_of(command: Command) -> str:
     return value.hex() if isinstance(value, bytes) else value
 
 
-def no_answer(error: Unavailable) -> CallError:
+def error_of_unavailable(error: Unavailable) -> CallError:
     """Return the error for a command that got no result."""
     return CallError(_NO_ANSWER[error.cause])

@@ -17,7 +17,7 @@ def no_pause() -> float:
     return 0.0
 
 
-async def in_slices(
+async def run_in_slices(
     work: Generator[None, None, T], slice_s: float = SLICE_S, pause_s: Callable[[], float] = no_pause
 ) -> T:
     """Run the generator `work`, which yields often, and return its result. Other tasks run after each slice.
@@ -36,7 +36,7 @@ async def in_slices(
             until = perf_counter() + slice_s
 
 
-def at_once(work: Generator[None, None, T]) -> T:
+def run_at_once(work: Generator[None, None, T]) -> T:
     """Run the generator `work` without a pause, and return its result."""
     while True:
         try:

@@ -9,7 +9,7 @@ from cluster.services.core import fields
 from cluster.services.core.deadline import budget_s
 from cluster.services.core.gate import current_caller
 from cluster.services.core.ports import QueueFull, ReplicatedState, Unavailable
-from cluster.services.core.refusals import check, no_answer, refusal, subject_of
+from cluster.services.core.refusals import error_of_result, error_of_unavailable, raise_if_refused, subject_of
 from cluster.services.core.versions import refuse_newer
 from cluster.services.errors import CallError, ErrorKind
 from cluster.services.members.trials import refuse_in_trial
@@ -24,7 +24,7 @@ from cluster.state.core.results import Result
 from cluster.state.core.store import Transaction
 from cluster.state.members.versions import needed_version
 
-TRIAL: Final = "trial"  # the request id of a trial, which the state does not remember
+DRY_RUN_REQUEST_ID: Final = "trial"  # the request id of a trial, which the state does not remember
 
 
 class StateGateway:
@@ -42,7 +42,7 @@ class StateGateway:
         """This node's state. It includes the caller's own changes, but may lack the latest changes of others."""
         return self._replicated.state
 
-    async def change(
+    async def propose_or_raise(
         self,
         command: Command,
         request_id: str,
@@ -55,11 +55,11 @@ class StateGateway:
         A retry with the same request id gets the first result.
         """
         client = current_caller().identity
-        result = await self.answer(command, request_id, client, budget_s(context.time_remaining), generated, access)
-        check(result, subject_of(command))
+        result = await self.propose(command, request_id, client, budget_s(context.time_remaining), generated, access)
+        raise_if_refused(result, subject_of(command))
         return result
 
-    async def answer(
+    async def propose(
         self,
         command: Command,
         request_id: str,
@@ -69,36 +69,42 @@ class StateGateway:
         access: AccessContext = NO_ACCESS,
     ) -> Result:
         """Have the cluster apply a command on behalf of `client`. A refusal is returned, and not raised."""
-        packed = self._packed(command, request_id, client, generated, access)
-        return await self._propose(packed, timeout_s, client)
+        packed = self._pack_command(command, request_id, client, generated, access)
+        return await self._propose_packed(packed, timeout_s, client)
 
-    def trial(
+    def dry_run(
         self, command: Command, generated: bytes = b"", client: str = "", access: AccessContext = NO_ACCESS
     ) -> Result:
         """Return the result that the command would have now, without changing anything.
 
         `client` defaults to the caller.
         """
-        packed = self._packed(command, TRIAL, client or current_caller().identity, generated, access)
-        return self.state.trial(packed)
+        packed = self._pack_command(command, DRY_RUN_REQUEST_ID, client or current_caller().identity, generated, access)
+        return self.state.dry_run(packed)
 
-    def tried(self, command: Command) -> tuple[Result, Transaction | None]:
+    def dry_run_with_writes(self, command: Command) -> tuple[Result, Transaction | None]:
         """Return the result of a dry run, and the command's transaction unless it would be refused."""
-        return self.state.tried(self._packed(command, TRIAL, current_caller().identity, b"", NO_ACCESS))
+        return self.state.dry_run_with_writes(
+            self._pack_command(command, DRY_RUN_REQUEST_ID, current_caller().identity, b"", NO_ACCESS)
+        )
 
-    def if_unchanged(self, command: Command) -> Result | None:
+    def result_if_unchanged(self, command: Command) -> Result | None:
         """The result of the caller's command if it would succeed without changing anything in this node's state."""
-        result, transaction = self.tried(command)
+        result, transaction = self.dry_run_with_writes(command)
         return result if transaction is not None and not transaction.writes else None
 
-    def after(self, state: State, command: Command, generated: bytes = b"") -> State:
+    def preview_state(self, state: State, command: Command, generated: bytes = b"") -> State:
         """Return `state` as it would be after the caller's command, and raise a refusal as CallError."""
-        result, transaction = state.tried(self._packed(command, TRIAL, current_caller().identity, generated, NO_ACCESS))
-        check(result, subject_of(command))
+        result, transaction = state.dry_run_with_writes(
+            self._pack_command(command, DRY_RUN_REQUEST_ID, current_caller().identity, generated, NO_ACCESS)
+        )
+        raise_if_refused(result, subject_of(command))
         assert transaction is not None, "the command was not refused"
-        return state.supposing(transaction)
+        return state.with_transaction(transaction)
 
-    def _packed(self, command: Command, request_id: str, client: str, generated: bytes, access: AccessContext) -> bytes:
+    def _pack_command(
+        self, command: Command, request_id: str, client: str, generated: bytes, access: AccessContext
+    ) -> bytes:
         """Put a command into its envelope. Raises CallError if the cluster may not apply such a command now."""
         refuse_newer(self.state, needed_version(command))
         refuse_in_trial(self.state, command)
@@ -108,7 +114,7 @@ class StateGateway:
             client=client,
             generated=generated,
             version=needed_version(command),
-            access=self.understood(access),
+            access=self.downgrade_access_context(access),
             session=self._session_for(command, client),
         )
 
@@ -120,14 +126,14 @@ class StateGateway:
             return b""
         return current_caller().session if self.state.identity.command_version >= features.SESSION_IN_ENVELOPE else b""
 
-    def understood(self, access: AccessContext) -> AccessContext:
+    def downgrade_access_context(self, access: AccessContext) -> AccessContext:
         """Return the part of a sign-in's context that all nodes know."""
         version = self.state.identity.command_version
         if version >= features.PAGE_ACCESS:
             return access
         return without_page(access) if version >= features.ACCESS_RULES else NO_ACCESS
 
-    def begin(
+    def propose_with_callback(
         self,
         command: Command,
         request_id: str,
@@ -144,21 +150,21 @@ class StateGateway:
 
         def on_outcome(outcome: Result | Unavailable) -> None:
             if isinstance(outcome, Unavailable):
-                answer(no_answer(outcome))
+                answer(error_of_unavailable(outcome))
             else:
-                answer(refusal(outcome) or outcome)
+                answer(error_of_result(outcome) or outcome)
 
-        packed = self._packed(command, request_id, client, b"", access)
+        packed = self._pack_command(command, request_id, client, b"", access)
         try:
             self._replicated.submit(packed, timeout_s, on_outcome, client)
         except QueueFull:
             raise CallError(ErrorKind.QUEUE_FULL, "requests") from None
         except Unavailable as error:
-            raise no_answer(error) from None
+            raise error_of_unavailable(error) from None
 
-    async def fresh(self, context: aio.ServicerContext[Any, Any]) -> State:
+    async def read_latest_state(self, context: aio.ServicerContext[Any, Any]) -> State:
         """Return a state that includes every change that any node acknowledged before this call."""
-        await self.barrier(context)
+        await self.wait_until_current(context)
         caller = current_caller()
         # Checked again: the state that admitted the call may have been older than a revocation.
         roles = self.state.roles_of(caller.identity)
@@ -167,14 +173,18 @@ class StateGateway:
         caller.authorize()  # a service's identity keeps its roles when one of its machines is removed
         return self.state
 
-    async def barrier(self, context: aio.ServicerContext[Any, Any]) -> None:
+    async def wait_until_current(self, context: aio.ServicerContext[Any, Any]) -> None:
         """Wait until this node has applied every change that any node acknowledged before this call."""
-        check(await self._propose(codec.pack(Barrier()), budget_s(context.time_remaining), current_caller().identity))
+        raise_if_refused(
+            await self._propose_packed(
+                codec.pack(Barrier()), budget_s(context.time_remaining), current_caller().identity
+            )
+        )
 
-    async def _propose(self, packed: bytes, timeout_s: float, client: str) -> Result:
+    async def _propose_packed(self, packed: bytes, timeout_s: float, client: str) -> Result:
         try:
             return await self._replicated.propose(packed, timeout_s, client)
         except QueueFull:
             raise CallError(ErrorKind.QUEUE_FULL, "requests") from None
         except Unavailable as error:
-            raise no_answer(error) from None
+            raise error_of_unavailable(error) from None

@@ -68,24 +68,24 @@ class Streams:
         Raises:
             CallError: the stream is refused, or ends with an error.
         """
-        self._count(current_caller().identity, context)
+        self._count_stream(current_caller().identity, context)
         self._streams.add(stream)
         try:
             await stream.run(batches, context)
         finally:
             self._streams.discard(stream)
 
-    def _count(self, identity: str, context: Context) -> None:
+    def _count_stream(self, identity: str, context: Context) -> None:
         if self._draining:
-            raise stopping()
+            raise stopping_error()
         if self.open >= self.limits.streams or self._open_by_identity[identity] >= self.limits.streams_per_identity:
             raise CallError(ErrorKind.TOO_MANY_CALLS, "streams of sign-ins", advice="use the open streams")
         self._open_by_identity[identity] += 1
         # gRPC keeps a stream in memory until the client has read its status, so it counts until then.
         # The type stub asks for a class, but any function will do.
-        context.add_done_callback(lambda _context: self._uncount(identity))  # type: ignore[arg-type]
+        context.add_done_callback(lambda _context: self._uncount_stream(identity))  # type: ignore[arg-type]
 
-    def _uncount(self, identity: str) -> None:
+    def _uncount_stream(self, identity: str) -> None:
         self._open_by_identity[identity] -= 1
         if not self._open_by_identity[identity]:
             del self._open_by_identity[identity]
@@ -122,7 +122,7 @@ class Stream(ABC, Generic[Batch, Answer]):
             if self._refusal is not None:
                 raise self._refusal
             if reader.cancelled():
-                raise stopping()
+                raise stopping_error()
             reader.result()  # raises the reader's error
         finally:
             self._ended = True
@@ -162,17 +162,20 @@ class Stream(ABC, Generic[Batch, Answer]):
 
     @abstractmethod
     async def _begin_all(self, batch: Batch) -> None:
-        """Begin a message's requests. Each takes one of `_places`, counts as `in_flight`, and ends with `_answer`."""
+        """Begin a message's requests.
+
+        Each takes one of `_places`, counts as `in_flight`, and ends with `_queue_answer`.
+        """
 
     # Answers
 
-    def _answer(self, answer: Answer) -> None:
+    def _queue_answer(self, answer: Answer) -> None:
         if not self._ended:
             self._answers.append(answer)
             self._changed.set()
 
     @abstractmethod
-    def _message(self, answers: list[Answer]) -> tuple[object, int]:
+    def _build_message(self, answers: list[Answer]) -> tuple[object, int]:
         """Return a message with as many of the answers as fit, and their number."""
 
     async def _write_all(self, context: Context, reader: asyncio.Task[None]) -> None:
@@ -184,7 +187,7 @@ class Stream(ABC, Generic[Batch, Answer]):
                 await self._changed.wait()
 
     async def _write(self, context: Context) -> None:
-        message, count = self._message(self._answers[: limits.RESULTS_MAX])
+        message, count = self._build_message(self._answers[: limits.RESULTS_MAX])
         del self._answers[:count]
         try:
             async with asyncio.timeout(self._limits.write_s) as self._writing:
@@ -198,5 +201,5 @@ class Stream(ABC, Generic[Batch, Answer]):
             self._places.release()
 
 
-def stopping() -> CallError:
+def stopping_error() -> CallError:
     return CallError(ErrorKind.STOPPING, advice="send the unanswered requests unchanged to another node")

@@ -8,10 +8,10 @@ from cluster.state.members import reads as member_reads
 def refuse_newer(state: State, needed: int) -> None:
     """Raises CallError (FAILED_PRECONDITION) if a command of version `needed` may not be proposed yet."""
     if state.identity.command_version < needed:
-        raise _newer(state, needed)
+        raise _explain_missing_version(state, needed)
 
 
-def _newer(state: State, needed: int) -> CallError:
+def _explain_missing_version(state: State, needed: int) -> CallError:
     reports = member_reads.member_reports(state)
     old_members = []
     for member_id, member in member_reads.members(state).items():

@@ -12,7 +12,7 @@ from cluster.state.core import features
 from cluster.state.disconnects import departures, queue, signed_in
 from cluster.state.disconnects.commands import RecordSignedIn, RecordWithoutSession, TakeDisconnects
 from cluster.state.disconnects.records import ANSWERS, DISCONNECTS, SWEEPS, Progress, taken_term
-from cluster.state.rules.deciding import folded
+from cluster.state.rules.deciding import fold_name
 from cluster.state.site.records import APPLICATIONS_MAX
 from watchword.v1 import challenges_pb2_grpc
 from watchword.v1 import disconnects_pb2 as messages
@@ -41,13 +41,14 @@ class DisconnectCalls(challenges_pb2_grpc.ChallengesServicer):
     ) -> messages.RecordSignedInResponse:
         is_standing = request.without_session and self._is_upgraded
         command = (RecordWithoutSession if is_standing else RecordSignedIn)(
-            fields.user_id(request.user_id), folded(request.application), request.name, request.place
+            fields.user_id(request.user_id), fold_name(request.application), request.name, request.place
         )
-        result = self._gateway.if_unchanged(command)
-        if result is None or not command.ANSWER.of(result):  # this node may not have the change that lets the user in
-            result = await self._gateway.change(command, request.request_id, context)
-        answer = messages.RecordSignedInResponse(admitted=bool(command.ANSWER.of(result)))
-        if command.ANSWER.of(result) == RecordWithoutSession.RECORDED:
+        result = self._gateway.result_if_unchanged(command)
+        # This node may not have the change that lets the user in.
+        if result is None or not command.ANSWER.value_of(result):
+            result = await self._gateway.propose_or_raise(command, request.request_id, context)
+        answer = messages.RecordSignedInResponse(admitted=bool(command.ANSWER.value_of(result)))
+        if command.ANSWER.value_of(result) == RecordWithoutSession.RECORDED:
             answer.place = signed_in.standing_index(self._gateway.state, command.user_id.encode(), command.application)
         return answer
 
@@ -59,17 +60,19 @@ class DisconnectCalls(challenges_pb2_grpc.ChallengesServicer):
             raise invalid("applications", f"must be at most {APPLICATIONS_MAX:,}")
         if not (ANSWERS - {Progress.PARTLY_ENDED}).issuperset(each.result for each in request.finished):
             raise invalid("finished", "must have the answers of applications")
-        asked = {folded(each): each for each in request.applications}
+        asked = {fold_name(each): each for each in request.applications}
         finished = tuple((each.disconnect_id, self._progress_of(each)) for each in request.finished)
         command = TakeDisconnects(tuple(asked), finished)
         state = self._gateway.state
         now_ms = self._wall_ms()
-        has_work = (state.packed(SWEEPS, e.encode()) is not None or queue.due(state, e, now_ms, 1) for e in asked)
+        has_work = (
+            state.read_packed(SWEEPS, e.encode()) is not None or queue.list_due(state, e, now_ms, 1) for e in asked
+        )
         if not (finished or any(has_work) or departures.complete_holds(state, asked, now_ms)):
             return messages.TakeDisconnectsResponse()
-        result = await self._gateway.change(command, request.request_id, context)
+        result = await self._gateway.propose_or_raise(command, request.request_id, context)
         state = self._gateway.state
-        answer = messages.TakeDisconnectsResponse(more=bool(command.ANSWER.of(result)))
+        answer = messages.TakeDisconnectsResponse(more=bool(command.ANSWER.value_of(result)))
         for key in state.find(DISCONNECTS, taken_term(request.request_id)):
             if (each := state.read(DISCONNECTS, key)) is not None and each.application in asked:
                 answer.disconnects.add(

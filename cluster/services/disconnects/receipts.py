@@ -41,13 +41,13 @@ def is_reachable(options: Mapping[str, Any]) -> bool:
     return any(map(options.get, DISCONNECTING.values()))
 
 
-def of_user(state: State, user_id: str, now_ms: int) -> list[DisconnectReceipt]:
+def list_receipts(state: State, user_id: str, now_ms: int) -> list[DisconnectReceipt]:
     """The receipts of the last 30 days. After a revocation, every application of the site is in one of them.
 
     Sign-ins to an application that takes no disconnects are not kept. So it counts as used only if it is in the user's
     last attempts or sessions.
     """
-    own = signed_in.of(state, key := user_id.encode())
+    own = signed_in.read_record(state, key := user_id.encode())
     is_revoked = bool(own.revoked_ms) and now_ms < own.revoked_ms + SHOWN_MS
     recent = {e.application for e in own.signed_in if e.progress is Progress.HELD or now_ms < e.changed_ms + SHOWN_MS}
     results: dict[str, list[tuple[DisconnectResult.ValueType, int]]] = {}
@@ -71,7 +71,7 @@ def of_user(state: State, user_id: str, now_ms: int) -> list[DisconnectReceipt]:
             results.setdefault(name, [(unrecorded, 0)])
     receipts: dict[tuple[bool, int, bool, str], DisconnectReceipt] = {}
     for name, found in sorted(results.items()):
-        (result, at_ms) = _combined(found)
+        (result, at_ms) = _combine_results(found)
         options = applications.get(name, {})
         new = DisconnectReceipt(result=result, at_ms=at_ms, is_unused=name not in used and not may_be_dropped)
         new.is_unsupported = (
@@ -82,7 +82,7 @@ def of_user(state: State, user_id: str, now_ms: int) -> list[DisconnectReceipt]:
     return [receipts[each] for each in sorted(receipts)]
 
 
-def _combined(found: list[tuple[DisconnectResult.ValueType, int]]) -> tuple[DisconnectResult.ValueType, int]:
+def _combine_results(found: list[tuple[DisconnectResult.ValueType, int]]) -> tuple[DisconnectResult.ValueType, int]:
     result, at_ms = min(found, key=lambda each: _ORDER.index(each[0]))
     is_partial = result == messages.DISCONNECT_RESULT_NOTHING_OPEN and messages.DISCONNECT_RESULT_ENDED in dict(found)
     return messages.DISCONNECT_RESULT_PARTLY_ENDED if is_partial else result, at_ms
@@ -104,12 +104,14 @@ def _result(state: State, one: SignedIn, now_ms: int) -> DisconnectResult.ValueT
     if one.progress is Progress.QUEUED and not is_queued:
         return messages.DISCONNECT_RESULT_NOT_SENT
     if one.progress is Progress.HELD and not departures.is_waiting(state, one.hold):
-        is_coming = state.read(HOLDS, one.hold.encode()) or state.packed(SWEEPS, one.application.encode()) is not None
+        is_coming = (
+            state.read(HOLDS, one.hold.encode()) or state.read_packed(SWEEPS, one.application.encode()) is not None
+        )
         return messages.DISCONNECT_RESULT_SENDING if is_coming else messages.DISCONNECT_RESULT_NOT_SENT
     return DisconnectResult.ValueType(one.progress)
 
 
-def waiting(state: State, lease: str) -> Iterator[WaitingDisconnects]:
+def list_waiting(state: State, lease: str) -> Iterator[WaitingDisconnects]:
     """The disconnects that this directory has caused, or with OF_SITE any other change, and that need an approval."""
     for hold, record in departures.holds_of(state, lease):
         if record.is_waiting and (users := len(state.find(SIGNED_IN, hold_term(hold)))):

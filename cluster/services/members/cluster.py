@@ -41,7 +41,7 @@ class ClusterService(MemberAdministration, LeaseAdministration, KeyAdministratio
         holders = (each.holder for each in status.leases if each.name == MAINTENANCE and each.held)
         status.drained_machine = machine_in(next(holders, ""))
         status.MergeFrom(cluster_pb2.GetStatusResponse(trial=trial_message(self._gateway.state)))
-        return shown_to(roles, status)
+        return filter_status(roles, status)
 
     async def ReportFailedServers(  # noqa: N802 - named as in the contract
         self, request: cluster_pb2.ReportFailedServersRequest, _context: aio.ServicerContext[Any, Any]
@@ -50,7 +50,7 @@ class ClusterService(MemberAdministration, LeaseAdministration, KeyAdministratio
         return cluster_pb2.ReportFailedServersResponse()
 
 
-def shown_to(roles: frozenset[Role], status: cluster_pb2.GetStatusResponse) -> cluster_pb2.GetStatusResponse:
+def filter_status(roles: frozenset[Role], status: cluster_pb2.GetStatusResponse) -> cluster_pb2.GetStatusResponse:
     """The status without the fields that a client with these roles may not see."""
     if roles.isdisjoint(LEASES):
         status.ClearField("leases")

@@ -14,7 +14,7 @@ from cluster.services.core import fields
 from cluster.services.core.deadline import budget_s
 from cluster.services.core.gate import current_caller
 from cluster.services.core.ports import Membership
-from cluster.services.core.refusals import check, subject_of
+from cluster.services.core.refusals import raise_if_refused, subject_of
 from cluster.services.core.state_gateway import StateGateway
 from cluster.services.core.versions import refuse_older
 from cluster.services.errors import CallError, ErrorKind, invalid
@@ -69,7 +69,7 @@ class MemberAdministration(cluster_pb2_grpc.ClusterServicer):
     _wall_ms: Callable[[], int]
 
     async def Invite(self, request: messages.InviteRequest, context: Context) -> messages.InviteResponse:
-        lifetime_ms = fields.within(
+        lifetime_ms = fields.check_range(
             "ttl_ms",
             request.ttl_ms or limits.INVITATION_MS_DEFAULT,
             limits.INVITATION_MS_MIN,
@@ -77,8 +77,8 @@ class MemberAdministration(cluster_pb2_grpc.ClusterServicer):
         )
         new_id = self._hosting.random_bytes(INVITATION_ID_BYTES)
         generated = new_id + sha256(self._secret(request.request_id, new_id)).digest()
-        result = await self._gateway.change(Invite(lifetime_ms), request.request_id, context, generated)
-        invitation_id = Invite.ANSWER.of(result)
+        result = await self._gateway.propose_or_raise(Invite(lifetime_ms), request.request_id, context, generated)
+        invitation_id = Invite.ANSWER.value_of(result)
         state = self._gateway.state
         invitation = member_reads.invitation(state, invitation_id)
         secret = self._secret(request.request_id, bytes.fromhex(invitation_id))
@@ -91,20 +91,20 @@ class MemberAdministration(cluster_pb2_grpc.ClusterServicer):
         self, request: messages.CreateJoinCodeRequest, context: Context
     ) -> messages.CreateJoinCodeResponse:
         command = CreateJoinCode(
-            fields.exactly("secret_digest", request.secret_digest, joining.SECRET_DIGEST_BYTES),
-            fields.within("machines", request.machines, 1, JOIN_CODE_MACHINES_MAX),
+            fields.check_length("secret_digest", request.secret_digest, joining.SECRET_DIGEST_BYTES),
+            fields.check_range("machines", request.machines, 1, JOIN_CODE_MACHINES_MAX),
             request.with_node,
             services_in(request.services),
         )
-        await session_cookie.check_services(await self._gateway.fresh(context), command.services)
-        result = await self._gateway.change(command, request.request_id, context)
+        await session_cookie.check_services(await self._gateway.read_latest_state(context), command.services)
+        result = await self._gateway.propose_or_raise(command, request.request_id, context)
         root = client_reads.issuing_key(self._gateway.state).root_certificate
-        return messages.CreateJoinCodeResponse(root_certificate=root, expires_ms=command.ANSWER.of(result))
+        return messages.CreateJoinCodeResponse(root_certificate=root, expires_ms=command.ANSWER.value_of(result))
 
     async def ListJoinCodes(
         self, _request: messages.ListJoinCodesRequest, context: Context
     ) -> messages.ListJoinCodesResponse:
-        valid = join_codes.valid_codes(await self._gateway.fresh(context), self._wall_ms())
+        valid = join_codes.valid_codes(await self._gateway.read_latest_state(context), self._wall_ms())
         return messages.ListJoinCodesResponse(
             codes=[
                 messages.JoinCodeSummary(
@@ -123,7 +123,7 @@ class MemberAdministration(cluster_pb2_grpc.ClusterServicer):
         self, request: messages.RevokeJoinCodeRequest, context: Context
     ) -> messages.RevokeJoinCodeResponse:
         command = RevokeJoinCode(fields.shown_text("id", request.id, join_codes.ID_LENGTH).lower())
-        await self._gateway.change(command, request.request_id, context)
+        await self._gateway.propose_or_raise(command, request.request_id, context)
         return messages.RevokeJoinCodeResponse()
 
     async def AddNodeOperator(
@@ -137,7 +137,7 @@ class MemberAdministration(cluster_pb2_grpc.ClusterServicer):
         issuing = client_reads.issuing_key(self._gateway.state)
         check_may_issue(self._gateway.state)
         command = AddNodeOperator(sha256(key).digest(), limits.CLIENT_LIFETIME_MS, authority.valid_until_ms(issuing))
-        await self._gateway.change(command, request.request_id, context)
+        await self._gateway.propose_or_raise(command, request.request_id, context)
         state = self._gateway.state
         member = member_reads.members(state).get(node.rpartition("/")[2])
         name = node_operator_name(member.name if member else "")
@@ -175,7 +175,7 @@ class MemberAdministration(cluster_pb2_grpc.ClusterServicer):
         result = await self._change(command, request.request_id, context, generated)
         site_names = await asyncio.to_thread(site_names_in, file_with_names(self._gateway.state))
         state = self._gateway.state
-        member_id = Join.ANSWER.of(result)
+        member_id = Join.ANSWER.value_of(result)
         is_guarded = request.wants_kek and state.identity.command_version >= features.HANDED_OUT_KEYS
         if member_id not in member_reads.members(state) or (is_guarded and not may_hand_out_kek(state)):
             raise CallError(ErrorKind.INVITATION_SPENT)
@@ -194,7 +194,7 @@ class MemberAdministration(cluster_pb2_grpc.ClusterServicer):
     async def RemoveMember(
         self, request: messages.RemoveMemberRequest, context: Context
     ) -> messages.RemoveMemberResponse:
-        member_id = find_node(await self._gateway.fresh(context), request.node)
+        member_id = find_node(await self._gateway.read_latest_state(context), request.node)
         await self._change(RemoveMember(member_id), request.request_id, context)
         deadline = _deadline(context)
         while (member := member_reads.members(self._gateway.state).get(member_id)) is not None:
@@ -206,14 +206,14 @@ class MemberAdministration(cluster_pb2_grpc.ClusterServicer):
     async def TransferLeadership(
         self, request: messages.TransferLeadershipRequest, context: Context
     ) -> messages.TransferLeadershipResponse:
-        state = await self._gateway.fresh(context)
+        state = await self._gateway.read_latest_state(context)
         wanted = find_node(state, request.node) if request.node else ""
         leader = self._hosting.membership.leader()
         if leader is None:
             raise CallError(ErrorKind.NO_QUORUM)
         if leader != wanted:
             command = TransferLeadership(wanted)
-            await self._gateway.change(command, request.request_id, context, leader.encode())
+            await self._gateway.propose_or_raise(command, request.request_id, context, leader.encode())
         deadline = _deadline(context)
         while not self._leads(wanted):
             await _poll(deadline, "the change of the leader")
@@ -231,7 +231,7 @@ class MemberAdministration(cluster_pb2_grpc.ClusterServicer):
         was_doubted = self._hosting.membership.accept_clock()
         recorded = True
         try:
-            await self._gateway.change(AcceptClock(own), request_id, context)
+            await self._gateway.propose_or_raise(AcceptClock(own), request_id, context)
         except CallError:
             recorded = False  # no quorum, or an older node in the cluster; it is still in the node's own log
         member = member_reads.members(self._gateway.state).get(own)
@@ -249,17 +249,17 @@ class MemberAdministration(cluster_pb2_grpc.ClusterServicer):
         return transfer is None or transfer.from_member != leader
 
     async def _change(self, command: Command, request_id: str, context: Context, generated: bytes = b"") -> Result:
-        """Wait for any other membership change to complete, then apply the command with `StateGateway.change`."""
+        """Wait for any other membership change to complete, and then call `StateGateway.propose_or_raise`."""
         deadline = _deadline(context)
         client = current_caller().identity
         while True:
             left_s = max(deadline - asyncio.get_running_loop().time(), limits.MEMBERS_POLL_S)
-            result = await self._gateway.answer(command, request_id, client, left_s, generated)
+            result = await self._gateway.propose(command, request_id, client, left_s, generated)
             if result.code is not Code.STALE:
                 break
             while not all(member.settled for member in member_reads.members(self._gateway.state).values()):
                 await _poll(deadline)
-        check(result, subject_of(command))
+        raise_if_refused(result, subject_of(command))
         return result
 
     def _secret(self, request_id: str, invitation_id: bytes) -> bytes:
@@ -317,7 +317,7 @@ def find_node(state: State, given: str) -> str:
     Raises:
         CallError: NOT_FOUND.
     """
-    fields.bounded("node", given, limits.MEMBER_ADDRESS_BYTES_MAX)
+    fields.check_max_bytes("node", given, limits.MEMBER_ADDRESS_BYTES_MAX)
     members = member_reads.members(state)
     if given in members or member_reads.was_removed(state, given):
         return given

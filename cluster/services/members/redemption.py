@@ -14,7 +14,7 @@ from msgspec import Struct
 
 from cluster.services.clients.authority import check_may_issue, requested_key
 from cluster.services.core import fields
-from cluster.services.core.refusals import check
+from cluster.services.core.refusals import raise_if_refused
 from cluster.services.core.state_gateway import StateGateway
 from cluster.services.errors import CallError, ErrorKind
 from cluster.services.members.membership import Hosting, token_of
@@ -49,7 +49,7 @@ class Refusal(Struct, frozen=True):
     advice: str
 
     @classmethod
-    def of(cls, error: CallError) -> "Refusal":
+    def from_error(cls, error: CallError) -> "Refusal":
         return cls(error.code.name, error.reason, error.text, error.advice)
 
 
@@ -112,6 +112,6 @@ class Redemption:
             self._gateway.state.identity.cluster_id, "node", self._hosting.membership.member_id()
         )
         request_id = self._hosting.random_bytes(16).hex()
-        result = await self._gateway.answer(command, request_id, node.uri, PROPOSAL_S, generated)
-        check(result, command.name)
-        return command.ANSWER.of(result)
+        result = await self._gateway.propose(command, request_id, node.uri, PROPOSAL_S, generated)
+        raise_if_refused(result, command.name)
+        return command.ANSWER.value_of(result)

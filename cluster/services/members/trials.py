@@ -32,7 +32,7 @@ def trial_message(reads: Reads) -> members_pb2.Trial | None:
     return None if trial is None else members_pb2.Trial(began_ms=trial.began_ms, networks=trial.networks)
 
 
-def unexpected(reads: Reads, problems: Iterable[SiteProblem]) -> Iterator[SiteProblem]:
+def select_unexpected(reads: Reads, problems: Iterable[SiteProblem]) -> Iterator[SiteProblem]:
     """All problems of a live site. Of a trial, those that don't follow from its limits."""
     is_live = trial_of(reads) is None
     return (each for each in problems if is_live or not each.name.startswith(_EXPECTED))

@@ -6,7 +6,7 @@ from collections.abc import Callable, Iterator
 from typing import Final
 
 from cluster.services.break_in import remaining
-from cluster.services.core.slices import in_slices
+from cluster.services.core.slices import run_in_slices
 from cluster.state.apply import State
 from cluster.state.break_in import exposure
 from cluster.state.break_in.records import BREAK_IN, BreakIn
@@ -65,7 +65,7 @@ class BreakInProblem:
 
     async def _count(self, state: State, break_in: BreakIn) -> None:
         index = state.position.index
-        self._counts = await in_slices(remaining.counted(state, break_in))
+        self._counts = await run_in_slices(remaining.count_items(state, break_in))
         self._counted = break_in
         self._index = index
         self._at_ms = self._wall_ms()

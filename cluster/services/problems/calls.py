@@ -9,7 +9,7 @@ from cluster.services.break_in.calls import SiteWithBreakIn
 from cluster.services.clients.authority import Authority
 from cluster.services.core import fields
 from cluster.services.core.ports import StatusSource
-from cluster.services.core.slices import in_slices
+from cluster.services.core.slices import run_in_slices
 from cluster.services.core.state_gateway import StateGateway
 from cluster.services.errors import invalid
 from cluster.services.problems import destinations, floating, front_ends, host_name, nodes, own_accounts
@@ -59,12 +59,12 @@ class SiteWithProblems(SiteWithBreakIn):
         if parts != self._file:
             file = content_of(state, parts)
             self._of_file, self._web = await asyncio.to_thread(
-                lambda: ([*without_password(file), *destinations.unconfirmed(file)], web_facts_in(file))
+                lambda: ([*without_password(file), *destinations.warn_of_unconfirmed(file)], web_facts_in(file))
             )
             self._own_accounts = await asyncio.to_thread(own_accounts.own_accounts_in, file)
             self._file = parts
 
-    def _lasting(self, found: ListMachinesResponse) -> list[messages.SiteProblem]:
+    def _find_lasting_problems(self, found: ListMachinesResponse) -> list[messages.SiteProblem]:
         """The problems that count only after some time."""
         now_ms = self._presence.running_ms()
         of_holders = self._holders.problems(self._web.floating_addresses, found, now_ms)
@@ -87,7 +87,7 @@ class SiteWithProblems(SiteWithBreakIn):
         of_file += own_accounts.problems(self._own_accounts, state)
         of_file += (*self._break_in.problems(), *missing_kit(state))
         if status.quorum:  # otherwise this node may be the one that is cut off from the machines
-            of_file += self._lasting(found)
+            of_file += self._find_lasting_problems(found)
         if upgrades.takes_options_of_0_5(state):  # until then, there is no fix
             of_file += floating.without_failover(self._web, found)
         return all_problems(status, found, reported, state, self._wall_ms(), of_file)
@@ -97,15 +97,15 @@ class SiteWithProblems(SiteWithBreakIn):
     ) -> messages.ListProblemsResponse:
         await self._read_file()
         await self._break_in.refresh()
-        return await in_slices(self.problems())
+        return await run_in_slices(self.problems())
 
     async def AcknowledgeProblem(
         self, request: messages.AcknowledgeProblemRequest, context: Context
     ) -> messages.AcknowledgeProblemResponse:
         command = AcknowledgeProblem(
-            fields.shown_text("id", request.id, ID_BYTES_MAX), fields.within("days", request.days, 0, DAYS_MAX)
+            fields.shown_text("id", request.id, ID_BYTES_MAX), fields.check_range("days", request.days, 0, DAYS_MAX)
         )
-        await self._gateway.change(command, request.request_id, context)
+        await self._gateway.propose_or_raise(command, request.request_id, context)
         return messages.AcknowledgeProblemResponse()
 
     async def ReportProblems(
@@ -115,20 +115,22 @@ class SiteWithProblems(SiteWithBreakIn):
         if len(request.problems) > MACHINE_PROBLEMS_MAX:
             raise invalid("problems", f"must have at most {MACHINE_PROBLEMS_MAX} entries")
         # While UNKNOWN is listed, alerts take no problem for resolved, and so miss its return.
-        self._reported[name] = [_checked(each, name) for each in request.problems if each.name != UNKNOWN]
+        self._reported[name] = [
+            _check_reported_problem(each, name) for each in request.problems if each.name != UNKNOWN
+        ]
         await self._read_file()
-        self._lasting(self.machine_list())  # notes when a problem begins, and when it ends
+        self._find_lasting_problems(self.machine_list())  # notes when a problem begins, and when it ends
         node = self._source.cluster_status().node
         return messages.ReportProblemsResponse(problems=of_node(node) if node.id == name else ())
 
 
-def _checked(given: messages.SiteProblem, machine: str) -> messages.SiteProblem:
+def _check_reported_problem(given: messages.SiteProblem, machine: str) -> messages.SiteProblem:
     """An agent can report only about its own machine, and nothing critical. Raises CallError."""
     name = fields.visible_ascii("problems.name", given.name, _NAME_CHARACTERS_MAX)
     if not name.isidentifier():
         raise invalid("problems.name", "must have only letters, digits and underscores")
     text = fields.shown_text("problems.text", given.text, PROBLEM_BYTES_MAX)
-    since_ms = fields.within("problems.since_ms", given.since_ms, 0, 1 << 43)
+    since_ms = fields.check_range("problems.since_ms", given.since_ms, 0, 1 << 43)
     return (notice if given.severity == messages.SEVERITY_NOTICE else warning)(
         name, text, machine=machine, since_ms=since_ms, of_node=given.of_node
     )

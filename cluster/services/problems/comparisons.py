@@ -16,7 +16,7 @@ DECIDED_WITHIN_MS: Final = 5 * 60_000  # until then, a slower node may still sho
 MISSED_MS_MAX: Final = 86_400_000
 
 
-def explained(folder: str, index: int) -> str:
+def explain_foreign_entry(folder: str, index: int) -> str:
     """What a foreign entry in the backup folder means, and the two ways out."""
     return (
         f"{folder} holds changes that this cluster does not have (entry {index}), so all nodes were reverted to"
@@ -26,9 +26,9 @@ def explained(folder: str, index: int) -> str:
     )
 
 
-def of_records(reads: Reads, now_ms: int) -> Iterator[SiteProblem]:
+def find_record_problems(reads: Reads, now_ms: int) -> Iterator[SiteProblem]:
     if foreign := foreign_entry(reads):
-        text = explained(f"the backup folder of {foreign.node}", foreign.index)
+        text = explain_foreign_entry(f"the backup folder of {foreign.node}", foreign.index)
         yield critical(AHEAD, text, since_ms=foreign.found_ms)
     members = members_of(reads)
     found = {members[member_id].name: each for member_id, each in findings(reads).items()}

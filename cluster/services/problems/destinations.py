@@ -1,11 +1,11 @@
 """The problems of destinations that a restore after a break-in has turned off. It is pure."""
 
-from cluster.services.site.file_facts import unconfirmed_in
+from cluster.services.site.file_facts import find_unconfirmed
 from watchword.problems import warning
 from watchword.v1.problems_pb2 import SiteProblem
 
 
-def unconfirmed(file: bytes) -> list[SiteProblem]:
+def warn_of_unconfirmed(file: bytes) -> list[SiteProblem]:
     return [
         warning(
             "destination_unconfirmed",
@@ -13,5 +13,5 @@ def unconfirmed(file: bytes) -> list[SiteProblem]:
             f" [{table}] with `watchword site edit`; otherwise correct or remove that table",
             subject=table,
         )
-        for table, destination in unconfirmed_in(file).items()
+        for table, destination in find_unconfirmed(file).items()
     ]

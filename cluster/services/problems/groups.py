@@ -15,14 +15,16 @@ from watchword.v1.problems_pb2 import SiteProblem
 
 
 def problems(state: State, now_ms: int) -> Iterator[SiteProblem]:
-    known = known_groups.of(state, now_ms)
-    for group, uses in group_uses.in_use(state, now_ms).items():
-        yield from _of_name(state, known, group, uses)
-        for meant in known.meant_by(group):
-            yield from _of_entry(known, meant)
+    known = known_groups.current_view(state, now_ms)
+    for group, uses in group_uses.groups_in_use(state, now_ms).items():
+        yield from _find_name_problems(state, known, group, uses)
+        for meant in known.groups_meant_by(group):
+            yield from _find_entry_problems(known, meant)
 
 
-def _of_name(state: State, known: KnownGroups, group: SourcedGroup, uses: Sequence[Use]) -> Iterator[SiteProblem]:
+def _find_name_problems(
+    state: State, known: KnownGroups, group: SourcedGroup, uses: Sequence[Use]
+) -> Iterator[SiteProblem]:
     found = known.state_of(state, group)
     subject = str(group)
     named = f'the group "{group}" in {" and ".join(USES[each].place for each in uses)}'
@@ -41,15 +43,15 @@ def _of_name(state: State, known: KnownGroups, group: SourcedGroup, uses: Sequen
         spellings = " or ".join(f'"{each}"' for each in group_checks.spellings_of(state, known, group))
         text = f"{named} grants nothing, because several groups have this name: write {spellings}"
         yield warning("group_ambiguous", text, subject=subject)
-    if not group.source and found is not GroupState.AMBIGUOUS and (meant := known.meant_by(group)):
+    if not group.source and found is not GroupState.AMBIGUOUS and (meant := known.groups_meant_by(group)):
         having = {*known.candidates(state, group.name)}
-        having.update(each for each in known.directories if directory_lists.named(state, each, group.name))
+        having.update(each for each in known.directories if directory_lists.find_spellings(state, each, group.name))
         if others := sorted(having - {each.source for each in meant}):
             text = f'{named} means "{meant[0]}", and not its namesake "{others[0]}:{group}": write it with its source'
             yield notice("group_namesake", text, subject=subject)
 
 
-def _of_entry(known: KnownGroups, group: SourcedGroup) -> Iterator[SiteProblem]:
+def _find_entry_problems(known: KnownGroups, group: SourcedGroup) -> Iterator[SiteProblem]:
     if (bound := known.bound.get(group)) is None:
         return
     if known.has_vanished(group):
@@ -63,10 +65,10 @@ def _of_entry(known: KnownGroups, group: SourcedGroup) -> Iterator[SiteProblem]:
     if bound.new_name:
         yield notice("group_renamed", f'the group "{group}" is now named "{bound.new_name}"', subject=str(group))
     if bound.foreign:
-        yield from _of_foreign_members(known, group, len(bound.foreign))
+        yield from _find_foreign_member_problems(known, group, len(bound.foreign))
 
 
-def _of_foreign_members(known: KnownGroups, group: SourcedGroup, count: int) -> Iterator[SiteProblem]:
+def _find_foreign_member_problems(known: KnownGroups, group: SourcedGroup, count: int) -> Iterator[SiteProblem]:
     others = (SourcedGroup(each, foreign_name(group)) for each in known.directories if each != group.source)
     reports = {each.source: known.reports[each] for each in others if each in known.reports}
     has = f'the group "{group}" has members from other domains'
@@ -102,5 +104,5 @@ def _unread(known: KnownGroups, group: SourcedGroup, uses: Sequence[Use]) -> Ite
 
 def gone_names(state: State, now_ms: int) -> set[str]:
     """The connector also reports these as unreadable, which would say less."""
-    known = known_groups.of(state, now_ms)
+    known = known_groups.current_view(state, now_ms)
     return {each.name for each in known.bound if known.is_gone(each)}

@@ -6,14 +6,14 @@ node's `Problems`, or yielded in `agent/problems.py`. If it explains other probl
 
 from collections.abc import Generator, Iterable
 
-from cluster.services.members.trials import unexpected
+from cluster.services.members.trials import select_unexpected
 from cluster.services.problems import backups, comparisons, long_locks, nodes, services, site
 from cluster.services.site import saml_certificates
 from cluster.state.api_keys.records import API_KEYS
 from cluster.state.apply import State
 from cluster.state.clients.records import ROLES
 from cluster.state.site import saml_keys
-from cluster.state.site.acknowledgments import in_effect
+from cluster.state.site.acknowledgments import list_in_effect
 from watchword.problems import completed, listed
 from watchword.v1.cluster_pb2 import GetStatusResponse
 from watchword.v1.problems_pb2 import Acknowledgment, ListProblemsResponse, SiteProblem
@@ -33,22 +33,26 @@ def all_problems(
     """`reported` has what the machines' agents have told this node, and `of_file` what it has read in the site file."""
     created_ms = state.identity.created_ms
     found = [
-        *nodes.of_status(status, created_ms, now_ms),
-        *comparisons.of_records(state, now_ms),
+        *nodes.find_status_problems(status, created_ms, now_ms),
+        *comparisons.find_record_problems(state, now_ms),
         *backups.find_folder_problems(state),
-        *site.of_site(machines, in_container=status.node.in_container),
+        *site.find_site_problems(machines, in_container=status.node.in_container),
         *of_file,
-        *site.of_kit(machines, status.keys.kek_id, now_ms, in_container=status.node.in_container),
-        *site.of_schedule(machines, has_archive=status.node.HasField("archive"), in_container=status.node.in_container),
-        *site.of_drill(machines, created_ms, now_ms, in_container=status.node.in_container),
-        *site.of_offsite_drill(machines, {each.archive.folder for each in (status.node, *status.peers)}, now_ms),
+        *site.find_kit_problems(machines, status.keys.kek_id, now_ms, in_container=status.node.in_container),
+        *site.find_schedule_problems(
+            machines, has_archive=status.node.HasField("archive"), in_container=status.node.in_container
+        ),
+        *site.find_drill_problems(machines, created_ms, now_ms, in_container=status.node.in_container),
+        *site.find_offsite_drill_problems(
+            machines, {each.archive.folder for each in (status.node, *status.peers)}, now_ms
+        ),
     ]
     yield
     found += services.find_state_problems(state, now_ms)
     found += yield from long_locks.problems(state, now_ms)
     for key in tuple(state.keys(ROLES)):
         yield
-        found += services.of_client(state, key.decode(), now_ms)
+        found += services.find_client_problems(state, key.decode(), now_ms)
     for key in tuple(state.keys(API_KEYS)):
         yield
         found += services.find_api_key_problems(state, key.decode(), now_ms)
@@ -58,7 +62,7 @@ def all_problems(
         yield
         found += saml_certificates.problems_of(state, application, now_ms)
     acknowledgments = [
-        Acknowledgment(id=key, at_ms=each.at_ms, until_ms=each.until_ms) for key, each in in_effect(state, now_ms)
+        Acknowledgment(id=key, at_ms=each.at_ms, until_ms=each.until_ms) for key, each in list_in_effect(state, now_ms)
     ]
-    problems = listed(unexpected(state, found), acknowledgments)
+    problems = listed(select_unexpected(state, found), acknowledgments)
     return ListProblemsResponse(problems=problems, acknowledgments=acknowledgments)

@@ -13,7 +13,7 @@ AUTHORITY_WARNING_MS: Final = 365 * 86_400_000
 AUTHORITY_CRITICAL_MS: Final = 30 * 86_400_000
 
 
-def of_status(status: GetStatusResponse, created_ms: int, now_ms: int) -> Iterator[SiteProblem]:
+def find_status_problems(status: GetStatusResponse, created_ms: int, now_ms: int) -> Iterator[SiteProblem]:
     """`created_ms` is when the cluster was created."""
     if status.HasField("keys") and (text := rotation_line(status.keys)):
         yield warning("key_rotation_unfinished", text, since_ms=status.keys.rotated_ms)
@@ -47,7 +47,7 @@ def find_authority_problems(until_ms: int, now_ms: int) -> Iterator[SiteProblem]
         yield level("authority_ends", text, until_ms=until_ms)
 
 
-def waiting_for(keys: KeyStatus) -> str:
+def describe_awaited_nodes(keys: KeyStatus) -> str:
     """The names of the nodes that still use the old key."""
     return ", ".join(node.id for node in keys.nodes if not node.done) or "its last step"
 
@@ -59,7 +59,7 @@ def rotation_line(keys: KeyStatus) -> str:
         followed = any(node.data_key_number for node in keys.nodes if not node.done)
         old = keys.previous_kek_id or (keys.retired_kek_id if followed else "")
         still = f"; key-encryption key {old} is still needed" if old else ""
-        return f"key rotation {keys.number} waits for {waiting_for(keys)}{still}"
+        return f"key rotation {keys.number} waits for {describe_awaited_nodes(keys)}{still}"
     if keys.retired_kek_id and any(keys.retired_kek_id in node.kek_ids for node in keys.nodes):
         return (
             f"no node needs key-encryption key {keys.retired_kek_id} any more: in each configuration, let `kek` name"

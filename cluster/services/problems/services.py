@@ -77,20 +77,20 @@ _memory: Final = msgspec.msgpack.Decoder(_Memory)
 
 
 def find_state_problems(state: State, now_ms: int) -> Iterator[SiteProblem]:
-    yield from _of_connectors(state, now_ms)
-    yield from _of_mail(state, now_ms)
+    yield from _find_connector_problems(state, now_ms)
+    yield from _find_mail_problems(state, now_ms)
     yield from _find_directory_problems(state)
     yield from _find_waiting_disconnects(state, OF_SITE, "undo the change")
     yield from unmatched.problems(state)
     yield from islice(groups.problems(state, now_ms), review.WARNINGS_MAX)
-    yield from _of_phones(state)
-    yield from _of_sign_ins(state, now_ms)
+    yield from _find_phone_problems(state)
+    yield from _find_sign_in_problems(state, now_ms)
     for problem in islice(review.problems(state, now_ms), review.WARNINGS_MAX):
         if problem.kind != "group_unreadable" or problem.subject not in groups.gone_names(state, now_ms):
             yield warning(f"rule_{problem.kind}", problem.text, subject=problem.subject or problem.rule)
 
 
-def _of_connectors(state: State, now_ms: int) -> Iterator[SiteProblem]:
+def _find_connector_problems(state: State, now_ms: int) -> Iterator[SiteProblem]:
     for lease in list_leases(state, now_ms):
         if lease.held or lease.name.startswith(NO_CONNECTORS) or lease.until_ms < now_ms - FORGOTTEN_MS:
             continue
@@ -100,7 +100,7 @@ def _of_connectors(state: State, now_ms: int) -> Iterator[SiteProblem]:
             continue
         text = f"the connector {lease.name} is not running: start it; its log says why it stopped"
         # A connector that is not in the site file may have been run once, by hand.
-        is_missed = state.packed(NEEDS, lease.name.encode()) is not None and is_late
+        is_missed = state.read_packed(NEEDS, lease.name.encode()) is not None and is_late
         level = critical if lease.name in LEASE_OF.values() else warning if is_missed else notice
         yield level("connector_away", text, since_ms=lease.until_ms, subject=lease.name)
 
@@ -139,8 +139,8 @@ def _is_mail_paced(state: State, now_ms: int) -> bool:
     return bool(memory.sent) and not memory.trouble
 
 
-def _of_mail(state: State, now_ms: int) -> Iterator[SiteProblem]:
-    failed = mail_reads.failed(state)
+def _find_mail_problems(state: State, now_ms: int) -> Iterator[SiteProblem]:
+    failed = mail_reads.count_failed(state)
     if failed:
         text = (
             "emails could not be delivered: `watchword mail status` says why; `watchword mail retry` sends them again"
@@ -151,11 +151,11 @@ def _of_mail(state: State, now_ms: int) -> Iterator[SiteProblem]:
     mail = None if oldest is None else state.read(MAILS, oldest)
     if mail is not None and mail.created_ms < now_ms - MAIL_WAITS_MS:
         text = "emails are queued: check that the email connector is running and can reach the mail server"
-        yield warning("mail_waits", text, since_ms=mail.created_ms, count=mail_reads.waiting(state))
+        yield warning("mail_waits", text, since_ms=mail.created_ms, count=mail_reads.count_waiting(state))
 
 
 def _find_waiting_disconnects(state: State, lease: str, otherwise: str) -> Iterator[SiteProblem]:
-    for waiting in receipts.waiting(state, lease):
+    for waiting in receipts.list_waiting(state, lease):
         subject = f"{lease} {waiting.application} {waiting.run}"
         option = "" if lease in {DIRECTORY, OF_SITE} else f" --lease {lease}"
         approve = f"watchword directory approve {waiting.run}{option}"
@@ -193,7 +193,7 @@ def _find_directory_problems(state: State) -> Iterator[SiteProblem]:
             yield warning(f"directory_{trouble}", text, subject=name)
 
 
-def _of_phones(state: State) -> Iterator[SiteProblem]:
+def _find_phone_problems(state: State) -> Iterator[SiteProblem]:
     for lease in sorted(LEASE_OF.values()):
         for route in routes_of(state, lease):
             if route.error:
@@ -205,11 +205,11 @@ def _of_phones(state: State) -> Iterator[SiteProblem]:
             yield warning("country_closed_itself", text, subject=code, since_ms=country.closed_ms)
 
 
-def _of_sign_ins(state: State, now_ms: int) -> Iterator[SiteProblem]:
+def _find_sign_in_problems(state: State, now_ms: int) -> Iterator[SiteProblem]:
     if waiting := state.count(WAITING_CHANGES):
         text = "a directory wants to change staff: review it with `watchword user approve`"
         yield warning("change_waits", text, count=waiting)
-    for application, failures in failure_budget.failures(state, now_ms):
+    for application, failures in failure_budget.list_failures(state, now_ms):
         if 0 < state.settings.failure_budget_hour <= failures:
             text = (
                 "too many sign-ins without a password have failed in this hour: look for an attack in the audit trail"
@@ -218,7 +218,7 @@ def _of_sign_ins(state: State, now_ms: int) -> Iterator[SiteProblem]:
             yield critical("failure_budget", text, subject=application, count=failures, until_ms=until_ms)
 
 
-def of_client(state: State, identity: str, now_ms: int) -> Iterator[SiteProblem]:
+def find_client_problems(state: State, identity: str, now_ms: int) -> Iterator[SiteProblem]:
     client = get_client(state, identity)
     if client is None or client.revoked_ms or not client.certificates:
         return

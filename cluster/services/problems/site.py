@@ -16,17 +16,17 @@ OFFSITE_DRILL_DAYS: Final = 30
 DRILL_LACKS_MEMORY: Final = "memory"  # in the place of a failed step
 
 
-def of_site(found: ListMachinesResponse, *, in_container: bool = False) -> Iterator[SiteProblem]:
+def find_site_problems(found: ListMachinesResponse, *, in_container: bool = False) -> Iterator[SiteProblem]:
     for machine in found.machines:
-        yield from _of_machine(machine, in_container=in_container)
+        yield from _find_machine_problems(machine, in_container=in_container)
         if found.console_shares_name and has_pages_without_console(machine.allowed):
             text = (
                 f"{machine.name} may serve pages under the console's host name, so it could take over staff sessions:"
                 " add console_url to the table [web] with `watchword site edit`"
             )
             yield warning("console_shares_name", text, machine=machine.name)
-    yield from _of_offsite(found)
-    yield from _of_certificates(found)
+    yield from _find_offsite_problems(found)
+    yield from _find_certificate_problems(found)
     for service in found.services:
         if not any(service in each.services for each in found.machines):
             text = f"no machine runs the service {service}: start `watchword agent`, or use `watchword machine set`"
@@ -36,7 +36,7 @@ def of_site(found: ListMachinesResponse, *, in_container: bool = False) -> Itera
             yield warning("service_unassigned", text, subject=service)
 
 
-def _of_machine(machine: Machine, *, in_container: bool) -> Iterator[SiteProblem]:
+def _find_machine_problems(machine: Machine, *, in_container: bool) -> Iterator[SiteProblem]:
     name = machine.name
     report = machine.report
     if is_silent(machine):
@@ -67,7 +67,7 @@ def _may_back_up(machine: Machine, found: ListMachinesResponse) -> bool:
     return "backups" in machine.services and (has_node or is_pending(machine, found))
 
 
-def _of_offsite(found: ListMachinesResponse) -> Iterator[SiteProblem]:
+def _find_offsite_problems(found: ListMachinesResponse) -> Iterator[SiteProblem]:
     copy = found.offsite
     if copy.overdue:
         age = f"{copy.age_ms // 1000} s" if copy.age_ms < 120_000 else f"{copy.age_ms // 60_000:,} min"
@@ -81,7 +81,7 @@ def _of_offsite(found: ListMachinesResponse) -> Iterator[SiteProblem]:
         yield warning("kit_without_offsite", f"the recovery kit can't read the off-site copies; {advice}")
 
 
-def _of_certificates(found: ListMachinesResponse) -> Iterator[SiteProblem]:
+def _find_certificate_problems(found: ListMachinesResponse) -> Iterator[SiteProblem]:
     for certificate in web_certificates(found):
         is_ordered = certificate.source == "acme"
         if certificate.problem:
@@ -99,7 +99,7 @@ def _of_certificates(found: ListMachinesResponse) -> Iterator[SiteProblem]:
             yield notice("web_certificate_temporary", text, subject=certificate.host)
 
 
-def of_kit(
+def find_kit_problems(
     found: ListMachinesResponse, kek_id: str, now_ms: int, *, in_container: bool = False
 ) -> Iterator[SiteProblem]:
     """`kek_id` is the cluster's present key-encryption key."""
@@ -117,14 +117,16 @@ def of_kit(
         yield warning("kit_unverified", text)
 
 
-def of_schedule(found: ListMachinesResponse, *, has_archive: bool, in_container: bool = False) -> Iterator[SiteProblem]:
+def find_schedule_problems(
+    found: ListMachinesResponse, *, has_archive: bool, in_container: bool = False
+) -> Iterator[SiteProblem]:
     """A recovery kit restores nothing without backups. `has_archive`: this node's own configuration may have them."""
     if (found.HasField("kit") or in_container) and "backups" not in found.services and not has_archive:
         advice = "turn them on as docs/containers.md describes" if in_container else "run `watchword setup backups`"
         yield warning("backups_off", f"the site has no scheduled backups: {advice}")
 
 
-def of_drill(
+def find_drill_problems(
     found: ListMachinesResponse, created_ms: int, now_ms: int, *, in_container: bool = False
 ) -> Iterator[SiteProblem]:
     """`created_ms` is when the cluster was created."""
@@ -153,7 +155,9 @@ def of_drill(
         yield warning("drill_overdue", text, since_ms=due_ms)
 
 
-def of_offsite_drill(found: ListMachinesResponse, folders: Collection[str], now_ms: int) -> Iterator[SiteProblem]:
+def find_offsite_drill_problems(
+    found: ListMachinesResponse, folders: Collection[str], now_ms: int
+) -> Iterator[SiteProblem]:
     """`folders` has the state of each node's backup folder.
 
     Machines can't read the off-site copies, so the nightly drill says nothing about them. Where no other copy would

@@ -19,7 +19,7 @@ def problems(state: State) -> Iterator[SiteProblem]:
     overridden: dict[bytes, int] = {}
     for key in state.find(WATCHED_ACCOUNTS, UNHELD):
         if watched_accounts.is_ignored(state, key):
-            watched = watched_accounts.of(state, key)
+            watched = watched_accounts.read_record(state, key)
             (overridden if watched.hold is Hold.OVERRIDDEN else ignored)[key] = watched.since_ms
     if ignored:
         is_on = state.settings.follow_disabled_accounts
@@ -32,7 +32,8 @@ def problems(state: State) -> Iterator[SiteProblem]:
     staff = {
         key: record.since_ms
         for key in state.keys(STAFF)
-        if (record := state.read(STAFF, key)) and standing.of(state, key.decode()) is standing.Standing.UNMATCHED
+        if (record := state.read(STAFF, key))
+        and standing.standing_of(state, key.decode()) is standing.Standing.UNMATCHED
     }
     if staff:
         text = (

@@ -106,7 +106,7 @@ def offer_of(asks: FrontEnd, options: Options, settings: Settings) -> Offer:
 def methods_for(state: State, application: Application, key: bytes) -> frozenset[Proof]:
     """The methods that the application accepts for this user, whether or not the user has enrolled them."""
     methods, only_with_pin, not_with_pin = application.offer
-    if state.packed(PINS, key) is None:
+    if state.read_packed(PINS, key) is None:
         methods -= only_with_pin
     if state.settings.oath_pin == OathPin.REQUIRED or (state.read(USER_DETAILS, key) or NOBODY).pin_mode:
         methods -= not_with_pin
@@ -118,5 +118,5 @@ def methods_for(state: State, application: Application, key: bytes) -> frozenset
 def predict(state: State, application: Application, rule: Rule | None, user_id: str, now_ms: int) -> Requirement:
     """What a user would have to do at the application under the deciding rule, with the methods that work there."""
     asks = application.asks._replace(methods=methods_for(state, application, user_id.encode()))
-    narrowed = enforcement.narrowed(Verdict(rule), application.access).rule
+    narrowed = enforcement.narrow_verdict(Verdict(rule), application.access).rule
     return requirements.requirement_of(state, narrowed, user_id, asks, now_ms)

@@ -9,7 +9,7 @@ from msgspec.structs import asdict, replace
 from cluster.services import limits
 from cluster.services.core import fields
 from cluster.services.core.gate import current_caller
-from cluster.services.core.refusals import check
+from cluster.services.core.refusals import raise_if_refused
 from cluster.services.core.state_gateway import StateGateway
 from cluster.services.core.versions import refuse_newer
 from cluster.services.errors import invalid
@@ -47,12 +47,12 @@ async def assess_sign_in(
         raise invalid("other_names", f"must be at most {requirements.OTHER_NAMES_MAX} names")
     if current_caller().is_api_key:
         refuse_newer(gateway.state, features.ASSESSING_KEYS)
-    access = gateway.understood(access_of(request.client))
+    access = gateway.downgrade_access_context(access_of(request.client))
     command = Assess(
         fields.user_id(request.user_id),
         *client_info(request.client),
         tuple(
-            normalised_name(fields.bounded("other_names", each, limits.USER_ID_BYTES_MAX))
+            normalised_name(fields.check_max_bytes("other_names", each, limits.USER_ID_BYTES_MAX))
             for each in request.other_names
         ),
         request.needs_factor,
@@ -64,15 +64,15 @@ async def assess_sign_in(
     )
     if gateway.state.identity.command_version < Assess.SINCE:
         return requirement_message(gateway.state, ANY_FACTOR, NO_VERDICT, command.user_id)
-    directory_id = fields.bounded("directory_id", request.directory_id, limits.SOURCE_ID_CHARACTERS_MAX)
+    directory_id = fields.check_max_bytes("directory_id", request.directory_id, limits.SOURCE_ID_CHARACTERS_MAX)
     if directory_id and gateway.state.identity.command_version >= AssessAccount.SINCE:
         command = AssessAccount(**asdict(command), directory_id=directory_id)
-    result = gateway.trial(command, access=access)
-    check(result)
-    found = command.ANSWER.of(result)
+    result = gateway.dry_run(command, access=access)
+    raise_if_refused(result)
+    found = command.ANSWER.value_of(result)
     is_recorded = found is not None and (not request.after_failure or found[0] in {Outcome.ACCEPT, Outcome.FORWARD})
     if is_recorded or requirements.corrects_typo(gateway.state, command, access, gateway.state.position.stamp_ms):
-        result = await gateway.change(command, request.request_id, context, access=access)
+        result = await gateway.propose_or_raise(command, request.request_id, context, access=access)
     state = gateway.state
     client = current_caller().identity
     who = requirements.identity_of(state, command)
@@ -84,7 +84,7 @@ async def assess_sign_in(
     short = client.removeprefix(client_prefix(state.identity.cluster_id))
     asks = requirements.front_end_of(state, command, place, short)
     required = requirements.requirement_of(state, verdict.rule, command.user_id, asks, now_ms)
-    number, token_id = command.ANSWER.of(result) or (Outcome.SECOND_FACTOR, "")
+    number, token_id = command.ANSWER.value_of(result) or (Outcome.SECOND_FACTOR, "")
     decided = Outcome(number)
     if required.outcome is not decided:  # a later entry has changed something, and the log's decision counts
         required = ANY_FACTOR if decided is Outcome.SECOND_FACTOR else Requirement(decided, token_id=token_id)

@@ -58,7 +58,7 @@ def admitting_option(
     if option and not requirements.is_in_doubt(state, resolver.resolve(state, user_id), now_ms):
         return option
     key = user_id.encode()
-    if in_exempt_network and state.packed(USERS, key) is not None and not is_held_up(state, key, now_ms):
+    if in_exempt_network and state.read_packed(USERS, key) is not None and not is_held_up(state, key, now_ms):
         return EXEMPT_NETWORKS
     return None
 
@@ -68,6 +68,8 @@ def strangers(state: State, *lists: RuleIndex) -> Generator[None, None, set[str]
     named = {each.removeprefix(DELETED).encode() for index in lists for each in index.users.named}
     by_groups: dict[bytes, bytes] = {}
     for piece in filter(None, state.pieces(MEMBERSHIPS)):
-        by_groups |= {groups: key for key, groups in piece.items() if key not in named and not state.packed(USERS, key)}
+        by_groups |= {
+            groups: key for key, groups in piece.items() if key not in named and not state.read_packed(USERS, key)
+        }
         yield
-    return {STRANGER, *(key.decode() for key in (*named, *by_groups.values()) if not state.packed(USERS, key))}
+    return {STRANGER, *(key.decode() for key in (*named, *by_groups.values()) if not state.read_packed(USERS, key))}

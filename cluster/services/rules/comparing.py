@@ -162,7 +162,7 @@ class Comparison:
         found: dict[Finding, Users] = defaultdict(list)
         for kind, users in kinds.items():
             if (rules := population.without_devices(kind)) not in decided:
-                decided[rules] = yield from self._decided(rules, situations)
+                decided[rules] = yield from self._decide_situations(rules, situations)
             (cases, overlaps) = decided[rules]
             devices = population.devices_of(kind)
             if (cases, devices) not in known:
@@ -176,7 +176,7 @@ class Comparison:
                 yield
         if not self._exemptions[_AFTER].require_user_match:
             for kind in (yield from self._strangers()):
-                cases, _ = yield from self._decided(kind, situations)
+                cases, _ = yield from self._decide_situations(kind, situations)
                 found |= {each: [] for each in self._openings(REQUIRE_USER_MATCH, cases)}
         return found
 
@@ -222,11 +222,11 @@ class Comparison:
             yield
         return [_Situation(*place, *time) for place, time in product(addresses.values(), hours)]
 
-    def _decided(
+    def _decide_situations(
         self, kind: int, situations: list[_Situation]
     ) -> Generator[None, None, tuple[frozenset[_Case], list[Overlap]]]:
         before = self._users.before.facts(kind)
-        supposed = self._supposed(self._users.after.facts(kind))
+        supposed = self._list_possible_facts(self._users.after.facts(kind))
         cases = set[_Case]()
         overlaps = [set[Overlap]() for _ in supposed]
         for (supposition, user), situation in product(enumerate(supposed), situations):
@@ -242,7 +242,7 @@ class Comparison:
         certain = set.intersection(*overlaps)
         return frozenset(cases), [each._replace(is_unconfirmed=each not in certain) for each in set().union(*overlaps)]
 
-    def _supposed(self, user: UserFacts) -> list[UserFacts]:
+    def _list_possible_facts(self, user: UserFacts) -> list[UserFacts]:
         """The user in none of the unread groups, in all, and in those of one rule, which another may not outweigh."""
         if not (unread := user.unknown_groups & self._unread):
             return [user]
@@ -251,13 +251,13 @@ class Comparison:
         single = (unread & 1 << place | limit for place in range(unread.bit_length()))
         return [read._replace(groups=read.groups | each) for each in dict.fromkeys((0, unread, *single))]
 
-    def _seen(self, number: int, address: bytes) -> bytes:
+    def _address_as_seen(self, number: int, address: bytes) -> bytes:
         """The address as the application knows it on one side."""
         return address if (application := self._applications[number]) and application.has_address else UNKNOWN
 
     def _verdict(self, number: int, user: UserFacts, address: bytes, at_ms: int, hours: int) -> Verdict:
         side = self._sides[number]
-        address = self._seen(number, address)
+        address = self._address_as_seen(number, address)
         if self._applications[number] is None or side.limit(self._name) & ~user.groups:
             return Verdict(permitted.NO_MEMBER)
         lenient = self._lenient[number] and not address
@@ -280,7 +280,7 @@ class Comparison:
             found = _Terms()
             if application is not None:
                 grant = compute_grant(state, application, rule, user_id, self._now_ms, is_exempt=case.are_exempt[side])
-                rule = enforcement.narrowed(Verdict(rule), application.access).rule or Rule("")
+                rule = enforcement.narrow_verdict(Verdict(rule), application.access).rule or Rule("")
                 allowed = frozenset(filter(rule.allows, _BY_STRENGTH))
                 offered = methods_for(state, application, user_id.encode())
                 accepted = (allowed & offered) - device_rules.refused_methods(state, rule, user_id.encode())

@@ -23,14 +23,14 @@ def with_names(file: bytes, names: Mapping[str, str]) -> bytes:
         if "users" in rule:
             rule["users"] = [names.get(normalised_name(each), each) for each in rule["users"]]
     with suppress(ValueError):
-        if tomllib.loads(text := _replaced(file.decode(), names)) == tables == tomllib.loads(as_typed(text)):
+        if tomllib.loads(text := _replace_names(file.decode(), names)) == tables == tomllib.loads(as_typed(text)):
             return text.encode()
     # An unusual file, such as one with quoted keys, loses its comments.
     text = "\n".join(f"[[rules]]\n{tomli_w.dumps(each)}" for each in tables.get("rules", ()))
     return (text if as_typed(text) == text else escaped(text)).encode()
 
 
-def _replaced(text: str, names: Mapping[str, str]) -> str:
+def _replace_names(text: str, names: Mapping[str, str]) -> str:
     is_in_users = False
 
     def replace(token: re.Match[str]) -> str:

@@ -17,7 +17,7 @@ def digests(state: State, lease: str) -> dict[int, bytes]:
     return {number: digest_of(part) for number, part in parts if part}
 
 
-def named(state: State, lease: str, name: str) -> list[str] | None:
+def find_spellings(state: State, lease: str, name: str) -> list[str] | None:
     """The spellings that tell the directory's groups with this name apart. None if the list can't say."""
     if "=" in name:  # a distinguished name
         return None
@@ -27,7 +27,7 @@ def named(state: State, lease: str, name: str) -> list[str] | None:
     return found if found or is_complete else None
 
 
-def containing(state: State, lease: str, text: str) -> Iterator[list[str]]:
+def search_spellings(state: State, lease: str, text: str) -> Iterator[list[str]]:
     """Yield, part by part, the spellings of the groups with this text in their names."""
     wanted = normalised_name(text)
     for number in range(LIST_PARTS):

@@ -6,15 +6,15 @@ from heapq import nsmallest
 from itertools import chain, islice
 from typing import Final, NamedTuple
 
-from cluster.services.core.slices import at_once
+from cluster.services.core.slices import run_at_once
 from cluster.services.disconnects.receipts import is_reachable
 from cluster.services.rules import policies, population, review, totals, traits
 from cluster.services.rules.applications import Application, Options, application_of, has_address
 from cluster.services.rules.comparing import Change, Comparison, Finding, Opening, Stranding
-from cluster.services.rules.loosening import loosened
+from cluster.services.rules.loosening import list_loosened_options
 from cluster.services.rules.overlaps import Overlap, warning_about
 from cluster.services.rules.population import Population, Side, Sides, Users
-from cluster.services.rules.review import WARNINGS_MAX, listed
+from cluster.services.rules.review import WARNINGS_MAX, format_names
 from cluster.services.rules.rule_file import last_day
 from cluster.services.site.file_facts import display_name_of
 from cluster.state.apply import State
@@ -65,11 +65,15 @@ class _Counts(NamedTuple):
     tightened: tuple[int, int]
 
 
-def compared(before: State, after: State, now_ms: int) -> AccessReview:
+def compare_states(before: State, after: State, now_ms: int) -> AccessReview:
     """Who gains and who loses if `after` replaces `before`, which has the same users. It runs without a pause."""
-    sides = population.sides_of(policies.in_effect(before, now_ms), policies.coming(before, after, now_ms))
-    samples = traits.everyone(before, at_once(traits.apart(before, sides.after.state, sides.after.index, now_ms)))
-    return at_once(try_change(sides, samples, now_ms)).review
+    sides = population.sides_of(
+        policies.policy_in_effect(before, now_ms), policies.coming_policy(before, after, now_ms)
+    )
+    samples = traits.everyone(
+        before, run_at_once(traits.find_special_users(before, sides.after.state, sides.after.index, now_ms))
+    )
+    return run_at_once(try_change(sides, samples, now_ms)).review
 
 
 def try_change(
@@ -80,30 +84,30 @@ def try_change(
     state = after.state
     index = after.index
     keeps_rules = after.index is before.index
-    warnings = [] if keeps_rules else (yield from review.of_list(state, index, after.applications, now_ms))
-    awaited, unread = _awaited(sides, now_ms, waits=waits and not keeps_rules)
+    warnings = [] if keeps_rules else (yield from review.review_list(state, index, after.applications, now_ms))
+    awaited, unread = _find_awaited_groups(sides, now_ms, waits=waits and not keeps_rules)
     warnings += review.warn_of_awaited_groups(awaited)
-    names = _examined(sides)
-    users = yield from population.sorted_into_kinds(sides, samples if names else ())
-    counts = yield from _by_application(users, names, unread, now_ms)
-    first = yield from _overlapping(index, counts)
+    names = _select_applications(sides)
+    users = yield from population.sort_into_kinds(sides, samples if names else ())
+    counts = yield from _count_by_application(users, names, unread, now_ms)
+    first = yield from _warn_of_overlaps(index, counts)
     rows = list[Row]()
     tightened = list[RuleWarning]()
     stranded = list[RuleWarning]()
     for name, application_counts in counts.items():
         options = after.applications.get(name) or before.applications.get(name, {})
-        changed = loosened(before.applications.get(name, {}), after.applications.get(name, {}))
+        changed = list_loosened_options(before.applications.get(name, {}), after.applications.get(name, {}))
         rows += _option_rows(name, options, changed, application_counts.findings)
         for finding in sorted(one for one in application_counts.findings if isinstance(one, Change)):
             rows.append(_row(_change(name, options, finding), application_counts.findings[finding]))
             yield
         if before.permitted.get(name) != after.permitted.get(name) and is_reachable(after.applications.get(name, {})):
-            rows += yield from _disconnected(users, name, options, unread)
+            rows += yield from _list_disconnect_rows(users, name, options, unread)
         if keeps_rules or (name in before.of_site and name not in after.of_site):
             continue
         stranded += _warn_of_stranded_users(name, application_counts.findings)
         warnings += _warn_of_missing_methods(name, application_counts.without_method, now_ms)
-        warnings += review.of_application(state, index, name, options, now_ms)
+        warnings += review.review_application(state, index, name, options, now_ms)
         warnings += review.warn_of_static_challenge(index, name, options)
         tightened += _warn_of_tightening(index, name, options, *application_counts.tightened)
         yield
@@ -127,16 +131,18 @@ def _option_rows(name: str, options: Options, changed: list[str], findings: Mapp
         yield Row(change, [])
 
 
-def _disconnected(users: Population, name: str, options: Options, unread: int) -> Generator[None, None, list[Row]]:
+def _list_disconnect_rows(
+    users: Population, name: str, options: Options, unread: int
+) -> Generator[None, None, list[Row]]:
     """The row of the users who have signed in to the application, and are outside of its new permitted groups."""
     state = users.before.state
     limit = users.after.limit(name)
     found = list[bytes]()
-    for kind, own in (yield from users.at(name)).items():
+    for kind, own in (yield from users.kinds_at(name)).items():
         facts = users.after.facts(kind)
         if limit & ~facts.groups & (unread | ~facts.unknown_groups):
             for key in chain.from_iterable(own):
-                if any(e.application == name and not e.progress for e in signed_in.of(state, key).signed_in):
+                if any(e.application == name and not e.progress for e in signed_in.read_record(state, key).signed_in):
                     found.append(key)
                 yield
     change = AccessChange(application=name, display_name=display_name_of(name, options), kind="connection")
@@ -169,7 +175,7 @@ def with_interim(final: DryRun, interim: DryRun) -> Generator[None, None, DryRun
     return final._replace(rows=sorted(rows, key=lambda each: (not each.change.application, each.change.application)))
 
 
-def listed_in_full(found: DryRun, keys: Sequence[bytes]) -> Generator[None, None, AccessReview]:
+def list_in_full(found: DryRun, keys: Sequence[bytes]) -> Generator[None, None, AccessReview]:
     """All changes, each with its `members` among `keys`, which are the only users that the dry run has examined."""
     places = {key: place for place, key in enumerate(keys)}
     page = AccessReview(is_page=True)
@@ -184,36 +190,36 @@ def listed_in_full(found: DryRun, keys: Sequence[bytes]) -> Generator[None, None
     return page
 
 
-def _examined(sides: Sides) -> list[str]:
+def _select_applications(sides: Sides) -> list[str]:
     """The applications at which something may change. The empty name stands for all that nothing names."""
     before, after = sides
     names = before.of_site | after.of_site
     old = before.policy
     new = after.policy
     is_alike = old.index is new.index and old.known is new.known and old.services.keys() == new.services.keys()
-    if not is_alike or after.state.supposed_keys(MEMBERSHIPS):
+    if not is_alike or after.state.previewed_keys(MEMBERSHIPS):
         return [*sorted({*names, *before.index.applications.named, *after.index.applications.named}), ""]
     own = [{name: (each.applications.get(name), each.permitted.get(name)) for name in each.of_site} for each in sides]
     return sorted(name for name in names if own[0].get(name) != own[1].get(name))
 
 
-def _awaited(sides: Sides, now_ms: int, *, waits: bool) -> tuple[list[str], int]:
+def _find_awaited_groups(sides: Sides, now_ms: int, *, waits: bool) -> tuple[list[str], int]:
     """The groups for which the change would wait, and the new policy's bits that depend on them."""
     before, after = sides
     names = revisions.awaited_groups(after.state, after.index, now_ms) if waits else []
     unread = after.index.for_groups(names)
     for name, groups in after.permitted.items():
-        if own := permitted.awaited(after.state, Permission(groups, before.permitted.get(name, ())), now_ms):
+        if own := permitted.awaited_groups(after.state, Permission(groups, before.permitted.get(name, ())), now_ms):
             names = [*names, *map(str, own)]
             unread = unread | after.limit(name)
     if (old := before.policy.known) is not (new := after.policy.known):  # a name may stand for another group now
         rebound = {each for each in before.groups() & after.groups() if new.is_awaited(each) > old.is_awaited(each)}
         names = [*names, *sorted(map(str, rebound))]
-        unread = unread | after.naming(rebound)
+        unread = unread | after.conditions_naming(rebound)
     return list(dict.fromkeys(names)), unread
 
 
-def _by_application(
+def _count_by_application(
     users: Population, names: Sequence[str], unread: int, now_ms: int
 ) -> Generator[None, None, dict[str, _Counts]]:
     """Applications that are alike, and have the same rules and permitted groups, are examined once."""
@@ -226,13 +232,13 @@ def _by_application(
     for name in names:
         applications = _application(before, after, name), _application(after, before, name)
         if (alike := (applications, users.mask(name))) not in known:
-            kinds = yield from users.at(name)
+            kinds = yield from users.kinds_at(name)
             # Where addresses are known, the totals are for users who are in none of the networks.
             by_networks = lenient or has_address(after.applications.get(name, {}))
             known[alike] = _Counts(
                 (yield from Comparison(users, name, applications, unread, now_ms).findings(kinds)),
                 (yield from totals.count_without_method(state, users, name, kinds, now_ms, lenient=by_networks)),
-                (yield from totals.tightened(users, name, kinds, now_ms)) if lenient else (0, 0),
+                (yield from totals.count_tightened_users(users, name, kinds, now_ms)) if lenient else (0, 0),
             )
         found[name] = known[alike]
         yield
@@ -266,7 +272,7 @@ def _row(change: AccessChange, users: Users) -> Row:
     return Row(change, users)
 
 
-def _overlapping(index: RuleIndex, counts: Mapping[str, _Counts]) -> Generator[None, None, list[RuleWarning]]:
+def _warn_of_overlaps(index: RuleIndex, counts: Mapping[str, _Counts]) -> Generator[None, None, list[RuleWarning]]:
     """One warning for each pair of rules, with those about denials first. It counts a user once."""
     sizes: dict[Overlap, dict[int, int]] = defaultdict(dict)
     places: dict[Overlap, list[str]] = defaultdict(list)
@@ -306,6 +312,6 @@ def _warn_of_missing_methods(name: str, counts: Mapping[int, int], now_ms: int) 
 def _warn_of_tightening(index: RuleIndex, name: str, options: Options, users: int, rules: int) -> Iterator[RuleWarning]:
     if users:
         when = "whenever their IP address is unknown" if has_address(options) else "at every sign-in"
-        names = listed([rule.name for rule in index.rules_of((rules & ~index.skipping) or rules)])
+        names = format_names([rule.name for rule in index.rules_of((rules & ~index.skipping) or rules)])
         text = f"{name or _OTHERS}: {counted(users, 'user')} must also satisfy {names} {when}"
         yield RuleWarning(kind="unknown_address", subject=name, users=users, text=text)

@@ -65,11 +65,11 @@ class _Decision(NamedTuple):
     in_exempt_network: bool
 
 
-def by_application(
+def examine_applications(
     sides: Sides, samples: traits.Samples, now_ms: int
 ) -> Generator[None, None, dict[str, dict[Way, Reach]]]:
     """Both sides are the policy in effect. The empty name stands for all applications that nothing names."""
-    users = yield from population.sorted_into_kinds(sides, samples)
+    users = yield from population.sort_into_kinds(sides, samples)
     side = users.before
     radius = tables_in(users.before.policy.site_file).get("radius")
     forwards = isinstance(radius, dict) and "forward" in radius
@@ -83,7 +83,7 @@ def by_application(
 
 def bypass_use(sides: Sides, user_id: str, now_ms: int) -> Generator[None, None, BypassUse]:
     """Find out where a user's bypass works. The sides are those of a state from `simulate_bypass`."""
-    found = yield from by_application(sides, iter([[(user_id.encode(), None)]]), now_ms)
+    found = yield from examine_applications(sides, iter([[(user_id.encode(), None)]]), now_ms)
     takes = {name or OTHER_APPLICATIONS: Way("bypass") in ways for name, ways in found.items() if name != CONSOLE}
     applications = takes.keys() - {PORTAL, OTHER_APPLICATIONS} or {OTHER_APPLICATIONS}
     return BypassUse(
@@ -95,9 +95,9 @@ def bypass_use(sides: Sides, user_id: str, now_ms: int) -> Generator[None, None,
 
 def simulate_bypass(state: State, user_id: str, now_ms: int) -> State:
     """The state as it would be if the user had a bypass. Nothing is stored."""
-    draft = state.draft()
+    draft = state.begin_draft()
     draft.write(BYPASSES, user_id.encode(), Bypass(b"", b"", now_ms + 60_000, "", "", without_code=True))
-    return state.supposing(draft)
+    return state.with_transaction(draft)
 
 
 def _service_accounts(options: Options) -> Iterator[tuple[Way, Reach]]:
@@ -116,9 +116,9 @@ class _Examination:
         self._now_ms = now_ms
         self._index = users.before.index
         self._limit = users.before.limit(name)
-        draft = users.before.state.draft()
+        draft = users.before.state.begin_draft()
         draft.write(USERS, _NEWCOMER.encode(), User(True, now_ms))
-        self._state = users.before.state.supposing(draft)
+        self._state = users.before.state.with_transaction(draft)
         application = application_of(self._state, name, options)
         asks = application.asks._replace(can_forward=application.asks.can_forward and forwards, in_directory=True)
         self._application = application._replace(asks=asks)
@@ -130,7 +130,7 @@ class _Examination:
 
     def ways(self) -> Generator[None, None, dict[Way, Reach]]:
         situations = yield from self._situations()
-        kinds = yield from self._users.at(self._name)
+        kinds = yield from self._users.kinds_at(self._name)
         subjects = [
             (self._users.typical[population.devices_of(kind)], self._users.before.facts(kind), keys)
             for kind, keys in kinds.items()
@@ -141,7 +141,7 @@ class _Examination:
             own = set[Way]()
             count = population.count(keys)
             for supposed in self._memberships(facts):
-                for key, decision in (yield from self._decided(supposed, situations)):
+                for key, decision in (yield from self._decide_situations(supposed, situations)):
                     for cause, until_ms in self._causes_of(key, decision, user_id).items():
                         reach = found.setdefault(way := _way_of(cause, decision), Reach())
                         reach.until_ms = max(reach.until_ms, until_ms)
@@ -158,7 +158,9 @@ class _Examination:
     def _anyone(self) -> UserFacts:
         """A name that no user has yet may be in any group, and may be one for which a rule is waiting."""
         index = self._index
-        free = (e for e in index.users.named if not e.startswith(DELETED) and not self._state.packed(USERS, e.encode()))
+        free = (
+            e for e in index.users.named if not e.startswith(DELETED) and not self._state.read_packed(USERS, e.encode())
+        )
         certain = index.users.free & index.groups.free
         return UserFacts(-1, certain | self._limit, index.for_users(free) & ~certain)
 
@@ -190,7 +192,7 @@ class _Examination:
             yield
         return [_Situation(*place, each) for place, each in product(places.values(), hours)]
 
-    def _decided(
+    def _decide_situations(
         self, facts: UserFacts, situations: list[_Situation]
     ) -> Generator[None, None, list[tuple[Hashable, _Decision]]]:
         """The different decisions for these facts, each with a key that stands for its effect."""

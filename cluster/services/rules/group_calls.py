@@ -42,7 +42,7 @@ class GroupCalls(rules_pb2_grpc.RulesServicer):
             raise invalid("groups", f"must be at most {GROUPS_MAX:,}")
         texts = [fields.shown_text("groups", each, 4 * GROUP_CHARACTERS_MAX).strip() for each in request.groups]
         uses = [each for each in Use if (each is Use.RULES) == request.in_rules]
-        found = group_checks.findings(await self._gateway.fresh(context), uses, filter(None, texts))
+        found = group_checks.findings(await self._gateway.read_latest_state(context), uses, filter(None, texts))
         return messages.CheckGroupsResponse(
             findings=(
                 messages.GroupFinding(
@@ -56,10 +56,10 @@ class GroupCalls(rules_pb2_grpc.RulesServicer):
         )
 
     async def RebindGroup(self, request: messages.RebindGroupRequest, context: Context) -> messages.RebindGroupResponse:
-        group = SourcedGroup.of(fields.shown_text("group", request.group, 4 * GROUP_CHARACTERS_MAX))
+        group = SourcedGroup.parse(fields.shown_text("group", request.group, 4 * GROUP_CHARACTERS_MAX))
         if not group.source:
             raise invalid("group", "must have its source, such as directory:Berlin")
-        await self._gateway.change(RebindGroup(*group), request.request_id, context)
+        await self._gateway.propose_or_raise(RebindGroup(*group), request.request_id, context)
         return messages.RebindGroupResponse()
 
     async def BindGroups(self, request: messages.BindGroupsRequest, context: Context) -> messages.BindGroupsResponse:
@@ -74,7 +74,7 @@ class GroupCalls(rules_pb2_grpc.RulesServicer):
             )
             for each in request.groups
         )
-        await self._gateway.change(BindGroups(*lease_of(request), groups), request.request_id, context)
+        await self._gateway.propose_or_raise(BindGroups(*lease_of(request), groups), request.request_id, context)
         return messages.BindGroupsResponse()
 
     async def PutGroupNames(
@@ -83,26 +83,26 @@ class GroupCalls(rules_pb2_grpc.RulesServicer):
         for part in request.parts.values():
             fields.shown_text("parts", part.replace("\n", "").replace("\t", ""), limits.MESSAGE_RECEIVED_BYTES_MAX)
         command = PutGroupNames(*lease_of(request), tuple(sorted(request.parts.items())), request.is_complete)
-        await self._gateway.change(command, request.request_id, context)
+        await self._gateway.propose_or_raise(command, request.request_id, context)
         return messages.PutGroupNamesResponse()
 
 
 def lease_of(request: Any) -> tuple[str, int]:
-    return fields.lease_name(request.lease), fields.within("epoch", request.epoch, 1, limits.LEASE_EPOCH_MAX)
+    return fields.lease_name(request.lease), fields.check_range("epoch", request.epoch, 1, limits.LEASE_EPOCH_MAX)
 
 
-def wanted(state: State, lease: str, *, with_digests: bool) -> rules_pb2.GetWantedGroupsResponse:
+def wanted_groups_response(state: State, lease: str, *, with_digests: bool) -> rules_pb2.GetWantedGroupsResponse:
     """What a connector must follow, and how its groups are bound."""
     now_ms = state.position.stamp_ms
-    known = known_groups.of(state, now_ms)
-    groups = reviewed_groups.beside(state, now_ms, group_uses.in_use(state, now_ms))
+    known = known_groups.current_view(state, now_ms)
+    groups = reviewed_groups.add_to_groups_in_use(state, now_ms, group_uses.groups_in_use(state, now_ms))
     return rules_pb2.GetWantedGroupsResponse(
         requested_ms=(state.read(CONNECTORS, lease.encode()) or Connector()).requested_ms,
-        names=sorted(group_uses.wanted_from(known, groups, lease)),
+        names=sorted(group_uses.names_wanted_from(known, groups, lease)),
         binds=known.command_version >= features.GROUP_IDENTITIES,
         bound=(messages.BoundGroup(**asdict(each)) for group, each in known.bound.items() if group.source == lease),
         foreign=_foreign(known, lease),
-        has_names=state.packed(GROUP_LISTS, lease.encode()) is not None,
+        has_names=state.read_packed(GROUP_LISTS, lease.encode()) is not None,
         name_digests=directory_lists.digests(state, lease) if with_digests else None,
     )
 

@@ -9,7 +9,7 @@ from cluster.services.rules import directory_lists
 from cluster.state.apply import State
 from cluster.state.core import features
 from cluster.state.rules import known_groups
-from cluster.state.rules.deciding import RuleIndex, folded
+from cluster.state.rules.deciding import RuleIndex, fold_name
 from cluster.state.rules.group_uses import USES, Use
 from cluster.state.rules.known_groups import GroupState, KnownGroups
 from cluster.state.rules.sourced_groups import LOCAL, SourcedGroup
@@ -28,14 +28,14 @@ class Finding(NamedTuple):
     spellings: tuple[str, ...] = ()  # of the groups that may be meant
 
 
-def checked(state: State, use: Use, texts: Iterable[str]) -> list[Finding]:
+def check_groups(state: State, use: Use, texts: Iterable[str]) -> list[Finding]:
     """Return the warnings about these groups.
 
     Raises CallError: `GROUP_AMBIGUOUS` in a tightened cluster, or `CLUSTER_VERSION` for a bare name outside the rules.
     """
-    known = known_groups.of(state, state.position.stamp_ms)
+    known = known_groups.current_view(state, state.position.stamp_ms)
     texts = list(texts)
-    if use is not Use.RULES and not all(SourcedGroup.of(each).source for each in texts):
+    if use is not Use.RULES and not all(SourcedGroup.parse(each).source for each in texts):
         refuse_newer(state, features.GROUP_IDENTITIES)
         if use is Use.CLAIMS and not upgrades.takes_options_of_0_5(state):
             problem = "a machine with the previous release can't read a group without its source"
@@ -50,17 +50,22 @@ def checked(state: State, use: Use, texts: Iterable[str]) -> list[Finding]:
 def findings(state: State, uses: Collection[Use], texts: Iterable[str]) -> list[Finding]:
     """A name that one of these uses has already keeps its meaning, so it is not ambiguous."""
     now_ms = state.position.stamp_ms
-    known = known_groups.of(state, now_ms)
-    groups = {known.in_rule(folded(each)) if Use.RULES in uses else SourcedGroup.of(each): each for each in texts}
+    known = known_groups.current_view(state, now_ms)
+    groups = {
+        known.parse_rule_group(fold_name(each)) if Use.RULES in uses else SourcedGroup.parse(each): each
+        for each in texts
+    }
     present = {group for use in uses for group in USES[use].groups(state, now_ms)}
     return [
         each
         for group, text in groups.items()
-        for each in _about(state, known, group, text, is_new=group not in present)
+        for each in _list_findings(state, known, group, text, is_new=group not in present)
     ]
 
 
-def _about(state: State, known: KnownGroups, group: SourcedGroup, typed: str, *, is_new: bool) -> Iterator[Finding]:
+def _list_findings(
+    state: State, known: KnownGroups, group: SourcedGroup, typed: str, *, is_new: bool
+) -> Iterator[Finding]:
     found = known.state_of(state, group)
     spellings = spellings_of(state, known, group, typed.strip())
     is_ambiguous = found is GroupState.AMBIGUOUS or (is_new and len(spellings) > 1)
@@ -80,11 +85,11 @@ def hint_about(group: SourcedGroup) -> str:
 def spellings_of(state: State, known: KnownGroups, group: SourcedGroup, typed: str = "") -> list[str]:
     """The groups that a name is bound to, or that are known to have it. Applications see the case that was `typed`."""
     found = []
-    name = typed if folded(typed) == group.name else group.name
-    bound = {each.source for each in known.meant_by(group)} if not group.source else set()
+    name = typed if fold_name(typed) == group.name else group.name
+    bound = {each.source for each in known.groups_meant_by(group)} if not group.source else set()
     for source in [group.source] if group.source else [LOCAL, *known.directories]:
         own = SourcedGroup(source, group.name)
-        listed = [] if source == LOCAL else directory_lists.named(state, source, group.name) or []
+        listed = [] if source == LOCAL else directory_lists.find_spellings(state, source, group.name) or []
         if source in bound or source in known.candidates(state, group.name):
             listed = listed if len(listed) == 1 else [name]  # one that is followed has no namesakes
         elif source == LOCAL and known.state_of(state, own) is GroupState.EMPTY and group.source:
@@ -96,7 +101,8 @@ def spellings_of(state: State, known: KnownGroups, group: SourcedGroup, typed: s
 def _may_exist(state: State, known: KnownGroups, group: SourcedGroup) -> bool:
     """Whether a directory has neither looked the group up, nor listed all its groups."""
     return any(
-        known.is_unread(each) and directory_lists.named(state, *each) is None for each in known.followed_for(group)
+        known.is_unread(each) and directory_lists.find_spellings(state, *each) is None
+        for each in known.groups_followed_for(group)
     )
 
 
@@ -106,10 +112,10 @@ def _either(spellings: Iterable[str]) -> str:
 
 def rule_warnings(state: State, index: RuleIndex) -> Iterator[RuleWarning]:
     """The findings about a rule list, for each rule that names the group."""
-    known = known_groups.of(state, state.position.stamp_ms)
+    known = known_groups.current_view(state, state.position.stamp_ms)
     found = {each.group: each for each in findings(state, [Use.RULES], index.groups.named)}
     for text, rules in index.groups.named.items():
-        if each := found.get(known.in_rule(text)):
+        if each := found.get(known.parse_rule_group(text)):
             kind = "ambiguous_group" if each.state is GroupState.AMBIGUOUS else "unknown_group"
             for rule in index.rules_of(rules):
                 yield RuleWarning(kind=kind, rule=rule.name, subject=text, text=f'the rule "{rule.name}": {each.text}')

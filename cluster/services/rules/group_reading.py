@@ -30,14 +30,14 @@ def unread(sides: Sides) -> list[SourcedGroup]:
     known = after.policy.known
     if state.identity.command_version < ReadGroups.SINCE:
         return []
-    added = {each for group in after.groups() - before.groups() for each in known.followed_for(group)}
+    added = {each for group in after.groups() - before.groups() for each in known.groups_followed_for(group)}
     alike = (each for each in sorted(added) if known.bound.get(each) == before.policy.known.bound.get(each))
-    return reviewed_groups.fitting(pending(state, list(alike)))
+    return reviewed_groups.select_fitting(select_pending(state, list(alike)))
 
 
-def pending(state: State, groups: Sequence[SourcedGroup]) -> list[SourcedGroup]:
+def select_pending(state: State, groups: Sequence[SourcedGroup]) -> list[SourcedGroup]:
     """Those for which a connector in use has reported neither members nor a problem."""
-    known = known_groups.of(state, state.position.stamp_ms)
+    known = known_groups.current_view(state, state.position.stamp_ms)
     running = {lease for lease, each in known.directories.items() if each.is_running}
     return [each for each in groups if each.source in running and each not in known.reports]
 
@@ -47,11 +47,13 @@ async def read(
 ) -> bool:
     """Ask for the groups, and wait a few seconds. Returns whether a connector is at work, and may still read one."""
     if not set(groups) <= set(reviewed_groups.current(gateway.state, gateway.state.position.stamp_ms)):
-        await gateway.change(ReadGroups(tuple((each.source, each.name) for each in groups)), request_id, context)
+        await gateway.propose_or_raise(
+            ReadGroups(tuple((each.source, each.name) for each in groups)), request_id, context
+        )
     with suppress(TimeoutError):
         async with asyncio.timeout(min(WAIT_S, 0.75 * budget_s(context.time_remaining))):
-            while pending(gateway.state, groups):  # noqa: ASYNC110 - the state announces no changes
+            while select_pending(gateway.state, groups):  # noqa: ASYNC110 - the state announces no changes
                 await asyncio.sleep(_POLL_S)
     state = gateway.state
-    leases = (state.read(LEASES, each.source.encode()) for each in pending(state, groups))
+    leases = (state.read(LEASES, each.source.encode()) for each in select_pending(state, groups))
     return any(each and each.is_held(state.position.stamp_ms) for each in leases)

@@ -35,6 +35,6 @@ LOOSENS: Final[Mapping[str, Callable[[Any, Any], bool]]] = {
 }
 
 
-def loosened(before: Options, after: Options) -> list[str]:
+def list_loosened_options(before: Options, after: Options) -> list[str]:
     """`before` is empty for a new application, and `after` for a removed one."""
     return [option for option, loosens in LOOSENS.items() if after and loosens(before.get(option), after.get(option))]

@@ -5,9 +5,9 @@ from collections import defaultdict
 from collections.abc import Generator
 
 from cluster.services.core.changed_keys import changed_keys, changed_pieces
-from cluster.services.core.slices import in_slices
+from cluster.services.core.slices import run_in_slices
 from cluster.state.apply import State
-from cluster.state.core.copy_on_write import Frozen
+from cluster.state.core.copy_on_write import FrozenPieces
 from cluster.state.rules.group_lists import LIST_PARTS, digest_of_accounts, part_of
 from cluster.state.rules.records import MEMBERSHIPS
 
@@ -18,14 +18,14 @@ class MembershipParts:
     def __init__(self) -> None:
         self._parts: list[dict[bytes, bytes]] = [{} for _ in range(LIST_PARTS)]
         self._digests: dict[int, dict[str, bytes]] = {}  # by part and lease
-        self._seen: Frozen = ()
+        self._seen: FrozenPieces = ()
         self._lock = asyncio.Lock()
 
     async def digests(self, state: State, lease: str) -> list[bytes]:
         """The digest of each part of what was stored under this lease."""
         async with self._lock:
             await self._refresh(state)
-            await in_slices(self._hash())
+            await run_in_slices(self._hash())
             return [self._digests[part].get(lease) or digest_of_accounts(()) for part in range(LIST_PARTS)]
 
     async def keys_from(self, state: State, part: int, key: bytes) -> list[bytes]:
@@ -36,7 +36,7 @@ class MembershipParts:
     async def _refresh(self, state: State) -> None:
         pieces = state.pieces(MEMBERSHIPS)
         try:
-            await in_slices(self._follow(pieces))
+            await run_in_slices(self._follow(pieces))
         except asyncio.CancelledError:  # the parts belong to neither state, so the next call begins anew
             self._parts = [{} for _ in range(LIST_PARTS)]
             self._digests = {}
@@ -44,7 +44,7 @@ class MembershipParts:
             raise
         self._seen = pieces
 
-    def _follow(self, pieces: Frozen) -> Generator[None, None, None]:
+    def _follow(self, pieces: FrozenPieces) -> Generator[None, None, None]:
         """Removals come first, since a record may have moved to another piece."""
         changed = changed_pieces(pieces, self._seen)
         for is_removal in (True, False):

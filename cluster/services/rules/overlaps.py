@@ -67,9 +67,9 @@ class Overlaps:
         if isinstance(combined := verdict.rule, CombinedRule) and combined.action is not Action.DENY:
             places = {self._after.rules[each].name: each for each in _places(verdict.applied)}
             for place in _places(matching & verdict.applied):
-                yield from self._of_results(place, combined, places)
+                yield from self._find_result_overlaps(place, combined, places)
 
-    def _of_results(self, place: int, combined: CombinedRule, places: dict[str, int]) -> Iterator[Overlap]:
+    def _find_result_overlaps(self, place: int, combined: CombinedRule, places: dict[str, int]) -> Iterator[Overlap]:
         """The results that a contributing rule doesn't decide."""
         rule = self._after.rules[place]
         default = Rule("")
@@ -126,7 +126,7 @@ def warning_about(index: RuleIndex, overlap: Overlap, users: int, applications: 
         place=f' in "{subject}"' if subject else "",
         other=f'"{other}"',
     )
-    found = review.about(index.rules[overlap.new], overlap.kind, text, subject, variant, other)
+    found = review.rule_warning(index.rules[overlap.new], overlap.kind, text, subject, variant, other)
     found.users = 0 if is_uncounted else users
     found.unconfirmed = overlap.is_unconfirmed
     return found

@@ -16,7 +16,7 @@ from cluster.services.rules.policies import Policy
 from cluster.services.site.file_facts import applications_in, applications_with_portal
 from cluster.state.apply import State
 from cluster.state.rules import known_groups, named_users
-from cluster.state.rules.deciding import RuleIndex, UserFacts, folded
+from cluster.state.rules.deciding import RuleIndex, UserFacts, fold_name
 from cluster.state.rules.known_groups import Account, KnownGroups
 from cluster.state.rules.permitted import groups_in
 from cluster.state.rules.records import CONSOLE, MEMBERSHIPS, PORTAL, Rule
@@ -65,18 +65,18 @@ class Side:
         lists = (*(rule.groups for rule in index.rules), *(_as_in_rule(policy.known, each) for each in self.lists))
         self.conditions = RuleIndex([Rule("", groups=each) for each in lists])  # only the groups, for each bit
 
-    def holding(self, account: Account) -> int:
+    def conditions_holding(self, account: Account) -> int:
         """The conditions that hold for an account's groups, and after them those that may hold."""
         certain, possible = self.policy.known.rules_of(self.conditions, account)
         return (certain | possible << self.width) << self._shift
 
-    def naming(self, groups: Collection[SourcedGroup]) -> int:
+    def conditions_naming(self, groups: Collection[SourcedGroup]) -> int:
         """The rules and lists of permitted groups that name one of these groups."""
         named = self.conditions.groups.named.items() if groups else ()
-        return reduce(or_, (bits for text, bits in named if self.policy.known.in_rule(text) in groups), 0)
+        return reduce(or_, (bits for text, bits in named if self.policy.known.parse_rule_group(text) in groups), 0)
 
     def groups(self) -> set[SourcedGroup]:
-        return set(map(self.policy.known.in_rule, self.conditions.groups.named.keys() - {_NO_GROUP}))
+        return set(map(self.policy.known.parse_rule_group, self.conditions.groups.named.keys() - {_NO_GROUP}))
 
     def bits(self, user_id: str, holding: int) -> int:
         """Rules are left out if an earlier one decides all sign-ins of this user."""
@@ -90,7 +90,7 @@ class Side:
 
     def bits_of(self, key: bytes) -> int:
         """The same for the stored groups of a name, which need not be a user's."""
-        return self.bits(key.decode(), self.holding(known_groups.account_of(self.state, key)))
+        return self.bits(key.decode(), self.conditions_holding(known_groups.account_of(self.state, key)))
 
     def limit(self, application: str) -> int:
         """The bit of the application's permitted groups; 0 if everyone may enter."""
@@ -122,7 +122,9 @@ def sides_of(before: Policy, after: Policy) -> Sides:
 
 def _as_in_rule(known: KnownGroups, texts: tuple[str, ...]) -> tuple[str, ...]:
     """A group that no rule can name has a source that doesn't exist, and so has no members."""
-    return tuple(text if known.in_rule(text := folded(str(each))) == each else _NO_GROUP for each in groups_in(texts))
+    return tuple(
+        text if known.parse_rule_group(text := fold_name(str(each))) == each else _NO_GROUP for each in groups_in(texts)
+    )
 
 
 class Population(NamedTuple):
@@ -137,7 +139,7 @@ class Population(NamedTuple):
     def mask(self, application: str) -> int:
         return _DEVICES | self.before.mask(application) | self.after.mask(application)
 
-    def at(self, application: str) -> Generator[None, None, dict[int, Users]]:
+    def kinds_at(self, application: str) -> Generator[None, None, dict[int, Users]]:
         """The kinds that differ at one application, with their users. Only staff use the console."""
         mask = self.mask(application)
         found = defaultdict[int, Users](list)
@@ -176,7 +178,7 @@ class _Groups:
         self._stored: dict[Hashable, int] = {}
         self._single: dict[Hashable, int] = {}
 
-    def of(self, alike: traits.Traits, key: bytes) -> int:
+    def conditions_of(self, alike: traits.Traits, key: bytes) -> int:
         local = self._local.get(alike.local_groups)
         stored = self._stored.get(alike.directory_groups)
         if local is not None and stored is not None:
@@ -185,36 +187,38 @@ class _Groups:
         if local is None:
             local = 0
             for name in account.local_groups:
-                local |= self._asked((frozenset({name}), "", (), True))
+                local |= self._conditions_of_fields((frozenset({name}), "", (), True))
         if stored is None:
-            stored = self._asked((_NO_NAMES, account.directory, (), account.is_local))
+            stored = self._conditions_of_fields((_NO_NAMES, account.directory, (), account.is_local))
             for lease, names in account.stored:
                 for name in names:
-                    stored |= self._asked((_NO_NAMES, account.directory, ((lease, (name,)),), False))
+                    stored |= self._conditions_of_fields((_NO_NAMES, account.directory, ((lease, (name,)),), False))
         self._local[alike.local_groups] = local
         self._stored[alike.directory_groups] = stored
         return local | stored
 
-    def _asked(self, fields: tuple[frozenset[str], str, tuple[tuple[str, tuple[str, ...]], ...], bool]) -> int:
+    def _conditions_of_fields(
+        self, fields: tuple[frozenset[str], str, tuple[tuple[str, tuple[str, ...]], ...], bool]
+    ) -> int:
         """`fields` are those of an Account, which would take longer to make than to look up."""
         if (found := self._single.get(fields)) is None:
-            found = self._single[fields] = sum(side.holding(Account(*fields)) for side in self._sides)
+            found = self._single[fields] = sum(side.conditions_holding(Account(*fields)) for side in self._sides)
         return found
 
 
-def sorted_into_kinds(sides: Sides, samples: traits.Samples) -> Generator[None, None, Population]:
+def sort_into_kinds(sides: Sides, samples: traits.Samples) -> Generator[None, None, Population]:
     """The users and their devices are those of the first side."""
     found = Population(*sides, defaultdict(list), [], set())
     (before, after) = sides
     groups = _Groups(sides)
     kinds = found.kinds
-    moved = after.state.supposed_keys(MEMBERSHIPS)
+    moved = after.state.previewed_keys(MEMBERSHIPS)
     numbers: dict[Hashable, int | None] = {}
     known: dict[int, int] = {}  # the bits of the users whom no rule names, by their groups
     for batch in samples:
         for key, alike in batch:
             if alike is None or (devices := numbers.get(alike.devices, -1)) == -1:
-                devices, is_typical = _numbered(before.state, found, key)
+                devices, is_typical = _number_devices(before.state, found, key)
                 if alike is not None and is_typical:
                     numbers[alike.devices] = devices
                 yield
@@ -223,7 +227,7 @@ def sorted_into_kinds(sides: Sides, samples: traits.Samples) -> Generator[None, 
             if alike is None or key in moved:
                 bits = before.bits_of(key) | after.bits_of(key)
                 yield
-            elif (bits := known.get(holding := groups.of(alike, key), -1)) == -1:
+            elif (bits := known.get(holding := groups.conditions_of(alike, key), -1)) == -1:
                 bits = known[holding] = before.bits(key.decode(), holding) | after.bits(key.decode(), holding)
                 yield
             kinds[bits | devices].append(key)
@@ -231,7 +235,7 @@ def sorted_into_kinds(sides: Sides, samples: traits.Samples) -> Generator[None, 
     return found
 
 
-def _numbered(state: State, population: Population, key: bytes) -> tuple[int | None, bool]:
+def _number_devices(state: State, population: Population, key: bytes) -> tuple[int | None, bool]:
     """A new number for the user's devices, or None if the user is disabled; and whether it can stand for others.
 
     A user with a namesake, or with an operator's name, gets less while unenrolled.
@@ -242,6 +246,6 @@ def _numbered(state: State, population: Population, key: bytes) -> tuple[int | N
     if user is None or not user.enabled:
         return None, user is not None
     population.typical.append(name)
-    if state.packed(STAFF, key) is not None:
+    if state.read_packed(STAFF, key) is not None:
         population.staff.add(number)
     return number, not resolver.namesakes(state, name) and not protection.is_protected(state, name)

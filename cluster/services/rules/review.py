@@ -9,7 +9,7 @@ from cluster.services.rules.applications import Options, checks_password, has_ad
 from cluster.services.rules.rule_file import DAY_MS, last_day
 from cluster.state.apply import State
 from cluster.state.rules import enforcement, named_users, permitted, revisions
-from cluster.state.rules.deciding import RuleIndex, decide, folded
+from cluster.state.rules.deciding import RuleIndex, decide, fold_name
 from cluster.state.rules.records import (
     CONSOLE,
     DELETED,
@@ -48,7 +48,7 @@ def problems(state: State, now_ms: int) -> Iterator[RuleWarning]:
             if group.problem:
                 text = f'{lease} can\'t read all members of the group "{group.name}": {group.problem}'
                 yield RuleWarning(kind="group_unreadable", subject=group.name, text=text, detail=group.problem)
-    for name, permission in permitted.by_application(state).items():
+    for name, permission in permitted.permissions_by_application(state).items():
         if permission.written != permission.active:
             admitted = "the previous ones still apply" if permission.active else "everyone may still sign in"
             text = (
@@ -67,14 +67,14 @@ def problems(state: State, now_ms: int) -> Iterator[RuleWarning]:
             yield RuleWarning(kind="shuts_out", text=text)
 
 
-def of_list(
+def review_list(
     state: State, index: RuleIndex, applications: Mapping[str, Options], now_ms: int
 ) -> Generator[None, None, list[RuleWarning]]:
     """The warnings about a new list. `applications` are the tables of the site file."""
     of_groups = list(islice(group_checks.rule_warnings(state, index), WARNINGS_MAX))
     known = {*OWN_APPLICATIONS, *applications}
     for hour_ms in tallies.hours_kept(now_ms, tallies.RECENT_HOURS):
-        known.update(folded(each.application) for each in tallies.of_hour(state, hour_ms))
+        known.update(fold_name(each.application) for each in tallies.list_for_hour(state, hour_ms))
         yield
     found: list[RuleWarning] = []
     current = named_users.current_names(state, revisions.latest(state).revision)
@@ -93,12 +93,16 @@ def of_list(
 
 def warn_of_awaited_groups(awaited: Sequence[str]) -> Iterator[RuleWarning]:
     if awaited:
-        text = f"the change takes effect once the directory connector has read {listed(awaited)}; check that it runs"
+        text = (
+            f"the change takes effect once the directory connector has read {format_names(awaited)}; check that it runs"
+        )
         detail = ", ".join(awaited[:3]) + (", …" if awaited[3:] else "")
         yield RuleWarning(kind="waits", subject=awaited[0], text=text, variant="dry_run", detail=detail)
 
 
-def of_application(state: State, index: RuleIndex, name: str, options: Options, now_ms: int) -> Iterator[RuleWarning]:
+def review_application(
+    state: State, index: RuleIndex, name: str, options: Options, now_ms: int
+) -> Iterator[RuleWarning]:
     """Warn about network rules that apply to an application that doesn't report the user's IP address."""
     rules = index.with_networks & index.for_application(name) & index.for_time(now_ms)
     for rule in () if has_address(options) else index.rules_of(rules):
@@ -112,7 +116,7 @@ def of_application(state: State, index: RuleIndex, name: str, options: Options, 
             variant = "all"
             effect = "and the rules after it must be satisfied from all networks"
         text = f'{effect} in "{name}", where IP addresses are unknown; list the others in `applications`'
-        yield about(rule, "unknown_address", text, name, variant)
+        yield rule_warning(rule, "unknown_address", text, name, variant)
 
 
 def warn_of_static_challenge(index: RuleIndex, name: str, options: Options) -> Iterator[RuleWarning]:
@@ -134,14 +138,16 @@ def _without_ipv6(rule: Rule) -> Iterator[RuleWarning]:
             return
         covered = max(covered, start + (1 << 32 - length))
     if covered == 1 << 32:
-        yield about(rule, "ipv6_missing", "covers all of IPv4 and none of IPv6; remove `networks` to cover everyone")
+        yield rule_warning(
+            rule, "ipv6_missing", "covers all of IPv4 and none of IPv6; remove `networks` to cover everyone"
+        )
 
 
 def _deleted_users(rule: Rule, current: Mapping[str, str]) -> Iterator[RuleWarning]:
     if deleted := _positions(current.get(each, each).startswith(DELETED) for each in rule.users):
         variant, effect = ("deny", "denies") if rule.action is Action.DENY else ("", "doesn't apply to")
         text = f"names deleted users, at position {deleted}, and {effect} new users with their names"
-        yield about(
+        yield rule_warning(
             rule, "deleted_user", f"{text}; remove these entries with `watchword rules edit`", "", variant, deleted
         )
 
@@ -151,7 +157,7 @@ def _changed_users(rule: Rule, current: Mapping[str, str]) -> Iterator[RuleWarni
     outdated = current.keys() - current.values() if rule.users else set()
     if changed := _positions(each in outdated for each in rule.users):
         text = f"has the former names of renamed or deleted users, at position {changed}, and would apply to the next"
-        yield about(
+        yield rule_warning(
             rule,
             "renamed_user",
             f"{text} users with these names; `watchword rules show` has the current ones",
@@ -167,7 +173,9 @@ def _positions(flags: Iterable[bool]) -> str:
 def _never_matches(index: RuleIndex, place: int, now_ms: int) -> Iterator[RuleWarning]:
     rule = index.rules[place]
     if 0 < rule.until_ms <= now_ms:
-        yield about(rule, "never_matches", f"never matches: it ended after {last_day(rule.until_ms)}", variant="ended")
+        yield rule_warning(
+            rule, "never_matches", f"never matches: it ended after {last_day(rule.until_ms)}", variant="ended"
+        )
         return
     # The earlier rules that match each application, group and user that this one matches.
     earlier = ((1 << place) - 1) & ~index.reporting & ~index.continuing
@@ -181,7 +189,7 @@ def _never_matches(index: RuleIndex, place: int, now_ms: int) -> Iterator[RuleWa
         lasts = not other.until_ms or 0 < rule.until_ms <= other.until_ms
         if lasts and other.schedule in (None, rule.schedule) and _covers_networks(other, rule):
             text = f'never matches: the earlier rule "{other.name}" covers all its sign-ins'
-            yield about(rule, "never_matches", text, variant="covered", detail=other.name)
+            yield rule_warning(rule, "never_matches", text, variant="covered", detail=other.name)
             return
 
 
@@ -192,10 +200,10 @@ def _covers_networks(earlier: Rule, rule: Rule) -> bool:
         return False  # it still matches unknown addresses
     wide = set(earlier.networks)
     lengths = {length for _, length in wide}
-    return all(any(_within(each, length) in wide for length in lengths) for each in rule.networks)
+    return all(any(_enclosing_network(each, length) in wide for length in lengths) for each in rule.networks)
 
 
-def _within(network: Network, length: int) -> Network | None:
+def _enclosing_network(network: Network, length: int) -> Network | None:
     """The network with this shorter prefix that contains the given one."""
     first, own = network
     rest = 8 * len(first) - length
@@ -208,11 +216,11 @@ def _unknown_names(state: State, rule: Rule, applications: set[str]) -> Iterator
     for name in rule.applications:
         if name not in applications:
             text = f'names the application "{name}", which is not in the site file and has had no sign-in for two days'
-            yield about(rule, "unknown_application", text, name)
-    is_new = (not each.startswith(DELETED) and state.packed(USERS, each.encode()) is None for each in rule.users)
+            yield rule_warning(rule, "unknown_application", text, name)
+    is_new = (not each.startswith(DELETED) and state.read_packed(USERS, each.encode()) is None for each in rule.users)
     if unknown := _positions(is_new):
         text = f"names users who don't exist, at position {unknown}; it will apply to the first who get these names"
-        yield about(rule, "unknown_user", text, detail=unknown)
+        yield rule_warning(rule, "unknown_user", text, detail=unknown)
 
 
 def _without_effect(rule: Rule, applications: Mapping[str, Options]) -> Iterator[RuleWarning]:
@@ -221,19 +229,21 @@ def _without_effect(rule: Rule, applications: Mapping[str, Options]) -> Iterator
         options = applications.get(name, {})
         kind = options.get("kind")
         if name in OWN_APPLICATIONS and (exempts or rule.remember_ms or rule.unenrolled is Unenrolled.ENROLL):
-            yield about(
+            yield rule_warning(
                 rule, "no_effect", f"exempts no one in the {name}, which always needs a second factor", name, "own"
             )
         elif exempts and kind == "entra":
-            yield about(
+            yield rule_warning(
                 rule, "no_effect", f'exempts no one in "{name}"; use Conditional Access for that', name, "entra"
             )
         elif exempts and not checks_password(options):
-            yield about(
+            yield rule_warning(
                 rule, "no_effect", f'exempts no one in "{name}", where no password is checked', name, "password"
             )
         elif rule.unenrolled is Unenrolled.FORWARD and kind not in {None, "radius"}:
-            yield about(rule, "no_effect", f'forwards no one from "{name}", which does not use RADIUS', name, "forward")
+            yield rule_warning(
+                rule, "no_effect", f'forwards no one from "{name}", which does not use RADIUS', name, "forward"
+            )
 
 
 def _escapes(index: RuleIndex, applications: Mapping[str, Options]) -> Iterator[RuleWarning]:
@@ -250,12 +260,14 @@ def _escapes(index: RuleIndex, applications: Mapping[str, Options]) -> Iterator[
                 yield RuleWarning(kind="escapes", subject=name, text=text, detail=option)
 
 
-def about(rule: Rule, kind: str, text: str, subject: str = "", variant: str = "", detail: str = "") -> RuleWarning:
+def rule_warning(
+    rule: Rule, kind: str, text: str, subject: str = "", variant: str = "", detail: str = ""
+) -> RuleWarning:
     text = f'the rule "{rule.name}" {text}'
     return RuleWarning(kind=kind, rule=rule.name, subject=subject, text=text, variant=variant, detail=detail)
 
 
-def listed(names: Sequence[str]) -> str:
+def format_names(names: Sequence[str]) -> str:
     more = f" and {len(names) - 3} more" if len(names) > 3 else ""
     return ", ".join(f'"{each}"' for each in names[:3]) + more
 

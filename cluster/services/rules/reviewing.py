@@ -9,7 +9,7 @@ from grpc import aio
 
 from cluster.services import limits
 from cluster.services.core import fields
-from cluster.services.core.slices import in_slices
+from cluster.services.core.slices import run_in_slices
 from cluster.services.core.state_gateway import StateGateway
 from cluster.services.errors import invalid
 from cluster.services.rules import dry_run, group_reading, policies, population, traits
@@ -29,7 +29,7 @@ _SITE_PARTS_MAX: Final = 2
 
 
 class Reviews:
-    """`samples` gives the traits of all users, except for those who are `apart`."""
+    """`samples` gives the traits of all users, except for those who are `find_special_users`."""
 
     def __init__(
         self, gateway: StateGateway, pool: HashPool, samples: Callable[[set[bytes]], Awaitable[traits.Samples]]
@@ -48,27 +48,27 @@ class Reviews:
     ) -> ReplaceRulesResponse:
         """Add the results to the answer. `index` has the request's rules, unless it keeps them or `after` has them."""
         groups = _groups_in(self._gateway.state, request)
-        after = after or await self._after(request)
+        after = after or await self._preview_site_change(request)
         state = self._gateway.state
         now_ms = state.position.stamp_ms
-        old = policies.in_effect(state, now_ms)
-        new = policies.coming(state, after, now_ms).proposing(index, groups)
+        old = policies.policy_in_effect(state, now_ms)
+        new = policies.coming_policy(state, after, now_ms).with_proposal(index, groups)
         new = replace(new, other_tables=request.application_tables)
         stages = [await self._pool.run(lambda: population.sides_of(old, new), 1)]
         if request.read_groups and (unread := group_reading.unread(stages[0])):
             answer.still_reading = await group_reading.read(self._gateway, unread, request.request_id, context)
             return answer
         if after is not state and not policies.is_settled(new, now_ms):
-            interim = policies.in_effect(after, now_ms)
+            interim = policies.policy_in_effect(after, now_ms)
             stages.append(await self._pool.run(lambda: population.sides_of(old, interim), 1))
-        apart = await in_slices(traits.apart(state, after, new.index, now_ms))
+        apart = await run_in_slices(traits.find_special_users(state, after, new.index, now_ms))
 
         async def run_stages(keys: Sequence[bytes] | None) -> dry_run.DryRun:
             found = []
             for sides in stages:
                 samples = await self._samples(apart) if keys is None else traits.read_samples(state, keys, apart)
-                found.append(await in_slices(dry_run.try_change(sides, samples, now_ms, waits=not request.at_once)))
-            return await in_slices(dry_run.with_interim(*found)) if found[1:] else found[0]
+                found.append(await run_in_slices(dry_run.try_change(sides, samples, now_ms, waits=not request.at_once)))
+            return await run_in_slices(dry_run.with_interim(*found)) if found[1:] else found[0]
 
         if request.HasField("list_after"):
             answer.review.CopyFrom(await _page(state, request.list_after, run_stages))
@@ -80,12 +80,12 @@ class Reviews:
         answer.review.with_site = request.HasField("site")
         return answer
 
-    async def _after(self, request: ReplaceRulesRequest) -> State:
+    async def _preview_site_change(self, request: ReplaceRulesRequest) -> State:
         """The state after the real command for the request's change of the site, if it has one."""
         if not request.HasField("site"):
             return self._gateway.state
         state = self.with_parts(request)
-        return self._gateway.after(state, *await activation_of(state, request.site))
+        return self._gateway.preview_state(state, *await activation_of(state, request.site))
 
     def with_parts(self, request: ReplaceRulesRequest, further: Iterable[bytes] = ()) -> State:
         """The state as if the parts in the request had been uploaded."""
@@ -93,7 +93,7 @@ class Reviews:
         if len(request.site_parts) > _SITE_PARTS_MAX:
             raise invalid("site_parts", f"must be at most {_SITE_PARTS_MAX}")
         for part in (*request.site_parts, *further):
-            state = self._gateway.after(state, PutPart(part))
+            state = self._gateway.preview_state(state, PutPart(part))
         return state
 
 
@@ -101,11 +101,11 @@ async def _page(
     state: State, after: str, tried: Callable[[Sequence[bytes]], Awaitable[dry_run.DryRun]]
 ) -> AccessReview:
     """One page of the full lists. It has fewer users if there are very many changes."""
-    start = fields.bounded("list_after", after, limits.USER_ID_BYTES_MAX).encode()
+    start = fields.check_max_bytes("list_after", after, limits.USER_ID_BYTES_MAX).encode()
     keys = list(islice(traits.users_after(state, start), PAGE_USERS + 1))
     size = PAGE_USERS
     while True:
-        page = await in_slices(dry_run.listed_in_full(await tried(keys[:size]), keys[:size]))
+        page = await run_in_slices(dry_run.list_in_full(await tried(keys[:size]), keys[:size]))
         if page.ByteSize() <= _PAGE_BYTES_MAX or size == 1:
             page.next_after = keys[size - 1].decode() if keys[size:] else ""
             return page
@@ -118,6 +118,6 @@ def _groups_in(state: State, request: ReplaceRulesRequest) -> Groups:
     if len(listed) > 2 * APPLICATIONS_MAX or not all(map(SECRET_NAME.fullmatch, listed)):
         raise invalid("permitted_groups", "must have the names of applications")
     groups = {name: tuple(each.names) for name, each in listed.items()}
-    permitted_groups.changed({}, groups)
-    permitted_groups.checked(state, groups)
+    permitted_groups.with_changed_groups({}, groups)
+    permitted_groups.check_new_groups(state, groups)
     return groups

@@ -15,7 +15,7 @@ from cluster.services.core import fields
 from cluster.services.errors import CallError, ErrorKind
 from cluster.services.rules import time_zones
 from cluster.state.core import features
-from cluster.state.rules.deciding import folded
+from cluster.state.rules.deciding import fold_name
 from cluster.state.rules.records import (
     DELETED,
     ENTRIES_MAX,
@@ -70,14 +70,18 @@ def rules_in(data: bytes, command_version: int = features.EXTENDED_RULES) -> tup
         ):  # the commands and the console of release 0.3.0 send unrepaired text
             check_repaired(data)
     except UnusableFile as error:
-        raise _refused("the rule file", str(error), error.advice or "correct it") from None
+        raise _rules_error("the rule file", str(error), error.advice or "correct it") from None
     if others := sorted(tables.keys() - {"rules"}):
-        raise _refused("the rule file", f"{_shown(others[0])} is outside of a rule", "begin each rule with [[rules]]")
+        raise _rules_error(
+            "the rule file", f"{_quote_value(others[0])} is outside of a rule", "begin each rule with [[rules]]"
+        )
     listed = tables.get("rules", [])
     if not isinstance(listed, list) or not all(isinstance(each, dict) for each in listed):
-        raise _refused("the rule file", "`rules` is not a list of tables", "begin each rule with [[rules]]")
+        raise _rules_error("the rule file", "`rules` is not a list of tables", "begin each rule with [[rules]]")
     if len(listed) > RULES_MAX:
-        raise _refused("the rule file", f"it has {len(listed):,} rules, and the limit is {RULES_MAX}", "combine some")
+        raise _rules_error(
+            "the rule file", f"it has {len(listed):,} rules, and the limit is {RULES_MAX}", "combine some"
+        )
     rules: dict[str, Rule] = {}
     for number, table in enumerate(listed, 1):
         where = f"rule {number}"
@@ -86,13 +90,13 @@ def rules_in(data: bytes, command_version: int = features.EXTENDED_RULES) -> tup
             where = f'rule "{name}"'
             rule = _rule(name, table)
         except _Wrong as wrong:
-            raise _refused(where, *wrong.args) from None
+            raise _rules_error(where, *wrong.args) from None
         if rules.setdefault(name, rule) is not rule:
-            raise _refused(where, "an earlier rule has the same name", "rename one")
+            raise _rules_error(where, "an earlier rule has the same name", "rename one")
     groups = groups_in(tuple(rules.values()))
     if len(groups) > GROUPS_MAX or len("".join(groups).encode()) > GROUP_NAMES_BYTES_MAX:
         limit = f"{GROUPS_MAX:,} groups, whose names have {GROUP_NAMES_BYTES_MAX:,} bytes together"
-        raise _refused("the rule file", f"it names {len(groups):,} groups, and the limit is {limit}", "nest some")
+        raise _rules_error("the rule file", f"it names {len(groups):,} groups, and the limit is {limit}", "nest some")
     return tuple(rules.values())
 
 
@@ -109,14 +113,14 @@ def schedule_text(schedule: Schedule) -> str:
     return " ".join((*days, *hours, schedule.time_zone))
 
 
-def _refused(where: str, problem: str, advice: str) -> CallError:
+def _rules_error(where: str, problem: str, advice: str) -> CallError:
     return CallError(ErrorKind.INVALID_RULES, where, problem, advice=advice)
 
 
 def _rule(name: str, table: Mapping[str, Any]) -> Rule:
     for option in table.keys() - set(_OPTIONS):
         like = get_close_matches(option[:64], _OPTIONS, 1)
-        raise _Wrong(f"{_shown(option)} is not an option", f"write {like[0]}" if like else "see docs/rules.md")
+        raise _Wrong(f"{_quote_value(option)} is not an option", f"write {like[0]}" if like else "see docs/rules.md")
     entries = sum(len(each) for option in _CONDITIONS if isinstance(each := table.get(option), list))
     if entries > ENTRIES_MAX:
         raise _Wrong(f"it lists {entries:,} entries, and the limit is {ENTRIES_MAX:,}", "use a group")
@@ -127,11 +131,11 @@ def _rule(name: str, table: Mapping[str, Any]) -> Rule:
         raise _Wrong(f'continue: a rule with action = "{table["action"]}" ends the evaluation', "remove one of the two")
     return Rule(
         name,
-        _list(table, "applications", lambda each: folded(_name(each, "applications"))),
+        _list(table, "applications", lambda each: fold_name(_name(each, "applications"))),
         _list(table, "groups", _group),
         _list(table, "users", _user),
         _list(table, "networks", _network),
-        _until_ms(table["until"]) if "until" in table else 0,
+        _parse_until_ms(table["until"]) if "until" in table else 0,
         action,
         _list(table, "methods", lambda each: _word(standard_name(each), "methods", METHODS)),
         _remember_ms(table["remember"]) if table.get("remember", NEVER) != NEVER else 0,
@@ -173,7 +177,7 @@ def _group(name: str) -> str:
     if not name.strip() or len(name) > GROUP_CHARACTERS_MAX or not is_visible(name):
         limit = f"{GROUP_CHARACTERS_MAX:,} characters"
         raise _Wrong(f"groups: a name is empty, has invisible characters, or has more than {limit}", "change it")
-    return folded(name.strip())
+    return fold_name(name.strip())
 
 
 def _user(name: str) -> str:
@@ -185,7 +189,7 @@ def _user(name: str) -> str:
 
 def _word(value: object, option: str, words: Mapping[str, T]) -> T:
     if not isinstance(value, str) or value not in words:
-        raise _Wrong(f"{option}: {_shown(value)} is not possible", f"write one of: {', '.join(words)}")
+        raise _Wrong(f"{option}: {_quote_value(value)} is not possible", f"write one of: {', '.join(words)}")
     return words[value]
 
 
@@ -193,21 +197,21 @@ def _network(text: str) -> Network:
     try:
         network = ip_network(text.strip(), strict=False)
     except ValueError:
-        raise _Wrong(f"networks: {_shown(text)} is not a network", 'write it like "192.0.2.0/24"') from None
+        raise _Wrong(f"networks: {_quote_value(text)} is not a network", 'write it like "192.0.2.0/24"') from None
     try:
         ip_network(text.strip())
     except ValueError:
         raise _Wrong(
-            f"networks: {_shown(text)} has bits after its prefix", f"write {network}, or one address"
+            f"networks: {_quote_value(text)} has bits after its prefix", f"write {network}, or one address"
         ) from None
     if isinstance(network, IPv6Network) and (mapped := network.network_address.ipv4_mapped):
         return mapped.packed, network.prefixlen - 96
     return network.network_address.packed, network.prefixlen
 
 
-def _until_ms(value: object) -> int:
+def _parse_until_ms(value: object) -> int:
     if type(value) is not date or value < _EPOCH:
-        raise _Wrong(f"until: {_shown(value)} is not a day", "write it like until = 2027-03-31, without quotes")
+        raise _Wrong(f"until: {_quote_value(value)} is not a day", "write it like until = 2027-03-31, without quotes")
     return ((value - _EPOCH).days + 1) * DAY_MS
 
 
@@ -220,7 +224,7 @@ def _schedule(table: Mapping[str, Any]) -> Schedule:
     if len(periods) > PERIODS_MAX:
         raise _Wrong(f"hours: it lists {len(periods):,} periods, and the limit is {PERIODS_MAX}", "combine some")
     if not isinstance(zone, str) or zone not in time_zones.names():
-        problem = "weekdays and hours need one" if zone is None else f"{_shown(zone)} is not a known time zone"
+        problem = "weekdays and hours need one" if zone is None else f"{_quote_value(zone)} is not a known time zone"
         raise _Wrong(f"time_zone: {problem}", 'write it like time_zone = "America/New_York"')
     return Schedule(zone, tuple(weekdays or range(7)), periods or ((0, DAY_MINUTES),), time_zones.offsets_of(zone))
 
@@ -229,7 +233,7 @@ def _weekdays(text: str) -> tuple[int, ...]:
     words = [each.strip() for each in text.lower().split("-", 1)]
     if not all(each in _WEEKDAYS for each in words):
         raise _Wrong(
-            f"weekdays: {_shown(text)} is not a weekday or a range of them", 'write it like "sat" or "mon-fri"'
+            f"weekdays: {_quote_value(text)} is not a weekday or a range of them", 'write it like "sat" or "mon-fri"'
         )
     first = _WEEKDAYS[words[0]]
     last = _WEEKDAYS[words[-1]]
@@ -241,19 +245,23 @@ def _period(text: str) -> tuple[int, int]:
         start, end = (int(found[each]) * 60 + int(found[each + 1]) for each in (1, 3))
         if start != end:
             return start, (end - start) % DAY_MINUTES or DAY_MINUTES
-    raise _Wrong(f"hours: {_shown(text)} is not a period of the day", 'write it like "08:00-18:00" or "22:00-06:00"')
+    raise _Wrong(
+        f"hours: {_quote_value(text)} is not a period of the day", 'write it like "08:00-18:00" or "22:00-06:00"'
+    )
 
 
 def _remember_ms(value: object) -> int:
     found = _DURATION.fullmatch(value) if isinstance(value, str) else None
     if found is None:
-        raise _Wrong(f"remember: {_shown(value)} is not a duration", 'write it like "30m", "12h", "7d" or "never"')
+        raise _Wrong(
+            f"remember: {_quote_value(value)} is not a duration", 'write it like "30m", "12h", "7d" or "never"'
+        )
     milliseconds = int(found[1]) * _UNIT_MS[found[2][0]]
     if not 0 < milliseconds <= REMEMBER_MS_MAX:
         limit = f"1 minute to {REMEMBER_MS_MAX // DAY_MS} days"
-        raise _Wrong(f"remember: {_shown(value)} is outside the range of {limit}", "change it")
+        raise _Wrong(f"remember: {_quote_value(value)} is outside the range of {limit}", "change it")
     return milliseconds
 
 
-def _shown(value: object) -> str:
+def _quote_value(value: object) -> str:
     return ascii(str(value)[:64]).replace("'", '"')

@@ -10,7 +10,7 @@ from grpc import aio
 
 from cluster.services import limits
 from cluster.services.core import fields
-from cluster.services.core.refusals import check
+from cluster.services.core.refusals import raise_if_refused
 from cluster.services.core.state_gateway import StateGateway
 from cluster.services.core.versions import refuse_newer
 from cluster.services.errors import CallError, ErrorKind, invalid
@@ -37,7 +37,7 @@ from cluster.state.rules import (
     revisions,
 )
 from cluster.state.rules.commands import PutMemberships, PutRulesPart, ReplaceRules, ReportGroups
-from cluster.state.rules.deciding import RuleIndex, folded, packed_address
+from cluster.state.rules.deciding import RuleIndex, fold_name, packed_address
 from cluster.state.rules.group_lists import LIST_PARTS
 from cluster.state.rules.records import (
     DIRECTORY_REPORTS,
@@ -89,7 +89,7 @@ class RulesService(group_calls.GroupCalls):
         if request.only_warnings:
             problems = review.problems(self._gateway.state, self._wall_ms())
             return messages.GetRulesResponse(warnings=islice(problems, review.WARNINGS_MAX))
-        state = await self._gateway.fresh(context)
+        state = await self._gateway.read_latest_state(context)
         latest = revisions.latest(state)
         now_ms = state.position.stamp_ms
         reports = revisions.directories(state, now_ms)
@@ -108,7 +108,7 @@ class RulesService(group_calls.GroupCalls):
         if names := named_users.current_names(state, latest.revision):
             answer.file = await self._pool.run(lambda: with_names(answer.file, names), 1)
         if any(each.schedule for each in rules):
-            answer.warnings.extend(await self._pool.run(lambda: time_zones.outdated(rules), 1))
+            answer.warnings.extend(await self._pool.run(lambda: time_zones.warn_of_changed_zones(rules), 1))
         return answer
 
     async def PutRulesPart(
@@ -116,22 +116,22 @@ class RulesService(group_calls.GroupCalls):
     ) -> messages.PutRulesPartResponse:
         if not 0 < len(request.data) <= PART_BYTES_MAX:
             raise invalid("data", f"must be 1 to {PART_BYTES_MAX:,} bytes")
-        await self._gateway.change(PutRulesPart(request.data), request.request_id, context)
+        await self._gateway.propose_or_raise(PutRulesPart(request.data), request.request_id, context)
         return messages.PutRulesPartResponse()
 
     async def ReplaceRules(
         self, request: messages.ReplaceRulesRequest, context: Context
     ) -> messages.ReplaceRulesResponse:
         request_id = fields.visible_ascii("request_id", request.request_id, limits.BATCH_REQUEST_ID_CHARACTERS_MAX)
-        replaces = fields.within("replaces", request.replaces, 0, _REVISION_MAX)
-        state = await self._gateway.fresh(context)
+        replaces = fields.check_range("replaces", request.replaces, 0, _REVISION_MAX)
+        state = await self._gateway.read_latest_state(context)
         refuse_newer(state, features.ACCESS_RULES)
         repeats = request.HasField("bindings")
         is_partial = request.keeps_rules or request.HasField("site")
         if not request.dry_run and (request.permitted_groups or (is_partial and not repeats)):
             raise invalid("dry_run", "must be set with permitted_groups, keeps_rules and site")
         if request.keeps_rules and repeats:
-            return await self._repeated(request, (), context)
+            return await self._replace_again(request, (), context)
         if request.keeps_rules:
             return await self._reviews.answer(request, None, messages.ReplaceRulesResponse(), context)
         file = _content(state, tuple(request.parts)) + request.file
@@ -144,13 +144,13 @@ class RulesService(group_calls.GroupCalls):
             index.rules, features.ACCESS_RULES
         ):
             refuse_newer(state, features.EXTENDED_RULES)
-        packed = revisions.packed(index.rules)
+        packed = revisions.pack_rules(index.rules)
         if len(packed) > CONTENT_BYTES_MAX:
             raise invalid("file", "must have fewer entries")
         if repeats:
-            return await self._repeated(request, (file, packed), context)
+            return await self._replace_again(request, (file, packed), context)
         state = self._gateway.state
-        group_checks.checked(state, group_uses.Use.RULES, index.groups.named)
+        group_checks.check_groups(state, group_uses.Use.RULES, index.groups.named)
         awaited = [] if request.at_once else revisions.awaited_groups(state, index, state.position.stamp_ms)
         answer = messages.ReplaceRulesResponse(rules=len(index.rules), awaited_groups=awaited)
         if request.dry_run:
@@ -158,14 +158,16 @@ class RulesService(group_calls.GroupCalls):
                 raise CallError(ErrorKind.RULES_SHUT_OUT)
             return await self._reviews.answer(request, index, answer, context)
         stored = (
-            await self._stored(file, f"{request_id}/f", context),
-            await self._stored(packed, f"{request_id}/r", context),
+            await self._store_parts(file, f"{request_id}/f", context),
+            await self._store_parts(packed, f"{request_id}/r", context),
         )
-        result = await self._gateway.change(ReplaceRules(replaces, *stored, request.at_once), request_id, context)
-        answer.revision = ReplaceRules.ANSWER.of(result)
+        result = await self._gateway.propose_or_raise(
+            ReplaceRules(replaces, *stored, request.at_once), request_id, context
+        )
+        answer.revision = ReplaceRules.ANSWER.value_of(result)
         return answer
 
-    async def _repeated(
+    async def _replace_again(
         self, request: messages.ReplaceRulesRequest, contents: tuple[bytes, ...], context: Context
     ) -> messages.ReplaceRulesResponse:
         """`contents` are the rule file and its packed rules, or nothing if the rules stay."""
@@ -174,29 +176,31 @@ class RulesService(group_calls.GroupCalls):
         rules = ReplaceRules(request.replaces, digests[0], digests[1]) if contents else None
         if request.dry_run:
             state = self._reviews.with_parts(request, (part for each in contents for part in split(each)))
-            after = gateway.after(state, *await repeating.command_of(state, request, rules))
+            after = gateway.preview_state(state, *await repeating.command_of(state, request, rules))
             return await self._reviews.answer(request, None, messages.ReplaceRulesResponse(), context, after)
         command, facts = await repeating.command_of(gateway.state, request, rules)
         for name, content in zip("fr", contents, strict=False):
-            await self._stored(content, f"{request.request_id}/{name}", context)
-        result = await gateway.change(command, request.request_id, context, facts)
-        return messages.ReplaceRulesResponse(revision=command.ANSWER.of(result))
+            await self._store_parts(content, f"{request.request_id}/{name}", context)
+        result = await gateway.propose_or_raise(command, request.request_id, context, facts)
+        return messages.ReplaceRulesResponse(revision=command.ANSWER.value_of(result))
 
-    async def _stored(self, content: bytes, request_id: str, context: Context) -> Parts:
+    async def _store_parts(self, content: bytes, request_id: str, context: Context) -> Parts:
         parts = split(content)
         for number, part in enumerate(parts):
-            await self._gateway.change(PutRulesPart(part), f"{request_id}{number}", context)
+            await self._gateway.propose_or_raise(PutRulesPart(part), f"{request_id}{number}", context)
         return tuple(sha256(part).digest() for part in parts)
 
     async def ExplainRules(
         self, request: messages.ExplainRulesRequest, context: Context
     ) -> messages.ExplainRulesResponse:
         user_id = fields.user_id(request.user_id)
-        application = folded(fields.shown_text("application", request.application, limits.APPLICATION_BYTES_MAX))
-        if request.address and not packed_address(fields.bounded("address", request.address, limits.ADDRESS_BYTES_MAX)):
+        application = fold_name(fields.shown_text("application", request.application, limits.APPLICATION_BYTES_MAX))
+        if request.address and not packed_address(
+            fields.check_max_bytes("address", request.address, limits.ADDRESS_BYTES_MAX)
+        ):
             raise invalid("address", "must be an IP address, or empty if it is unknown")
         tables = await asyncio.to_thread(
-            applications_with_portal, policies.site_file(await self._gateway.fresh(context))
+            applications_with_portal, policies.site_file(await self._gateway.read_latest_state(context))
         )
         place = AccessContext(application, request.address, True)
         return explain_sign_in(self._gateway.state, user_id, place, tables.get(application, {}))
@@ -204,15 +208,15 @@ class RulesService(group_calls.GroupCalls):
     async def ListForwarded(
         self, request: messages.ListForwardedRequest, context: Context
     ) -> messages.ListForwardedResponse:
-        state = await self._gateway.fresh(context)
-        keys = list(islice(state.keys_from(FORWARDED, _after(request.after)), PAGE))
+        state = await self._gateway.read_latest_state(context)
+        keys = list(islice(state.keys_from(FORWARDED, _first_key_after(request.after)), PAGE))
         return messages.ListForwardedResponse(
             users=[
                 messages.ForwardedUser(
                     user_id=key.decode(),
                     at_ms=last.at_ms,
                     application=last.application,
-                    exists=state.packed(USERS, key) is not None,
+                    exists=state.read_packed(USERS, key) is not None,
                 )
                 for key in keys
                 if (last := state.read(FORWARDED, key)) and requirements.is_unenrolled(state, key, self._wall_ms())
@@ -228,7 +232,7 @@ class RulesService(group_calls.GroupCalls):
         lease = fields.lease_name(request.lease)
         refuse_newer(state, features.ACCESS_RULES)
         report = state.read(DIRECTORY_REPORTS, lease.encode())
-        answer = group_calls.wanted(state, lease, with_digests=request.with_digests)
+        answer = group_calls.wanted_groups_response(state, lease, with_digests=request.with_digests)
         answer.reported.extend(_group(each, lease) for each in (report.groups if report else ()))
         return answer
 
@@ -236,17 +240,19 @@ class RulesService(group_calls.GroupCalls):
         self, request: messages.ListMembershipsRequest, context: Context
     ) -> messages.ListMembershipsResponse:
         lease = fields.lease_name(request.lease)
-        state = await self._gateway.fresh(context)
+        state = await self._gateway.read_latest_state(context)
         answer = messages.ListMembershipsResponse()
         size = 0
         if request.only_digests:
             return messages.ListMembershipsResponse(digests=await self._parts.digests(state, lease))
-        first = _after(request.after)
+        first = _first_key_after(request.after)
         keys: Iterable[bytes] = state.keys_from(MEMBERSHIPS, first)
         if request.user_ids:
-            keys = sorted(each for each in _asked(request.user_ids) if each >= first)
+            keys = sorted(each for each in _check_user_ids(request.user_ids) if each >= first)
         elif request.HasField("part"):
-            keys = await self._parts.keys_from(state, fields.within("part", request.part, 0, LIST_PARTS - 1), first)
+            keys = await self._parts.keys_from(
+                state, fields.check_range("part", request.part, 0, LIST_PARTS - 1), first
+            )
         for number, key in enumerate(keys, 1):
             stored = state.read(MEMBERSHIPS, key)
             if groups := dict(stored or ()).get(lease):
@@ -260,7 +266,7 @@ class RulesService(group_calls.GroupCalls):
         self, request: messages.PutMembershipsRequest, context: Context
     ) -> messages.PutMembershipsResponse:
         accounts = tuple((fields.user_id(each.user_id), tuple(each.groups)) for each in request.accounts)
-        await self._gateway.change(
+        await self._gateway.propose_or_raise(
             PutMemberships(*group_calls.lease_of(request), accounts), request.request_id, context
         )
         return messages.PutMembershipsResponse()
@@ -274,7 +280,9 @@ class RulesService(group_calls.GroupCalls):
             )
             for each in request.groups
         )
-        await self._gateway.change(ReportGroups(*group_calls.lease_of(request), groups), request.request_id, context)
+        await self._gateway.propose_or_raise(
+            ReportGroups(*group_calls.lease_of(request), groups), request.request_id, context
+        )
         return messages.ReportGroupsResponse()
 
 
@@ -303,7 +311,7 @@ def explain_sign_in(
     answer = messages.ExplainRulesResponse(
         revision=index.revision,
         rule=verdict.rule.name if verdict.rule and not is_excluded else "",
-        permitted_groups=permitted.of(state, place.key).active,
+        permitted_groups=permitted.permission_of(state, place.key).active,
         not_permitted=is_excluded,
         membership_unknown=verdict.rule is permitted.POSSIBLE_MEMBER,
         action=messages.RuleAction.ValueType(
@@ -313,7 +321,7 @@ def explain_sign_in(
         matches=[
             messages.RuleMatch(
                 rule=rule.name,
-                missed=verdict.missed(number),
+                missed=verdict.missed_conditions(number),
                 report_only=rule.report_only,
                 unknown=[name for name, bits in unknown.items() if bits >> number & 1],
                 applies=bool(verdict.applied >> number & 1),
@@ -339,10 +347,10 @@ def explain_sign_in(
 
 def _groups_of(state: State, key: bytes) -> list[str]:
     """The names of the groups in which the user is for certain."""
-    known = known_groups.of(state, state.position.stamp_ms)
+    known = known_groups.current_view(state, state.position.stamp_ms)
     account = known_groups.account_of(state, key)
     listed = memberships.with_sources(state, key, state.read(USER_DETAILS, key) or NOBODY)
-    groups = (SourcedGroup(source, folded(name)) for source, name in listed)
+    groups = (SourcedGroup(source, fold_name(name)) for source, name in listed)
     return sorted({each.name for each in groups if known.membership(each, account) is known_groups.Membership.YES})
 
 
@@ -350,7 +358,7 @@ def _content(state: State, parts: Parts) -> bytes:
     try:
         return content_of(state, parts)
     except Refused as refused:
-        check(refused.result)
+        raise_if_refused(refused.result)
         raise
 
 
@@ -365,12 +373,12 @@ def _group(group: GroupReport, lease: str) -> messages.RuleGroup:
     )
 
 
-def _asked(names: Collection[str]) -> set[bytes]:
+def _check_user_ids(names: Collection[str]) -> set[bytes]:
     if len(names) > limits.USERS_ASKED_MAX:
         raise invalid("user_ids", f"must have at most {limits.USERS_ASKED_MAX} values")
-    return {fields.bounded("user_ids", each, limits.USER_ID_BYTES_MAX).encode() for each in names}
+    return {fields.check_max_bytes("user_ids", each, limits.USER_ID_BYTES_MAX).encode() for each in names}
 
 
-def _after(name: str) -> bytes:
+def _first_key_after(name: str) -> bytes:
     """The first possible key after this name."""
-    return fields.bounded("after", name, limits.USER_ID_BYTES_MAX).encode() + b"\0" if name else b""
+    return fields.check_max_bytes("after", name, limits.USER_ID_BYTES_MAX).encode() + b"\0" if name else b""

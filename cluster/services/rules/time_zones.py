@@ -40,7 +40,7 @@ def offsets_of(name: str) -> tuple[tuple[int, int], ...]:
     return tuple(found)
 
 
-def outdated(rules: Iterable[Rule]) -> list[RuleWarning]:
+def warn_of_changed_zones(rules: Iterable[Rule]) -> list[RuleWarning]:
     """Warn of the time zones for which this node has other offsets than the rules, as after a change of the law."""
     stored = {each.schedule.time_zone: each.schedule.offsets for each in rules if each.schedule}
     return [

@@ -38,7 +38,7 @@ def count_without_method(
     return found
 
 
-def tightened(
+def count_tightened_users(
     users: Population, application: str, kinds: dict[int, Users], now_ms: int
 ) -> Generator[None, None, tuple[int, int]]:
     """Count the users who must satisfy further rules without `lenient_unknown_address`. Also returns these rules."""

@@ -44,23 +44,23 @@ Samples: TypeAlias = Iterable[Iterable[tuple[bytes, Traits | None]]]
 
 def read_traits(state: State, key: bytes, user: User, details: UserDetails) -> Traits:
     tokens = frozenset(
-        (of_token(record), state.packed(APP_DEVICES, each) is not None)
+        (traits_of_token(record), state.read_packed(APP_DEVICES, each) is not None)
         for each in map(str.encode, user.token_ids)
-        if (record := state.packed(TOKENS, each)) is not None
+        if (record := state.read_packed(TOKENS, each)) is not None
     )
     before = bool(details.phones_at(0))
     after = bool(details.phones_at(_NEVER_MS))
     devices = (
-        *(user.enabled, user.had_token, user.returned, tokens, state.packed(RECOVERY_CODES, key) is not None),
+        *(user.enabled, user.had_token, user.returned, tokens, state.read_packed(RECOVERY_CODES, key) is not None),
         *(methods_of(state, details), bool(details.phones), after, before != after and details.phones_changed_ms),
-        *(provenance.of(state, key, each) for each in (PHONE_CALL, RECOVERY_CODE)),
-        *(details.pin_mode, state.packed(PINS, key) is not None),
+        *(provenance.proofs_of(state, key, each) for each in (PHONE_CALL, RECOVERY_CODE)),
+        *(details.pin_mode, state.read_packed(PINS, key) is not None),
     )
-    stored = state.packed(MEMBERSHIPS, key)
+    stored = state.read_packed(MEMBERSHIPS, key)
     return Traits(devices, (details.group, details.other_groups), (details.source, stored, is_local(state, key)))
 
 
-def of_token(record: bytes) -> Hashable:
+def traits_of_token(record: bytes) -> Hashable:
     token = TOKENS.decode(record)
     return token.type, token.status, not token.approved and (token.unvouched, token.added_with)
 
@@ -70,7 +70,7 @@ def is_held_up(state: State, key: bytes, now_ms: int) -> bool:
     return blocks.is_blocked(state, key, now_ms) or attempts.has_ordinary_lock(state, key, now_ms, after_password=True)
 
 
-def apart(state: State, after: State, index: RuleIndex, now_ms: int) -> Generator[None, None, set[bytes]]:
+def find_special_users(state: State, after: State, index: RuleIndex, now_ms: int) -> Generator[None, None, set[bytes]]:
     """Find the few users who differ by more than their traits: by name, role, bypass code, block, lockout or a return.
 
     `index` has the rules of the state `after`, with which `state` is compared.

@@ -14,16 +14,16 @@ from cluster.services.browsers.browsers import browser_id
 from cluster.services.challenges.challenges import Beginner, ChallengesService, challenge_id, language
 from cluster.services.challenges.phones import number_of
 from cluster.services.core import fields
-from cluster.services.core.refusals import refusal
+from cluster.services.core.refusals import error_of_result
 from cluster.services.core.state_gateway import StateGateway
 from cluster.services.errors import CallError, ErrorKind, invalid
 from cluster.services.rules.policies import site_file
 from cluster.services.sessions.self_views import self_message
 from cluster.services.sessions.session_opening import SessionOpening
-from cluster.services.sign_in.authentication import access_of, client_info, origin_of
+from cluster.services.sign_in.authentication import access_of, client_info, request_context_of
 from cluster.services.sign_in.sign_ins import PinOutcome, SignIns
 from cluster.services.site.file_facts import display_names_in
-from cluster.services.tokens.codes import fingerprints, issued
+from cluster.services.tokens.codes import make_fingerprints, recover_issued_codes
 from cluster.services.tokens.enrollment import account_label
 from cluster.services.tokens.passkeys import Passkeys
 from cluster.state.app.commands import IssueOwnActivation
@@ -113,13 +113,13 @@ class SelfService(self_service_pb2_grpc.SelfServiceServicer):
             result = await self._open_for_pin(request, context)
         else:
             result = await self._opening.open(request, context) or await self._open(request, context)
-        session = self._opening.opened(result)
+        session = self._opening.opened_session(result)
         if session is None:
             return messages.OpenSessionResponse(
                 decision=authentication.DECISION_REJECT, advice=authentication.ADVICE_TRY_AGAIN
             )
         return messages.OpenSessionResponse(
-            **self._opening.described(result, session, request.request_id),
+            **self._opening.response_fields(result, session, request.request_id),
             needs_password=account_links.needs_password(self._gateway.state, session),
         )
 
@@ -129,10 +129,10 @@ class SelfService(self_service_pb2_grpc.SelfServiceServicer):
         match request.WhichOneof("proof"):
             case "challenge_id":
                 by_call = OpenByCall(challenge_id(request.challenge_id), application, address)
-                return await self._gateway.change(by_call, request.request_id, context)
+                return await self._gateway.propose_or_raise(by_call, request.request_id, context)
             case "link":
                 by_link = OpenByLink(*link_of(request.link), application, address)
-                return await self._gateway.change(
+                return await self._gateway.propose_or_raise(
                     by_link, request.request_id, context, access=access_of(request.client)
                 )
         raise invalid("proof", "must be a passcode, a passkey, a challenge_id or a link")
@@ -144,21 +144,21 @@ class SelfService(self_service_pb2_grpc.SelfServiceServicer):
         match request.WhichOneof("proof"):
             case "challenge_id":
                 by_call = OpenByCall(challenge_id(request.challenge_id), application, address, *link)
-                return await self._gateway.change(by_call, request.request_id, context)
+                return await self._gateway.propose_or_raise(by_call, request.request_id, context)
             case "passcode":
                 passcode = fields.passcode("passcode", request.passcode)
-                found = (await self._gateway.fresh(context)).read(LINKS, link[0])
+                found = (await self._gateway.read_latest_state(context)).read(LINKS, link[0])
                 if found is None:
                     return Result(Code.OK, Reason.EXPIRED)
                 by_code = OpenForPin(found.user_id, passcode, "", application, address, *link)
-                origin = origin_of(request.request_id, context, access_of(request.client))
+                origin = request_context_of(request.request_id, context, access_of(request.client))
                 return await self._sign_ins.verify_code(by_code, origin)
         raise invalid("proof", "must be a passcode or a challenge_id, besides a pin_link")
 
     async def CloseSession(
         self, request: messages.CloseSessionRequest, context: Context
     ) -> messages.CloseSessionResponse:
-        await self._gateway.change(CloseSession(session_key(request.session)), request.request_id, context)
+        await self._gateway.propose_or_raise(CloseSession(session_key(request.session)), request.request_id, context)
         return messages.CloseSessionResponse()
 
     async def ProveCaller(self, request: messages.ProveCallerRequest, context: Context) -> messages.ProveCallerResponse:
@@ -166,21 +166,21 @@ class SelfService(self_service_pb2_grpc.SelfServiceServicer):
         if result is None:
             raise invalid("proof", "must be a passcode or a passkey")
         accepted = result.decision is Decision.ACCEPT
-        return messages.ProveCallerResponse(accepted=accepted, word=ProveCallerByCode.ANSWER.of(result))
+        return messages.ProveCallerResponse(accepted=accepted, word=ProveCallerByCode.ANSWER.value_of(result))
 
     async def GetLink(self, request: messages.GetLinkRequest, context: Context) -> messages.GetLinkResponse:
         key, browser = link_of(request.link)
-        state = await self._gateway.fresh(context)
-        link = links.usable(state, key, browser, state.position.stamp_ms)
+        state = await self._gateway.read_latest_state(context)
+        link = links.find_usable(state, key, browser, state.position.stamp_ms)
         if not state.settings.self_enrolment:
             return messages.GetLinkResponse()
         if link is None:
             held = state.read(LINKS, key)
-            elsewhere = held and links.usable(state, key, held.holder, state.position.stamp_ms)
+            elsewhere = held and links.find_usable(state, key, held.holder, state.position.stamp_ms)
             return messages.GetLinkResponse(in_other_browser=elsewhere is not None)
         key = link.user_id.encode()
         details = state.read(USER_DETAILS, key)
-        methods = working_factors.choices(state, key, state.position.stamp_ms) if link.for_pin else ()
+        methods = working_factors.selectable_methods(state, key, state.position.stamp_ms) if link.for_pin else ()
         return messages.GetLinkResponse(
             user_id=link.user_id,
             language=details.language if details else "",
@@ -192,12 +192,12 @@ class SelfService(self_service_pb2_grpc.SelfServiceServicer):
         if request.method not in _BY_LINK:
             raise invalid("method", "must be METHOD_PHONE_CALL, METHOD_TEXT_MESSAGE or METHOD_APP")
         key, browser = link_of(request.link)
-        found = (await self._gateway.fresh(context)).read(LINKS, key)
+        found = (await self._gateway.read_latest_state(context)).read(LINKS, key)
         method = Method(request.method)
         if found is None:
-            return self._challenges.begun(Result(Code.OK, Reason.EXPIRED), "", method)
+            return self._challenges.response_to_begin(Result(Code.OK, Reason.EXPIRED), "", method)
         application, address = client_info(request.client)
-        origin = origin_of(request.request_id, context, access_of(request.client))
+        origin = request_context_of(request.request_id, context, access_of(request.client))
         command = BeginByLink(
             found.user_id,
             browser,  # used as the session, so that a text message can follow an unanswered call
@@ -210,7 +210,9 @@ class SelfService(self_service_pb2_grpc.SelfServiceServicer):
             browser=browser,
         )
         numbers = partial(self._challenges.numbers_of, found.user_id)
-        return self._challenges.begun(await self._beginner.begin(command, origin, numbers), found.user_id, method)
+        return self._challenges.response_to_begin(
+            await self._beginner.begin(command, origin, numbers), found.user_id, method
+        )
 
     # The directory's password
 
@@ -218,9 +220,11 @@ class SelfService(self_service_pb2_grpc.SelfServiceServicer):
         self, request: messages.BeginPasswordRequest, context: Context
     ) -> messages.BeginPasswordResponse:
         session, user_id = _details(request)
-        access = AccessContext("", fields.bounded("user_address", request.user_address, limits.ADDRESS_BYTES_MAX))
+        access = AccessContext(
+            "", fields.check_max_bytes("user_address", request.user_address, limits.ADDRESS_BYTES_MAX)
+        )
         command = self._password_command(request, PasswordStep.COUNT, "")
-        result = await self._gateway.change(command, request.request_id, context, access=access)
+        result = await self._gateway.propose_or_raise(command, request.request_id, context, access=access)
         if session and (found := self._gateway.state.read(SESSIONS, session)) is not None:
             user_id = found.user_id
         return messages.BeginPasswordResponse(allowed=result.reason is Reason.ACCEPTED, user_id=user_id)
@@ -232,13 +236,13 @@ class SelfService(self_service_pb2_grpc.SelfServiceServicer):
             raise invalid("outcome", "must be OUTCOME_RIGHT or OUTCOME_NOT_ASKED")
         begun = fields.visible_ascii("begin_request_id", request.begin_request_id, limits.REQUEST_ID_CHARACTERS_MAX)
         command = self._password_command(request, _STEPS[request.outcome], begun)
-        await self._gateway.change(command, request.request_id, context)
+        await self._gateway.propose_or_raise(command, request.request_id, context)
         return messages.FinishPasswordResponse()
 
     def _password_command(
         self, request: messages.BeginPasswordRequest | messages.FinishPasswordRequest, step: PasswordStep, begun: str
     ) -> CountPassword:
-        directory_id = fields.bounded("directory_id", request.directory_id, limits.SOURCE_ID_CHARACTERS_MAX)
+        directory_id = fields.check_max_bytes("directory_id", request.directory_id, limits.SOURCE_ID_CHARACTERS_MAX)
         if directory_id and self._gateway.state.identity.command_version >= CountAccountPassword.SINCE:
             return CountAccountPassword(*_details(request), step, begun, directory_id)
         return CountPassword(*_details(request), step, begun)
@@ -250,7 +254,7 @@ class SelfService(self_service_pb2_grpc.SelfServiceServicer):
     ) -> messages.MailConfirmationResponse:
         command = MailConfirmation(session_key(request.session))
         drawn = self._random_bytes(second_proof.RANDOM_BYTES)
-        result = await self._gateway.change(command, request.request_id, context, drawn)
+        result = await self._gateway.propose_or_raise(command, request.request_id, context, drawn)
         return messages.MailConfirmationResponse(sent=result.reason is Reason.ACCEPTED)
 
     async def ConfirmSession(
@@ -259,19 +263,21 @@ class SelfService(self_service_pb2_grpc.SelfServiceServicer):
         key = session_key(request.session)
         if request.WhichOneof("proof") == "pin":
             pin = fields.passcode("pin", request.pin)
-            user_id = self._session(await self._gateway.fresh(context), request.session).user_id
-            result = await self._sign_ins.confirm_session(key, user_id, pin, origin_of(request.request_id, context))
+            user_id = self._session(await self._gateway.read_latest_state(context), request.session).user_id
+            result = await self._sign_ins.confirm_session(
+                key, user_id, pin, request_context_of(request.request_id, context)
+            )
         else:
             code = normalise(fields.passcode("mailed_code", request.mailed_code))
             # Other text may be a PIN or a password that was typed by mistake, and stays out of the log.
             command = ConfirmByMail(key, code if len(code) == second_proof.CODE_DIGITS else "")
-            result = await self._gateway.change(command, request.request_id, context)
+            result = await self._gateway.propose_or_raise(command, request.request_id, context)
         return messages.ConfirmSessionResponse(confirmed=result.reason is Reason.ACCEPTED)
 
     # The user
 
     async def GetSelf(self, request: messages.GetSelfRequest, context: Context) -> messages.Self:
-        state = await self._gateway.fresh(context)
+        state = await self._gateway.read_latest_state(context)
         own = self_message(state, self._session(state, request.session, for_pin=True))
         names = await asyncio.to_thread(display_names_in, site_file(state)) if own.web_sessions else {}
         for web_session in own.web_sessions:
@@ -283,14 +289,14 @@ class SelfService(self_service_pb2_grpc.SelfServiceServicer):
         try:
             return sessions.session_of(state, session_key(secret), state.position.stamp_ms, for_pin=for_pin)
         except Refused as refused:
-            raise refusal(refused.result) or CallError(ErrorKind.INTERNAL) from None
+            raise error_of_result(refused.result) or CallError(ErrorKind.INTERNAL) from None
 
     # Devices
 
     async def AddDevice(self, request: messages.AddDeviceRequest, context: Context) -> messages.AddDeviceResponse:
         key = session_key(request.session)
         if request.type == messages.DEVICE_TYPE_PASSKEY:
-            state = await self._gateway.fresh(context)
+            state = await self._gateway.read_latest_state(context)
             session = self._session(state, request.session)
             if own_rights.needs_second_proof(session, OwnRules.from_settings(state.settings)):
                 raise CallError(ErrorKind.PASSWORD_NEEDED)
@@ -298,7 +304,7 @@ class SelfService(self_service_pb2_grpc.SelfServiceServicer):
         if request.type != messages.DEVICE_TYPE_APP:
             raise invalid("type", "must be DEVICE_TYPE_APP or DEVICE_TYPE_PASSKEY")
         generated = self._random_bytes(add_token_random_bytes(Algorithm.SHA1))
-        result = await self._gateway.change(AddOwnApp(key), request.request_id, context, generated)
+        result = await self._gateway.propose_or_raise(AddOwnApp(key), request.request_id, context, generated)
         state = self._gateway.state
         token = token_reads.token_with_secret(state, result.token_id)
         if token is None:
@@ -313,7 +319,7 @@ class SelfService(self_service_pb2_grpc.SelfServiceServicer):
         key = session_key(request.session)
         name = device_name(request.name)
         if request.passkey:
-            made = await self._passkeys.check_new(request.passkey, key, origin_of(request.request_id, context))
+            made = await self._passkeys.check_new(request.passkey, key, request_context_of(request.request_id, context))
             if made is None:
                 return messages.ConfirmDeviceResponse(outcome=messages.ConfirmDeviceResponse.OUTCOME_WRONG)
             facts = made.facts
@@ -324,7 +330,7 @@ class SelfService(self_service_pb2_grpc.SelfServiceServicer):
             code = fields.passcode("code", request.code)
             command = ConfirmOwnApp(key, fields.token_id(request.token_id), code, name)
             facts = b""
-        result = await self._gateway.change(command, request.request_id, context, facts)
+        result = await self._gateway.propose_or_raise(command, request.request_id, context, facts)
         outcome = _CONFIRMED.get(result.reason, messages.ConfirmDeviceResponse.OUTCOME_WRONG)
         return messages.ConfirmDeviceResponse(outcome=outcome, token_id=result.token_id)
 
@@ -334,22 +340,22 @@ class SelfService(self_service_pb2_grpc.SelfServiceServicer):
         token_id = fields.token_id(request.token_id)
         name = device_name(request.name)
         command = RenameDevice(session_key(request.session), token_id, name)
-        await self._gateway.change(command, request.request_id, context)
+        await self._gateway.propose_or_raise(command, request.request_id, context)
         return messages.RenameDeviceResponse()
 
     async def RemoveDevice(
         self, request: messages.RemoveDeviceRequest, context: Context
     ) -> messages.RemoveDeviceResponse:
         command = RemoveDevice(session_key(request.session), fields.token_id(request.token_id))
-        await self._gateway.change(command, request.request_id, context)
+        await self._gateway.propose_or_raise(command, request.request_id, context)
         return messages.RemoveDeviceResponse()
 
     async def IssueOwnActivation(
         self, request: messages.IssueOwnActivationRequest, context: Context
     ) -> messages.IssueOwnActivationResponse:
         key = session_key(request.session)
-        drawn = activations.generated(self._gateway.state, request.request_id, key.hex())
-        await self._gateway.change(IssueOwnActivation(key), request.request_id, context, drawn)
+        drawn = activations.make_generated(self._gateway.state, request.request_id, key.hex())
+        await self._gateway.propose_or_raise(IssueOwnActivation(key), request.request_id, context, drawn)
         issued_now = activations.activation_message(self._gateway.state, request.request_id, key.hex())
         return messages.IssueOwnActivationResponse(activation=issued_now)
 
@@ -363,20 +369,22 @@ class SelfService(self_service_pb2_grpc.SelfServiceServicer):
         found = state.read(SESSIONS, key)
         user_id = found.user_id if found else ""
         salt = self._random_bytes(recovery.SALT_BYTES)
-        generated = fingerprints(state, request.request_id, user_id, recovery.RECOVERY_CODES, salt)
-        await self._gateway.change(IssueOwnRecoveryCodes(key), request.request_id, context, generated)
+        generated = make_fingerprints(state, request.request_id, user_id, recovery.RECOVERY_CODES, salt)
+        await self._gateway.propose_or_raise(IssueOwnRecoveryCodes(key), request.request_id, context, generated)
         kept = state.read(RECOVERY_CODES, user_id.encode())
         if kept is None:
             raise CallError(ErrorKind.CODES_REPLACED)
-        codes = issued(state, request.request_id, user_id, recovery.RECOVERY_CODES, kept.salt, kept.fingerprints)
+        codes = recover_issued_codes(
+            state, request.request_id, user_id, recovery.RECOVERY_CODES, kept.salt, kept.fingerprints
+        )
         return messages.IssueOwnRecoveryCodesResponse(codes=codes)
 
     async def SetOwnPin(self, request: messages.SetOwnPinRequest, context: Context) -> messages.SetOwnPinResponse:
         old = fields.passcode("old_pin", request.old_pin) if request.old_pin else ""
         new = fields.passcode("new_pin", request.new_pin)
-        state = await self._gateway.fresh(context)
+        state = await self._gateway.read_latest_state(context)
         user_id = self._session(state, request.session, for_pin=True).user_id
-        origin = origin_of(request.request_id, context)
+        origin = request_context_of(request.request_id, context)
         outcome = await self._sign_ins.set_own_pin(session_key(request.session), user_id, old, new, origin)
         return messages.SetOwnPinResponse(outcome=_PIN_OUTCOMES[outcome])
 
@@ -387,7 +395,7 @@ class SelfService(self_service_pb2_grpc.SelfServiceServicer):
             raise invalid("place", "must be PHONE_PLACE_FIRST or PHONE_PLACE_BACKUP")
         if request.method not in {people_pb2.METHOD_PHONE_CALL, people_pb2.METHOD_TEXT_MESSAGE}:
             raise invalid("method", "must be METHOD_PHONE_CALL or METHOD_TEXT_MESSAGE")
-        typed = fields.bounded("number", request.number, limits.USER_TEXT_BYTES_MAX)
+        typed = fields.check_max_bytes("number", request.number, limits.USER_TEXT_BYTES_MAX)
         homes = [code for code, country in challenge_reads.list_countries(self._gateway.state) if country.home]
         number = number_of(typed, homes)
         if not number:
@@ -395,15 +403,15 @@ class SelfService(self_service_pb2_grpc.SelfServiceServicer):
         key = session_key(request.session)
         method = Method(request.method)
         command = TryOwnPhone(key, number, _PLACES[request.place], method, language(request.language))
-        result = await self._beginner.begin(command, origin_of(request.request_id, context), lambda: (number,))
-        return self._challenges.begun(result, "", method)
+        result = await self._beginner.begin(command, request_context_of(request.request_id, context), lambda: (number,))
+        return self._challenges.response_to_begin(result, "", method)
 
     async def ConfirmPhone(
         self, request: messages.ConfirmPhoneRequest, context: Context
     ) -> messages.ConfirmPhoneResponse:
-        code = "".join(fields.bounded("code", request.code, limits.PASSCODE_BYTES_MAX).split())
+        code = "".join(fields.check_max_bytes("code", request.code, limits.PASSCODE_BYTES_MAX).split())
         command = ConfirmOwnPhone(session_key(request.session), challenge_id(request.challenge_id), code)
-        result = await self._gateway.change(command, request.request_id, context)
+        result = await self._gateway.propose_or_raise(command, request.request_id, context)
         return messages.ConfirmPhoneResponse(confirmed=result.reason is Reason.ACCEPTED)
 
     async def SetOwnPerson(
@@ -417,21 +425,21 @@ class SelfService(self_service_pb2_grpc.SelfServiceServicer):
         if request.without_phone in _PLACES:
             values.append((_PLACES[request.without_phone], ""))
         command = SetOwnDetails(session_key(request.session), tuple(values))
-        await self._gateway.change(command, request.request_id, context)
+        await self._gateway.propose_or_raise(command, request.request_id, context)
         return messages.SetOwnPersonResponse()
 
     async def ReportSignIn(
         self, request: messages.ReportSignInRequest, context: Context
     ) -> messages.ReportSignInResponse:
         command = ReportSignIn(session_key(request.session), request.at_ms)
-        await self._gateway.change(command, request.request_id, context)
+        await self._gateway.propose_or_raise(command, request.request_id, context)
         return messages.ReportSignInResponse()
 
     async def ForgetOwnBrowser(
         self, request: browsers_pb2.ForgetOwnBrowserRequest, context: Context
     ) -> browsers_pb2.ForgetOwnBrowserResponse:
         command = ForgetOwnBrowser(session_key(request.session), browser_id(request.browser_id))
-        await self._gateway.change(command, request.request_id, context)
+        await self._gateway.propose_or_raise(command, request.request_id, context)
         return browsers_pb2.ForgetOwnBrowserResponse()
 
 
@@ -440,7 +448,7 @@ _PIN_OUTCOMES: Final = {each: messages.SetOwnPinResponse.Outcome.Value(f"OUTCOME
 
 def session_key(secret: bytes) -> bytes:
     """The key of a session's record."""
-    return expiring.key_of(fields.exactly("session", secret, expiring.KEY_BYTES))
+    return expiring.key_of(fields.check_length("session", secret, expiring.KEY_BYTES))
 
 
 def link_of(link: messages.Link) -> tuple[bytes, bytes]:

@@ -58,8 +58,10 @@ def self_message(state: State, session: Session) -> messages.Self:
         phone=last_digits(details.phone) if details.phone else "",
         backup_phone=last_digits(details.backup_phone) if details.backup_phone else "",
         phone_methods=map(people_pb2.Method.ValueType, own_details.test_methods(state, details, now_ms)),
-        method=people_pb2.Method.ValueType(working_factors.asked_first(state, key, details) or Method.OATH_TOKEN),
-        methods=map(people_pb2.Method.ValueType, working_factors.choices(state, key, now_ms)),
+        method=people_pb2.Method.ValueType(
+            working_factors.method_to_ask_first(state, key, details) or Method.OATH_TOKEN
+        ),
+        methods=map(people_pb2.Method.ValueType, working_factors.selectable_methods(state, key, now_ms)),
         language=details.language,
         has_mail=bool(details.mail),
         uses_gateway=_needs_more_than_passkeys(state, session.user_id, now_ms),

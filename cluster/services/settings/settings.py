@@ -41,23 +41,23 @@ class SettingsAdministration(administration_pb2_grpc.AdministrationServicer):
     _gateway: StateGateway
 
     async def GetSettings(self, request: messages.GetSettingsRequest, context: Context) -> messages.GetSettingsResponse:
-        state = await self._gateway.fresh(context)
+        state = await self._gateway.read_latest_state(context)
         return messages.GetSettingsResponse(settings=settings_message(state.settings))
 
     async def SetSettings(self, request: messages.SetSettingsRequest, context: Context) -> messages.SetSettingsResponse:
         command = SetSettings(settings_values(request.settings))
         if groups := str(dict(command.values).get("protected_groups", "")):
-            group_checks.checked(self._gateway.state, Use.PROTECTION, groups.split(";"))
+            group_checks.check_groups(self._gateway.state, Use.PROTECTION, groups.split(";"))
         lost = await self._lose_passkeys(command, context) if request.lose_passkeys else 0
-        await self._gateway.change(command, request.request_id, context)
+        await self._gateway.propose_or_raise(command, request.request_id, context)
         return messages.SetSettingsResponse(passkeys_lost=lost)
 
     async def _lose_passkeys(self, command: Command, context: Context) -> int:
         """Delete all passkeys if nothing else prevents the change. Returns how many there were."""
-        state = await self._gateway.fresh(context)
+        state = await self._gateway.read_latest_state(context)
         there = len(state.keys(PASSKEYS))
-        while self._gateway.trial(command).field == PASSKEYS_EXIST:
-            await self._gateway.change(DeletePasskeys(), uuid4().hex, context)
+        while self._gateway.dry_run(command).field == PASSKEYS_EXIST:
+            await self._gateway.propose_or_raise(DeletePasskeys(), uuid4().hex, context)
         return there - len(state.keys(PASSKEYS))
 
 
@@ -65,11 +65,11 @@ def settings_message(settings: Settings) -> messages.Settings:
     """All settings. Their names are those of the state, which a test checks."""
     message = messages.Settings()
     for field in messages.Settings.DESCRIPTOR.fields:
-        setattr(message, field.name, _shown(field, getattr(settings, field.name)))
+        setattr(message, field.name, _value_for_message(field, getattr(settings, field.name)))
     return message
 
 
-def _shown(field: FieldDescriptor, value: int | str) -> int | str:
+def _value_for_message(field: FieldDescriptor, value: int | str) -> int | str:
     if field.type == FieldDescriptor.TYPE_ENUM:
         return next(shown for shown, own in _CHOICES[field.name].items() if own == value)
     return bool(value) if field.type == FieldDescriptor.TYPE_BOOL else value
@@ -99,7 +99,7 @@ def settings_values(message: messages.Settings) -> tuple[tuple[str, int | str], 
         elif field.type == FieldDescriptor.TYPE_STRING:
             given[field.name] = _text(field.name, value)
         else:
-            given[field.name] = fields.within(field.name, int(value), *SETTINGS_RANGES[field.name])
+            given[field.name] = fields.check_range(field.name, int(value), *SETTINGS_RANGES[field.name])
     if not given:
         raise invalid("settings", "must have at least one setting")
     return tuple(sorted(given.items()))

@@ -14,10 +14,10 @@ from cluster.services.core.state_gateway import StateGateway
 from cluster.services.core.streams import StreamLimits
 from cluster.services.errors import CallError, ErrorKind, invalid
 from cluster.services.roles import may_know_reasons
-from cluster.services.sign_in.first_factor import FirstFactorCalls, identified, identified_by_code
-from cluster.services.sign_in.ms_chap import no_code
+from cluster.services.sign_in.first_factor import FirstFactorCalls, code_identity_response, passkey_identity_response
+from cluster.services.sign_in.ms_chap import make_wrong_passcode
 from cluster.services.sign_in.programs import confine
-from cluster.services.sign_in.sign_ins import Origin, PinChange, SignIns, without_pin
+from cluster.services.sign_in.sign_ins import PinChange, RequestContext, SignIns, without_pin
 from cluster.services.sign_in.streams import VerifyStreams
 from cluster.services.tokens import offline_keys
 from cluster.services.tokens.passkeys import Passkeys
@@ -35,8 +35,8 @@ from cluster.state.sign_in.commands import (
     PutContinuation,
     TakeContinuation,
     Verify,
-    VerifyApart,
     VerifyPasskey,
+    VerifyWithoutPassword,
 )
 from cluster.state.sign_in.continuations import continuation_of, find_continuation
 from cluster.state.sign_in.proofs import proof_of
@@ -64,46 +64,54 @@ class AuthenticationService(IdentityAuthentication, FirstFactorCalls):
         self._passkeys = passkeys
         # The tasks of stream requests that hash a PIN. The event loop keeps only weak references to tasks.
         self._hashing: set[asyncio.Task[None]] = set()
-        self.streams = VerifyStreams(self._begin, self._respond_to, stream_limits)
+        self.streams = VerifyStreams(self._begin_streamed_request, self._responder_for, stream_limits)
 
     async def Verify(self, request: messages.VerifyRequest, context: Context) -> messages.VerifyResponse:
         confine(self._gateway.state, current_caller().identity, request)
-        origin = origin_of(request.request_id, context, access_of(request.client))
+        origin = request_context_of(request.request_id, context, access_of(request.client))
         if request.passkey:
             result = await self._verify_passkey(request, origin, context)
         else:
             result = await self._sign_ins.verify(verify_command(request), origin)
-        respond = self._respond_to(current_caller().identity)
+        respond = self._responder_for(current_caller().identity)
         return respond(result, request.user_id)
 
-    async def _verify_passkey(self, request: messages.VerifyRequest, origin: Origin, context: Context) -> Result:
+    async def _verify_passkey(
+        self, request: messages.VerifyRequest, origin: RequestContext, context: Context
+    ) -> Result:
         if request.passcode or request.HasField("token_id"):
             raise invalid("passkey", "must not be combined with a passcode or a token_id")
         user_id = fields.user_id(request.user_id)
         application, address = client_info(request.client)
         assertion = await self._passkeys.check(request.passkey, origin, Role.FRONTEND)
         command = VerifyPasskey(user_id, assertion.token_id, assertion.challenge, application, address)
-        return await self._gateway.change(command, request.request_id, context, assertion.facts, origin.access)
+        return await self._gateway.propose_or_raise(
+            command, request.request_id, context, assertion.facts, origin.access
+        )
 
     async def IdentifyByPasskey(
         self, request: messages.IdentifyByPasskeyRequest, context: Context
     ) -> IdentifyByPasskeyResponse:
-        origin = origin_of(request.request_id, context, access_of(request.client))
+        origin = request_context_of(request.request_id, context, access_of(request.client))
         assertion = await self._passkeys.check(request.passkey, origin, Role.FRONTEND)
         command = IdentifyByPasskey(assertion.token_id, assertion.challenge, *client_info(request.client))
-        result = await self._gateway.change(command, request.request_id, context, assertion.facts, origin.access)
-        return identified(self._gateway.state, result, assertion.token_id)
+        result = await self._gateway.propose_or_raise(
+            command, request.request_id, context, assertion.facts, origin.access
+        )
+        return passkey_identity_response(self._gateway.state, result, assertion.token_id)
 
     async def IdentifyByCode(
         self, request: messages.IdentifyByCodeRequest, context: Context
     ) -> messages.IdentifyByCodeResponse:
-        directory_id = fields.bounded("directory_id", request.directory_id, limits.SOURCE_ID_CHARACTERS_MAX)
+        directory_id = fields.check_max_bytes("directory_id", request.directory_id, limits.SOURCE_ID_CHARACTERS_MAX)
         user_id = resolver.resolve(self._gateway.state, fields.user_id(request.user_id), directory_id).user_id
         command = IdentifyByCode(
             user_id, fields.passcode("passcode", request.passcode), "", *client_info(request.client)
         )
-        result = await self._sign_ins.verify(command, origin_of(request.request_id, context, access_of(request.client)))
-        return identified_by_code(self._gateway.state, result, user_id)
+        result = await self._sign_ins.verify(
+            command, request_context_of(request.request_id, context, access_of(request.client))
+        )
+        return code_identity_response(self._gateway.state, result, user_id)
 
     async def BeginPasswordChange(
         self, request: messages.BeginPasswordChangeRequest, context: Context
@@ -113,28 +121,32 @@ class AuthenticationService(IdentityAuthentication, FirstFactorCalls):
         command = BeginPasswordChange(
             fields.user_id(request.user_id),
             fields.visible_ascii("directory_id", request.directory_id, limits.SOURCE_ID_CHARACTERS_MAX),
-            fields.exactly("change_id", request.change_id, CHANGE_ID_BYTES),
+            fields.check_length("change_id", request.change_id, CHANGE_ID_BYTES),
             *client_info(request.client),
             Proof(request.method),
             request.proved_ms,
             request.session and expiring.key_of(request.session),
         )
-        result = await self._gateway.change(command, request.request_id, context, access=access_of(request.client))
-        return BeginPasswordChangeResponse(state=PasswordChange.ValueType(command.ANSWER.of(result)))
+        result = await self._gateway.propose_or_raise(
+            command, request.request_id, context, access=access_of(request.client)
+        )
+        return BeginPasswordChangeResponse(state=PasswordChange.ValueType(command.ANSWER.value_of(result)))
 
     async def VerifyMsChap(
         self, request: messages.VerifyMsChapRequest, context: Context
     ) -> messages.VerifyMsChapResponse:
         exchange = Exchange(
-            fields.exactly("challenge", request.challenge, ms_chap.CHALLENGE_BYTES),
-            fields.exactly("nt_response", request.nt_response, ms_chap.RESPONSE_BYTES),
+            fields.check_length("challenge", request.challenge, ms_chap.CHALLENGE_BYTES),
+            fields.check_length("nt_response", request.nt_response, ms_chap.RESPONSE_BYTES),
         )
-        as_typed = messages.VerifyRequest(user_id=request.user_id, passcode=no_code(exchange), client=request.client)
+        as_typed = messages.VerifyRequest(
+            user_id=request.user_id, passcode=make_wrong_passcode(exchange), client=request.client
+        )
         command = verify_command(as_typed)
-        await self._gateway.fresh(context)  # so that this node knows the log time and the latest used codes
-        origin = origin_of(request.request_id, context, access_of(request.client))
+        await self._gateway.read_latest_state(context)  # so that this node knows the log time and the latest used codes
+        origin = request_context_of(request.request_id, context, access_of(request.client))
         result, typed = await self._sign_ins.verify_ms_chap(command, exchange, origin)
-        respond = self._respond_to(current_caller().identity)
+        respond = self._responder_for(current_caller().identity)
         response = messages.VerifyMsChapResponse(decision=respond(result, command.user_id))
         if result.decision is Decision.ACCEPT:
             response.authenticator_response = ms_chap.authenticator_response(typed, exchange)
@@ -144,9 +156,9 @@ class AuthenticationService(IdentityAuthentication, FirstFactorCalls):
     async def ChangePin(self, request: messages.ChangePinRequest, context: Context) -> messages.ChangePinResponse:
         confine(self._gateway.state, current_caller().identity, request)
         change = pin_change(request)
-        origin = origin_of(request.request_id, context, access_of(request.client))
+        origin = request_context_of(request.request_id, context, access_of(request.client))
         result = await self._sign_ins.change_pin(change, origin)
-        respond = self._respond_to(current_caller().identity)
+        respond = self._responder_for(current_caller().identity)
         response = respond(result, change.user_id)
         return messages.ChangePinResponse(decision=response.decision, reason=response.reason, advice=response.advice)
 
@@ -166,22 +178,22 @@ class AuthenticationService(IdentityAuthentication, FirstFactorCalls):
     ) -> messages.CheckOfflineKeyResponse:
         client = client_info(request.client)
         access = access_of(request.client)
-        return await offline_keys.checked(self._gateway, request, client, access, context)
+        return await offline_keys.answer_key_check(self._gateway, request, client, access, context)
 
     async def PutContinuation(
         self, request: messages.PutContinuationRequest, context: Context
     ) -> messages.PutContinuationResponse:
         if not 0 < len(request.contents) <= limits.CONTINUATION_BYTES_MAX:
             raise invalid("contents", f"must be 1 to {limits.CONTINUATION_BYTES_MAX:,} bytes")
-        seconds = fields.within("seconds", request.seconds, 1, limits.CONTINUATION_S_MAX)
+        seconds = fields.check_range("seconds", request.seconds, 1, limits.CONTINUATION_S_MAX)
         command = PutContinuation(fields.user_id(request.user_id), request.contents, seconds * 1000)
-        result = await self._gateway.change(command, request.request_id, context)
-        return messages.PutContinuationResponse(continuation_id=command.ANSWER.of(result))
+        result = await self._gateway.propose_or_raise(command, request.request_id, context)
+        return messages.PutContinuationResponse(continuation_id=command.ANSWER.value_of(result))
 
     async def GetContinuation(
         self, request: messages.GetContinuationRequest, context: Context
     ) -> messages.GetContinuationResponse:
-        state = await self._gateway.fresh(context)
+        state = await self._gateway.read_latest_state(context)
         client = current_caller().identity
         continuation_id = request.continuation_id
         if not continuation_id:
@@ -196,8 +208,12 @@ class AuthenticationService(IdentityAuthentication, FirstFactorCalls):
     async def TakeContinuation(
         self, request: messages.TakeContinuationRequest, context: Context
     ) -> messages.TakeContinuationResponse:
-        result = await self._gateway.change(TakeContinuation(request.continuation_id), request.request_id, context)
-        taken = continuation_of(self._gateway.state, current_caller().identity, TakeContinuation.ANSWER.of(result))
+        result = await self._gateway.propose_or_raise(
+            TakeContinuation(request.continuation_id), request.request_id, context
+        )
+        taken = continuation_of(
+            self._gateway.state, current_caller().identity, TakeContinuation.ANSWER.value_of(result)
+        )
         return messages.TakeContinuationResponse(contents=taken or b"")
 
     async def VerifyStream(  # type: ignore[override] # it writes its responses itself
@@ -205,7 +221,7 @@ class AuthenticationService(IdentityAuthentication, FirstFactorCalls):
     ) -> None:
         await self.streams.serve(request_iterator, context)
 
-    def _begin(
+    def _begin_streamed_request(
         self,
         request: messages.VerifyRequest,
         identity: str,
@@ -217,16 +233,16 @@ class AuthenticationService(IdentityAuthentication, FirstFactorCalls):
         command = verify_command(request)
         access = access_of(request.client)
         if not self._sign_ins.pin_required and without_pin(command) is command:
-            self._gateway.begin(command, request.request_id, identity, timeout_s, answer, access)
+            self._gateway.propose_with_callback(command, request.request_id, identity, timeout_s, answer, access)
             return
         loop = asyncio.get_running_loop()
-        origin = Origin(fields.request_id(request.request_id), identity, loop.time() + timeout_s, access)
+        origin = RequestContext(fields.request_id(request.request_id), identity, loop.time() + timeout_s, access)
         task = loop.create_task(self._verify_with_pin(command, origin, answer))
         self._hashing.add(task)
         task.add_done_callback(self._hashing.discard)
 
     async def _verify_with_pin(
-        self, command: commands.Verify, origin: Origin, answer: Callable[[Result | CallError], None]
+        self, command: commands.Verify, origin: RequestContext, answer: Callable[[Result | CallError], None]
     ) -> None:
         outcome: Result | CallError = CallError(ErrorKind.INTERNAL)
         try:
@@ -236,7 +252,7 @@ class AuthenticationService(IdentityAuthentication, FirstFactorCalls):
         finally:
             answer(outcome)  # also after an exception, or the request would keep its slot on the stream
 
-    def _respond_to(self, identity: str) -> Callable[[Result, str], messages.VerifyResponse]:
+    def _responder_for(self, identity: str) -> Callable[[Result, str], messages.VerifyResponse]:
         """Return a function that builds this client's response from a result and the user name in the request."""
         state = self._gateway.state
         shows_reasons = may_know_reasons(state.roles_of(identity))
@@ -269,8 +285,8 @@ def access_of(client: messages.ClientInfo) -> AccessContext:
     password = client.password_checked
     if not (key or address or password or client.page_methods):
         return NO_ACCESS
-    key = fields.bounded("client.application_key", key, limits.APPLICATION_BYTES_MAX)
-    address = fields.bounded("client.user_address", address, limits.ADDRESS_BYTES_MAX)
+    key = fields.check_max_bytes("client.application_key", key, limits.APPLICATION_BYTES_MAX)
+    address = fields.check_max_bytes("client.user_address", address, limits.ADDRESS_BYTES_MAX)
     if not client.page_methods:
         return AccessContext(key, address, password)
     if not (methods := METHODS.intersection(client.page_methods)):
@@ -278,10 +294,10 @@ def access_of(client: messages.ClientInfo) -> AccessContext:
     return PageAccess(key, address, password, tuple(sorted(methods)))
 
 
-def origin_of(request_id: str, context: Context, access: AccessContext = NO_ACCESS) -> Origin:
+def request_context_of(request_id: str, context: Context, access: AccessContext = NO_ACCESS) -> RequestContext:
     """The origin of the current call."""
     deadline = asyncio.get_running_loop().time() + budget_s(context.time_remaining)
-    return Origin(fields.request_id(request_id), current_caller().identity, deadline, access)
+    return RequestContext(fields.request_id(request_id), current_caller().identity, deadline, access)
 
 
 def pin_change(request: messages.ChangePinRequest) -> PinChange:
@@ -298,7 +314,7 @@ def pin_change(request: messages.ChangePinRequest) -> PinChange:
 
 def verify_command(request: messages.VerifyRequest) -> Verify:
     """Validate a Verify request and build its command. Raises CallError (INVALID_ARGUMENT)."""
-    command_type = VerifyApart if request.without_password else Verify
+    command_type = VerifyWithoutPassword if request.without_password else Verify
     return command_type(
         user_id=fields.user_id(request.user_id),
         passcode=fields.passcode("passcode", request.passcode),

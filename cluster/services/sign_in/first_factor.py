@@ -59,13 +59,13 @@ class FirstFactorCalls(authentication_pb2_grpc.AuthenticationServicer):
             command_type = ReservePasswordTry
         command = command_type(
             fields.user_id(request.user_id),
-            fields.bounded("directory_id", request.directory_id, limits.SOURCE_ID_CHARACTERS_MAX),
-            fields.bounded("user_address", request.user_address, limits.ADDRESS_BYTES_MAX),
-            fields.bounded("passkey_user_id", request.passkey_user_id, limits.USER_ID_BYTES_MAX),
+            fields.check_max_bytes("directory_id", request.directory_id, limits.SOURCE_ID_CHARACTERS_MAX),
+            fields.check_max_bytes("user_address", request.user_address, limits.ADDRESS_BYTES_MAX),
+            fields.check_max_bytes("passkey_user_id", request.passkey_user_id, limits.USER_ID_BYTES_MAX),
         )
-        result = await self._gateway.change(command, request.request_id, context)
+        result = await self._gateway.propose_or_raise(command, request.request_id, context)
         return messages.ReservePasswordTryResponse(
-            allowed=result.reason is Reason.ACCEPTED, user_id=command.ANSWER.of(result)
+            allowed=result.reason is Reason.ACCEPTED, user_id=command.ANSWER.value_of(result)
         )
 
     async def ReleasePasswordTry(
@@ -76,7 +76,7 @@ class FirstFactorCalls(authentication_pb2_grpc.AuthenticationServicer):
             fields.visible_ascii("reserve_request_id", request.reserve_request_id, limits.REQUEST_ID_CHARACTERS_MAX),
             request.accepted,
         )
-        await self._gateway.change(command, request.request_id, context)
+        await self._gateway.propose_or_raise(command, request.request_id, context)
         return messages.ReleasePasswordTryResponse(
             permanent_id=permanent_id(self._gateway.state, command.user_id).hex()
         )
@@ -92,14 +92,14 @@ class FirstFactorCalls(authentication_pb2_grpc.AuthenticationServicer):
         command = FinishPasswordChange(
             fields.user_id(request.user_id), begin_request_id, PasswordChange(request.outcome)
         )
-        await self._gateway.change(command, request.request_id, context)
+        await self._gateway.propose_or_raise(command, request.request_id, context)
         return messages.FinishPasswordChangeResponse()
 
     async def RecordRefusals(
         self, request: messages.RecordRefusalsRequest, context: Context
     ) -> messages.RecordRefusalsResponse:
         command = refusals.command_of(self._gateway.state, request.refusals)
-        await self._gateway.change(command, request.request_id, context)
+        await self._gateway.propose_or_raise(command, request.request_id, context)
         return messages.RecordRefusalsResponse()
 
     async def FindKnownNames(
@@ -118,14 +118,14 @@ class FirstFactorCalls(authentication_pb2_grpc.AuthenticationServicer):
         valid = sorted(
             (user_id, name) for user_id, name in pairs if is_user_id(user_id.encode()) and is_user_id(name.encode())
         )
-        await self._gateway.change(RecordLogonNames(tuple(valid)), request.request_id, context)
+        await self._gateway.propose_or_raise(RecordLogonNames(tuple(valid)), request.request_id, context)
         return messages.RecordLogonNamesResponse()
 
     async def RecheckFirstFactor(
         self, request: messages.RecheckFirstFactorRequest, context: Context
     ) -> messages.RecheckFirstFactorResponse:
         user_id = fields.user_id(request.user_id)
-        state = await self._gateway.fresh(context)
+        state = await self._gateway.read_latest_state(context)
         stands = deciding.stands(state, user_id, request.permanent_id, request.directory_id, by_pin=request.by_pin)
         return messages.RecheckFirstFactorResponse(stands=stands)
 
@@ -135,11 +135,11 @@ def _is_known(state: State, typed: str) -> bool:
     bare = bare_name(typed).encode()
     by_name = (bare, *state.find(USERS, bare), *state.find(LOGON_NAMES, bare))
     users = (*by_name, *state.find(USER_DETAILS, email_term(typed)))
-    return any(state.packed(ATTEMPTS, each) is not None for each in users)
+    return any(state.read_packed(ATTEMPTS, each) is not None for each in users)
 
 
-def identified(state: State, result: Result, token_id: str) -> messages.IdentifyByPasskeyResponse:
-    if (identification := IdentifyByPasskey.ANSWER.of(result)) is None:
+def passkey_identity_response(state: State, result: Result, token_id: str) -> messages.IdentifyByPasskeyResponse:
+    if (identification := IdentifyByPasskey.ANSWER.value_of(result)) is None:
         return messages.IdentifyByPasskeyResponse()
     proved_ms, (worth, user_id) = identification
     return messages.IdentifyByPasskeyResponse(
@@ -153,7 +153,7 @@ def identified(state: State, result: Result, token_id: str) -> messages.Identify
     )
 
 
-def identified_by_code(state: State, result: Result, user_id: str) -> IdentifyByCodeResponse:
+def code_identity_response(state: State, result: Result, user_id: str) -> IdentifyByCodeResponse:
     """Build the response to IdentifyByCode.
 
     The time is that of the recorded attempt, because the result may be the remembered one of a repeated request.

@@ -61,7 +61,7 @@ class HashPool:
         future = self._executor.submit(work)
         # A running hash cannot be stopped, so it counts until it is done, even if the caller is gone.
         loop = asyncio.get_running_loop()
-        future.add_done_callback(lambda _: _in_loop(loop, self._done, client, hashes))
+        future.add_done_callback(lambda _: _call_in_loop(loop, self._on_hash_done, client, hashes))
         try:
             async with asyncio.timeout_at(deadline):
                 return await asyncio.wrap_future(future)
@@ -69,7 +69,7 @@ class HashPool:
             # Not UNAVAILABLE: a flood must not open the gateways that admit users during an outage.
             raise CallError(ErrorKind.CHECK_TOO_SLOW) from None
 
-    async def in_turn(self, work: Callable[[], T]) -> T:
+    async def run_in_background(self, work: Callable[[], T]) -> T:
         """Run a background hash: one at a time, with pauses, so that sign-ins find free threads."""
         loop = asyncio.get_running_loop()
         async with self._background:
@@ -78,7 +78,7 @@ class HashPool:
             await asyncio.sleep(PAUSE * (loop.time() - began))
             return result
 
-    def _done(self, client: str, hashes: int) -> None:
+    def _on_hash_done(self, client: str, hashes: int) -> None:
         self.waiting -= hashes
         self._clients[client] -= hashes
         if not self._clients[client]:
@@ -99,12 +99,14 @@ def _lower_priority() -> None:
             os.setpriority(os.PRIO_PROCESS, threading.get_native_id(), NICENESS)
 
 
-def _in_loop(loop: asyncio.AbstractEventLoop, function: Callable[[str, int], None], client: str, hashes: int) -> None:
+def _call_in_loop(
+    loop: asyncio.AbstractEventLoop, function: Callable[[str, int], None], client: str, hashes: int
+) -> None:
     with contextlib.suppress(RuntimeError):  # the loop is closed
         loop.call_soon_threadsafe(function, client, hashes)
 
 
-class Checked(NamedTuple):
+class SplitFindings(NamedTuple):
     """For each split of a passcode, whether the part before the code is the PIN.
 
     `whole` is a digest of the entire passcode. Recovering the passcode from it costs one slow hash for each PIN tried.
@@ -114,7 +116,7 @@ class Checked(NamedTuple):
     whole: bytes
 
 
-def check_splits(splits: Sequence[Split], pin: PinHash | None) -> Checked:
+def check_splits(splits: Sequence[Split], pin: PinHash | None) -> SplitFindings:
     """Check the PIN of each split. Computes a hash for each split that starts with a possible PIN, and at least one."""
     stored = pin or _NO_PIN
     right = []
@@ -131,7 +133,7 @@ def check_splits(splits: Sequence[Split], pin: PinHash | None) -> Checked:
     else:
         pin_hash = pins.hash_pin(splits[0].pin + splits[0].code, stored.salt, stored.cost)
         code = ""
-    return Checked(tuple(right), whole_of(pin_hash, code) if pin else b"")
+    return SplitFindings(tuple(right), whole_of(pin_hash, code) if pin else b"")
 
 
 def whole_of(pin_hash: bytes, code: str) -> bytes:
@@ -139,12 +141,12 @@ def whole_of(pin_hash: bytes, code: str) -> bytes:
     return blake2b(code.encode("utf-8", "replace"), key=pin_hash, digest_size=WHOLE_BYTES).digest()
 
 
-def hashes_of(splits: Sequence[Split]) -> int:
+def count_hashes(splits: Sequence[Split]) -> int:
     """The number of hashes that `check_splits` makes."""
     return max(1, sum(pins.has_shape(split.pin) for split in splits))
 
 
-def check(typed: str, pin: PinHash | None) -> bool:
+def is_right_pin(typed: str, pin: PinHash | None) -> bool:
     """Whether the typed text is the PIN. Without a PIN it is False after the same work."""
     stored = pin or _NO_PIN
     return pins.is_pin(typed, stored.salt, stored.cost, stored.hash) and pin is not None
@@ -154,6 +156,6 @@ def new_hash(typed: str, salt: bytes) -> PinHash:
     return PinHash(salt, pins.hash_pin(typed, salt), *pins.COST)
 
 
-def padded(before: Sequence[PinHash], number: int) -> list[PinHash | None]:
+def pad_history(before: Sequence[PinHash], number: int) -> list[PinHash | None]:
     """Return the first `number` PINs, padded with None, so that the comparison always takes the same time."""
     return [*before[:number], *([None] * (number - len(before)))]

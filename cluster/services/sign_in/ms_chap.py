@@ -20,7 +20,7 @@ from factors.ms_chap import Exchange, is_response_of
 _SEARCHED: Final = frozenset({TokenStatus.ACTIVE, TokenStatus.DISABLED})
 
 
-def candidates(state: State, user_id: str) -> list[str]:
+def list_candidate_codes(state: State, user_id: str) -> list[str]:
     """Return the codes that the user's tokens may show, including recent ones; dummy codes if the user has no token.
 
     Disabled tokens are searched too, so that apply can distinguish their correct codes from wrong ones.
@@ -41,16 +41,16 @@ def typed_text(codes: Sequence[str], exchange: Exchange) -> str:
 
     It takes the same time for every response.
     """
-    matches = [text for text in dict.fromkeys(_forms(codes)) if is_response_of(text, exchange)]
+    matches = [text for text in dict.fromkeys(_spell_codes(codes)) if is_response_of(text, exchange)]
     return matches[0] if matches else ""
 
 
-def no_code(exchange: Exchange) -> str:
+def make_wrong_passcode(exchange: Exchange) -> str:
     """Return a passcode that is never accepted. It differs for each response, so that each counts as a failure."""
     return blake2b(exchange.challenge + exchange.response, digest_size=16).hexdigest()
 
 
-def _forms(codes: Sequence[str]) -> Iterator[str]:
+def _spell_codes(codes: Sequence[str]) -> Iterator[str]:
     for code in codes:
         yield code
         yield f"{code[: len(code) // 2]} {code[len(code) // 2 :]}"

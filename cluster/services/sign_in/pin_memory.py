@@ -9,7 +9,7 @@ from hashlib import blake2b
 from hmac import compare_digest
 from typing import Final
 
-from cluster.services.sign_in.hashing import Checked, whole_of
+from cluster.services.sign_in.hashing import SplitFindings, whole_of
 from cluster.state.sign_in.records import PinHash
 from factors import pin as pins
 from factors.passcode import Split
@@ -30,7 +30,7 @@ class PinMemory:
     def __len__(self) -> int:
         return len(self._digests)
 
-    def check_splits(self, user_id: str, pin_splits: Sequence[Split], pin: PinHash | None) -> Checked | None:
+    def check_splits(self, user_id: str, pin_splits: Sequence[Split], pin: PinHash | None) -> SplitFindings | None:
         """As `hashing.check_splits`, without a slow hash. Returns None if this PIN isn't cached, whatever was typed.
 
         After a wrong PIN, `whole` is provisional: only this process can compute it.
@@ -43,7 +43,7 @@ class PinMemory:
         first = next((place for place, split in enumerate(pin_splits) if pins.has_shape(split.pin)), 0)
         # The slow hash of a right PIN is the stored one, so its `whole` is the same as `hashing` would compute.
         first_hash = pin.hash if right[first] else typed_digests[first]
-        return Checked(right, whole_of(first_hash, pin_splits[first].code))
+        return SplitFindings(right, whole_of(first_hash, pin_splits[first].code))
 
     def keep(self, user_id: str, typed: str, pin: PinHash) -> None:
         self._digests.pop(user_id, None)

@@ -24,8 +24,8 @@ def command_of(reads: Reads, refusals: Sequence[RefusedSignIn]) -> RecordRefusal
     counts = Counter[tuple[str, str, str, str]]()
     for refusal in refusals:
         cause = refusal.cause if CAUSE.fullmatch(refusal.cause) else ""
-        application = _shown(refusal.application, limits.APPLICATION_BYTES_MAX)
-        address = _shown(refusal.address, limits.ADDRESS_BYTES_MAX)
+        application = _keep_if_displayable(refusal.application, limits.APPLICATION_BYTES_MAX)
+        address = _keep_if_displayable(refusal.address, limits.ADDRESS_BYTES_MAX)
         counts[_user_of(reads, refusal), cause, application, address] += refusal.count or 1
     return RecordRefusals(tuple(ReportedRefusal(*key, min(times, REPEATS_MAX)) for key, times in counts.items()))
 
@@ -38,5 +38,5 @@ def _user_of(reads: Reads, refusal: RefusedSignIn) -> str:
     return found.user_id if found.match is Match.USER else ""
 
 
-def _shown(text: str, bytes_max: int) -> str:
+def _keep_if_displayable(text: str, bytes_max: int) -> str:
     return text if len(text.encode()) <= bytes_max and is_visible(text) else ""

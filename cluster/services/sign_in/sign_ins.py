@@ -30,11 +30,11 @@ from typing import Final, TypeAlias, TypeVar
 import msgspec
 
 from cluster.services.challenges.phones import dialled_digits
-from cluster.services.core.refusals import check
+from cluster.services.core.refusals import raise_if_refused
 from cluster.services.core.state_gateway import StateGateway
 from cluster.services.errors import CallError, ErrorKind, invalid
 from cluster.services.sign_in import hashing, ms_chap
-from cluster.services.sign_in.hashing import Checked, HashPool
+from cluster.services.sign_in.hashing import HashPool, SplitFindings
 from cluster.services.sign_in.pin_memory import KEY_BYTES, PinMemory
 from cluster.state.apply import State
 from cluster.state.core import features
@@ -67,10 +67,10 @@ from cluster.state.sign_in.commands import (
     SetPin,
     TypedGenerated,
     Verify,
-    VerifyApart,
     VerifyHidden,
     VerifyPin,
-    VerifyPinApart,
+    VerifyPinWithoutPassword,
+    VerifyWithoutPassword,
 )
 from cluster.state.sign_in.failures import has_failures
 from cluster.state.sign_in.records import FAILURES_WITHOUT_PASSWORD, MAIN_FAILURES, Pin, PinHash
@@ -86,13 +86,13 @@ T = TypeVar("T")
 # Decides a request with the user's PIN record and one of its PINs (steps 1 to 3).
 Decide: TypeAlias = Callable[[Pin | None, PinHash | None], Awaitable[Result]]
 
-LOOKS_MAX: Final = 3  # how often one request may start at step 1
+STALE_TRIES_MAX: Final = 3  # how often one request may start at step 1
 # A client retries within 30 s; log time and the event loop's time may differ a little.
 RETRY_MS_MAX: Final = 60_000
 CODE_CHARACTERS_MAX: Final = 8
 _WITH_PIN: Final = {
     Verify: VerifyPin,
-    VerifyApart: VerifyPinApart,
+    VerifyWithoutPassword: VerifyPinWithoutPassword,
     IdentifyByCode: IdentifyByPin,
     OpenByCode: OpenByPin,
     OpenConsoleByCode: OpenConsoleByPin,
@@ -102,7 +102,7 @@ _encode: Final = msgspec.msgpack.Encoder().encode
 
 
 @dataclass(frozen=True, slots=True)
-class Origin:
+class RequestContext:
     """The request id, the identity of the client, the deadline in the event loop's time, and what rules match."""
 
     request_id: str
@@ -159,27 +159,27 @@ class SignIns:
     def pin_required(self) -> bool:
         return self._gateway.state.settings.oath_pin == OathPin.REQUIRED
 
-    async def verify(self, command: Verify, origin: Origin) -> Result:
+    async def verify(self, command: Verify, origin: RequestContext) -> Result:
         """Decide a sign-in with a typed passcode, with or without a PIN as the settings require."""
 
         async def decide(pin: Pin | None, current: PinHash | None) -> Result:
             if not self.pin_required:
-                return await self._without_pin(command, origin)
+                return await self._verify_without_pin(command, origin)
             pin_splits = self._split_passcode(command)
             cached = self._check_from_memory(command, pin_splits, current)
             if cached is not None:
-                result = await self._decide(command, pin_splits, cached, current, origin)
+                result = await self._propose_with_findings(command, pin_splits, cached, current, origin)
                 if result.decision is not Decision.ACCEPT:
                     self._memory.forget(command.user_id)
                     await self._rehash_failure(command, pin_splits, cached, current, origin)
                 return result
 
             checked = await self._check_splits(pin_splits, current, origin)
-            result = await self._decide(command, pin_splits, checked, current, origin)
+            result = await self._propose_with_findings(command, pin_splits, checked, current, origin)
             if current is not None and result.decision is Decision.ACCEPT and any(checked.right):
                 typed = pin_splits[checked.right.index(True)].pin
                 if pin is not None and pin.imported:
-                    await self._rehash(command.user_id, typed, current.salt, origin)
+                    await self._rehash_imported_pin(command.user_id, typed, current.salt, origin)
                 else:
                     self._memory.keep(command.user_id, typed, current)
             return result
@@ -188,49 +188,61 @@ class SignIns:
 
     def _split_passcode(self, command: Verify) -> Sequence[Split]:
         """Split the passcode into a PIN and a code, once for each length that the code may have."""
-        if isinstance(command, VerifyApart):
+        if isinstance(command, VerifyWithoutPassword):
             # Anyone can make attempts without a password, so their number of hashes must not depend on the user.
             return splits(normalise(command.passcode), DIGITS)
         lengths = pin_state.code_lengths(self._gateway.state, command.user_id, command.token_id)
         return splits(normalise(command.passcode), lengths)
 
     async def _rehash_failure(
-        self, command: Verify, pin_splits: Sequence[Split], cached: Checked, current: PinHash | None, origin: Origin
+        self,
+        command: Verify,
+        pin_splits: Sequence[Split],
+        cached: SplitFindings,
+        current: PinHash | None,
+        origin: RequestContext,
     ) -> None:
         """Hash a passcode that was rejected from the cache, and have all nodes remember the failure by that hash."""
         checked = await self._check_splits(pin_splits, current, origin)
         with suppress(CallError):
             rehash = RehashFailure(command.user_id, command.token_id, cached.whole, checked.whole)
-            await self._answer(rehash, self._with_new_id(origin))
+            await self._propose(rehash, self._with_new_id(origin))
 
-    async def _rehash(self, user_id: str, typed: str, salt: bytes, origin: Origin) -> None:
+    async def _rehash_imported_pin(self, user_id: str, typed: str, salt: bytes, origin: RequestContext) -> None:
         """Replace an imported hash with a cheaper one. If that fails, the next sign-in tries again."""
         rehash_origin = self._with_new_id(origin)
         with suppress(CallError):
-            new_hash = await self._hash(lambda: hashing.new_hash(typed, salt), 1, rehash_origin)
-            await self._answer(RehashPin(user_id), rehash_origin, PinGenerated(salt, new_hash))
+            new_hash = await self._run_hashes(lambda: hashing.new_hash(typed, salt), 1, rehash_origin)
+            await self._propose(RehashPin(user_id), rehash_origin, PinGenerated(salt, new_hash))
 
-    def _with_new_id(self, origin: Origin) -> Origin:
-        return Origin(f"rehash.{self._random_bytes(pins.SALT_BYTES).hex()}", origin.client, origin.deadline)
+    def _with_new_id(self, origin: RequestContext) -> RequestContext:
+        return RequestContext(f"rehash.{self._random_bytes(pins.SALT_BYTES).hex()}", origin.client, origin.deadline)
 
     def _check_from_memory(
         self, command: Verify, pin_splits: Sequence[Split], current: PinHash | None
-    ) -> Checked | None:
+    ) -> SplitFindings | None:
         """Check the PINs against the cache. Returns None if the slow hash is needed.
 
         A user with failures needs it, because only that shows whether a passcode repeats one of them.
         """
-        lockout_table = FAILURES_WITHOUT_PASSWORD if isinstance(command, VerifyApart) else MAIN_FAILURES
+        lockout_table = FAILURES_WITHOUT_PASSWORD if isinstance(command, VerifyWithoutPassword) else MAIN_FAILURES
         if has_failures(self._gateway.state, command.user_id.encode(), lockout_table):
             return None
         return self._memory.check_splits(command.user_id, pin_splits, current)
 
-    async def _check_splits(self, pin_splits: Sequence[Split], current: PinHash | None, origin: Origin) -> Checked:
+    async def _check_splits(
+        self, pin_splits: Sequence[Split], current: PinHash | None, origin: RequestContext
+    ) -> SplitFindings:
         work = partial(hashing.check_splits, pin_splits, current)
-        return await self._hash(work, hashing.hashes_of(pin_splits), origin)
+        return await self._run_hashes(work, hashing.count_hashes(pin_splits), origin)
 
-    async def _decide(
-        self, command: Verify, pin_splits: Sequence[Split], checked: Checked, current: PinHash | None, origin: Origin
+    async def _propose_with_findings(
+        self,
+        command: Verify,
+        pin_splits: Sequence[Split],
+        checked: SplitFindings,
+        current: PinHash | None,
+        origin: RequestContext,
     ) -> Result:
         """Propose the sign-in with the findings about its PINs, and without the PINs themselves."""
         command_type = _WITH_PIN[type(command)]
@@ -239,42 +251,42 @@ class SignIns:
             command.user_id, logged_splits, command.token_id, command.application, command.address
         )
         state = self._gateway.state
-        generated = PinGenerated(version(current))
+        generated = PinGenerated(version_of_hash(current))
         generated = add_passcode_facts(state, generated, checked.whole, command.user_id, pin_splits[0].code)
-        return await self._answer(pin_command, origin, generated)
+        return await self._propose(pin_command, origin, generated)
 
-    async def verify_code(self, command: OpenForPin, origin: Origin) -> Result:
+    async def verify_code(self, command: OpenForPin, origin: RequestContext) -> Result:
         """Verify a code without a PIN, although PINs are required, for a user who has no PIN yet."""
-        result = await self._without_pin(command, origin)
-        check(result)
+        result = await self._verify_without_pin(command, origin)
+        raise_if_refused(result)
         return result
 
-    async def _without_pin(self, command: Verify, origin: Origin) -> Result:
+    async def _verify_without_pin(self, command: Verify, origin: RequestContext) -> Result:
         """Decide without a PIN. A passcode that is too long to log is identified by its slow hash."""
         state = self._gateway.state
         loggable = without_pin(command)
         if loggable is command or state.identity.command_version < features.REPEATED_PASSCODES:
-            return await self._answer(loggable, origin)
+            return await self._propose(loggable, origin)
         salt = passcode_salt(state, command.user_id)
-        whole = await self._hash(lambda: hashing.new_hash(normalise(command.passcode), salt).hash, 1, origin)
-        return await self._answer(loggable, origin, whole)
+        whole = await self._run_hashes(lambda: hashing.new_hash(normalise(command.passcode), salt).hash, 1, origin)
+        return await self._propose(loggable, origin, whole)
 
-    async def verify_ms_chap(self, command: Verify, exchange: Exchange, origin: Origin) -> tuple[Result, str]:
+    async def verify_ms_chap(self, command: Verify, exchange: Exchange, origin: RequestContext) -> tuple[Result, str]:
         """Return the decision, and the text that was typed: empty if it was no code. The state must be fresh.
 
         `command` has a passcode that is never accepted.
         """
         if self.pin_required:
             raise CallError(ErrorKind.PIN_REQUIRED)
-        codes = ms_chap.candidates(self._gateway.state, command.user_id)
-        typed = await self._hash(lambda: ms_chap.typed_text(codes, exchange), 1, origin)
+        codes = ms_chap.list_candidate_codes(self._gateway.state, command.user_id)
+        typed = await self._run_hashes(lambda: ms_chap.typed_text(codes, exchange), 1, origin)
         if self._gateway.state.identity.command_version >= VerifyHidden.SINCE:
             command = VerifyHidden(*msgspec.structs.astuple(command))
-        result = await self._answer(msgspec.structs.replace(command, passcode=typed or command.passcode), origin)
-        check(result)
+        result = await self._propose(msgspec.structs.replace(command, passcode=typed or command.passcode), origin)
+        raise_if_refused(result)
         return result, typed
 
-    async def change_pin(self, change: PinChange, origin: Origin) -> Result:
+    async def change_pin(self, change: PinChange, origin: RequestContext) -> Result:
         # The phone number rule is checked after the PIN and code. Checking it first would reveal the number's digits.
         self._check_rules("new_pin", change.new_pin)
         salt = self._random_bytes(pins.SALT_BYTES)
@@ -286,44 +298,48 @@ class SignIns:
                 return Result(Code.FAILED_PRECONDITION, field="oath_pin")
             state = self._gateway.state
             history = state.settings.pin_history
-            before = used_before(pin)
+            before = list_pin_history(pin)
 
             split = Split(change.old_pin, change.code, LETTERED)
             # Always compute all of these hashes, so that the duration does not reveal whether the old PIN was right.
             checked, recent, new_hash = await asyncio.gather(
                 self._check_splits([split], current, origin),
                 self._is_among(change.new_pin, before, history, origin),
-                self._hash(lambda: hashing.new_hash(change.new_pin, salt), 1, origin),
+                self._run_hashes(lambda: hashing.new_hash(change.new_pin, salt), 1, origin),
             )
-            recent = recent or self._is_of_phone(change.new_pin, change.user_id)
+            recent = recent or self._is_part_of_phone(change.new_pin, change.user_id)
             lengths = pin_state.code_lengths(state, change.user_id, "")
             pin_splits = loggable_code(change.code, lengths, findings_of(state, [split], checked)[0])
             command = ChangePin(change.user_id, pin_splits, "", change.application, change.address)
             generated = add_passcode_facts(
-                state, PinGenerated(version(current), new_hash, recent), checked.whole, change.user_id, change.code
+                state,
+                PinGenerated(version_of_hash(current), new_hash, recent),
+                checked.whole,
+                change.user_id,
+                change.code,
             )
-            return await self._answer(command, origin, generated)
+            return await self._propose(command, origin, generated)
 
         return await repeat_while_stale(self._gateway, change.user_id, decide)
 
-    async def set_pin(self, user_id: str, new_pin: str, must_change: bool, origin: Origin) -> Result:
+    async def set_pin(self, user_id: str, new_pin: str, must_change: bool, origin: RequestContext) -> Result:
         self._check_rules("pin", new_pin, self._phone_numbers(user_id))
         salt = self._random_bytes(pins.SALT_BYTES)
 
         async def decide(pin: Pin | None, current: PinHash | None) -> Result:
-            before = used_before(pin)
+            before = list_pin_history(pin)
             history = min(len(before), self._gateway.state.settings.pin_history)
 
             recent, new_hash = await asyncio.gather(
                 self._is_among(new_pin, before, history, origin),
-                self._hash(lambda: hashing.new_hash(new_pin, salt), 1, origin),
+                self._run_hashes(lambda: hashing.new_hash(new_pin, salt), 1, origin),
             )
-            generated = PinGenerated(version(current), new_hash, recent)
-            return await self._answer(SetPin(user_id, must_change), origin, generated)
+            generated = PinGenerated(version_of_hash(current), new_hash, recent)
+            return await self._propose(SetPin(user_id, must_change), origin, generated)
 
         return await repeat_while_stale(self._gateway, user_id, decide)
 
-    async def set_own_pin(self, session: bytes, user_id: str, old: str, new: str, origin: Origin) -> PinOutcome:
+    async def set_own_pin(self, session: bytes, user_id: str, old: str, new: str, origin: RequestContext) -> PinOutcome:
         """Set the PIN of a user who is signed in to the portal, and knows the old one if there is one."""
         fault = pins.fault(normalise(new), self._gateway.state.settings.pin_rules, self._phone_numbers(user_id))
         if fault is not None:
@@ -331,18 +347,18 @@ class SignIns:
         salt = self._random_bytes(pins.SALT_BYTES)
 
         async def decide(pin: Pin | None, current: PinHash | None) -> Result:
-            before = used_before(pin)
+            before = list_pin_history(pin)
             history = min(len(before), self._gateway.state.settings.pin_history)
 
             split = Split(normalise(old), "", LETTERED)
             checked, recent, new_hash = await asyncio.gather(
                 self._check_splits([split], current, origin),
                 self._is_among(normalise(new), before, history, origin),
-                self._hash(lambda: hashing.new_hash(normalise(new), salt), 1, origin),
+                self._run_hashes(lambda: hashing.new_hash(normalise(new), salt), 1, origin),
             )
             (finding,) = findings_of(self._gateway.state, [split], checked)
-            facts = OwnPinFacts(version(current), finding, recent, new_hash)
-            return await self._answer(SetOwnPin(session), origin, _encode(facts))
+            facts = OwnPinFacts(version_of_hash(current), finding, recent, new_hash)
+            return await self._propose(SetOwnPin(session), origin, _encode(facts))
 
         try:
             result = await repeat_while_stale(self._gateway, user_id, decide)
@@ -352,14 +368,16 @@ class SignIns:
             raise
         return PinOutcome.SET if result.decision is Decision.ACCEPT else PinOutcome.WRONG
 
-    async def confirm_session(self, session: bytes, user_id: str, typed: str, origin: Origin) -> Result:
+    async def confirm_session(self, session: bytes, user_id: str, typed: str, origin: RequestContext) -> Result:
         """Check the PIN of a user who is signed in to the portal, as the session's second proof."""
 
         async def decide(_: Pin | None, current: PinHash | None) -> Result:
             split = Split(normalise(typed), "", LETTERED)
             checked = await self._check_splits([split], current, origin)
             (finding,) = findings_of(self._gateway.state, [split], checked)
-            return await self._answer(ConfirmByPin(session), origin, _encode(PinCheck(version(current), finding)))
+            return await self._propose(
+                ConfirmByPin(session), origin, _encode(PinCheck(version_of_hash(current), finding))
+            )
 
         return await repeat_while_stale(self._gateway, user_id, decide)
 
@@ -367,7 +385,7 @@ class SignIns:
         phones = get_details(self._gateway.state, user_id).phones
         return [digits for phone in phones for digits in dialled_digits(phone)]
 
-    def _is_of_phone(self, new_pin: str, user_id: str) -> bool:
+    def _is_part_of_phone(self, new_pin: str, user_id: str) -> bool:
         rules = self._gateway.state.settings.pin_rules
         return pins.fault(new_pin, rules, self._phone_numbers(user_id)) is pins.Fault.PHONE
 
@@ -376,40 +394,40 @@ class SignIns:
         if fault is not None:
             raise invalid(field, fault.value)
 
-    async def _is_among(self, typed: str, before: Sequence[PinHash], number: int, origin: Origin) -> bool:
+    async def _is_among(self, typed: str, before: Sequence[PinHash], number: int, origin: RequestContext) -> bool:
         """Return whether the typed text is one of the first `number` PINs. Always computes `number` hashes.
 
         Each hash is submitted separately, so they run in parallel. If the caller gives up, the queued ones are dropped:
         otherwise retries at busy nodes would fill the queue with hashes that no caller awaits.
         """
-        pins_before = hashing.padded(before, number)
-        works = [partial(hashing.check, typed, each) for each in pins_before]
-        return any(await asyncio.gather(*(self._hash(work, 1, origin) for work in works)))
+        pins_before = hashing.pad_history(before, number)
+        works = [partial(hashing.is_right_pin, typed, each) for each in pins_before]
+        return any(await asyncio.gather(*(self._run_hashes(work, 1, origin) for work in works)))
 
-    async def _hash(self, work: Callable[[], T], hashes: int, origin: Origin) -> T:
+    async def _run_hashes(self, work: Callable[[], T], hashes: int, origin: RequestContext) -> T:
         return await self._hashes.run(work, hashes, origin.client, origin.deadline)
 
-    async def _answer(self, command: Command, origin: Origin, generated: PinGenerated | bytes = b"") -> Result:
+    async def _propose(self, command: Command, origin: RequestContext, generated: PinGenerated | bytes = b"") -> Result:
         left_s = origin.deadline - asyncio.get_running_loop().time()
         packed = generated if isinstance(generated, bytes) else _encode(generated)
-        return await self._gateway.answer(command, origin.request_id, origin.client, left_s, packed, origin.access)
+        return await self._gateway.propose(command, origin.request_id, origin.client, left_s, packed, origin.access)
 
 
 async def repeat_while_stale(gateway: StateGateway, user_id: str, decide: Decide) -> Result:
     """Repeat `decide` until the result is not STALE. Raises CallError for a refusal."""
     result = Result(Code.STALE)
-    for _ in range(LOOKS_MAX):
-        pin = sign_in_reads.pin(gateway.state, user_id)
+    for _ in range(STALE_TRIES_MAX):
+        pin = sign_in_reads.get_pin(gateway.state, user_id)
         current = pin.current if pin else None
         result = await decide(pin, current)
         if result.code is Code.REQUEST_ID_REUSED:  # it may be a retry that was first decided with another PIN
-            pin = sign_in_reads.pin(gateway.state, user_id)
-            for other in candidates(pin, gateway.state.position.stamp_ms):
-                if version(other) != version(current) and result.code is Code.REQUEST_ID_REUSED:
+            pin = sign_in_reads.get_pin(gateway.state, user_id)
+            for other in list_pins_for_retry(pin, gateway.state.position.stamp_ms):
+                if version_of_hash(other) != version_of_hash(current) and result.code is Code.REQUEST_ID_REUSED:
                     result = await decide(pin, other)
         if result.code is not Code.STALE:
             break
-    check(result)
+    raise_if_refused(result)
     return result
 
 
@@ -423,16 +441,16 @@ def add_passcode_facts(state: State, generated: PinGenerated, whole: bytes, user
     return TypedGenerated(generated.version, generated.hash, generated.recent, whole)
 
 
-def version(pin: PinHash | None) -> bytes:
+def version_of_hash(pin: PinHash | None) -> bytes:
     return b"" if pin is None else pin.salt
 
 
-def used_before(pin: Pin | None) -> tuple[PinHash, ...]:
+def list_pin_history(pin: Pin | None) -> tuple[PinHash, ...]:
     """The current PIN and the previous ones, newest first."""
     return () if pin is None else (pin.current, *pin.earlier)
 
 
-def candidates(pin: Pin | None, now_ms: int) -> Iterator[PinHash]:
+def list_pins_for_retry(pin: Pin | None, now_ms: int) -> Iterator[PinHash]:
     """Yield the PINs with which the first attempt of a retried request may have been decided."""
     if pin is None:
         return
@@ -441,7 +459,7 @@ def candidates(pin: Pin | None, now_ms: int) -> Iterator[PinHash]:
         yield from pin.earlier[:1]
 
 
-def findings_of(state: State, pin_splits: Sequence[Split], checked: Checked) -> tuple[PinFinding, ...]:
+def findings_of(state: State, pin_splits: Sequence[Split], checked: SplitFindings) -> tuple[PinFinding, ...]:
     """What the log says about each split. A text is a possible guess if any split has a PIN's or a code's form."""
     is_possible = any(pins.has_shape(each.pin) or is_short_code(each.code) for each in pin_splits)
     if is_possible or state.identity.command_version < features.POSSIBLE_GUESSES:

@@ -80,7 +80,7 @@ class _VerifyStream(Stream[messages.VerifyBatch, Answer]):
         """
         if len(batch.requests) > self._limits.batch_requests:
             raise invalid("requests", f"must be at most {self._limits.batch_requests:,}")
-        timeout_ms = fields.within("timeout_ms", batch.timeout_ms or TIMEOUT_MS_DEFAULT, 1, TIMEOUT_MS_MAX)
+        timeout_ms = fields.check_range("timeout_ms", batch.timeout_ms or TIMEOUT_MS_DEFAULT, 1, TIMEOUT_MS_MAX)
         # The answer repeats the id, so the node must keep it until then.
         if any(len(request.request_id) > limits.ANSWERED_ID_CHARACTERS_MAX for request in batch.requests):
             raise invalid("request_id", f"must have at most {limits.ANSWERED_ID_CHARACTERS_MAX:,} characters")
@@ -106,32 +106,32 @@ class _VerifyStream(Stream[messages.VerifyBatch, Answer]):
         self.in_flight += 1
         left_s = deadline - self._loop.time()
         if left_s <= 0:
-            self._answered(request, CallError(ErrorKind.DEADLINE_PASSED))
+            self._on_outcome(request, CallError(ErrorKind.DEADLINE_PASSED))
             return
         try:
-            self._begin(request, self._caller.identity, left_s, partial(self._answered, request))
+            self._begin(request, self._caller.identity, left_s, partial(self._on_outcome, request))
         except CallError as error:
-            self._answered(request, error)
+            self._on_outcome(request, error)
         except BaseException:
-            # `_answered` will not be called for this request, and the error ends the stream.
+            # `_on_outcome` will not be called for this request, and the error ends the stream.
             self.in_flight -= 1
             self._free_shared_places()
             raise
 
-    def _answered(self, request: messages.VerifyRequest, outcome: Result | CallError) -> None:
+    def _on_outcome(self, request: messages.VerifyRequest, outcome: Result | CallError) -> None:
         self._free_shared_places()
         if isinstance(outcome, CallError):
             # An invalid request may be large, and the client may read the answer late. Only the id is needed.
             request = messages.VerifyRequest(request_id=request.request_id)
-        self._answer((request, outcome))
+        self._queue_answer((request, outcome))
 
-    def _message(self, answers: list[Answer]) -> tuple[messages.VerifyResults, int]:
+    def _build_message(self, answers: list[Answer]) -> tuple[messages.VerifyResults, int]:
         respond = self._respond_to(self._caller.identity)
         count = 0
         size = 0
         message = messages.VerifyResults()
         for request, outcome in answers:
-            fill(message.results.add(), request, outcome, respond)
+            fill_result(message.results.add(), request, outcome, respond)
             count += 1
             size += len(request.request_id)  # the only part of a result without a small limit
             if size > limits.RESULTS_BYTES_MAX:
@@ -139,7 +139,7 @@ class _VerifyStream(Stream[messages.VerifyBatch, Answer]):
         return message, count
 
 
-def fill(
+def fill_result(
     result: messages.VerifyResult, request: messages.VerifyRequest, outcome: Result | CallError, respond: Respond
 ) -> None:
     result.request_id = request.request_id

@@ -106,10 +106,10 @@ class AgentCalls(site_pb2_grpc.SiteServicer):
         key = requested_key(self._authority, request.csr)
         command = AddMachine(fields.node_name(request.name), services_in(request.services), sha256(key).digest())
         await session_cookie.check_services(self._gateway.state, command.services)  # a node may not ask for a fresh one
-        result = await self._gateway.change(command, request.request_id, context)
+        result = await self._gateway.propose_or_raise(command, request.request_id, context)
         prefix = client_prefix(self._gateway.state.identity.cluster_id)
         return self._sign_certificate(
-            f"{prefix}{MACHINE}{command.name}/{command.ANSWER.of(result)}", key, request.request_id
+            f"{prefix}{MACHINE}{command.name}/{command.ANSWER.value_of(result)}", key, request.request_id
         )
 
     async def IssueCertificate(
@@ -117,7 +117,7 @@ class AgentCalls(site_pb2_grpc.SiteServicer):
     ) -> messages.MachineCertificate:
         key = requested_key(self._authority, request.csr)
         command = IssueToMachine(services_in(request.services), sha256(key).digest())
-        await self._gateway.change(command, request.request_id, context)
+        await self._gateway.propose_or_raise(command, request.request_id, context)
         identity = "/".join(filter(None, (current_caller().identity, "+".join(command.services))))
         return self._sign_certificate(identity, key, request.request_id)
 
@@ -132,7 +132,7 @@ class AgentCalls(site_pb2_grpc.SiteServicer):
         check_may_issue(self._gateway.state, identity)
         lifetime = limits.CLIENT_LIFETIME_MS, self._authority.valid_until_ms(issuing)
         command = RenewExpired(identity, request.expired_ms, sha256(key).digest(), *lifetime)
-        await self._gateway.change(command, request.request_id, context)
+        await self._gateway.propose_or_raise(command, request.request_id, context)
         serial = serial_of(current_caller().identity, request.request_id, command.key_digest)
         if (found := client_reads.client_with(self._gateway.state, client_name(identity), serial)) is None:
             return self._sign_certificate(identity, key, request.request_id)  # an agent's certificates have no records
@@ -161,7 +161,7 @@ class AgentCalls(site_pb2_grpc.SiteServicer):
         return progress
 
     async def Deliver(self, request: messages.DeliverRequest, context: Context) -> messages.Delivery:
-        await self._gateway.change(DeliverSecrets(), request.request_id, context)
+        await self._gateway.propose_or_raise(DeliverSecrets(), request.request_id, context)
         name = self._machine()
         state = self._gateway.state
         revision = revisions.head_of(state).revision
@@ -194,15 +194,15 @@ class AgentCalls(site_pb2_grpc.SiteServicer):
         if not 0 < len(request.value) <= ISSUED_BYTES_MAX:
             raise invalid("value", f"must have 1 to {ISSUED_BYTES_MAX:,} bytes")
         command = StoreCertificate(fields.shown_text("name", request.name, _NAME_BYTES_MAX), request.value)
-        await self._gateway.change(command, request.request_id, context)
+        await self._gateway.propose_or_raise(command, request.request_id, context)
         return messages.StoreCertificateResponse()
 
     async def ReportMachine(
         self, request: messages.ReportMachineRequest, context: Context
     ) -> messages.ReportMachineResponse:
-        report = _within_services(self._gateway.state, self._machine(), _report(request.report))
+        report = _limit_to_own_services(self._gateway.state, self._machine(), _report(request.report))
         if report != self._gateway.state.read(MACHINE_REPORTS, self._machine().encode()):
-            await self._gateway.change(ReportMachine(report), request.request_id, context)
+            await self._gateway.propose_or_raise(ReportMachine(report), request.request_id, context)
         return messages.ReportMachineResponse()
 
     def _machine(self) -> str:
@@ -232,7 +232,7 @@ def machine_certificate(
     )
 
 
-def _within_services(state: State, name: str, report: MachineReport) -> MachineReport:
+def _limit_to_own_services(state: State, name: str, report: MachineReport) -> MachineReport:
     """Leave out what concerns other services. It is not refused: a withdrawn service runs until the agent stops it."""
     machine = state.read(MACHINES, name.encode())
     allowed = set(machine.services if machine else ())
@@ -256,7 +256,7 @@ def _progress(state: State, name: str) -> messages.SiteProgress:
     members = (state.read(MEMBERS, key) for key in state.keys(MEMBERS))
     return messages.SiteProgress(
         changed_ms=revisions.head_of(state).changed_ms,
-        held_by=machines.held_by(state, name),
+        held_by=machines.find_holding_machine(state, name),
         endpoints=sorted(each.client_address for each in members if each),
         authority=authority_stamp(state, current_caller().identity.split("/", 3)[3]),
     )
@@ -283,7 +283,7 @@ def _report(message: messages.MachineReport) -> MachineReport:
     )
     return MachineReport(
         message.changed_ms,
-        fields.within("revision", message.revision, 0, 1 << 53),
+        fields.check_range("revision", message.revision, 0, 1 << 53),
         fields.shown_text("release", message.release, _NAME_BYTES_MAX),
         fields.shown_text("problem", message.problem, PROBLEM_BYTES_MAX),
         tuple(programs),

@@ -38,7 +38,7 @@ def choices_in(given: messages.EditableApplication) -> SamlChoices:
 
 
 def _sources(groups: tuple[str, ...]) -> dict[str, str]:
-    return {normalised_name(name): source for source, name in map(SourcedGroup.of, groups)}
+    return {normalised_name(name): source for source, name in map(SourcedGroup.parse, groups)}
 
 
 def branding_in(request: messages.ChangeBrandingRequest) -> Branding:

@@ -49,7 +49,9 @@ def facts_of(before: bytes, after: bytes) -> FileFacts:
     old = set(_destinations(tables_in(before)))
     new = set(_destinations(tables))
     url = web.get("console_url", "") if isinstance(web := tables.get("web"), dict) else ""
-    added, removed = (tuple(_shown(*each) for each in sorted(changed)) for changed in (new - old, old - new))
+    added, removed = (
+        tuple(_format_destination(*each) for each in sorted(changed)) for changed in (new - old, old - new)
+    )
     return FileFacts(str(url).removesuffix(":443"), added, removed, tuple(sorted(set(_groups(tables)))))
 
 
@@ -58,14 +60,14 @@ def adds_new_options(before: bytes, after: bytes, release: str) -> bool:
     return not set(new_options(tables_in(after), release)) <= set(new_options(tables_in(before), release))
 
 
-def unconfirmed_in(file: bytes) -> dict[str, str]:
+def find_unconfirmed(file: bytes) -> dict[str, str]:
     """The destinations that are not confirmed, by their table."""
     found = {}
     for _, service, table in confirmable_tables(tables_in(file)):
         if table.get(CONFIRMED) is False:
-            found[CONFIRMABLE[service]] = " ".join(_shown(*each).partition("=")[2] for each in _destinations(table))[
-                :LENGTH_MAX
-            ]
+            found[CONFIRMABLE[service]] = " ".join(
+                _format_destination(*each).partition("=")[2] for each in _destinations(table)
+            )[:LENGTH_MAX]
     return found
 
 
@@ -151,7 +153,7 @@ def _groups(tables: dict[str, Any]) -> Iterator[str]:
         groups = options.get("groups")
         for text in groups if isinstance(groups, list) else ():
             if isinstance(text, str) and GROUP.fullmatch(text):
-                yield str(SourcedGroup.of(text))
+                yield str(SourcedGroup.parse(text))
 
 
 def tables_in(file: bytes) -> dict[str, Any]:
@@ -174,6 +176,6 @@ def _destinations(value: object, path: tuple[str, ...] = ()) -> Iterator[tuple[s
         yield ".".join(path), value
 
 
-def _shown(option: str, value: str) -> str:
+def _format_destination(option: str, value: str) -> str:
     text = f"{option}={_PRIVATE.sub('', value) if value.startswith('http') else value}"
     return "".join(each if each.isprintable() else "?" for each in text[:LENGTH_MAX])

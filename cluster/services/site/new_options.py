@@ -14,7 +14,7 @@ from cluster.state.site.upgrades import BEFORE_0_5
 
 
 @cache
-def _recorded(release: str) -> tuple[frozenset[str], frozenset[str], frozenset[str]]:
+def _load_released_options(release: str) -> tuple[frozenset[str], frozenset[str], frozenset[str]]:
     """A release's options, its tables of options, and its options with fixed values. Other tables may hold anything."""
     known = frozenset(json.loads((Path(__file__).with_name("released_options") / f"{release}.json").read_bytes()))
     tables = frozenset(each.rpartition(".")[0] for each in known)
@@ -45,7 +45,7 @@ def _new_redirects(release: str, uris: object, shown: str) -> Iterator[str]:
 
 
 def _new_in(release: str, value: object, place: str, shown: str) -> Iterator[str]:
-    known, tables, with_fixed_values = _recorded(release)
+    known, tables, with_fixed_values = _load_released_options(release)
     if place not in known:
         yield shown
     elif isinstance(value, dict) and place in tables:

@@ -24,7 +24,7 @@ class OffsiteCopies:
 
     def note(self, copy: OffsiteCopy) -> None:
         """Take an agent's report, unless another machine has a newer copy. Raises CallError."""
-        as_of_s = self._monotonic() - fields.within("offsite.age_ms", copy.age_ms, 0, 1 << 53) / 1000
+        as_of_s = self._monotonic() - fields.check_range("offsite.age_ms", copy.age_ms, 0, 1 << 53) / 1000
         weakness = fields.shown_text("offsite.weakness", copy.weakness, PROBLEM_BYTES_MAX)
         if self._as_of_s is None or as_of_s > self._as_of_s:
             self._as_of_s = as_of_s
@@ -32,7 +32,7 @@ class OffsiteCopies:
 
     def newest(self, state: Reads) -> OffsiteCopy | None:
         """None if the site has no off-site copies."""
-        if state.packed(NEEDS, SERVICE.encode()) is None:
+        if state.read_packed(NEEDS, SERVICE.encode()) is None:
             self._as_of_s = None
             self._weakness = ""
             return None

@@ -33,7 +33,7 @@ def groups_in(tables: Mapping[str, Any]) -> Groups:
         raise CallError(ErrorKind.INVALID_FIELD, place, problem, advice=wrong.advice) from None
 
 
-def changed(tables: Mapping[str, Any], changes: Groups) -> dict[str, Any]:
+def with_changed_groups(tables: Mapping[str, Any], changes: Groups) -> dict[str, Any]:
     """The tables with other groups for some applications. Raises CallError if the option isn't allowed there."""
     found = {**tables, "applications": dict(tables.get("applications") or {})}
     for name, groups in changes.items():
@@ -44,12 +44,12 @@ def changed(tables: Mapping[str, Any], changes: Groups) -> dict[str, Any]:
     return found
 
 
-def checked(state: State, groups: Groups) -> list[Finding]:
+def check_new_groups(state: State, groups: Groups) -> list[Finding]:
     """Return the warnings about new groups. Raises CallError: `CLUSTER_VERSION`, `GROUP_AMBIGUOUS`."""
     if not any(groups.values()):
         return []
     refuse_newer(state, features.PERMITTED_GROUPS)
-    return group_checks.checked(state, Use.PERMITTED, chain.from_iterable(groups.values()))
+    return group_checks.check_groups(state, Use.PERMITTED, chain.from_iterable(groups.values()))
 
 
 def place_in(file: bytes, name: str, groups: tuple[str, ...]) -> tuple[int, int]:
@@ -61,10 +61,10 @@ def place_in(file: bytes, name: str, groups: tuple[str, ...]) -> tuple[int, int]
         tables = bounded_toml_of(file)
         holder = tables if name == PORTAL else tables.get("applications")
         if isinstance(holder, dict) and isinstance(holder.get(name), dict):
-            wanted = changed(tables, {name: groups})
+            wanted = with_changed_groups(tables, {name: groups})
             start, end = next(_places(file, name), (0, 0))
             edited = file[:start] + writing.permitted_line(file[:start], groups) + file[end:]
-            if start and changed(bounded_toml_of(edited), {}) == wanted:
+            if start and with_changed_groups(bounded_toml_of(edited), {}) == wanted:
                 return start, end
     raise CallError(ErrorKind.APPLICATION_FIXED, name)
 

@@ -12,7 +12,7 @@ from msgspec.structs import asdict
 from cluster.services import limits
 from cluster.services.core import fields
 from cluster.services.core.gate import current_caller
-from cluster.services.core.refusals import refusal
+from cluster.services.core.refusals import error_of_result
 from cluster.services.core.versions import refuse_newer
 from cluster.services.errors import CallError, ErrorKind, invalid
 from cluster.services.rules import group_checks
@@ -116,19 +116,19 @@ class SiteService(AgentCalls):
     async def PutPart(self, request: messages.PutPartRequest, context: Context) -> messages.PutPartResponse:
         if not 0 < len(request.data) <= PART_BYTES_MAX:
             raise invalid("data", f"must be 1 to {PART_BYTES_MAX:,} bytes")
-        await self._gateway.change(PutPart(request.data), request.request_id, context)
+        await self._gateway.propose_or_raise(PutPart(request.data), request.request_id, context)
         return messages.PutPartResponse()
 
     async def ActivateSite(
         self, request: messages.ActivateSiteRequest, context: Context
     ) -> messages.ActivateSiteResponse:
         _activation(request)  # wrong fields cost no log entry
-        command, facts = await activation_of(await self._gateway.fresh(context), request)
-        result = await self._gateway.change(command, request.request_id, context, facts)
-        return messages.ActivateSiteResponse(revision=command.ANSWER.of(result))
+        command, facts = await activation_of(await self._gateway.read_latest_state(context), request)
+        result = await self._gateway.propose_or_raise(command, request.request_id, context, facts)
+        return messages.ActivateSiteResponse(revision=command.ANSWER.value_of(result))
 
     async def GetSite(self, request: messages.GetSiteRequest, context: Context) -> messages.GetSiteResponse:
-        state = await self._gateway.fresh(context)
+        state = await self._gateway.read_latest_state(context)
         stored = {
             int.from_bytes(key, "big"): each for key in state.keys(REVISIONS) if (each := state.read(REVISIONS, key))
         }
@@ -145,12 +145,12 @@ class SiteService(AgentCalls):
             has_directory="radius" in index.offers and index.offers["radius"].directory is not None,
             saml_certificates=certificates_of(state, request.certificates_of),
             branding_editable=index.extended.organization is not None,
-            kept=(found := await _kept_with(state, number)),
-            returning=_returning(state, number, found),
+            kept=(found := await _describe_kept(state, number)),
+            returning=_add_returning_groups(state, number, found),
             without_sessions=[key.decode() for key in state.keys(WITHOUT_SESSIONS)],
             permitted_groups={
                 name: messages.PermittedGroups(names=each.active)
-                for name, each in permitted.by_application(state).items()
+                for name, each in permitted.permissions_by_application(state).items()
             },
         )
 
@@ -160,17 +160,17 @@ class SiteService(AgentCalls):
         given = request.application
         name = _secret_name(request.name)
         wanted = Application(given.kind, tuple(given.peers), given.checks_passwords)
-        replaces = fields.within("replaces", request.replaces, 0, _VERSION_MAX)
+        replaces = fields.check_range("replaces", request.replaces, 0, _VERSION_MAX)
         command = ChangeApplication(
             replaces, name, wanted if request.HasField("application") else None, request.new_secret
         )
-        state = await self._gateway.fresh(context)
+        state = await self._gateway.read_latest_state(context)
         if replaces > revisions.head_of(state).revision:  # its groups are not known yet
             raise CallError(ErrorKind.SITE_CHANGED)
         index = applications.index_of(state)
         if given.HasField("details"):
             details = details_in(given.details, index.extended.groups.get(name, ()))
-            group_checks.checked(state, Use.CLAIMS, details.groups)
+            group_checks.check_groups(state, Use.CLAIMS, details.groups)
             command = ChangeDetailedApplication(replaces, name, wanted, request.new_secret, details)
             choices = choices_in(given) if given.details.HasField("saml") else SamlChoices()
             slo_url = given.details.slo_url if upgrades.takes_options_of_0_6(state) else ""
@@ -185,39 +185,47 @@ class SiteService(AgentCalls):
             elif given.details.HasField("saml"):
                 command = AddSamlApplication(replaces, name, wanted, request.new_secret, details, choices)
         offer = index.offers.get(given.kind)
-        keys = [each for each in (offer.need.secrets if offer else ()) if state.packed(SECRETS, each.encode()) is None]
-        values = {each: await self._generated(each) for each in (secret_of(name, given.kind), *keys) if each}
-        result = await self._gateway.change(command, request.request_id, context, msgspec.msgpack.encode(values))
-        revision, version = command.ANSWER.of(result)
+        keys = [
+            each for each in (offer.need.secrets if offer else ()) if state.read_packed(SECRETS, each.encode()) is None
+        ]
+        values = {each: await self._generate_secret(each) for each in (secret_of(name, given.kind), *keys) if each}
+        result = await self._gateway.propose_or_raise(
+            command, request.request_id, context, msgspec.msgpack.encode(values)
+        )
+        revision, version = command.ANSWER.value_of(result)
         secret = _secret_set_with(self._gateway.state, name, revision, version)
         return messages.ChangeApplicationResponse(revision=revision, secret=secret)
 
     async def PermitGroups(
         self, request: messages.PermitGroupsRequest, context: Context
     ) -> messages.PermitGroupsResponse:
-        replaces = fields.within("replaces", request.replaces, 0, _VERSION_MAX)
+        replaces = fields.check_range("replaces", request.replaces, 0, _VERSION_MAX)
         command = PermitGroups(replaces, _secret_name(request.name), tuple(request.groups))
-        state = await self._gateway.fresh(context)
+        state = await self._gateway.read_latest_state(context)
         refuse_newer(state, command.SINCE)
         if (revision := state.read(REVISIONS, revisions.key_of(replaces))) is None:
             raise CallError(ErrorKind.SITE_CHANGED)
         file = content_of(state, revision.parts)
         place = await asyncio.to_thread(permitted_groups.place_in, file, command.name, command.groups)
-        for finding in permitted_groups.checked(self._gateway.state, {command.name: command.groups}):
+        for finding in permitted_groups.check_new_groups(self._gateway.state, {command.name: command.groups}):
             if finding.state is GroupState.MISSING:
                 raise invalid("groups", f"must exist, but {finding.text}")
-        result = await self._gateway.change(command, request.request_id, context, msgspec.msgpack.encode(place))
-        stored = permitted.of(self._gateway.state, command.name)
-        return messages.PermitGroupsResponse(revision=command.ANSWER.of(result), waits=stored.active != stored.written)
+        result = await self._gateway.propose_or_raise(
+            command, request.request_id, context, msgspec.msgpack.encode(place)
+        )
+        stored = permitted.permission_of(self._gateway.state, command.name)
+        return messages.PermitGroupsResponse(
+            revision=command.ANSWER.value_of(result), waits=stored.active != stored.written
+        )
 
     async def ChangeBranding(
         self, request: messages.ChangeBrandingRequest, context: Context
     ) -> messages.ChangeBrandingResponse:
-        replaces = fields.within("replaces", request.replaces, 0, _VERSION_MAX)
+        replaces = fields.check_range("replaces", request.replaces, 0, _VERSION_MAX)
         logo = _parts("logo", request.logo) if request.logo or request.remove_logo else None
         command = ChangeBranding(replaces, branding_in(request), request.issuer, logo)
-        result = await self._gateway.change(command, request.request_id, context)
-        return messages.ChangeBrandingResponse(revision=command.ANSWER.of(result))
+        result = await self._gateway.propose_or_raise(command, request.request_id, context)
+        return messages.ChangeBrandingResponse(revision=command.ANSWER.value_of(result))
 
     async def ListApplications(
         self, request: messages.ListApplicationsRequest, context: Context
@@ -235,10 +243,10 @@ class SiteService(AgentCalls):
             raise CallError(ErrorKind.NOT_THE_PROXY)
         if len(request.other_names) > OTHER_NAMES_MAX:
             raise invalid("other_names", f"must be at most {OTHER_NAMES_MAX} names")
-        others = [fields.bounded("other_names", each, limits.USER_ID_BYTES_MAX) for each in request.other_names]
-        directory_id = fields.bounded("directory_id", request.directory_id, limits.SOURCE_ID_CHARACTERS_MAX)
+        others = [fields.check_max_bytes("other_names", each, limits.USER_ID_BYTES_MAX) for each in request.other_names]
+        directory_id = fields.check_max_bytes("directory_id", request.directory_id, limits.SOURCE_ID_CHARACTERS_MAX)
         user_id = fields.user_id(request.user_id)
-        state = await self._gateway.fresh(context)
+        state = await self._gateway.read_latest_state(context)
         is_user = resolver.may_be_user(state, user_id, directory_id, [*map(normalised_name, others)])
         return messages.CheckServiceAccountResponse(is_no_user=not is_user)
 
@@ -246,35 +254,35 @@ class SiteService(AgentCalls):
         self, request: messages.ChangeSamlKeyRequest, context: Context
     ) -> messages.ChangeSamlKeyResponse:
         command = ChangeSamlKey(_secret_name(request.name), request.activate)
-        key = b"" if command.activate else await self._generated(saml_key_of(command.name))
-        await self._gateway.change(command, request.request_id, context, key)
+        key = b"" if command.activate else await self._generate_secret(saml_key_of(command.name))
+        await self._gateway.propose_or_raise(command, request.request_id, context, key)
         return messages.ChangeSamlKeyResponse()
 
-    async def _generated(self, secret: str) -> bytes:
+    async def _generate_secret(self, secret: str) -> bytes:
         return await asyncio.to_thread(generated_value, secret, secrets.token_bytes, self._wall_ms())
 
     async def RecordDrill(self, request: messages.RecordDrillRequest, context: Context) -> messages.RecordDrillResponse:
         step = fields.shown_text("drill.failed_step", request.drill.failed_step, _STEP_BYTES_MAX)
-        took_ms = fields.within("drill.recovery_ms", request.drill.recovery_ms, 0, _VERSION_MAX)
+        took_ms = fields.check_range("drill.recovery_ms", request.drill.recovery_ms, 0, _VERSION_MAX)
         url = fields.shown_text("drill.offsite_url", request.drill.offsite_url, _KIT_BYTES_MAX)
         command = RecordOffsiteDrill(step, took_ms, url) if url else RecordDrill(step, took_ms)
-        await self._gateway.change(command, request.request_id, context)
+        await self._gateway.propose_or_raise(command, request.request_id, context)
         return messages.RecordDrillResponse()
 
     async def SetSecret(self, request: messages.SetSecretRequest, context: Context) -> messages.SetSecretResponse:
-        replaces = fields.within("replaces", request.replaces, 0, _VERSION_MAX)
+        replaces = fields.check_range("replaces", request.replaces, 0, _VERSION_MAX)
         command = SetSecret(_secret_name(request.name), _parts("value", request.value), replaces)
-        await self._gateway.change(command, request.request_id, context)
+        await self._gateway.propose_or_raise(command, request.request_id, context)
         return messages.SetSecretResponse()
 
     async def RemoveSecret(
         self, request: messages.RemoveSecretRequest, context: Context
     ) -> messages.RemoveSecretResponse:
-        await self._gateway.change(RemoveSecret(_secret_name(request.name)), request.request_id, context)
+        await self._gateway.propose_or_raise(RemoveSecret(_secret_name(request.name)), request.request_id, context)
         return messages.RemoveSecretResponse()
 
     async def ListSecrets(self, request: messages.ListSecretsRequest, context: Context) -> messages.ListSecretsResponse:
-        state = await self._gateway.fresh(context)
+        state = await self._gateway.read_latest_state(context)
         using = revisions.services_using(state)
         return messages.ListSecretsResponse(
             secrets=[
@@ -294,21 +302,21 @@ class SiteService(AgentCalls):
 
     async def SetMachine(self, request: messages.SetMachineRequest, context: Context) -> messages.SetMachineResponse:
         command = SetMachine(fields.node_name(request.name), services_in(request.services))
-        await session_cookie.check_services(await self._gateway.fresh(context), command.services)
-        await self._gateway.change(command, request.request_id, context)
+        await session_cookie.check_services(await self._gateway.read_latest_state(context), command.services)
+        await self._gateway.propose_or_raise(command, request.request_id, context)
         return messages.SetMachineResponse()
 
     async def SetLocation(self, request: messages.SetLocationRequest, context: Context) -> messages.SetLocationResponse:
         if request.location and not LOCATION.fullmatch(request.location):
             raise invalid("location", f"must be {LOCATION_FORM}")
         command = SetLocation(fields.node_name(request.name), request.location)
-        await self._gateway.change(command, request.request_id, context)
+        await self._gateway.propose_or_raise(command, request.request_id, context)
         return messages.SetLocationResponse()
 
     async def RemoveMachine(
         self, request: messages.RemoveMachineRequest, context: Context
     ) -> messages.RemoveMachineResponse:
-        await self._gateway.change(RemoveMachine(fields.node_name(request.name)), request.request_id, context)
+        await self._gateway.propose_or_raise(RemoveMachine(fields.node_name(request.name)), request.request_id, context)
         self._presence.forget(request.name)
         return messages.RemoveMachineResponse()
 
@@ -317,8 +325,8 @@ class SiteService(AgentCalls):
     ) -> messages.RequestCheckResponse:
         is_upgraded = self._gateway.state.identity.command_version >= RequestCheckByStaff.SINCE
         command = RequestCheckByStaff() if is_upgraded else RequestCheck()
-        result = await self._gateway.change(command, request.request_id, context)
-        return messages.RequestCheckResponse(check_ms=RequestCheck.ANSWER.of(result))
+        result = await self._gateway.propose_or_raise(command, request.request_id, context)
+        return messages.RequestCheckResponse(check_ms=RequestCheck.ANSWER.value_of(result))
 
     async def RecordKit(self, request: messages.RecordKitRequest, context: Context) -> messages.RecordKitResponse:
         given = request.kit
@@ -326,7 +334,7 @@ class SiteService(AgentCalls):
         if given.ByteSize() > _KIT_BYTES_MAX or not texts.isprintable():
             raise invalid("kit", f"must be printable, and have at most {_KIT_BYTES_MAX} bytes")
         kit = Kit(given.client, given.kek_id, given.recipient, given.until_ms, given.verified, given.offsite_url)
-        await self._gateway.change(RecordKit(kit), request.request_id, context)
+        await self._gateway.propose_or_raise(RecordKit(kit), request.request_id, context)
         return messages.RecordKitResponse()
 
     async def ListMachines(
@@ -378,11 +386,11 @@ async def activation_of(
 
 
 def _activation(request: messages.ActivateSiteRequest) -> ActivateSite:
-    replaces = fields.within("replaces", request.replaces, 0, _VERSION_MAX)
+    replaces = fields.check_range("replaces", request.replaces, 0, _VERSION_MAX)
     file = _parts("file", request.file)
     needs = _parts("needs", request.needs)
     if request.reverts:
-        return RevertToRevision(replaces, file, needs, fields.within("reverts", request.reverts, 1, replaces))
+        return RevertToRevision(replaces, file, needs, fields.check_range("reverts", request.reverts, 1, replaces))
     return (RevertSite if request.restore_kept else ActivateSite)(replaces, file, needs)
 
 
@@ -398,7 +406,7 @@ async def _packed_facts(state: State, command: ActivateSite, *, is_bound: bool) 
         before = content_of(state, present.parts if present else ())
         after = content_of(state, command.file)
     except Refused as refused:
-        raise refusal(refused.result) or CallError(ErrorKind.INTERNAL) from None
+        raise error_of_result(refused.result) or CallError(ErrorKind.INTERNAL) from None
     try:
         # The commands of release 0.3.0 send unrepaired text, and a revert may bring such text back.
         if state.identity.command_version >= features.GUARDED_SITE and not _is_stored(state, command):
@@ -420,8 +428,8 @@ async def _packed_facts(state: State, command: ActivateSite, *, is_bound: bool) 
         raise invalid("file", f"must list groups of at most {most:,} bytes in all applications together")
     listed = await asyncio.to_thread(lambda: permitted_groups.groups_in(tables_in(after)))
     if not is_bound:
-        group_checks.checked(state, Use.CLAIMS, facts.groups)
-        permitted_groups.checked(state, listed)
+        group_checks.check_groups(state, Use.CLAIMS, facts.groups)
+        permitted_groups.check_new_groups(state, listed)
     if len(msgspec.msgpack.encode(facts)) > _FACTS_BYTES_MAX:
         raise invalid("file", "must change fewer servers and backup recipients at once")
     origins = await asyncio.to_thread(plugin_origins_in, after)
@@ -443,20 +451,20 @@ def _is_stored(state: State, command: ActivateSite) -> bool:
     return revision is not None and content_of(state, revision.parts) == content_of(state, command.file)
 
 
-def _returning(
+def _add_returning_groups(
     state: State, revision: int, found: messages.KeptWithRevision | None
 ) -> messages.KeptWithRevision | None:
     key = revisions.key_of(revision)
     bound = state.read(REVISION_BINDINGS, key)
     if state.identity.command_version < RevertToRevision.SINCE or (bound is None and kept.revision_of(state)[0] != key):
         return None
-    groups = bindings.contradicted(known_groups.of(state, state.position.stamp_ms), bound or Bindings())
+    groups = bindings.list_contradicted(known_groups.current_view(state, state.position.stamp_ms), bound or Bindings())
     returning = messages.KeptWithRevision(revision=revision, groups=map(str, groups))
     returning.MergeFrom(found or messages.KeptWithRevision())
     return returning
 
 
-async def _kept_with(state: State, revision: int) -> messages.KeptWithRevision | None:
+async def _describe_kept(state: State, revision: int) -> messages.KeptWithRevision | None:
     names = [key.decode() for key in state.keys(KEPT_SECRETS)]
     rules = state.read(RULE_LISTS, kept.RULES)
     if kept.revision_of(state)[0] != revisions.key_of(revision) or not (names or rules):
@@ -484,7 +492,7 @@ def _secret_set_with(state: State, name: str, revision: int, version: int) -> st
 def _parts(field: str, digests: Sequence[bytes]) -> Parts:
     if len(digests) > PARTS_OF_CONTENT_MAX:
         raise invalid(field, f"must be at most {PARTS_OF_CONTENT_MAX} parts")
-    return tuple(fields.exactly(field, each, _DIGEST_BYTES) for each in digests)
+    return tuple(fields.check_length(field, each, _DIGEST_BYTES) for each in digests)
 
 
 def _secret_name(name: str) -> str:

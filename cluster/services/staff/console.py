@@ -14,7 +14,7 @@ from cluster.services.clients.clients import ROLES
 from cluster.services.core import fields
 from cluster.services.core.paging import decode_page_token, encode_page_token
 from cluster.services.core.ports import StatusSource
-from cluster.services.core.slices import in_slices
+from cluster.services.core.slices import run_in_slices
 from cluster.services.core.state_gateway import StateGateway
 from cluster.services.core.versions import refuse_newer
 from cluster.services.errors import invalid
@@ -25,15 +25,15 @@ from cluster.services.sign_in.sign_ins import SignIns
 from cluster.services.staff import groups, history, user_history
 from cluster.services.staff.console_reads import ConsoleReads
 from cluster.services.staff.scopes import scope_in
-from cluster.services.staff.user_index import fold, wanted
-from cluster.services.staff.user_view import explained
+from cluster.services.staff.user_index import build_search, fold
+from cluster.services.staff.user_view import explain_user
 from cluster.services.tokens.passkeys import Passkeys
 from cluster.state.core import features
 from cluster.state.core.names import client_prefix
 from cluster.state.core.results import Decision, Reason
 from cluster.state.members.commands import RequestBackup
 from cluster.state.members.records import INDEX_BYTES
-from cluster.state.rules.deciding import folded
+from cluster.state.rules.deciding import fold_name
 from cluster.state.rules.sourced_groups import SourcedGroup
 from cluster.state.sign_in import tallies
 from cluster.state.sign_in.records import ATTEMPTS_KEPT
@@ -77,7 +77,7 @@ class ConsoleService(ConsoleReads):
         result = await self._opening.open(request, context)
         if result is None:
             raise invalid("proof", "must be a passcode or a passkey")
-        session = self._opening.opened(result)
+        session = self._opening.opened_session(result)
         role = self._gateway.state.read(STAFF, session.user_id.encode()) if session else None
         if session is None or role is None:
             # A proof may be accepted without opening a session: see `cluster.state.staff`.
@@ -91,7 +91,7 @@ class ConsoleService(ConsoleReads):
             role=administration.Role.Value(f"ROLE_{role.role.name}"),
             access_needs_passkey=not self._gateway.state.settings.access_without_passkey,
             limited=bool(role.scope),
-            **self._opening.described(result, session, request.request_id),
+            **self._opening.response_fields(result, session, request.request_id),
         )
 
     async def SetUserRole(self, request: messages.SetUserRoleRequest, context: Context) -> messages.SetUserRoleResponse:
@@ -102,40 +102,40 @@ class ConsoleService(ConsoleReads):
             command = SetScopedRole(
                 **asdict(command), scope=scope_in(self._gateway.state, request.scope, [command.role])
             )
-        await self._gateway.change(command, request.request_id, context)
+        await self._gateway.propose_or_raise(command, request.request_id, context)
         return messages.SetUserRoleResponse()
 
     async def ForgetUser(self, request: messages.ForgetUserRequest, context: Context) -> messages.ForgetUserResponse:
-        await self._gateway.change(ForgetUser(fields.user_id(request.user_id)), request.request_id, context)
+        await self._gateway.propose_or_raise(ForgetUser(fields.user_id(request.user_id)), request.request_id, context)
         return messages.ForgetUserResponse()
 
     async def ReviewFraudReport(
         self, request: messages.ReviewFraudReportRequest, context: Context
     ) -> messages.ReviewFraudReportResponse:
         command = ReviewFraudReport(fields.user_id(request.user_id), request.at_ms)
-        await self._gateway.change(command, request.request_id, context)
+        await self._gateway.propose_or_raise(command, request.request_id, context)
         return messages.ReviewFraudReportResponse()
 
     async def RequestBackup(
         self, request: messages.RequestBackupRequest, context: Context
     ) -> messages.RequestBackupResponse:
         request_id = fields.request_id(request.request_id)
-        following = (await self._gateway.fresh(context)).position.index + 1
-        await self._gateway.change(RequestBackup(), request_id, context, following.to_bytes(INDEX_BYTES))
+        following = (await self._gateway.read_latest_state(context)).position.index + 1
+        await self._gateway.propose_or_raise(RequestBackup(), request_id, context, following.to_bytes(INDEX_BYTES))
         return messages.RequestBackupResponse()
 
     async def ListGroups(self, request: ListGroupsRequest, _context: Context) -> ListGroupsResponse:
         refuse_newer(self._gateway.state, SetMembership.SINCE)  # older nodes would ignore FindPeople's `group_source`
         for name in ("text", "name", "source"):
-            fields.bounded(name, getattr(request, name), groups.GROUP_NAME_BYTES_MAX)
-        limit = fields.within("page_size", request.page_size or limits.PAGE_SIZE_DEFAULT, 1, limits.PAGE_SIZE_MAX)
+            fields.check_max_bytes(name, getattr(request, name), groups.GROUP_NAME_BYTES_MAX)
+        limit = fields.check_range("page_size", request.page_size or limits.PAGE_SIZE_DEFAULT, 1, limits.PAGE_SIZE_MAX)
         source, _, name = decode_page_token(request.page_token, 2 * groups.GROUP_NAME_BYTES_MAX).partition(":")
-        after = SourcedGroup(source, folded(name))
+        after = SourcedGroup(source, fold_name(name))
         await self._refresh()
         state = self._gateway.state
         now_ms = self._wall_ms()
-        counts = await in_slices(self._index.count_groups(state, now_ms))
-        found = await in_slices(groups.page_of(state, counts, request, after, limit + 1, now_ms))
+        counts = await run_in_slices(self._index.count_groups(state, now_ms))
+        found = await run_in_slices(groups.page_of(state, counts, request, after, limit + 1, now_ms))
         page = found[:limit]
         following = encode_page_token(f"{page[-1].source}:{page[-1].name}") if found[limit:] else ""
         has_sources = state.identity.command_version >= features.GROUP_IDENTITIES
@@ -146,7 +146,7 @@ class ConsoleService(ConsoleReads):
     ) -> messages.ExplainPersonResponse:
         has_quorum = self._source.cluster_status().quorum
         user_id = fields.user_id(request.user_id)
-        answer = explained(self._gateway, user_id, self._wall_ms(), has_quorum=has_quorum)
+        answer = explain_user(self._gateway, user_id, self._wall_ms(), has_quorum=has_quorum)
         if answer.HasField("user"):
             await self._add_sign_ins(answer)
             if request.with_bypass:
@@ -162,15 +162,15 @@ class ConsoleService(ConsoleReads):
 
     async def _events_of(self, user: administration.User, kinds: frozenset[str], limit: int) -> EventPage:
         """The user's latest events, without those of an earlier user who had the name."""
-        pseudonym = self._gateway.state.pseudonyms.of(user.user_id)
+        pseudonym = self._gateway.state.pseudonyms.pseudonym_of(user.user_id)
         search = Wanted(kinds=kinds, pseudonym=pseudonym, since_ms=user.created_ms)
         return await self._trail.page(search, None, limit, HISTORY_S)
 
     async def _add_sign_ins(self, answer: messages.ExplainPersonResponse) -> None:
         state = self._gateway.state
         page = await self._events_of(answer.user, history.SIGN_INS, ATTEMPTS_KEPT)
-        events = await in_slices(history.sign_ins_among(state, page.events, ""))
-        rows = await in_slices(history.sign_in_rows(state, events, {}))
+        events = await run_in_slices(history.sign_ins_among(state, page.events, ""))
+        rows = await run_in_slices(history.sign_in_rows(state, events, {}))
         user_history.complete(answer, rows, client_prefix(state.identity.cluster_id), self._wall_ms())
 
     async def _add_author(self, problem: messages.Hindrance, user: administration.User) -> None:
@@ -185,17 +185,17 @@ class ConsoleService(ConsoleReads):
 
     async def _bypass_use(self, user_id: str) -> messages.BypassUse:
         now_ms = max(self._wall_ms(), self._gateway.state.position.stamp_ms)
-        policy = policies.in_effect(exemptions.simulate_bypass(self._gateway.state, user_id, now_ms), now_ms)
+        policy = policies.policy_in_effect(exemptions.simulate_bypass(self._gateway.state, user_id, now_ms), now_ms)
         sides = await asyncio.to_thread(population.sides_of, policy, policy)
-        return await in_slices(exemptions.bypass_use(sides, user_id, now_ms))
+        return await run_in_slices(exemptions.bypass_use(sides, user_id, now_ms))
 
     async def _with_same_mail(self, user: administration.User) -> list[messages.Hindrance]:
         """Find another account with the same email address. The application or the user may be using the wrong one."""
         await self._refresh()
         state = self._gateway.state
         mail = fold(user.person.mail)
-        search = self._index.find(state, wanted(mail, "", ()), "", SAME_MAIL_MAX, self._wall_ms())
-        found = (await in_slices(search)).user_ids
+        search = self._index.find(state, build_search(mail, "", ()), "", SAME_MAIL_MAX, self._wall_ms())
+        found = (await run_in_slices(search)).user_ids
         others = [each for each in found if each != user.user_id and fold(get_details(state, each).mail) == mail]
         return [messages.Hindrance(kind=messages.HINDRANCE_KIND_SAME_MAIL, detail=each) for each in others[:1]]
 
@@ -205,7 +205,11 @@ class ConsoleService(ConsoleReads):
         mail = fold(user.person.mail)
         local, _, domain = mail.partition("@")
         forms = (mail, local, f"{user.user_id.partition('@')[0]}@{domain}") if mail else ()
-        sought = {state.pseudonyms.of(name): name for name in forms if state.packed(USERS, name.encode()) is None}
+        sought = {
+            state.pseudonyms.pseudonym_of(name): name
+            for name in forms
+            if state.read_packed(USERS, name.encode()) is None
+        }
         if not sought:
             return ""
         search = Wanted(kinds=tallies.KINDS, reason=Reason.UNKNOWN_USER.name, since_ms=self._wall_ms() - NAME_SOUGHT_MS)

@@ -19,12 +19,12 @@ from cluster.services.audit.event_source import (
     PagedEvents,
     Wanted,
 )
-from cluster.services.audit.events import client_shown, fitting, pseudonyms_in
+from cluster.services.audit.events import client_shown, count_fitting, pseudonyms_in
 from cluster.services.core import fields
 from cluster.services.core.deadline import budget_s
 from cluster.services.core.gate import current_caller
 from cluster.services.core.paging import decode_page_token, encode_page_token
-from cluster.services.core.slices import in_slices
+from cluster.services.core.slices import run_in_slices
 from cluster.services.core.state_gateway import StateGateway
 from cluster.services.errors import CallError, ErrorKind, invalid
 from cluster.services.problems.listing import Listing
@@ -32,7 +32,7 @@ from cluster.services.rules import exemptions, policies, population, traits
 from cluster.services.rules.exemption_causes import RISKS
 from cluster.services.staff import exemption_report, history, overview, own_users, reports
 from cluster.services.staff.groups import GROUP_NAME_BYTES_MAX
-from cluster.services.staff.user_index import NO_PIN, STATES, Found, UserIndex, signed_in_ms, wanted
+from cluster.services.staff.user_index import NO_PIN, STATES, Found, UserIndex, build_search, signed_in_ms
 from cluster.services.views import group_messages
 from cluster.state.apply import State
 from cluster.state.clients.records import ROLES
@@ -80,7 +80,7 @@ class ConsoleReads(console_pb2_grpc.ConsoleServicer):
         while True:
             if has_console(self._gateway.state):
                 await asyncio.wait({self._begin_reading()})  # ignores errors: the next call retries
-                await in_slices(self._hours.refresh(self._gateway.state, self._wall_ms()), pause_s=self._pause_s)
+                await run_in_slices(self._hours.refresh(self._gateway.state, self._wall_ms()), pause_s=self._pause_s)
                 await self._trail.update_index()
             await asyncio.sleep(KEPT_UP_S)
 
@@ -88,7 +88,7 @@ class ConsoleReads(console_pb2_grpc.ConsoleServicer):
         """Start indexing the users that have changed, unless that is already in progress."""
         if self._refreshing is None or self._refreshing.done():
             work = self._index.refresh(self._gateway.state)
-            self._refreshing = asyncio.ensure_future(in_slices(work, pause_s=self._pause_s))
+            self._refreshing = asyncio.ensure_future(run_in_slices(work, pause_s=self._pause_s))
         return self._refreshing
 
     def _pause_s(self) -> float:
@@ -114,24 +114,24 @@ class ConsoleReads(console_pb2_grpc.ConsoleServicer):
     async def FindPeople(self, request: messages.FindPeopleRequest, context: Context) -> messages.FindPeopleResponse:
         if not set(request.states) <= set(STATES):
             raise invalid("states", "must be values defined in watchword.v1")
-        text = fields.bounded("text", request.text, limits.USER_ID_BYTES_MAX)
-        group = fields.bounded("group", request.group, GROUP_NAME_BYTES_MAX)
-        source = fields.bounded("group_source", request.group_source, limits.USER_TEXT_BYTES_MAX)
-        search = wanted(text, group, request.states, source)
+        text = fields.check_max_bytes("text", request.text, limits.USER_ID_BYTES_MAX)
+        group = fields.check_max_bytes("group", request.group, GROUP_NAME_BYTES_MAX)
+        source = fields.check_max_bytes("group_source", request.group_source, limits.USER_TEXT_BYTES_MAX)
+        search = build_search(text, group, request.states, source)
         limit = _page_size(request.page_size, 50)
         after = decode_page_token(request.page_token)
         await self._refresh()
         state = self._gateway.state
         now_ms = self._wall_ms()
-        found = await in_slices(self._index.find(state, search, after, limit, now_ms))
+        found = await run_in_slices(self._index.find(state, search, after, limit, now_ms))
         if not found.total and not group and not request.states:
             token = token_reads.find_token(state, "".join(text.split()))
             found = Found((token.user_id,), True, 1) if token is not None and token.user_id else found
-        users = await in_slices(self._shown(state, found.user_ids, now_ms))
+        users = await run_in_slices(self._describe_users(state, found.user_ids, now_ms))
         following = "" if found.is_last else encode_page_token(found.user_ids[-1])
         return messages.FindPeopleResponse(people=users, next_page_token=following, total=found.total)
 
-    def _shown(
+    def _describe_users(
         self, state: State, user_ids: tuple[str, ...], now_ms: int
     ) -> Generator[None, None, list[messages.FoundPerson]]:
         users = []
@@ -160,12 +160,12 @@ class ConsoleReads(console_pb2_grpc.ConsoleServicer):
             await asyncio.wait_for(self._refresh(), COUNTED_WITHIN_S)
             known = await self._count()
         state = self._gateway.state
-        found = for_dashboard((await in_slices(self._problems())).problems)
+        found = for_dashboard((await run_in_slices(self._problems())).problems)
         now_ms = self._wall_ms()
-        answer = await in_slices(self._hours.figures(state, request.since_ms, now_ms, applications))
+        answer = await run_in_slices(self._hours.figures(state, request.since_ms, now_ms, applications))
         answer.problems.extend(found)
-        is_own = own_users.of(state, current_caller().identity)
-        reported, answer.fraud_report_count = await in_slices(overview.fraud_reports(state, now_ms, is_own))
+        is_own = own_users.make_own_user_test(state, current_caller().identity)
+        reported, answer.fraud_report_count = await run_in_slices(overview.fraud_reports(state, now_ms, is_own))
         answer.fraud_reports.extend(reported)
         answer.MergeFrom(known)
         return answer
@@ -173,7 +173,7 @@ class ConsoleReads(console_pb2_grpc.ConsoleServicer):
     async def _count(self) -> messages.GetOverviewResponse:
         """Count users in each state."""
         state = self._gateway.state
-        counts = await in_slices(self._index.count(state, self._wall_ms()))
+        counts = await run_in_slices(self._index.count(state, self._wall_ms()))
         states = [
             messages.StateCount(state=messages.PersonState.ValueType(each), count=counts[each])
             for each in STATES
@@ -185,7 +185,7 @@ class ConsoleReads(console_pb2_grpc.ConsoleServicer):
 
     async def ListSignIns(self, request: messages.ListSignInsRequest, context: Context) -> messages.ListSignInsResponse:
         search = history.sign_ins_wanted(self._gateway.state, request)
-        is_own = own_users.of(self._gateway.state, current_caller().identity)
+        is_own = own_users.make_own_user_test(self._gateway.state, current_caller().identity)
         if is_own and request.user_id and not is_own(fields.user_id(request.user_id)):
             raise CallError(ErrorKind.OUTSIDE_SCOPE)
         limit = _page_size(request.page_size, 100)
@@ -199,7 +199,7 @@ class ConsoleReads(console_pb2_grpc.ConsoleServicer):
         names = await self._names(page.events)
         older = page.older if not request.after_index else None
         return messages.ListSignInsResponse(
-            sign_ins=await in_slices(history.sign_in_rows(self._gateway.state, page.events, names)),
+            sign_ins=await run_in_slices(history.sign_in_rows(self._gateway.state, page.events, names)),
             next_page_token=_token(older),
             newest_index=max(page.newest_index, request.after_index),
             coverage=history.coverage(page),
@@ -214,9 +214,11 @@ class ConsoleReads(console_pb2_grpc.ConsoleServicer):
         newest = 0
         while True:
             page = await self._trail.page(search, before, limit, max(0.0, until - monotonic()))
-            found = await in_slices(history.sign_ins_among(self._gateway.state, page.events, search.method))
+            found = await run_in_slices(history.sign_ins_among(self._gateway.state, page.events, search.method))
             events += (
-                await in_slices(history.of_own_users(found, await self._names(found), is_own)) if is_own else found
+                await run_in_slices(history.select_own_events(found, await self._names(found), is_own))
+                if is_own
+                else found
             )
             missing += page.missing
             before = page.older
@@ -230,8 +232,8 @@ class ConsoleReads(console_pb2_grpc.ConsoleServicer):
     async def ListChanges(self, request: messages.ListChangesRequest, context: Context) -> messages.ListChangesResponse:
         search = history.changes_wanted(self._gateway.state, request)
         page = await self._trail.page(search, _place(request.page_token), _page_size(request.page_size, 100), SEARCH_S)
-        rows = await in_slices(history.change_rows(page.events, await self._names(page.events)))
-        if (count := fitting(rows)) < len(rows):
+        rows = await run_in_slices(history.change_rows(page.events, await self._names(page.events)))
+        if (count := count_fitting(rows)) < len(rows):
             last = page.events[count - 1]
             rows = rows[:count]
             page = replace(page, older=last.place, older_ms=last.at_ms)
@@ -252,24 +254,24 @@ class ConsoleReads(console_pb2_grpc.ConsoleServicer):
 
     # Reports
 
-    async def _of_users(self, report: reports.OfUsers, after: bytes, limit: int, now_ms: int) -> reports.Page:
+    async def _build_user_report(self, report: reports.OfUsers, after: bytes, limit: int, now_ms: int) -> reports.Page:
         state = self._gateway.state
         keys = traits.users_after(state, after)
         most = reports.SCANNED_MAX
         if (selects := report.selects) is not None and has_console(state):
             await self._refresh()
-            found = await in_slices(self._index.first_with(lambda key: selects(state, key, now_ms), after, limit))
+            found = await run_in_slices(self._index.first_with(lambda key: selects(state, key, now_ms), after, limit))
             keys = iter(found)
             most = limit
-        return await in_slices(reports.of_users(state, report, keys, limit, now_ms, most))
+        return await run_in_slices(reports.build_user_page(state, report, keys, limit, now_ms, most))
 
     async def _ways_in(
         self, state: State
     ) -> tuple[population.Sides, dict[str, dict[exemptions.Way, exemptions.Reach]]]:
-        policy = policies.in_effect(state, now_ms := state.position.stamp_ms)
+        policy = policies.policy_in_effect(state, now_ms := state.position.stamp_ms)
         sides = await asyncio.to_thread(population.sides_of, policy, policy)
-        samples = await self.samples(await in_slices(traits.apart(state, state, policy.index, now_ms)))
-        return sides, await in_slices(exemptions.by_application(sides, samples, now_ms))
+        samples = await self.samples(await run_in_slices(traits.find_special_users(state, state, policy.index, now_ms)))
+        return sides, await run_in_slices(exemptions.examine_applications(sides, samples, now_ms))
 
     async def _exempt_users(
         self, request: messages.GetReportRequest, limit: int, context: Context
@@ -281,7 +283,7 @@ class ConsoleReads(console_pb2_grpc.ConsoleServicer):
         columns = exemption_report.USER_COLUMNS
         if after and (len(after) != len(columns) or after[0] not in RISKS):
             raise invalid("page_token", "must be the next_page_token of the previous response")
-        _, found = await self._ways_in(state := await self._gateway.fresh(context))
+        _, found = await self._ways_in(state := await self._gateway.read_latest_state(context))
         only = (one.application, one.cause, one.rule) if request.HasField("exemption") else ()
         rows = await asyncio.to_thread(exemption_report.user_rows, found, only, after, limit + 1)
         following = encode_page_token("\0".join(rows[limit - 1])) if rows[limit:] else ""
@@ -294,15 +296,15 @@ class ConsoleReads(console_pb2_grpc.ConsoleServicer):
         """The rows are few, but each page examines all users again."""
         if not (first := decode_page_token(request.page_token) or "0").isdecimal():
             raise invalid("page_token", "must be the next_page_token of the previous response")
-        state = await self._gateway.fresh(context)
+        state = await self._gateway.read_latest_state(context)
         sides, found = await self._ways_in(state)
         within_s = min(USES_S, budget_s(context.time_remaining) / 2)
         uses = await exemption_report.uses_in(self._trail, request.since_ms, request.until_ms, within_s)
         rows = await asyncio.to_thread(list, exemption_report.rows_of(sides.before, found, uses))
-        rows += await in_slices(exemption_report.credential_rows(state, self._wall_ms()))
+        rows += await run_in_slices(exemption_report.credential_rows(state, self._wall_ms()))
         end = int(first) + limit
         following = encode_page_token(str(end)) if rows[end:] else ""
-        page = _of_trail(
+        page = _build_trail_report(
             exemption_report.COLUMNS, rows[int(first) : end], following, uses.page, state.position.stamp_ms
         )
         shown = [tuple(row.cells[:3]) for row in page.rows]
@@ -320,14 +322,16 @@ class ConsoleReads(console_pb2_grpc.ConsoleServicer):
         if request.kind == messages.REPORT_KIND_STAFF:
             if current_caller().is_api_key:
                 raise CallError(ErrorKind.NOT_WITH_KEY)
-            rows = await in_slices(reports.of_staff(state, now_ms))
+            rows = await run_in_slices(reports.list_staff_rows(state, now_ms))
             return _report(reports.STAFF_COLUMNS, rows)
         if request.kind == messages.REPORT_KIND_EXEMPTIONS:
             return await self._exemptions(request, limit, context)
         if request.kind == messages.REPORT_KIND_EXEMPT_USERS:
             return await self._exempt_users(request, limit, context)
         if (of_users := reports.OF_USERS.get(request.kind)) is not None:
-            page = await self._of_users(of_users, decode_page_token(request.page_token).encode(), limit, now_ms)
+            page = await self._build_user_report(
+                of_users, decode_page_token(request.page_token).encode(), limit, now_ms
+            )
             return _report(of_users.columns, page.rows, "" if page.after is None else encode_page_token(page.after))
         if (of_events := reports.OF_EVENTS.get(request.kind)) is None:
             raise invalid("kind", "must be one of the values defined in watchword.v1")
@@ -339,7 +343,7 @@ class ConsoleReads(console_pb2_grpc.ConsoleServicer):
             for event in found.events
         ]
         rows = [(*row, get_details(state, row[1]).display_name) for row in rows]
-        return _of_trail((*of_events.columns, "display_name"), rows, _token(found.older), found, now_ms)
+        return _build_trail_report((*of_events.columns, "display_name"), rows, _token(found.older), found, now_ms)
 
 
 def has_console(state: State) -> bool:
@@ -349,10 +353,10 @@ def has_console(state: State) -> bool:
 
 
 def _page_size(asked: int, default: int) -> int:
-    return fields.within("page_size", asked or default, 1, limits.PAGE_SIZE_MAX)
+    return fields.check_range("page_size", asked or default, 1, limits.PAGE_SIZE_MAX)
 
 
-def _of_trail(
+def _build_trail_report(
     columns: reports.Cells, rows: list[reports.Cells], token: str, page: EventPage, now_ms: int
 ) -> messages.GetReportResponse:
     answer = _report(columns, rows, token)

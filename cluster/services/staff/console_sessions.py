@@ -8,9 +8,9 @@ from collections.abc import Callable
 from contextlib import suppress
 from typing import Final
 
-from cluster.services.core.ports import Entered
-from cluster.services.core.refusals import refusal
-from cluster.services.core.slices import in_slices
+from cluster.services.core.ports import StaffSession
+from cluster.services.core.refusals import error_of_result
+from cluster.services.core.slices import run_in_slices
 from cluster.services.core.state_gateway import StateGateway
 from cluster.services.errors import CallError, ErrorKind
 from cluster.services.staff import own_users
@@ -30,7 +30,7 @@ class ConsoleSessions:
         self._wall_ms = wall_ms
         self._noted: dict[bytes, int] = {}  # by session, its `used_ms` when an update was last proposed
 
-    def enter(self, secret: bytes) -> Entered:
+    def enter(self, secret: bytes) -> StaffSession:
         """Return the session with this secret, and the identity of its user.
 
         Raises:
@@ -42,17 +42,17 @@ class ConsoleSessions:
         try:
             session = staff_console.session_of(state, key, now_ms)
         except Refused as refused:
-            raise refusal(refused.result) or CallError(ErrorKind.INTERNAL) from None
+            raise error_of_result(refused.result) or CallError(ErrorKind.INTERNAL) from None
         if not session.confirmed:
             raise CallError(ErrorKind.PASSWORD_NEEDED)
         identity = f"{client_prefix(state.identity.cluster_id)}{STAFF_USER}{session.user_id}"
-        return Entered(identity, key, session, staff_console.has_recent_passkey(session, now_ms))
+        return StaffSession(identity, key, session, staff_console.has_recent_passkey(session, now_ms))
 
     async def limit(self, identity: str, response: object) -> None:
-        if own := own_users.of(self._gateway.state, identity):
-            await in_slices(own_users.limit(response, own))
+        if own := own_users.make_own_user_test(self._gateway.state, identity):
+            await run_in_slices(own_users.limit(response, own))
 
-    def note_use(self, entered: Entered, client: str) -> None:
+    def note_use(self, entered: StaffSession, client: str) -> None:
         """Record that the session is in use, at most once a minute. `client` is the console's identity.
 
         If that fails, the next call retries.
@@ -71,4 +71,4 @@ class ConsoleSessions:
 
         request_id = f"use-{session.used_ms:x}-{key.hex()[:40]}"
         with suppress(CallError):
-            self._gateway.begin(UseSession(key), request_id, client, NOTE_S, on_outcome)
+            self._gateway.propose_with_callback(UseSession(key), request_id, client, NOTE_S, on_outcome)

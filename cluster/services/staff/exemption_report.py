@@ -23,7 +23,7 @@ from cluster.state.clients.records import ROLES
 from cluster.state.core.names import client_name
 from cluster.state.core.records import Role
 from cluster.state.core.results import BYPASS
-from cluster.state.rules.deciding import folded
+from cluster.state.rules.deciding import fold_name
 from cluster.state.rules.records import Rule
 
 COLUMNS: Final = ("application", "cause", "rule", "users", "others", "condition", "until_ms", "uses", "risk")
@@ -79,7 +79,7 @@ def rows_of(side: Side, found: Mapping[str, Mapping[Way, Reach]], uses: Uses) ->
     """A way that was used in the period has a row even if nobody has it anymore."""
     rules = {each.name: each for each in side.index.rules}
     order = list(CAUSES)
-    counted = _by_application(side, found, uses)
+    counted = _count_by_application(side, found, uses)
     for name, ways in found.items():
         for way in sorted({*ways, *counted[name]}, key=lambda each: (order.index(each.cause), each.rule)):
             reach = ways.get(way)
@@ -148,14 +148,14 @@ def credential_rows(state: State, now_ms: int) -> Generator[None, None, list[Cel
     ]
 
 
-def _by_application(side: Side, found: Mapping[str, Mapping[Way, Reach]], uses: Uses) -> dict[str, Counter[Way]]:
+def _count_by_application(side: Side, found: Mapping[str, Mapping[Way, Reach]], uses: Uses) -> dict[str, Counter[Way]]:
     """Events have an application's display name. If several applications share it, the uses count for each."""
     keys: dict[str, list[str]] = {}
     for name in found:
-        keys.setdefault(folded(display_name_of(name, side.applications.get(name, {}))), []).append(name)
+        keys.setdefault(fold_name(display_name_of(name, side.applications.get(name, {}))), []).append(name)
     counted = {name: Counter[Way]() for name in found}
     for (recorded, way), count in uses.counts.items():
-        for name in keys.get(folded(recorded), [""]):
+        for name in keys.get(fold_name(recorded), [""]):
             alike = (e for e, reach in found[name].items() if e.cause == way.cause and way.rule in reach.names)
             counted[name][way if way in found[name] else min(alike, default=way)] += count
     return counted
@@ -174,16 +174,16 @@ def _conditions(way: Way, reach: Reach | None, rule: Rule | None, options: Optio
     if rule is not None:
         networks = tuple(str(ip_network(each, strict=False)) for each in islice(rule.networks, _LISTED_MAX + 1))
         seconds = rule.remember_ms // 1000 if way.cause == "remember" else 0
-        yield from _listed("groups", rule.groups)
-        yield from _listed("named users", (str(len(rule.users)),) if rule.users else ())
-        yield from _listed("hours", (schedule_text(rule.schedule),) if rule.schedule else ())
-    yield from _listed("networks", networks)
+        yield from _format_list("groups", rule.groups)
+        yield from _format_list("named users", (str(len(rule.users)),) if rule.users else ())
+        yield from _format_list("hours", (schedule_text(rule.schedule),) if rule.schedule else ())
+    yield from _format_list("networks", networks)
     if isinstance(seconds, int) and seconds:
         yield next(f"duration: {seconds // size}{unit}" for unit, size in _UNITS_S.items() if seconds % size == 0)
     if reach.is_unconfirmed:
         yield "some memberships are unknown"
 
 
-def _listed(label: str, values: tuple[str, ...]) -> Iterator[str]:
+def _format_list(label: str, values: tuple[str, ...]) -> Iterator[str]:
     if values:
         yield f"{label}: {', '.join(values[:_LISTED_MAX])}{', …' * (len(values) > _LISTED_MAX)}"

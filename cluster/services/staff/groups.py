@@ -8,7 +8,7 @@ from cluster.services.staff.user_index import GroupCounts, fold
 from cluster.state.apply import State
 from cluster.state.core import features
 from cluster.state.rules import group_uses, known_groups
-from cluster.state.rules.deciding import folded
+from cluster.state.rules.deciding import fold_name
 from cluster.state.rules.group_uses import Use
 from cluster.state.rules.known_groups import GroupState, KnownGroups
 from cluster.state.rules.records import GROUP_CHARACTERS_MAX, GROUP_LISTS, MISSES_UNTIL_GONE
@@ -37,24 +37,24 @@ def page_of(
     for text, members in counts.members.items():
         source, _, name = text.partition(":")
         if source != LOCAL or is_name(name):  # otherwise it is a list, and each part is counted too
-            found.setdefault(SourcedGroup.of(text), []).append(_Count(members, name, counts.unenrolled[text]))
+            found.setdefault(SourcedGroup.parse(text), []).append(_Count(members, name, counts.unenrolled[text]))
         yield
-    known = known_groups.of(state, now_ms)
+    known = known_groups.current_view(state, now_ms)
     uses = dict[SourcedGroup, set[Use]]()
     rules = dict[SourcedGroup, int]()
-    for written, places in group_uses.in_use(state, now_ms).items():
-        for group in _shown_for(state, known, written):
+    for written, places in group_uses.groups_in_use(state, now_ms).items():
+        for group in _groups_to_show(state, known, written):
             uses.setdefault(group, set()).update(places)
         yield
     for text, bits in state.access_rules.groups.named.items():
-        for group in _shown_for(state, known, known.in_rule(text)):
+        for group in _groups_to_show(state, known, known.parse_rule_group(text)):
             rules[group] = rules.get(group, 0) | bits
         yield
     reported = (group for group, each in known.reports.items() if each.exists or not each.is_known)
     for group in (*uses, *(each for each in reported if not each.name.startswith(FOREIGN))):
         found.setdefault(group, [])
     page = []
-    for group, spelling in (yield from _first(state, found, request, after, limit)):
+    for group, spelling in (yield from _find_first_groups(state, found, request, after, limit)):
         if group not in found:
             page.append(GroupSummary(source=group.source, name=spelling, state=messages.GROUP_STATE_UNUSED))
             continue
@@ -71,16 +71,16 @@ def page_of(
     return page
 
 
-def _shown_for(state: State, known: KnownGroups, written: SourcedGroup) -> list[SourcedGroup]:
+def _groups_to_show(state: State, known: KnownGroups, written: SourcedGroup) -> list[SourcedGroup]:
     """The groups that a name means or may mean. A bare name that no group has is shown as it is."""
-    if meant := known.meant_by(written):
+    if meant := known.groups_meant_by(written):
         return meant
     having = known.candidates(state, written.name, is_inherited=True)
-    possible = (each for each in known.followed_for(written) if each.source in having or known.is_unread(each))
+    possible = (each for each in known.groups_followed_for(written) if each.source in having or known.is_unread(each))
     return list(possible) or [written]
 
 
-def _first(
+def _find_first_groups(
     state: State, found: dict[SourcedGroup, list[_Count]], request: ListGroupsRequest, after: SourcedGroup, limit: int
 ) -> Generator[None, None, list[tuple[SourcedGroup, str]]]:
     """The first wanted groups in order, each with its spelling in its directory's list, if it has one."""
@@ -89,7 +89,7 @@ def _first(
     end = None
     for source, names in _batches(state, found, request):
         for name in names:
-            if (key := (folded(name), source)) > start and (end is None or key <= end):
+            if (key := (fold_name(name), source)) > start and (end is None or key <= end):
                 first[key] = name
         if len(first) > 2 * limit:
             first = dict(sorted(first.items())[:limit])
@@ -102,16 +102,17 @@ def _batches(
     state: State, found: dict[SourcedGroup, list[_Count]], request: ListGroupsRequest
 ) -> Iterator[tuple[str, list[str]]]:
     """Yield sources with some of their wanted names."""
-    name = folded(request.name)
+    name = fold_name(request.name)
     text = fold(request.text)
     for group in found:
         is_wanted = request.source in ("", group.source) and name in ("", group.name) and text in fold(group.name)
         yield group.source, [group.name] * is_wanted
     for lease in [key.decode() for key in state.keys(GROUP_LISTS)] if request.with_unused else ():
         if request.source in ("", lease):
-            parts = directory_lists.containing(state, lease, request.text)
+            parts = directory_lists.search_spellings(state, lease, request.text)
             yield from (
-                (lease, each) for each in ([directory_lists.named(state, lease, name) or []] if name else parts)
+                (lease, each)
+                for each in ([directory_lists.find_spellings(state, lease, name) or []] if name else parts)
             )
 
 
@@ -120,14 +121,14 @@ def _summary(state: State, known: KnownGroups, group: SourcedGroup, counts: list
     report = known.reports.get(group)
     bound = known.bound.get(group)
     found = known.state_of(state, group)
-    listed = [each for each in directory_lists.named(state, *group) or () if folded(each) == group.name]
+    listed = [each for each in directory_lists.find_spellings(state, *group) or () if fold_name(each) == group.name]
     summary = GroupSummary(
         source=group.source,
         name=listed[0] if listed else max(counts).spelling if counts else group.name,
         problem=report.problem if report and found is not GroupState.GONE else "",
         state=messages.GroupState.ValueType(found),
         new_name=bound.new_name if bound else "",
-        after_tighten=_after_tighten(known, group),
+        after_tighten=_effect_of_tightening(known, group),
     )
     if group.source == LOCAL or known.is_read(group):
         summary.members = sum(each.members for each in counts)
@@ -135,7 +136,7 @@ def _summary(state: State, known: KnownGroups, group: SourcedGroup, counts: list
     return summary
 
 
-def _after_tighten(known: KnownGroups, group: SourcedGroup) -> str:
+def _effect_of_tightening(known: KnownGroups, group: SourcedGroup) -> str:
     if known.is_tightened or known.command_version < features.GROUP_IDENTITIES:
         return ""
     if (bound := known.bound.get(group)) and bound.misses >= MISSES_UNTIL_GONE and not bound.id:

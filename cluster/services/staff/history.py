@@ -7,7 +7,7 @@ from typing import Final
 
 from cluster.services import limits
 from cluster.services.audit.event_source import EventPage, EventRecord, Wanted, application_of
-from cluster.services.audit.events import DECISION_PREFIX, REASON_PREFIX, choice, event_message, limited
+from cluster.services.audit.events import DECISION_PREFIX, REASON_PREFIX, choice, event_message, limit_gaps
 from cluster.services.core import fields
 from cluster.services.errors import CallError, invalid
 from cluster.services.staff.own_users import IsOwn
@@ -39,7 +39,7 @@ def sign_ins_wanted(state: State, request: messages.ListSignInsRequest) -> Wante
     if request.HasField("method"):
         method = choice("method", authentication.Proof, request.method, "PROOF_") or Proof.NONE.name
     return replace(
-        _wanted(state, request),
+        _build_filter(state, request),
         kinds=SIGN_INS,
         decision=decision or (Decision.ACCEPT.name if method else ""),
         reason=choice("reason", authentication.Reason, request.reason, REASON_PREFIX),
@@ -51,16 +51,18 @@ def sign_ins_wanted(state: State, request: messages.ListSignInsRequest) -> Wante
 
 def changes_wanted(state: State, request: messages.ListChangesRequest) -> Wanted:
     """Raises CallError (INVALID_ARGUMENT)."""
-    callers = {fields.bounded("by", request.by, limits.USER_ID_BYTES_MAX)} - {""}
+    callers = {fields.check_max_bytes("by", request.by, limits.USER_ID_BYTES_MAX)} - {""}
     with suppress(CallError):  # it may be empty, or no valid user name
-        callers.add(state.pseudonyms.of(fields.user_id(request.by)))
+        callers.add(state.pseudonyms.pseudonym_of(fields.user_id(request.by)))
     kinds = _texts("kinds", request.kinds, KINDS_MAX) or (OF_ONE_USER if request.user_id else CHANGES)
-    return replace(_wanted(state, request), kinds=kinds, callers=frozenset(callers), rule=_text("rule", request.rule))
+    return replace(
+        _build_filter(state, request), kinds=kinds, callers=frozenset(callers), rule=_text("rule", request.rule)
+    )
 
 
-def _wanted(state: State, request: messages.ListSignInsRequest | messages.ListChangesRequest) -> Wanted:
+def _build_filter(state: State, request: messages.ListSignInsRequest | messages.ListChangesRequest) -> Wanted:
     return Wanted(
-        pseudonym=state.pseudonyms.of(fields.user_id(request.user_id)) if request.user_id else "",
+        pseudonym=state.pseudonyms.pseudonym_of(fields.user_id(request.user_id)) if request.user_id else "",
         applications=applications_in(request.applications),
         address=_text("address", request.address),
         since_ms=request.since_ms,
@@ -73,7 +75,7 @@ def applications_in(names: Sequence[str]) -> frozenset[str]:
 
 
 def _text(field: str, text: str) -> str:
-    return fields.bounded(field, text, limits.EVENT_TEXT_BYTES_MAX)
+    return fields.check_max_bytes(field, text, limits.EVENT_TEXT_BYTES_MAX)
 
 
 def _texts(field: str, texts: Sequence[str], most: int) -> frozenset[str]:
@@ -85,7 +87,7 @@ def _texts(field: str, texts: Sequence[str], most: int) -> frozenset[str]:
 def coverage(page: EventPage) -> messages.TrailCoverage:
     gaps = [
         messages.TrailGap(since_ms=each.since_ms, until_ms=each.until_ms, old_side=each.old_side)
-        for each in limited(page.missing)
+        for each in limit_gaps(page.missing)
     ]
     needed = max(
         [0, *(each.index for each in page.events[:1] if not each.earlier), *(each.to_index for each in page.missing)]
@@ -114,7 +116,7 @@ def sign_ins_among(
     return found
 
 
-def of_own_users(
+def select_own_events(
     events: Sequence[EventRecord], names: dict[str, str], is_own: IsOwn
 ) -> Generator[None, None, list[EventRecord]]:
     found = []

@@ -73,15 +73,17 @@ class Hours:
         found = {}
         stamp_ms = state.position.stamp_ms
         for hour_ms in tallies.hours_kept(max(now_ms, stamp_ms)):
-            found[hour_ms] = self._past.get(hour_ms) or self._counted(state, hour_ms)
+            found[hour_ms] = self._past.get(hour_ms) or self._count_hour(state, hour_ms)
             yield
         self._past = {hour_ms: hour for hour_ms, hour in found.items() if hour_ms + HOUR_MS <= stamp_ms}
         if len(self._keys) > tallies.TALLIES_MAX:
             self._keys = {}
         return found
 
-    def _counted(self, state: State, hour_ms: int) -> _Hour:
-        counts = {(each.reason, each.proof, each.application): each.number for each in tallies.of_hour(state, hour_ms)}
+    def _count_hour(self, state: State, hour_ms: int) -> _Hour:
+        counts = {
+            (each.reason, each.proof, each.application): each.number for each in tallies.list_for_hour(state, hour_ms)
+        }
         return _hour_of({self._keys.setdefault(key, key): number for key, number in counts.items()})
 
     def figures(
@@ -100,14 +102,14 @@ class Hours:
                 answer.hours.add(hour_ms=hour_ms, accepted=hour.accepted, rejected=hour.rejected)
                 total.update(hour.counts if hour_ms >= since_ms else {})
             elif hour.counts:
-                answer.hours.append(_in_detail(hour_ms, hour.counts, APPLICATIONS_MAX))
+                answer.hours.append(_detailed_hour_message(hour_ms, hour.counts, APPLICATIONS_MAX))
             yield
         if since_ms:
-            answer.period.CopyFrom(_in_detail(since_ms, total, PERIOD_APPLICATIONS_MAX))
+            answer.period.CopyFrom(_detailed_hour_message(since_ms, total, PERIOD_APPLICATIONS_MAX))
         return answer
 
 
-def _in_detail(hour_ms: int, counts: Mapping[_Key, int], applications_max: int) -> messages.HourOfSignIns:
+def _detailed_hour_message(hour_ms: int, counts: Mapping[_Key, int], applications_max: int) -> messages.HourOfSignIns:
     reasons = Counter[int]()
     proofs = Counter[int]()
     applications: dict[str, list[int]] = defaultdict(lambda: [0, 0])

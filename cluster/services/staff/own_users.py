@@ -27,7 +27,7 @@ _OF_ACCOUNTS: Final = frozenset(
 )
 
 
-def of(state: State, identity: str) -> IsOwn | None:
+def make_own_user_test(state: State, identity: str) -> IsOwn | None:
     """Return what tells a limited helpdesk's own users from others, for one call; None for any other caller."""
     prefix = client_prefix(state.identity.cluster_id) + STAFF_USER
     staff = state.read(STAFF, identity.removeprefix(prefix).encode()) if identity.startswith(prefix) else None
@@ -36,11 +36,14 @@ def of(state: State, identity: str) -> IsOwn | None:
 
 def _is_own(state: State, scope: tuple[str, ...], user_id: str) -> bool:
     now_ms = state.position.stamp_ms
-    return state.packed(USERS, user_id.encode()) is not None and scopes.manages(state, scope, user_id, now_ms)
+    return state.read_packed(USERS, user_id.encode()) is not None and scopes.manages(state, scope, user_id, now_ms)
 
 
 def limit(response: object, is_own: IsOwn) -> Generator[None, None, None]:
-    """Remove other users' sign-ins from a response. Paged lists of sign-ins and fraud reports ask `of` themselves."""
+    """Remove other users' sign-ins from a response.
+
+    Paged lists of sign-ins and fraud reports ask `make_own_user_test` themselves.
+    """
     match response:
         case console.FindPeopleResponse():
             for user in response.people:

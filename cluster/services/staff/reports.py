@@ -70,7 +70,7 @@ def _factors(state: State, user: UserView, now_ms: int) -> Cells:
     active = [token for token in tokens if token.status is TokenStatus.ACTIVE]
     return (
         user.user_id,
-        *_about(user, details),
+        *_user_cells(user, details),
         ", ".join(map(_device, active)),
         ", ".join(map(last_digits, details.phones)),
         "yes" if user.pin_changed_ms is not None else "no",
@@ -107,7 +107,7 @@ def _device(token: TokenView) -> str:
     return f"{kind} ({token.name})" if token.name else kind
 
 
-def _about(user: UserView, details: UserDetails) -> Cells:
+def _user_cells(user: UserView, details: UserDetails) -> Cells:
     return details.mail, details.group, "enabled" if user.enabled else "disabled"
 
 
@@ -121,7 +121,7 @@ def _without_factor(state: State, user: UserView, now_ms: int) -> Cells | None:
     link = state.read(LINKS, sessions.access_of(state, user.user_id).link)
     until_ms = 0 if link is None or link.until_ms <= now_ms else link.until_ms
     added = user.person.display_name, _status(state, user, now_ms)
-    return user.user_id, *_about(user, user.person), str(user.created_ms), str(until_ms), *added
+    return user.user_id, *_user_cells(user, user.person), str(user.created_ms), str(until_ms), *added
 
 
 def _bypass(event: EventRecord, user: str, by: str) -> Cells:
@@ -160,7 +160,7 @@ OF_EVENTS: Final = {
 STAFF_COLUMNS: Final = ("who", "kind", "roles", "since_ms", "by", "until_ms", "state", "display_name")
 
 
-def of_users(state: State, report: OfUsers, keys: Iterable[bytes], limit: int, now_ms: int, most: int) -> Pages:
+def build_user_page(state: State, report: OfUsers, keys: Iterable[bytes], limit: int, now_ms: int, most: int) -> Pages:
     """Build a page of a user report from these users, scanning at most `most` of them."""
     rows: list[Cells] = []
     for scanned, key in enumerate(keys, 1):
@@ -173,7 +173,7 @@ def of_users(state: State, report: OfUsers, keys: Iterable[bytes], limit: int, n
     return Page(rows, None)
 
 
-def of_staff(state: State, now_ms: int) -> Generator[None, None, list[Cells]]:
+def list_staff_rows(state: State, now_ms: int) -> Generator[None, None, list[Cells]]:
     """Return the rows for users with a role, then for certificates. There are at most a few thousand."""
     rows: list[Cells] = []
     for key in tuple(state.keys(STAFF)):

@@ -18,5 +18,5 @@ def scope_in(state: State, groups: Sequence[str], roles: Collection[Role | None]
     scope = tuple(sorted({fields.shown_text("scope", each.strip(), SOURCED_GROUPS_BYTES_MAX) for each in groups}))
     if problem := scopes.problem_of(scope, roles, features.GROUP_IDENTITIES):
         raise invalid("scope", problem)
-    group_checks.checked(state, Use.SCOPES, scope)
+    group_checks.check_groups(state, Use.SCOPES, scope)
     return scope

@@ -23,7 +23,7 @@ from cluster.services.rules.traits import Traits
 from cluster.state.apply import State
 from cluster.state.challenges.records import LEASE_OF
 from cluster.state.clients.records import LEASES
-from cluster.state.core.copy_on_write import Frozen
+from cluster.state.core.copy_on_write import FrozenPieces
 from cluster.state.core.results import ACCEPTANCES
 from cluster.state.core.store import Table
 from cluster.state.rules import memberships
@@ -96,7 +96,7 @@ _IS_IN: Final[Mapping[int, tuple[tuple[Table[Any], ...], Callable[[State, bytes,
         lambda state, key, now_ms: attempts.locked_anywhere_until_ms(state, key, now_ms) > 0,
     ),
     BLOCKED: ((BLOCKS,), blocks.is_blocked),
-    IS_STAFF: ((STAFF,), lambda state, key, _now_ms: state.packed(STAFF, key) is not None),
+    IS_STAFF: ((STAFF,), lambda state, key, _now_ms: state.read_packed(STAFF, key) is not None),
 }
 
 
@@ -170,7 +170,7 @@ class _Part(NamedTuple):
         rows = zip(self.keys, *lines, self.known, self.traits, strict=False)
         return {key: _User(text, groups, known, alike) for key, text, groups, known, alike in rows}
 
-    def matching(self, search: Wanted, states: bytes) -> Sequence[bytes]:
+    def find_matches(self, search: Wanted, states: bytes) -> Sequence[bytes]:
         """Return the keys of the users that match the search. `states` maps each flag byte to 1 if it matches."""
         for forms in search.words:
             if forms[0] not in self.texts and forms[-1] not in self.texts:
@@ -193,7 +193,7 @@ class _Part(NamedTuple):
         return tuple(map(self.keys.__getitem__, places))
 
 
-def wanted(text: str, group: str, states: Iterable[int], group_source: str = "") -> Wanted:
+def build_search(text: str, group: str, states: Iterable[int], group_source: str = "") -> Wanted:
     """Build a search from the text that was entered."""
     folded = fold(text).strip()
     if _PHONE.fullmatch(folded):
@@ -206,7 +206,7 @@ def wanted(text: str, group: str, states: Iterable[int], group_source: str = "")
 
 def signed_in_ms(state: State, key: bytes) -> int:
     """The time of the last acceptance among a user's latest attempts; 0 without one."""
-    packed = state.packed(ATTEMPTS, key)
+    packed = state.read_packed(ATTEMPTS, key)
     if packed is not None:
         for attempt in reversed(_tries(packed)):
             if attempt.reason in _ACCEPTED:
@@ -242,14 +242,14 @@ class _Places:
         for three in set(zip(texts, texts[1:], texts[2:], strict=False)):
             parts[three] = parts.get(three, 0) | bit
 
-    def of(self, words: Iterable[Sequence[str]]) -> Sequence[int]:
+    def parts_with_words(self, words: Iterable[Sequence[str]]) -> Sequence[int]:
         """The numbers of the parts in which one form of each word may occur."""
         found = every = (1 << PARTS) - 1
         for forms in words:
-            found &= reduce(or_, (self._of_text(form, every) for form in forms))
+            found &= reduce(or_, (self._parts_with_text(form, every) for form in forms))
         return [number for number, bit in enumerate(reversed(f"{found:b}")) if bit == "1"]
 
-    def _of_text(self, text: str, every: int) -> int:
+    def _parts_with_text(self, text: str, every: int) -> int:
         threes = zip(text, text[1:], text[2:], strict=False)
         return reduce(and_, (self._parts.get(three, 0) for three in threes), every)
 
@@ -260,7 +260,7 @@ class UserIndex:
     def __init__(self) -> None:
         self._parts: list[_Part] = [_Part()] * PARTS
         self._places = _Places()
-        self._seen: dict[Table[Any], Frozen] = {}
+        self._seen: dict[Table[Any], FrozenPieces] = {}
         self._directories: tuple[object, ...] = ()  # they and a setting decide whose memberships count
         self._kinds: dict[tuple[object, ...], tuple[int, str]] = {}  # see _kind_of
         self._traits: dict[Hashable, int] = {}  # the parts of traits, numbered as they appear
@@ -336,7 +336,7 @@ class UserIndex:
         details = state.read(USER_DETAILS, key) or NOBODY
         known = 0 if user.enabled else _DISABLED
         for token_id in user.token_ids:
-            token = state.packed(TOKENS, token_id.encode())
+            token = state.read_packed(TOKENS, token_id.encode())
             if token is not None and _owned(token).status == TokenStatus.ACTIVE:
                 break
         else:
@@ -346,7 +346,7 @@ class UserIndex:
             known |= allowed
         if signed_in_ms(state, key):
             known |= _SIGNED_IN
-        if state.packed(PINS, key) is not None:
+        if state.read_packed(PINS, key) is not None:
             known |= _WITH_PIN
         access = state.read(OWN_ACCESS, key)
         link = state.read(LINKS, access.link) if access is not None and access.link else None
@@ -359,7 +359,7 @@ class UserIndex:
 
     def _kind_of(self, state: State, key: bytes, details: UserDetails) -> tuple[int, str]:
         """Return the flags of the allowed phone methods, and the groups as in `_User`. The result is cached."""
-        stored = None if state.packed(LOCAL_USERS, key) else state.packed(MEMBERSHIPS, key)
+        stored = None if state.read_packed(LOCAL_USERS, key) else state.read_packed(MEMBERSHIPS, key)
         kind = (details.method, details.allowed, details.group, details.other_groups, details.source, stored)
         if (known := self._kinds.get(kind)) is None:
             methods = methods_of(state, details)
@@ -368,7 +368,7 @@ class UserIndex:
             known = self._kinds[kind] = allowed, "\t".join(("", *names, "")) if names else ""
         return known
 
-    def _known_of(self, key: bytes) -> int:
+    def _flags_of(self, key: bytes) -> int:
         part = self._parts[hash(key) % PARTS]
         return part.known[part.keys.index(key)] if key in part.keys else 0
 
@@ -398,7 +398,7 @@ class UserIndex:
             best = list(islice(keys, limit + 1))
             total = state.count(USERS)
         else:
-            for matching in self._matching(state, search, now_ms):
+            for matching in self._find_matches(state, search, now_ms):
                 total += len(matching)
                 last = best[-1] if len(best) > limit else None
                 if first := [key for key in matching if key > begin and (last is None or key < last)]:
@@ -406,10 +406,10 @@ class UserIndex:
                 yield
         return Found(tuple(key.decode() for key in best[:limit]), len(best) <= limit, total)
 
-    def _matching(self, state: State, search: Wanted, now_ms: int) -> Generator[Sequence[bytes], None, None]:
+    def _find_matches(self, state: State, search: Wanted, now_ms: int) -> Generator[Sequence[bytes], None, None]:
         """Yield the keys of the matching users, in batches."""
         states = _bytes_in(frozenset(search.states), _set_up(state, now_ms))
-        numbers: Iterable[int] = self._places.of(search.words)
+        numbers: Iterable[int] = self._places.parts_with_words(search.words)
         few: set[bytes] | None = None
         if small := [each for each in search.states if each in _IS_IN]:
             few = set()
@@ -419,7 +419,7 @@ class UserIndex:
             numbers = {hash(key) % PARTS for key in few}.intersection(numbers)
         found: list[bytes] = []
         for count, number in enumerate(numbers):
-            found += self._parts[number].matching(search, states)
+            found += self._parts[number].find_matches(search, states)
             if len(found) > USERS_FOUND or count % QUICK_PARTS == 0:
                 yield found if few is None else [key for key in found if key in few]
                 found = []
@@ -477,7 +477,7 @@ class UserIndex:
     def states_of(self, state: State, user_id: str, now_ms: int) -> list[int]:
         """The states of one user."""
         key = user_id.encode()
-        known = _states_in(self._known_of(key), _set_up(state, now_ms))
+        known = _states_in(self._flags_of(key), _set_up(state, now_ms))
         return [each for each in STATES if each in known or (each in _IS_IN and _IS_IN[each][1](state, key, now_ms))]
 
 
@@ -491,7 +491,8 @@ def _scan_small_table(state: State, states: Sequence[int], now_ms: int) -> Gener
             yield [
                 key
                 for key in keys
-                if all(_IS_IN[each][1](state, key, now_ms) for each in states) and state.packed(USERS, key) is not None
+                if all(_IS_IN[each][1](state, key, now_ms) for each in states)
+                and state.read_packed(USERS, key) is not None
             ]
 
 
@@ -534,16 +535,16 @@ def _bytes_in(states: frozenset[int], set_up: int) -> bytes:
 # Finding the users whose records have changed, from the pieces of a table
 
 
-def _of_tokens(piece: Mapping[bytes, bytes], former: Mapping[bytes, bytes]) -> Iterator[bytes]:
+def _users_of_changed_tokens(piece: Mapping[bytes, bytes], former: Mapping[bytes, bytes]) -> Iterator[bytes]:
     """Yield the users of tokens whose traits may have changed. Removing a token also changes the user's record."""
     for key, record in piece.items():
         if (earlier := former.get(key)) is not record:
             token = _owned(record)
-            if token.user_id and (earlier is None or traits.of_token(record) != traits.of_token(earlier)):
+            if token.user_id and (earlier is None or traits.traits_of_token(record) != traits.traits_of_token(earlier)):
                 yield token.user_id.encode()
 
 
-def _of_links(piece: Mapping[bytes, bytes], former: Mapping[bytes, bytes]) -> Iterator[bytes]:
+def _users_of_changed_links(piece: Mapping[bytes, bytes], former: Mapping[bytes, bytes]) -> Iterator[bytes]:
     for key in changed_keys(piece, former):
         yield LINKS.decode(piece.get(key) or former[key]).user_id.encode()
 
@@ -557,6 +558,6 @@ _OWNERS: Final[Mapping[Table[Any], Callable[[Mapping[bytes, bytes], Mapping[byte
     LOCAL_USERS: changed_keys,
     RECOVERY_CODES: changed_keys,
     ADDED_WITH: changed_keys,
-    TOKENS: _of_tokens,
-    LINKS: _of_links,
+    TOKENS: _users_of_changed_tokens,
+    LINKS: _users_of_changed_links,
 }

@@ -5,17 +5,17 @@ from functools import partial
 from typing import Final
 
 from cluster.services.challenges.phones import country_of
-from cluster.services.core.state_gateway import TRIAL, StateGateway
+from cluster.services.core.state_gateway import DRY_RUN_REQUEST_ID, StateGateway
 from cluster.services.disconnects import receipts
 from cluster.services.errors import CallError
 from cluster.services.users.user_details import mail_message
 from cluster.services.views import (
+    add_user_status,
     attempt_message,
     browser_messages,
     token_message,
     user_message,
     web_session_messages,
-    with_block,
 )
 from cluster.state.apply import State
 from cluster.state.browsers.commands import ForgetBrowser
@@ -61,7 +61,9 @@ from watchword.v1 import people_pb2
 _METHODS: Final = {PHONE_CALL: Method.PHONE_CALL, TEXT_MESSAGE: Method.TEXT_MESSAGE}
 
 
-def explained(gateway: StateGateway, user_id: str, now_ms: int, *, has_quorum: bool) -> messages.ExplainPersonResponse:
+def explain_user(
+    gateway: StateGateway, user_id: str, now_ms: int, *, has_quorum: bool
+) -> messages.ExplainPersonResponse:
     state = gateway.state
     found = problems.explain(state, user_id, now_ms, country_of, has_quorum=has_quorum)
     answer = messages.ExplainPersonResponse(
@@ -72,26 +74,26 @@ def explained(gateway: StateGateway, user_id: str, now_ms: int, *, has_quorum: b
     if user is None:
         return answer
     tokens = token_reads.list_tokens(state, user_id) or ()
-    tries = sign_in_reads.history(state, user_id)
-    answer.user.CopyFrom(with_block(user_message(user), state, now_ms))
+    tries = sign_in_reads.list_history(state, user_id)
+    answer.user.CopyFrom(add_user_status(user_message(user), state, now_ms))
     answer.tokens.extend(map(token_message, tokens))
     answer.attempts.extend(map(attempt_message, tries))
     answer.phones.extend(_phones(state, user_id, tries))
     answer.mails.extend(_mails(state, user_id))
     answer.browsers.extend(browser_messages(state, user_id, now_ms))
     answer.web_sessions.extend(web_session_messages(state, user_id, now_ms))
-    answer.disconnects.extend(receipts.of_user(state, user_id, now_ms))
+    answer.disconnects.extend(receipts.list_receipts(state, user_id, now_ms))
     answer.lacks_password_time = sessions_of(state, user_id).lacks_password_time
     has_browsers = bool(answer.browsers or answer.web_sessions)
-    answer.may_forget_browsers = has_browsers and gateway.trial(ForgetBrowser(user_id, "")).code is Code.OK
-    answer.may.extend(map(messages.Remedy.ValueType, _allowed(gateway, user, tokens)))
+    answer.may_forget_browsers = has_browsers and gateway.dry_run(ForgetBrowser(user_id, "")).code is Code.OK
+    answer.may.extend(map(messages.Remedy.ValueType, _list_allowed_remedies(gateway, user, tokens)))
     for problem in found.problems:
         if (
             problem.kind is problems.Kind.RESTORABLE
             and _may(gateway, RestoreUser(user_id, bytes.fromhex(problem.detail))) is Code.OK
         ):
             answer.may.append(messages.REMEDY_RESTORE_USER)
-    if (refusal := gateway.trial(UnlockUser(user_id)).field) in scopes.REFUSALS:
+    if (refusal := gateway.dry_run(UnlockUser(user_id)).field) in scopes.REFUSALS:
         answer.refusal = refusal.upper()
     return answer
 
@@ -139,20 +141,20 @@ def _mails(state: State, user_id: str) -> Iterator[people_pb2.Mail]:
 
 def _may(gateway: StateGateway, command: Command, generated: bytes = b"") -> Code:
     try:
-        result = gateway.trial(command, generated)
+        result = gateway.dry_run(command, generated)
     except CallError:  # some nodes don't know the command yet
         return Code.PERMISSION_DENIED
     # The caller may do it after signing in again.
     return Code.OK if result.field in ("session_over", "passkey_needed", "proof_exposed") else result.code
 
 
-def _allowed(gateway: StateGateway, user: UserView, tokens: Sequence[TokenView]) -> list[Remedy]:
+def _list_allowed_remedies(gateway: StateGateway, user: UserView, tokens: Sequence[TokenView]) -> list[Remedy]:
     """Return the actions that would succeed, or that lack only input such as a code. Nothing is changed."""
     may = partial(_may, gateway)
     user_id = user.user_id
     token_id = tokens[0].token_id if tokens else ""
     state = gateway.state
-    is_for_pin = links.needed(state, user_id.encode(), state.position.stamp_ms) is MailKind.CHOOSE_PIN
+    is_for_pin = links.needed_mail_kind(state, user_id.encode(), state.position.stamp_ms) is MailKind.CHOOSE_PIN
     exact = {
         Remedy.UNLOCK: may(UnlockUser(user_id)),
         Remedy.DISABLE if user.enabled else Remedy.ENABLE: may(
@@ -160,8 +162,8 @@ def _allowed(gateway: StateGateway, user: UserView, tokens: Sequence[TokenView])
         ),
         Remedy.DELETE_USER: may(DeleteUser(user_id)),
         Remedy.UNBLOCK: may(UnblockUser(user_id)),
-        Remedy.BLOCK: may(BlockUser(user_id, 0, TRIAL)),
-        Remedy.BYPASS: may(IssueBypass(user_id, 600, TRIAL), bytes(BYPASS_GENERATED_BYTES)),
+        Remedy.BLOCK: may(BlockUser(user_id, 0, DRY_RUN_REQUEST_ID)),
+        Remedy.BYPASS: may(IssueBypass(user_id, 600, DRY_RUN_REQUEST_ID), bytes(BYPASS_GENERATED_BYTES)),
         Remedy.SEND_PIN_LINK if is_for_pin else Remedy.SEND_LINK: may(SendEnrollment(user_id)),
         Remedy.CHANGE_PERSON: may(PutUser(user_id, values=(("pin_mode", str(int(not user.person.pin_mode))),))),
         Remedy.RELEASE_PHONES: may(ReleasePhones(user_id)),

@@ -12,7 +12,7 @@ from cluster.services.core.gate import current_caller
 from cluster.services.core.state_gateway import StateGateway
 from cluster.services.errors import CallError, ErrorKind, invalid
 from cluster.services.rules.review import refusing_bypass
-from cluster.services.sign_in.authentication import origin_of
+from cluster.services.sign_in.authentication import request_context_of
 from cluster.services.sign_in.sign_ins import SignIns
 from cluster.state.app.commands import IssueActivation
 from cluster.state.apply import State
@@ -41,7 +41,7 @@ class CodeAdministration(administration_pb2_grpc.AdministrationServicer):
     async def SetPin(self, request: messages.SetPinRequest, context: Context) -> messages.SetPinResponse:
         user_id = fields.user_id(request.user_id)
         pin = normalise(fields.passcode("pin", request.pin))
-        await self._sign_ins.set_pin(user_id, pin, request.must_change, origin_of(request.request_id, context))
+        await self._sign_ins.set_pin(user_id, pin, request.must_change, request_context_of(request.request_id, context))
         return messages.SetPinResponse()
 
     async def ImportPin(self, request: messages.ImportPinRequest, context: Context) -> messages.ImportPinResponse:
@@ -49,25 +49,27 @@ class CodeAdministration(administration_pb2_grpc.AdministrationServicer):
         hashed = PinHash(imported.salt, imported.hash, imported.memory_kib, imported.passes, imported.lanes)
         if not pins.is_importable(hashed.salt, hashed.hash, hashed.cost):
             raise invalid("hash", "must have the lengths that the contract names, and at most its cost")
-        await self._gateway.change(ImportPin(fields.user_id(request.user_id), hashed), request.request_id, context)
+        await self._gateway.propose_or_raise(
+            ImportPin(fields.user_id(request.user_id), hashed), request.request_id, context
+        )
         return messages.ImportPinResponse()
 
     async def IssueRecoveryCodes(
         self, request: messages.IssueRecoveryCodesRequest, context: Context
     ) -> messages.IssueRecoveryCodesResponse:
         user_id = fields.user_id(request.user_id)
-        generated = fingerprints(
+        generated = make_fingerprints(
             self._gateway.state,
             request.request_id,
             user_id,
             recovery.RECOVERY_CODES,
             self._random_bytes(recovery.SALT_BYTES),
         )
-        await self._gateway.change(IssueRecoveryCodes(user_id), request.request_id, context, generated)
+        await self._gateway.propose_or_raise(IssueRecoveryCodes(user_id), request.request_id, context, generated)
         stored = self._gateway.state.read(RECOVERY_CODES, user_id.encode())
         if stored is None:
             raise CallError(ErrorKind.CODES_REPLACED)
-        codes = issued(
+        codes = recover_issued_codes(
             self._gateway.state, request.request_id, user_id, recovery.RECOVERY_CODES, stored.salt, stored.fingerprints
         )
         return messages.IssueRecoveryCodesResponse(codes=codes)
@@ -75,14 +77,14 @@ class CodeAdministration(administration_pb2_grpc.AdministrationServicer):
     async def IssueBypass(self, request: messages.IssueBypassRequest, context: Context) -> messages.IssueBypassResponse:
         user_id = fields.user_id(request.user_id)
         if request.revoke:
-            await self._gateway.change(RevokeBypass(user_id), request.request_id, context)
+            await self._gateway.propose_or_raise(RevokeBypass(user_id), request.request_id, context)
             return messages.IssueBypassResponse()
         if not request.reason.strip():
             raise invalid("reason", "must not be empty")
         command_type = IssueOpenBypass if request.without_code else IssueBypass
         command = command_type(
             user_id,
-            fields.within(
+            fields.check_range(
                 "seconds",
                 request.seconds or limits.BYPASS_SECONDS_DEFAULT,
                 limits.BYPASS_SECONDS_MIN,
@@ -90,14 +92,16 @@ class CodeAdministration(administration_pb2_grpc.AdministrationServicer):
             ),
             fields.shown_text("reason", request.reason, limits.BYPASS_REASON_BYTES_MAX),
         )
-        generated = fingerprints(
+        generated = make_fingerprints(
             self._gateway.state, request.request_id, user_id, 1, self._random_bytes(recovery.SALT_BYTES)
         )
-        await self._gateway.change(command, request.request_id, context, generated)
+        await self._gateway.propose_or_raise(command, request.request_id, context, generated)
         bypass = self._gateway.state.read(BYPASSES, user_id.encode())
         if bypass is None:
             raise CallError(ErrorKind.CODES_REPLACED)
-        (passcode,) = issued(self._gateway.state, request.request_id, user_id, 1, bypass.salt, (bypass.fingerprint,))
+        (passcode,) = recover_issued_codes(
+            self._gateway.state, request.request_id, user_id, 1, bypass.salt, (bypass.fingerprint,)
+        )
         return messages.IssueBypassResponse(
             passcode=passcode, expires_ms=bypass.expires_ms, refused_at=refusing_bypass(self._gateway.state, user_id)
         )
@@ -105,7 +109,9 @@ class CodeAdministration(administration_pb2_grpc.AdministrationServicer):
     async def SendEnrolment(
         self, request: messages.SendEnrolmentRequest, context: Context
     ) -> messages.SendEnrolmentResponse:
-        await self._gateway.change(SendEnrollment(fields.user_id(request.user_id)), request.request_id, context)
+        await self._gateway.propose_or_raise(
+            SendEnrollment(fields.user_id(request.user_id)), request.request_id, context
+        )
         return messages.SendEnrolmentResponse()
 
     async def IssueActivation(
@@ -113,29 +119,29 @@ class CodeAdministration(administration_pb2_grpc.AdministrationServicer):
     ) -> messages.IssueActivationResponse:
         user_id = fields.user_id(request.user_id)
         state = self._gateway.state
-        generated = activations.generated(state, request.request_id, user_id)
-        await self._gateway.change(IssueActivation(user_id), request.request_id, context, generated)
+        generated = activations.make_generated(state, request.request_id, user_id)
+        await self._gateway.propose_or_raise(IssueActivation(user_id), request.request_id, context, generated)
         activation = activations.activation_message(self._gateway.state, request.request_id, user_id)
         return messages.IssueActivationResponse(activation=activation)
 
 
-def fingerprints(state: State, request_id: str, user_id: str, count: int, salt: bytes) -> bytes:
+def make_fingerprints(state: State, request_id: str, user_id: str, count: int, salt: bytes) -> bytes:
     """Return the salt and the fingerprints of new codes, which go into the log instead of the codes."""
-    codes = _codes(state, request_id, user_id, count, salt)
+    codes = _derive_codes(state, request_id, user_id, count, salt)
     return salt + b"".join(recovery.fingerprint(code, salt) for code in codes)
 
 
-def issued(
+def recover_issued_codes(
     state: State, request_id: str, user_id: str, count: int, salt: bytes, kept: Sequence[bytes]
 ) -> tuple[str, ...]:
     """The codes that this request issued. Raises CallError if they were used or replaced since."""
-    codes = _codes(state, request_id, user_id, count, salt)
+    codes = _derive_codes(state, request_id, user_id, count, salt)
     if not {recovery.fingerprint(code, salt) for code in codes}.issuperset(kept):
         raise CallError(ErrorKind.CODES_REPLACED)
     return codes
 
 
-def _codes(state: State, request_id: str, user_id: str, count: int, salt: bytes) -> tuple[str, ...]:
+def _derive_codes(state: State, request_id: str, user_id: str, count: int, salt: bytes) -> tuple[str, ...]:
     return one_time_codes.codes_of(
         state, current_caller().identity, fields.request_id(request_id), user_id, salt, count
     )

@@ -36,10 +36,12 @@ class DeletedTokenAdministration(administration_pb2_grpc.AdministrationServicer)
         command = DeleteToken(token_id)
         if request.final and await self._can_keep_tokens(context):
             command = EraseToken(token_id)
-        await self._gateway.change(command, request.request_id, context)
+        await self._gateway.propose_or_raise(command, request.request_id, context)
         state = self._gateway.state
         kept = restorable_tokens.find(state, token_id)
-        return messages.DeleteTokenResponse(restorable_until_ms=restorable_tokens.until_ms(state, kept) if kept else 0)
+        return messages.DeleteTokenResponse(
+            restorable_until_ms=restorable_tokens.restorable_until_ms(state, kept) if kept else 0
+        )
 
     async def _can_keep_tokens(self, context: Context) -> bool:
         """Whether the cluster's command version knows deleted tokens. Before it, every deletion is final.
@@ -47,7 +49,7 @@ class DeletedTokenAdministration(administration_pb2_grpc.AdministrationServicer)
         This node may not have heard of an upgrade yet, so it catches up before it answers no.
         """
         if self._gateway.state.identity.command_version < EraseToken.SINCE:
-            await self._gateway.barrier(context)
+            await self._gateway.wait_until_current(context)
         return self._gateway.state.identity.command_version >= EraseToken.SINCE
 
     async def ListDeletedTokens(
@@ -58,7 +60,7 @@ class DeletedTokenAdministration(administration_pb2_grpc.AdministrationServicer)
         if len(request.token_ids) > PAGE:
             raise invalid("token_ids", f"must have at most {PAGE} IDs")
         token_ids = {fields.token_id(token_id) for token_id in request.token_ids}
-        state = await self._gateway.fresh(context)
+        state = await self._gateway.read_latest_state(context)
         unexpired_from_ms = state.position.stamp_ms - restorable_tokens.kept_ms(state.settings) + 1
         first_key = max(deleted_users.key_at(max(0, request.since_ms, unexpired_from_ms)), request.after + b"\0")
         response = messages.ListDeletedTokensResponse()
@@ -78,7 +80,7 @@ class DeletedTokenAdministration(administration_pb2_grpc.AdministrationServicer)
         self, request: messages.RestoreTokenRequest, context: Context
     ) -> messages.RestoreTokenResponse:
         command = RestoreToken(fields.token_id(request.token_id), request.deleted_ms, request.chosen_by_id)
-        await self._gateway.change(command, request.request_id, context)
+        await self._gateway.propose_or_raise(command, request.request_id, context)
         return messages.RestoreTokenResponse()
 
 
@@ -86,7 +88,7 @@ def _message(state: State, kept: RestorableToken, *, is_chosen_by_id: bool) -> m
     return messages.DeletedToken(
         token=token_message(token_reads.view_of(kept.token_id, kept.token, kept.app)),
         deleted_ms=kept.deleted_ms,
-        until_ms=restorable_tokens.until_ms(state, kept),
+        until_ms=restorable_tokens.restorable_until_ms(state, kept),
         by=kept.by,
         obstacle=restoring.obstacle_to(state, kept, is_chosen_by_id=is_chosen_by_id) or "",
     )

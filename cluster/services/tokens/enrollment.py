@@ -78,7 +78,7 @@ def _secret(request: administration_pb2.AddTokenRequest) -> bytes:
 def _period_s(request: administration_pb2.AddTokenRequest, kind: TokenType) -> int:
     if kind is TokenType.TOTP:
         period_s = request.period or limits.PERIOD_S_DEFAULT
-        return fields.within("period", period_s, limits.PERIOD_S_MIN, limits.PERIOD_S_MAX)
+        return fields.check_range("period", period_s, limits.PERIOD_S_MIN, limits.PERIOD_S_MAX)
     if request.period:
         raise invalid("period", "is only for TOTP")
     return 0
@@ -86,7 +86,7 @@ def _period_s(request: administration_pb2.AddTokenRequest, kind: TokenType) -> i
 
 def _counter(request: administration_pb2.AddTokenRequest, kind: TokenType) -> int:
     if kind is TokenType.HOTP:
-        return fields.within("counter", request.counter, 0, limits.COUNTER_MAX)
+        return fields.check_range("counter", request.counter, 0, limits.COUNTER_MAX)
     if request.HasField("counter"):
         raise invalid("counter", "is only for HOTP")
     return 0

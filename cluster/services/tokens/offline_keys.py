@@ -19,7 +19,7 @@ from cluster.state.tokens.records import TOKENS, Token, TokenType
 from watchword.v1.authentication_pb2 import CheckOfflineKeyRequest, CheckOfflineKeyResponse
 
 
-async def checked(
+async def answer_key_check(
     gateway: StateGateway,
     request: CheckOfflineKeyRequest,
     client: tuple[str, str],
@@ -33,8 +33,8 @@ async def checked(
     command = CheckOfflineKey(fields.token_id(request.token_id), request.refill_token, request.offered, *client)
     if not command.refill and _credential_of(gateway.state.read(TOKENS, command.token_id.encode())) is None:
         return CheckOfflineKeyResponse()  # so no event says that a key was stored
-    result = await gateway.change(command, request.request_id, context, access=access)
-    outcome = command.ANSWER.of(result)
+    result = await gateway.propose_or_raise(command, request.request_id, context, access=access)
+    outcome = command.ANSWER.value_of(result)
     token = gateway.state.read(TOKENS, command.token_id.encode())
     credential = _credential_of(token) if outcome is OfflineKey.STORE else None
     if token is None or credential is None:

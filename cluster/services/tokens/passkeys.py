@@ -42,7 +42,7 @@ from cluster.services import limits
 from cluster.services.core.state_gateway import StateGateway
 from cluster.services.errors import CallError, ErrorKind, invalid
 from cluster.services.sign_in.hashing import HashPool
-from cluster.services.sign_in.sign_ins import Origin
+from cluster.services.sign_in.sign_ins import RequestContext
 from cluster.state.app import app_devices
 from cluster.state.app.records import APP_DEVICES
 from cluster.state.apply import State
@@ -50,7 +50,7 @@ from cluster.state.core import expiring
 from cluster.state.core.records import AccessContext, Role
 from cluster.state.core.store import REQUEST_KEY, SINGLE
 from cluster.state.rules import enforcement
-from cluster.state.rules.deciding import folded
+from cluster.state.rules.deciding import fold_name
 from cluster.state.sessions.records import Proof
 from cluster.state.settings.records import Settings
 from cluster.state.sign_in import working_factors
@@ -80,7 +80,7 @@ _MALFORMED: Final = (ValueError, KeyError, TypeError, AttributeError, IndexError
 
 
 @dataclass(frozen=True, slots=True, repr=False)
-class Answer:
+class CheckedAssertion:
     """A checked sign-in response. `facts` is the `generated` part of VerifyPasskey."""
 
     token_id: str
@@ -117,8 +117,8 @@ class Passkeys:
     def sign_in_options(self, client: str) -> str:
         """Return sign-in options for any user. They list no credentials, so they do not reveal which users exist."""
         bits = sum(_ROLE_BITS.get(each, 0) for each in self._gateway.state.roles_of(client))
-        options, _ = self._server().authenticate_begin(
-            challenge=self._challenge(_SIGN_IN, _MARK + bytes([bits])),
+        options, _ = self._make_verifier().authenticate_begin(
+            challenge=self._make_challenge(_SIGN_IN, _MARK + bytes([bits])),
             user_verification=UserVerificationRequirement.REQUIRED,
         )
         return json.dumps(dict(options.public_key))
@@ -126,34 +126,34 @@ class Passkeys:
     def plugin_options(self, user_id: str, access: AccessContext) -> str:
         """Return options that list the user's passkeys for a plug-in, or an empty string if none works there."""
         state = self._gateway.state
-        place = msgspec.structs.replace(access, key=folded(access.key))
-        if not place.password or state.packed(PLUGIN_ORIGINS, place.key.encode()) is None:
+        place = msgspec.structs.replace(access, key=fold_name(access.key))
+        if not place.password or state.read_packed(PLUGIN_ORIGINS, place.key.encode()) is None:
             return ""
         rule = enforcement.verdict_at(state, state.access_rules, place, user_id, state.position.stamp_ms).rule
         passkeys = [
             passkey
-            for passkey in working_factors.passkeys(state, user_id.encode())
+            for passkey in working_factors.active_passkeys(state, user_id.encode())
             if enforcement.counts_for(rule, passkey)
         ]
         if not passkeys or enforcement.refusal(rule, Proof.PASSKEY):
             return ""
-        options, _ = self._server().authenticate_begin(
+        options, _ = self._make_verifier().authenticate_begin(
             credentials=[AttestedCredentialData(each.secret) for each in passkeys],
-            challenge=self._challenge(_at_plugin(place.key, user_id)),
+            challenge=self._make_challenge(_plugin_purpose(place.key, user_id)),
             user_verification=UserVerificationRequirement.REQUIRED,
         )
         return json.dumps(dict(options.public_key))
 
     def visit_options(self) -> str:
         """Options for opening the app on any device."""
-        options, _ = self._server(in_app=True).authenticate_begin(
-            challenge=self._challenge(_VISIT), user_verification=UserVerificationRequirement.REQUIRED
+        options, _ = self._make_verifier(in_app=True).authenticate_begin(
+            challenge=self._make_challenge(_VISIT), user_verification=UserVerificationRequirement.REQUIRED
         )
         return json.dumps(dict(options.public_key))
 
     def approval_options(self, token: Token, question_id: str, application: str) -> str:
         """Return options for an approval by this device. Their challenge assumes that no number is needed."""
-        options, _ = self._server(in_app=True).authenticate_begin(
+        options, _ = self._make_verifier(in_app=True).authenticate_begin(
             credentials=[AttestedCredentialData(token.secret)],
             challenge=approval_challenge(question_id, application, ""),
             user_verification=UserVerificationRequirement.REQUIRED,
@@ -162,11 +162,11 @@ class Passkeys:
 
     def activation_options(self, user_id: str, code: bytes) -> str:
         """Return options for the passkey of a new app device. `code` is the digest of its activation code."""
-        options, _ = self._server(in_app=True).register_begin(
+        options, _ = self._make_verifier(in_app=True).register_begin(
             PublicKeyCredentialUserEntity(id=app_devices.handle_of(code), name=user_id, display_name=user_id),
             resident_key_requirement=ResidentKeyRequirement.REQUIRED,
             user_verification=UserVerificationRequirement.REQUIRED,
-            challenge=self._challenge(code),
+            challenge=self._make_challenge(code),
         )
         return json.dumps(dict(options.public_key))
 
@@ -179,36 +179,36 @@ class Passkeys:
         credentials = [
             AttestedCredentialData(token.secret) for token in tokens if token and token.type is TokenType.PASSKEY
         ]
-        options, _ = self._server().register_begin(
+        options, _ = self._make_verifier().register_begin(
             PublicKeyCredentialUserEntity(id=handle_of(state, user_id, user), name=user_id, display_name=user_id),
             credentials=credentials,
             resident_key_requirement=ResidentKeyRequirement.REQUIRED,
             user_verification=UserVerificationRequirement.REQUIRED,
-            challenge=self._challenge(session),
+            challenge=self._make_challenge(session),
         )
         return json.dumps(dict(options.public_key))
 
-    async def check(self, text: str, origin: Origin, role: Role) -> Answer:
+    async def check(self, text: str, origin: RequestContext, role: Role) -> CheckedAssertion:
         """Check the response to a sign-in at a service with this role, or to opening the app, whose role is RELAY.
 
         Raises INVALID_ARGUMENT if it is malformed.
         """
         state = self._gateway.state
         in_app = role is Role.RELAY
-        application = folded(origin.access.key)
+        application = fold_name(origin.access.key)
         plugin = state.read(PLUGIN_ORIGINS, application.encode()) if role is Role.FRONTEND else None
-        server = self._server(in_app=in_app, in_console=role is Role.CONSOLE, plugin=plugin)
-        parsed = _parsed(text)
+        server = self._make_verifier(in_app=in_app, in_console=role is Role.CONSOLE, plugin=plugin)
+        parsed = _parse_response(text)
 
-        def verify() -> Answer:
+        def verify() -> CheckedAssertion:
             response = AuthenticationResponse.from_dict(parsed)
             challenge = response.response.client_data.challenge
             token_id = token_id_of(response.raw_id)
             token = state.read(TOKENS, token_id.encode())
             if token is None or token.type is not TokenType.PASSKEY:
-                return Answer(token_id, expiring.key_of(challenge), _encode(PasskeyFacts(False)))
+                return CheckedAssertion(token_id, expiring.key_of(challenge), _encode(PasskeyFacts(False)))
             if plugin:
-                purpose = _at_plugin(application, token.user_id)
+                purpose = _plugin_purpose(application, token.user_id)
             elif in_app:
                 purpose = _VISIT
             else:
@@ -216,29 +216,31 @@ class Passkeys:
             owner = state.read(APP_DEVICES, token_id.encode()) or state.read(USERS, token.user_id.encode())
             handle = response.response.user_handle
             right = (
-                self._is_own(challenge, purpose)
+                self._is_own_challenge(challenge, purpose)
                 and (not handle or (owner is not None and compare_digest(handle, owner.handle)))
                 and (in_app or _was_asked_by(challenge, role))
             )
             try:
-                server.authenticate_complete(_expected(challenge), [AttestedCredentialData(token.secret)], response)
+                server.authenticate_complete(
+                    _expected_state(challenge), [AttestedCredentialData(token.secret)], response
+                )
             except (ValueError, InvalidSignature):
                 right = False
             facts = PasskeyFacts(right, digest_of(token.secret), response.response.authenticator_data.counter)
-            return Answer(token_id, expiring.key_of(challenge), _encode(facts))
+            return CheckedAssertion(token_id, expiring.key_of(challenge), _encode(facts))
 
         return await self._run(verify, origin)
 
     async def check_approval(
-        self, text: str, token: Token, signed: tuple[str, str, str], origin: Origin
+        self, text: str, token: Token, signed: tuple[str, str, str], origin: RequestContext
     ) -> PasskeyFacts:
         """Check whether this device has signed an approval. `signed` has the arguments of `approval_challenge`."""
-        server = self._server(in_app=True)
-        parsed = _parsed(text)
+        server = self._make_verifier(in_app=True)
+        parsed = _parse_response(text)
 
         def verify() -> PasskeyFacts:
             response = AuthenticationResponse.from_dict(parsed)
-            expected = _expected(approval_challenge(*signed))
+            expected = _expected_state(approval_challenge(*signed))
             try:
                 server.authenticate_complete(expected, [AttestedCredentialData(token.secret)], response)
             except (ValueError, InvalidSignature):
@@ -247,23 +249,25 @@ class Passkeys:
 
         return await self._run(verify, origin)
 
-    async def check_new(self, text: str, session: bytes, origin: Origin, *, in_app: bool = False) -> NewPasskey | None:
+    async def check_new(
+        self, text: str, session: bytes, origin: RequestContext, *, in_app: bool = False
+    ) -> NewPasskey | None:
         """Verify a registration response. Returns None if it is invalid; raises INVALID_ARGUMENT if malformed.
 
         `session` is the session for which the options were created, or in the app the digest of the activation code.
         """
-        server = self._server(in_app=in_app)
+        server = self._make_verifier(in_app=in_app)
         domain = self._gateway.state.settings.passkey_domain
-        parsed = _parsed(text)
+        parsed = _parse_response(text)
 
         def verify() -> NewPasskey | None:
             response = RegistrationResponse.from_dict(parsed)
             challenge = response.response.client_data.challenge
             try:
-                authenticator_data: AuthenticatorData = server.register_complete(_expected(challenge), response)
+                authenticator_data: AuthenticatorData = server.register_complete(_expected_state(challenge), response)
             except (ValueError, InvalidSignature):
                 return None
-            if authenticator_data.credential_data is None or not self._is_own(challenge, session):
+            if authenticator_data.credential_data is None or not self._is_own_challenge(challenge, session):
                 return None
             synced = bool(authenticator_data.flags & AuthenticatorData.FLAG.BS)
             facts = bytes([bool(authenticator_data.flags & AuthenticatorData.FLAG.BE)])
@@ -273,13 +277,13 @@ class Passkeys:
 
         return await self._run(verify, origin)
 
-    async def _run(self, work: Callable[[], T], origin: Origin) -> T:
+    async def _run(self, work: Callable[[], T], origin: RequestContext) -> T:
         try:
             return await self._hashes.run(work, 1, origin.client, origin.deadline)
         except _MALFORMED:
-            raise _no_answer() from None
+            raise _malformed_error() from None
 
-    def _server(
+    def _make_verifier(
         self, *, in_app: bool = False, in_console: bool = False, plugin: PluginOrigins | None = None
     ) -> Fido2Server:
         """Return a verifier that accepts only the origins of the app, the console, a plug-in or the other pages."""
@@ -303,20 +307,20 @@ class Passkeys:
         server.timeout = CHALLENGE_MS
         return server
 
-    def _challenge(self, purpose: bytes, mark: bytes = b"") -> bytes:
+    def _make_challenge(self, purpose: bytes, mark: bytes = b"") -> bytes:
         state = self._gateway.state
         until_ms = max(self._wall_ms(), state.position.stamp_ms) + CHALLENGE_MS
         head = expiring.minute_after(until_ms) + mark + self._random_bytes(_RANDOM_BYTES - len(mark))
         return head + _mac(state, head, purpose)
 
-    def _is_own(self, challenge: bytes, purpose: bytes) -> bool:
+    def _is_own_challenge(self, challenge: bytes, purpose: bytes) -> bool:
         """Return whether a node of this cluster created the challenge for this purpose, since the last restore."""
         head = challenge[:-_MAC_BYTES]
         mac = challenge[-_MAC_BYTES:]
         return len(challenge) == _CHALLENGE_BYTES and compare_digest(mac, _mac(self._gateway.state, head, purpose))
 
 
-def _at_plugin(application: str, user_id: str) -> bytes:
+def _plugin_purpose(application: str, user_id: str) -> bytes:
     """Return the purpose of a plug-in's challenge, which is for one user only."""
     return _encode(("plug-in", application, user_id))
 
@@ -366,8 +370,8 @@ def _mac(state: State, head: bytes, purpose: bytes) -> bytes:
     return blake2b(made_for, key=key.key, person=b"passkey asked", digest_size=_MAC_BYTES).digest()
 
 
-def _expected(challenge: bytes) -> Mapping[str, Any]:
-    """Return the state against which `fido2` verifies the response. `_is_own` checks the challenge."""
+def _expected_state(challenge: bytes) -> Mapping[str, Any]:
+    """Return the state against which `fido2` verifies the response. `_is_own_challenge` checks the challenge."""
     return {
         "challenge": websafe_encode(challenge),
         "user_verification": UserVerificationRequirement.REQUIRED,
@@ -375,17 +379,17 @@ def _expected(challenge: bytes) -> Mapping[str, Any]:
     }
 
 
-def _parsed(text: str) -> Mapping[str, Any]:
+def _parse_response(text: str) -> Mapping[str, Any]:
     if not 0 < len(text) <= limits.PASSKEY_CHARACTERS_MAX:
-        raise _no_answer()
+        raise _malformed_error()
     try:
         parsed = json.loads(text)
     except (ValueError, RecursionError):
-        raise _no_answer() from None
+        raise _malformed_error() from None
     if not isinstance(parsed, dict):
-        raise _no_answer()
+        raise _malformed_error()
     return parsed
 
 
-def _no_answer() -> CallError:
+def _malformed_error() -> CallError:
     return invalid("passkey", "must be the result of toJSON() of the browser's credential, as text")

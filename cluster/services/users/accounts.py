@@ -9,7 +9,7 @@ from cluster.services import limits
 from cluster.services.browsers.browsers import browser_id
 from cluster.services.core import fields
 from cluster.services.core.gate import current_caller
-from cluster.services.core.slices import in_slices
+from cluster.services.core.slices import run_in_slices
 from cluster.services.core.state_gateway import StateGateway
 from cluster.services.errors import CallError, ErrorKind, invalid
 from cluster.state.apply import State
@@ -43,13 +43,13 @@ class AccountAdministration(administration_pb2_grpc.AdministrationServicer):
 
     async def ShowLink(self, request: messages.ShowLinkRequest, context: Context) -> messages.ShowLinkResponse:
         user_id = fields.user_id(request.user_id)
-        result = await self._gateway.change(ShowLink(user_id, request.for_staff), request.request_id, context)
+        result = await self._gateway.propose_or_raise(ShowLink(user_id, request.for_staff), request.request_id, context)
         state = self._gateway.state
-        key = ShowLink.ANSWER.of(result)
+        key = ShowLink.ANSWER.value_of(result)
         link = state.read(LINKS, key)
         if link is None:
             raise CallError(ErrorKind.CODES_REPLACED)
-        drawn = links.drawn_for(state, current_caller().identity, request.request_id, user_id)
+        drawn = links.derive_secret(state, current_caller().identity, request.request_id, user_id)
         secret = links.text_of(key[: expiring.MINUTE_BYTES] + drawn)
         return messages.ShowLinkResponse(secret=secret, until_ms=link.until_ms)
 
@@ -57,18 +57,22 @@ class AccountAdministration(administration_pb2_grpc.AdministrationServicer):
         self, request: browsers_pb2.ForgetBrowserRequest, context: Context
     ) -> browsers_pb2.ForgetBrowserResponse:
         command = ForgetBrowser(fields.user_id(request.user_id), browser_id(request.browser_id))
-        await self._gateway.change(command, request.request_id, context)
+        await self._gateway.propose_or_raise(command, request.request_id, context)
         return browsers_pb2.ForgetBrowserResponse()
 
     async def ReportLost(self, request: messages.ReportLostRequest, context: Context) -> messages.ReportLostResponse:
         kept = _names("keep", list(request.keep))
-        await self._gateway.change(ReportLost(fields.user_id(request.user_id), kept), request.request_id, context)
+        await self._gateway.propose_or_raise(
+            ReportLost(fields.user_id(request.user_id), kept), request.request_id, context
+        )
         return messages.ReportLostResponse()
 
     async def ReleasePhones(
         self, request: messages.ReleasePhonesRequest, context: Context
     ) -> messages.ReleasePhonesResponse:
-        await self._gateway.change(ReleasePhones(fields.user_id(request.user_id)), request.request_id, context)
+        await self._gateway.propose_or_raise(
+            ReleasePhones(fields.user_id(request.user_id)), request.request_id, context
+        )
         return messages.ReleasePhonesResponse()
 
     async def ConfirmPhones(
@@ -77,23 +81,25 @@ class AccountAdministration(administration_pb2_grpc.AdministrationServicer):
         if len(request.phones) > len(PHONES):
             raise invalid("phones", f"must have at most {len(PHONES)} entries")
         phones = tuple(fields.visible_ascii("phones", phone, PHONE_CHARACTERS_MAX) for phone in request.phones)
-        await self._gateway.change(ConfirmPhones(fields.user_id(request.user_id), phones), request.request_id, context)
+        await self._gateway.propose_or_raise(
+            ConfirmPhones(fields.user_id(request.user_id), phones), request.request_id, context
+        )
         return messages.ConfirmPhonesResponse()
 
     async def ListApprovals(
         self, request: messages.ListApprovalsRequest, context: Context
     ) -> messages.ListApprovalsResponse:
         wanted = [fields.user_id(request.user_id).encode()] if request.user_id else []
-        state = await self._gateway.fresh(context)
+        state = await self._gateway.read_latest_state(context)
         keys = wanted or sorted({*state.keys(STAFF), *state.keys(WAITING_CHANGES)})
-        return messages.ListApprovalsResponse(users=await in_slices(_approvals(state, keys)))
+        return messages.ListApprovalsResponse(users=await run_in_slices(_approvals(state, keys)))
 
     async def ApproveDevices(
         self, request: messages.ApproveDevicesRequest, context: Context
     ) -> messages.ApproveDevicesResponse:
         token_ids = _names("token_ids", list(request.token_ids))
         command = ApproveDevices(fields.user_id(request.user_id), token_ids)
-        await self._gateway.change(command, request.request_id, context)
+        await self._gateway.propose_or_raise(command, request.request_id, context)
         return messages.ApproveDevicesResponse()
 
     async def DecideChange(
@@ -101,12 +107,12 @@ class AccountAdministration(administration_pb2_grpc.AdministrationServicer):
     ) -> messages.DecideChangeResponse:
         given = request.change.values
         values = tuple(
-            (name, fields.bounded("change", given[name], limits.USER_TEXT_BYTES_MAX))
+            (name, fields.check_max_bytes("change", given[name], limits.USER_TEXT_BYTES_MAX))
             for name in _names("change", list(given))
         )
         change = WaitingChange(values, request.change.renamed)
         command = DecideChange(fields.user_id(request.user_id), change, request.approve)
-        await self._gateway.change(command, request.request_id, context)
+        await self._gateway.propose_or_raise(command, request.request_id, context)
         return messages.DecideChangeResponse()
 
 
@@ -114,7 +120,7 @@ def _approvals(state: State, keys: list[bytes]) -> Generator[None, None, list[me
     found: list[messages.Approvals] = []
     for key in keys:
         rules = enforcement.rules_for(state, state.access_rules, key.decode(), state.position.stamp_ms)
-        token_ids = staff_approvals.unapproved(state, key, rules)
+        token_ids = staff_approvals.list_unapproved(state, key, rules)
         waiting = state.read(WAITING_CHANGES, key)
         if token_ids or waiting is not None:
             found.append(messages.Approvals(user_id=key.decode(), token_ids=token_ids))

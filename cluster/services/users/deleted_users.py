@@ -38,7 +38,7 @@ class DeletedUserAdministration(administration_pb2_grpc.AdministrationServicer):
         if len(request.after) not in (0, deleted_users.TIME_BYTES + PERMANENT_ID_BYTES):
             raise invalid("after", "must be the next_after of the previous response")
         name = request.user_id and fields.user_id(request.user_id)
-        state = await self._gateway.fresh(context)
+        state = await self._gateway.read_latest_state(context)
         since_ms = max(0, request.since_ms, state.position.stamp_ms - deleted_users.kept_ms(state) + 1)
         first = max(deleted_users.key_at(since_ms), request.after + b"\0")
         found = state.find(DELETED_USERS, name.encode()) if name else state.keys_from(DELETED_USERS, first)
@@ -51,7 +51,7 @@ class DeletedUserAdministration(administration_pb2_grpc.AdministrationServicer):
         if not _PERMANENT_ID.fullmatch(request.permanent_id):
             raise invalid("permanent_id", f"must be {2 * PERMANENT_ID_BYTES} hexadecimal digits")
         command = RestoreUser(fields.user_id(request.user_id), bytes.fromhex(request.permanent_id))
-        result = await self._gateway.change(command, request.request_id, context)
+        result = await self._gateway.propose_or_raise(command, request.request_id, context)
         state = self._gateway.state
         user = state.read(USERS, command.user_id.encode())
         details = get_details(state, command.user_id)
@@ -59,7 +59,7 @@ class DeletedUserAdministration(administration_pb2_grpc.AdministrationServicer):
             enabled=user is not None and user.enabled,
             awaits_directory=bool(details.left_ms) and ENABLED not in details.overrides,
             devices=len(user.token_ids) if user else 0,
-            lost=command.ANSWER.of(result).split(),
+            lost=command.ANSWER.value_of(result).split(),
         )
 
 

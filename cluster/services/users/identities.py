@@ -60,31 +60,31 @@ class IdentityAuthentication(authentication_pb2_grpc.AuthenticationServicer):
     async def FindAccount(self, request: messages.FindAccountRequest, context: Context) -> messages.FindAccountResponse:
         account = fields.visible_ascii("account", request.account, ACCOUNT_CHARACTERS_MAX)
         named = request.user_id and fields.user_id(request.user_id)
-        state = await self._gateway.fresh(context)
+        state = await self._gateway.read_latest_state(context)
         client = current_caller().identity.removeprefix(client_prefix(state.identity.cluster_id))
         return messages.FindAccountResponse(
             user_id=identities.user_of(state, account, named, client),
-            bound=state.packed(BOUND_USERS, account.encode()) is not None,
+            bound=state.read_packed(BOUND_USERS, account.encode()) is not None,
         )
 
     async def BindAccount(self, request: messages.BindAccountRequest, context: Context) -> messages.BindAccountResponse:
         account = fields.visible_ascii("account", request.account, ACCOUNT_CHARACTERS_MAX)
         command = BindAccount(fields.user_id(request.user_id), account)
-        await self._gateway.change(command, request.request_id, context)
+        await self._gateway.propose_or_raise(command, request.request_id, context)
         return messages.BindAccountResponse()
 
     async def GetPermanentId(
         self, request: messages.GetPermanentIdRequest, context: Context
     ) -> messages.GetPermanentIdResponse:
         user_id = fields.user_id(request.user_id)
-        state = await self._gateway.fresh(context)
+        state = await self._gateway.read_latest_state(context)
         refuse_newer(state, features.PERMANENT_IDS)
         return messages.GetPermanentIdResponse(permanent_id=identities.permanent_id(state, user_id).hex())
 
     async def GetClaims(self, request: messages.GetClaimsRequest, context: Context) -> messages.GetClaimsResponse:
         user_id = fields.user_id(request.user_id)
         groups = checked_groups(request.groups, self._gateway.state.identity.command_version)
-        state = await self._gateway.fresh(context)
+        state = await self._gateway.read_latest_state(context)
         refuse_newer(state, features.CLAIMS)
         client = current_caller().identity.removeprefix(client_prefix(state.identity.cluster_id))
         if not claims.may_be_read(state, user_id, client, state.position.stamp_ms):
@@ -95,7 +95,7 @@ class IdentityAuthentication(authentication_pb2_grpc.AuthenticationServicer):
         self, request: messages.IsUserActiveRequest, context: Context
     ) -> messages.IsUserActiveResponse:
         user_id = fields.user_id(request.user_id)
-        state = await self._gateway.fresh(context)
+        state = await self._gateway.read_latest_state(context)
         is_same = request.permanent_id in {"", identities.permanent_id(state, user_id).hex()}
         is_current = request.generation in {0, forgetting.generation(state, user_id)}
         return messages.IsUserActiveResponse(
@@ -105,7 +105,7 @@ class IdentityAuthentication(authentication_pb2_grpc.AuthenticationServicer):
     async def GetAcrRules(
         self, _request: messages.GetAcrRulesRequest, context: Context
     ) -> messages.GetAcrRulesResponse:
-        state = await self._gateway.fresh(context)
+        state = await self._gateway.read_latest_state(context)
         return messages.GetAcrRulesResponse(any_method=bool(state.settings.acr_any_method))
 
 
@@ -117,8 +117,8 @@ class IdentityAdministration(administration_pb2_grpc.AdministrationServicer):
 
     async def GetIdentity(self, request: messages.GetIdentityRequest, context: Context) -> messages.GetIdentityResponse:
         user_id = fields.user_id(request.user_id)
-        state = await self._gateway.fresh(context)
-        if state.packed(USERS, user_id.encode()) is None:
+        state = await self._gateway.read_latest_state(context)
+        if state.read_packed(USERS, user_id.encode()) is None:
             raise CallError(ErrorKind.NO_SUCH_USER)
         answer = messages.GetIdentityResponse()
         if state.identity.command_version >= features.PERMANENT_IDS:
@@ -132,11 +132,11 @@ class IdentityAdministration(administration_pb2_grpc.AdministrationServicer):
         self, request: messages.ReleaseAccountRequest, context: Context
     ) -> messages.ReleaseAccountResponse:
         command = ReleaseAccount(fields.user_id(request.user_id))
-        await self._gateway.change(command, request.request_id, context)
+        await self._gateway.propose_or_raise(command, request.request_id, context)
         return messages.ReleaseAccountResponse()
 
     async def SetLocal(self, request: messages.SetLocalRequest, context: Context) -> messages.SetLocalResponse:
-        await self._gateway.change(
+        await self._gateway.propose_or_raise(
             SetLocal(fields.user_id(request.user_id), request.local), request.request_id, context
         )
         return messages.SetLocalResponse()
@@ -146,12 +146,12 @@ class IdentityAdministration(administration_pb2_grpc.AdministrationServicer):
     ) -> messages.ReportAccountsResponse:
         """A connector reports all unmatched users in each run, so only those for whom something changes are logged."""
         lease = fields.lease_name(request.lease)
-        epoch = fields.within("epoch", request.epoch, 1, limits.LEASE_EPOCH_MAX)
+        epoch = fields.check_range("epoch", request.epoch, 1, limits.LEASE_EPOCH_MAX)
         if len(request.accounts) > ACCOUNTS_REPORTED_MAX or not set(request.accounts.values()) <= set(AccountState):
             raise invalid("accounts", f"must have at most {ACCOUNTS_REPORTED_MAX} entries, with values of AccountState")
         accounts = sorted((fields.user_id(name), AccountState(found)) for name, found in request.accounts.items())
         with_ids = ReportAccountIds(lease, epoch, (), _found_accounts(request), request.same_people)
-        state = await self._gateway.fresh(context)
+        state = await self._gateway.read_latest_state(context)
         refuse_newer(state, ReportAccounts.SINCE)
         report = (
             with_ids if state.identity.command_version >= ReportAccountIds.SINCE else ReportAccounts(lease, epoch, ())
@@ -159,21 +159,23 @@ class IdentityAdministration(administration_pb2_grpc.AdministrationServicer):
         changing = tuple(
             (name, found)
             for name, found in accounts
-            if watched_accounts.after_report(state, name, found, report, state.position.stamp_ms) is not None
+            if watched_accounts.record_after_report(state, name, found, report, state.position.stamp_ms) is not None
         )
         if changing:
-            await self._gateway.change(replace(report, accounts=changing), request.request_id, context)
+            await self._gateway.propose_or_raise(replace(report, accounts=changing), request.request_id, context)
         return messages.ReportAccountsResponse()
 
     async def LinkPasskey(self, request: messages.LinkPasskeyRequest, context: Context) -> messages.LinkPasskeyResponse:
-        await self._gateway.change(LinkPasskey(fields.token_id(request.token_id)), request.request_id, context)
+        await self._gateway.propose_or_raise(
+            LinkPasskey(fields.token_id(request.token_id)), request.request_id, context
+        )
         return messages.LinkPasskeyResponse()
 
     async def SelectUsers(self, request: messages.SelectUsersRequest, context: Context) -> messages.SelectUsersResponse:
         if (is_selected := _SELECTIONS.get(request.selection)) is None:
             raise invalid("selection", "must be a value of UserSelection")
-        after = fields.bounded("after", request.after, limits.USER_ID_BYTES_MAX).encode()
-        state = await self._gateway.fresh(context)
+        after = fields.check_max_bytes("after", request.after, limits.USER_ID_BYTES_MAX).encode()
+        state = await self._gateway.read_latest_state(context)
         of_leavers = request.selection == messages.USER_SELECTION_UNMATCHED_LEAVER
         if of_leavers or request.selection == messages.USER_SELECTION_UNMATCHED:  # each synchronization asks for these
             candidates = await self._unbound.keys_from(state, after + b"\0")
@@ -195,7 +197,7 @@ class IdentityAdministration(administration_pb2_grpc.AdministrationServicer):
 
 def checked_groups(groups: Sequence[str], command_version: int) -> tuple[str, ...]:
     """Raises CallError (INVALID_ARGUMENT)."""
-    fields.bounded("groups", ";".join(groups), SOURCED_GROUPS_BYTES_MAX)
+    fields.check_max_bytes("groups", ";".join(groups), SOURCED_GROUPS_BYTES_MAX)
     if not all(is_spelling(each, command_version) for each in groups):
         raise invalid("groups", "must name groups, such as directory:Berlin")
     return tuple(groups)
@@ -204,7 +206,7 @@ def checked_groups(groups: Sequence[str], command_version: int) -> tuple[str, ..
 def claims_message(state: State, user_id: str, groups: Sequence[str]) -> messages.GetClaimsResponse:
     now_ms = state.position.stamp_ms
     details = get_details(state, user_id)
-    found = {each: membership(state, SourcedGroup.of(each), user_id, now_ms, Purpose.CLAIM) for each in groups}
+    found = {each: membership(state, SourcedGroup.parse(each), user_id, now_ms, Purpose.CLAIM) for each in groups}
     return messages.GetClaimsResponse(
         signed_in=True,
         permanent_id=identities.permanent_id(state, user_id).hex(),

@@ -17,7 +17,7 @@ from cluster.services.core import fields
 from cluster.services.core.deadline import budget_s
 from cluster.services.core.gate import current_caller
 from cluster.services.core.paging import decode_page_token, encode_page_token
-from cluster.services.core.refusals import refusal, status_of_one
+from cluster.services.core.refusals import error_of_result, status_of_element
 from cluster.services.core.state_gateway import StateGateway
 from cluster.services.disconnects import receipts
 from cluster.services.errors import CallError, invalid
@@ -103,7 +103,7 @@ class PeopleService(people_pb2_grpc.PeopleServicer):
     async def CheckPeople(self, request: messages.PutPeopleRequest, context: Context) -> messages.PutPeopleResponse:
         _check_count(request)
         lease = lease_of(request)
-        await self._gateway.fresh(context)
+        await self._gateway.read_latest_state(context)
         results = []
         for place, change in enumerate(request.changes):
             if place and place % CHECKED_AT_ONCE == 0:
@@ -118,7 +118,7 @@ class PeopleService(people_pb2_grpc.PeopleServicer):
         if not request.HasField("member"):
             raise invalid("member", "must be true or false")
         command = SetMembership(fields.user_id(request.user_id), group, request.member)
-        await self._gateway.change(command, request.request_id, context)
+        await self._gateway.propose_or_raise(command, request.request_id, context)
         return SetMembershipResponse()
 
     def _command(self, change: messages.PersonChange, lease: tuple[str, int]) -> PutUser:
@@ -131,7 +131,7 @@ class PeopleService(people_pb2_grpc.PeopleServicer):
     def _check(self, change: messages.PersonChange, lease: tuple[str, int]) -> messages.PersonResult:
         try:
             command = self._command(change, lease)
-            result, transaction = self._gateway.tried(command)
+            result, transaction = self._gateway.dry_run_with_writes(command)
         except CallError as error:
             return details_result(error)
         # STALE means that the change would need an initial PIN, which a check does not generate.
@@ -173,7 +173,7 @@ class PeopleService(people_pb2_grpc.PeopleServicer):
         left_s = until - asyncio.get_running_loop().time()
         with suppress(CallError):
             client = current_caller().identity
-            await self._gateway.answer(TellFormerPhone(user_id), f"{request_id}t", client, left_s, facts)
+            await self._gateway.propose(TellFormerPhone(user_id), f"{request_id}t", client, left_s, facts)
 
     async def _put(
         self, change: messages.PersonChange, request_id: str, lease: tuple[str, int], until: float, kind: type[PutUser]
@@ -189,7 +189,7 @@ class PeopleService(people_pb2_grpc.PeopleServicer):
                 # Without a welcome email a PIN is rarely needed, so generate one only after a STALE result.
                 generated = await self._initial_pin(command) if command.welcome or attempt else b""
                 left_s = until - asyncio.get_running_loop().time()
-                result = await self._gateway.answer(command, request_id, current_caller().identity, left_s, generated)
+                result = await self._gateway.propose(command, request_id, current_caller().identity, left_s, generated)
                 if result.code is not Code.STALE:
                     break
             if command.lease and result.code is Code.OK:
@@ -202,7 +202,7 @@ class PeopleService(people_pb2_grpc.PeopleServicer):
 
     async def _initial_pin(self, command: PutUser) -> bytes:
         """Return a packed InitialPin if the command needs one, and empty bytes otherwise."""
-        if self._gateway.trial(command).code is not Code.STALE:
+        if self._gateway.dry_run(command).code is not Code.STALE:
             return b""
         state = self._gateway.state
         phones = {text for name, text in command.values if name in PHONES}
@@ -211,20 +211,20 @@ class PeopleService(people_pb2_grpc.PeopleServicer):
         numbers = [digits for phone in sorted(phones) for digits in dialled_digits(phone)]
         pin = pins.draw(self._random_bytes, state.settings.pin_rules, numbers)
         salt = self._random_bytes(pins.SALT_BYTES)
-        return _encode(InitialPin(pin, await self._hashes.in_turn(lambda: hashing.new_hash(pin, salt))))
+        return _encode(InitialPin(pin, await self._hashes.run_in_background(lambda: hashing.new_hash(pin, salt))))
 
     # Mail
 
     async def TakeMail(self, request: messages.TakeMailRequest, context: Context) -> messages.TakeMailResponse:
         is_urgent = request.only_urgent and self._gateway.state.identity.command_version >= TakeUrgentMail.SINCE
         kind = TakeUrgentMail if is_urgent else TakeMail
-        command = kind(*held_lease(request.lease), fields.within("most", request.most, 1, limits.MAILS_TAKEN_MAX))
+        command = kind(*held_lease(request.lease), fields.check_range("most", request.most, 1, limits.MAILS_TAKEN_MAX))
         drawn = self._random_bytes(links.RANDOM_BYTES)  # for the secrets of links
-        await self._gateway.change(command, request.request_id, context, drawn)
+        await self._gateway.propose_or_raise(command, request.request_id, context, drawn)
         state = self._gateway.state
-        taken = mail_reads.begun_by(state, request.request_id, command.epoch)
+        taken = mail_reads.list_begun_by(state, request.request_id, command.epoch)
         mails = [_taken_message(state, key, mail) for key, mail in taken]
-        return messages.TakeMailResponse(mails=mails, waiting=max(0, mail_reads.waiting(state) - len(taken)))
+        return messages.TakeMailResponse(mails=mails, waiting=max(0, mail_reads.count_waiting(state) - len(taken)))
 
     async def FinishMail(self, request: messages.FinishMailRequest, context: Context) -> messages.FinishMailResponse:
         if request.outcome not in _OUTCOMES:
@@ -233,27 +233,27 @@ class PeopleService(people_pb2_grpc.PeopleServicer):
             *held_lease(request.lease),
             mail_id(request.mail_id),
             Outcome(request.outcome),
-            fields.within("retry_after_ms", request.retry_after_ms, 0, limits.MAIL_WAIT_MS_MAX),
+            fields.check_range("retry_after_ms", request.retry_after_ms, 0, limits.MAIL_WAIT_MS_MAX),
             fields.shown_text("error", request.error, limits.MAIL_ERROR_CHARACTERS_MAX),
         )
-        await self._gateway.change(command, request.request_id, context)
+        await self._gateway.propose_or_raise(command, request.request_id, context)
         return messages.FinishMailResponse()
 
     async def ListMail(self, request: messages.ListMailRequest, context: Context) -> messages.ListMailResponse:
-        limit = fields.within("page_size", request.page_size or limits.PAGE_SIZE_DEFAULT, 1, limits.PAGE_SIZE_MAX)
+        limit = fields.check_range("page_size", request.page_size or limits.PAGE_SIZE_DEFAULT, 1, limits.PAGE_SIZE_MAX)
         after = mail_id(decode_page_token(request.page_token), "page_token") if request.page_token else b""
-        state = await self._gateway.fresh(context)
+        state = await self._gateway.read_latest_state(context)
         found, next_after = mail_reads.list_mails(state, after, limit, failed=request.failed)
         return messages.ListMailResponse(
             mails=[mail_message(key, mail, failed=request.failed) for key, mail in found],
             next_page_token=encode_page_token(next_after.hex()) if next_after else "",
-            waiting=mail_reads.waiting(state),
-            failed=mail_reads.failed(state),
+            waiting=mail_reads.count_waiting(state),
+            failed=mail_reads.count_failed(state),
         )
 
     async def RetryMail(self, request: messages.RetryMailRequest, context: Context) -> messages.RetryMailResponse:
         command = RetryMail(mail_id(request.mail_id) if request.mail_id else b"")
-        await self._gateway.change(command, request.request_id, context)
+        await self._gateway.propose_or_raise(command, request.request_id, context)
         return messages.RetryMailResponse()
 
     # Connectors
@@ -262,7 +262,7 @@ class PeopleService(people_pb2_grpc.PeopleServicer):
         self, request: messages.GetConnectorRequest, context: Context
     ) -> messages.GetConnectorResponse:
         name = fields.lease_name(request.name)
-        found = client_reads.get_connector(await self._gateway.fresh(context), name)
+        found = client_reads.get_connector(await self._gateway.read_latest_state(context), name)
         if name == OF_SITE:
             found = Connector()
         if found is None:
@@ -275,7 +275,7 @@ class PeopleService(people_pb2_grpc.PeopleServicer):
                 approved=found.approved,
                 approved_by=found.approved_by,
                 requested_ms=found.requested_ms,
-                waiting_disconnects=receipts.waiting(self._gateway.state, name),
+                waiting_disconnects=receipts.list_waiting(self._gateway.state, name),
             )
         )
 
@@ -294,7 +294,7 @@ class PeopleService(people_pb2_grpc.PeopleServicer):
         if len(request.memory) > limits.CONNECTOR_MEMORY_BYTES_MAX:
             raise invalid("memory", f"must be at most {limits.CONNECTOR_MEMORY_BYTES_MAX:,} bytes")
         command = PutConnector(*held_lease(request.lease), request.memory)
-        await self._gateway.change(command, request.request_id, context)
+        await self._gateway.propose_or_raise(command, request.request_id, context)
         return messages.PutConnectorResponse()
 
     async def ReportLockoutPolicy(
@@ -303,28 +303,28 @@ class PeopleService(people_pb2_grpc.PeopleServicer):
         policy = request.policy
         threshold = policy.threshold if request.HasField("policy") else None
         command = ReportLockoutPolicy(*held_lease(request.lease), threshold, policy.window_ms, tuple(policy.exceptions))
-        await self._gateway.change(command, request.request_id, context)
+        await self._gateway.propose_or_raise(command, request.request_id, context)
         return messages.ReportLockoutPolicyResponse()
 
     async def ApproveConnector(
         self, request: messages.ApproveConnectorRequest, context: Context
     ) -> messages.ApproveConnectorResponse:
         if request.site_revision:
-            await self._gateway.change(ApproveRevision(request.site_revision), request.request_id, context)
+            await self._gateway.propose_or_raise(ApproveRevision(request.site_revision), request.request_id, context)
             return messages.ApproveConnectorResponse()
         run = fields.visible_ascii("run", request.run, limits.RUN_CHARACTERS_MAX)
         command = ApproveConnector(fields.lease_name(request.name), run)
-        await self._gateway.change(command, request.request_id, context)
+        await self._gateway.propose_or_raise(command, request.request_id, context)
         return messages.ApproveConnectorResponse()
 
     async def SettleDisconnects(self, request: SettleDisconnectsRequest, context: Context) -> SettleDisconnectsResponse:
-        epoch = fields.within("epoch", request.epoch, 1, limits.LEASE_EPOCH_MAX)
+        epoch = fields.check_range("epoch", request.epoch, 1, limits.LEASE_EPOCH_MAX)
         command = SettleDisconnects(fields.lease_name(request.lease), epoch, request.allowed)
-        result = await self._gateway.change(command, request.request_id, context)
-        return SettleDisconnectsResponse(users=command.ANSWER.of(result))
+        result = await self._gateway.propose_or_raise(command, request.request_id, context)
+        return SettleDisconnectsResponse(users=command.ANSWER.value_of(result))
 
     async def RequestSync(self, request: messages.RequestSyncRequest, context: Context) -> messages.RequestSyncResponse:
-        await self._gateway.change(RequestSync(fields.lease_name(request.name)), request.request_id, context)
+        await self._gateway.propose_or_raise(RequestSync(fields.lease_name(request.name)), request.request_id, context)
         return messages.RequestSyncResponse()
 
 
@@ -334,15 +334,15 @@ def _check_count(request: messages.PutPeopleRequest) -> None:
 
 
 def details_refusal(result: Result) -> CallError | None:
-    """Convert a result to an error like `refusal`, and add the requirements for an invalid field."""
+    """Convert a result to an error like `error_of_result`, and add the requirements for an invalid field."""
     if result.code is Code.INVALID_ARGUMENT and result.field in FIELDS and FIELDS[result.field].requirement:
         return invalid(f"person.{result.field}", FIELDS[result.field].requirement)
-    return refusal(result)
+    return error_of_result(result)
 
 
 def details_result(refused: CallError | None) -> messages.PersonResult:
     """The result of one change. An error that concerns all changes is raised instead."""
-    return messages.PersonResult(error=status_of_one(refused) if refused else None)
+    return messages.PersonResult(error=status_of_element(refused) if refused else None)
 
 
 def lease_of(request: messages.PutPeopleRequest) -> tuple[str, int]:
@@ -352,7 +352,7 @@ def lease_of(request: messages.PutPeopleRequest) -> tuple[str, int]:
 
 def held_lease(lease: messages.HeldLease) -> tuple[str, int]:
     """Validate and return the name and epoch of a lease. Raises CallError (INVALID_ARGUMENT)."""
-    return fields.lease_name(lease.name), fields.within("lease.epoch", lease.epoch, 1, limits.LEASE_EPOCH_MAX)
+    return fields.lease_name(lease.name), fields.check_range("lease.epoch", lease.epoch, 1, limits.LEASE_EPOCH_MAX)
 
 
 def mail_id(text: str, field: str = "mail_id") -> bytes:
@@ -370,8 +370,8 @@ def details_command(change: messages.PersonChange, lease: tuple[str, int]) -> Pu
     """Validate a change and build its command. Raises CallError (INVALID_ARGUMENT)."""
     if change.presence not in _PRESENCES:
         raise invalid("presence", "must be one of the values defined in watchword.v1")
-    source_id = fields.bounded("source_id", change.source_id, limits.SOURCE_ID_CHARACTERS_MAX)
-    former = fields.bounded("former_source_id", change.former_source_id, limits.SOURCE_ID_CHARACTERS_MAX)
+    source_id = fields.check_max_bytes("source_id", change.source_id, limits.SOURCE_ID_CHARACTERS_MAX)
+    former = fields.check_max_bytes("former_source_id", change.former_source_id, limits.SOURCE_ID_CHARACTERS_MAX)
     make: Callable[..., PutUser] = partial(MoveUser, former_source_id=former) if former else PutUser
     return make(
         fields.user_id(change.user_id),
@@ -412,9 +412,9 @@ def _taken_message(state: State, key: bytes, mail: Mail) -> messages.Mail:
         message.link_expires_ms = link.until_ms if link else 0
     message.display_name = details.display_name
     message.phone_ending = last_digits(details.phone).lstrip("…")
-    message.method = messages.Method.ValueType(working_factors.asked_first(state, user_key, details))
+    message.method = messages.Method.ValueType(working_factors.method_to_ask_first(state, user_key, details))
     message.was_enrolled = working_factors.has_enrolled(state, user_key)
-    message.reminder = not message.was_enrolled and state.packed(INVITED, user_key) is not None
+    message.reminder = not message.was_enrolled and state.read_packed(INVITED, user_key) is not None
     if mail.device:
         message.device_change, message.device_kind, message.device_name = mail.device
     return message

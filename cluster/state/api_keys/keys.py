@@ -35,7 +35,7 @@ def check_staff(reads: Reads, command: Command) -> None:
     """Refuse a key's command that would change a staff account (PERMISSION_DENIED: `staff_by_key`)."""
     if command.effect in NOT_ADMINISTRATIVE:
         return
-    if any(protection.is_protected(reads, user_id) for user_id in protection.concerned(reads, command)):
+    if any(protection.is_protected(reads, user_id) for user_id in protection.list_affected_users(reads, command)):
         raise Refused(Code.PERMISSION_DENIED, "staff_by_key")
 
 
@@ -69,7 +69,7 @@ def add_api_key(transaction: Transaction, command: AddApiKey, context: Context) 
     )
     programs.check_credential(transaction, key.roles, key.application)
     if isinstance(command, AddScopedApiKey):
-        key = replace(key, scope=scopes.checked(transaction, command.scope, command.roles, context.now_ms))
+        key = replace(key, scope=scopes.check_new_scope(transaction, command.scope, command.roles, context.now_ms))
     if wrong := out_of_range(command.name, key):
         raise Refused(Code.INVALID_ARGUMENT, wrong)
     if before is not None and before.is_valid(context.now_ms):
@@ -78,7 +78,7 @@ def add_api_key(transaction: Transaction, command: AddApiKey, context: Context) 
     if transaction.count(API_KEYS) > records.KEYS_MAX:
         raise Refused(Code.FAILED_PRECONDITION, "api_keys_max")
     subject = programs.with_application(" ".join((path_of(command.name, key), *key.roles)), key.application)
-    return context.changed("api_key_added", scopes.with_scope(subject, key.scope))
+    return context.change_result("api_key_added", scopes.with_scope(subject, key.scope))
 
 
 @handles(RevokeApiKey)
@@ -90,4 +90,4 @@ def revoke_api_key(transaction: Transaction, command: RevokeApiKey, context: Con
     if not key.revoked_ms:
         revoked = replace(key, revoked_ms=context.now_ms, revoked_by=context.client_short)
         transaction.write(API_KEYS, command.name.encode(), revoked)
-    return context.changed("api_key_revoked", path_of(command.name, key))
+    return context.change_result("api_key_revoked", path_of(command.name, key))

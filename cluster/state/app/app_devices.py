@@ -63,7 +63,9 @@ def code_of(reads: Reads, client: str, request_id: str, whose: str) -> str:
     32 give 2^60. With 1,000 codes always valid and 50,000 guesses a second, which is more than the cluster can answer,
     one guess would succeed in 700 years; with ACTIVATIONS_MAX valid codes, in 3.6 years.
     """
-    return "".join(recovery.draw(_derived(reads, b"activation code", client, request_id, whose), 2))[:CODE_CHARACTERS]
+    return "".join(recovery.draw(_derive_bytes(reads, b"activation code", client, request_id, whose), 2))[
+        :CODE_CHARACTERS
+    ]
 
 
 def digest_of(reads: Reads, code: str) -> bytes:
@@ -99,18 +101,20 @@ def issue_activation(transaction: Transaction, command: IssueActivation, context
         raise Refused(Code.NOT_FOUND, "user_id")
     if not user.enabled:
         raise Refused(Code.FAILED_PRECONDITION, "user_state")
-    return _issued(transaction, command.user_id, device_trust.added_by(context), context)
+    return _issue_activation(transaction, command.user_id, device_trust.origin_of_device(context), context)
 
 
 @handles(IssueOwnActivation)
 def issue_own_activation(transaction: Transaction, command: IssueOwnActivation, context: Context) -> Result:
     session = own_rights.check(transaction, command.session, "devices", context)
-    added_with = provenance.of_session(transaction, session)
+    added_with = provenance.proofs_of_session(transaction, session)
     key = command.session if context.command_version >= features.ONE_NOTICE_PER_LINK else b""
-    return _issued(transaction, session.user_id, device_trust.added_by(context, session), context, added_with, key)
+    return _issue_activation(
+        transaction, session.user_id, device_trust.origin_of_device(context, session), context, added_with, key
+    )
 
 
-def _issued(
+def _issue_activation(
     transaction: Transaction,
     user_id: str,
     added_by: AddedBy,
@@ -138,7 +142,7 @@ def _issued(
     for displaced_key in kept[:-ACTIVATIONS_OF_A_USER_MAX]:
         transaction.delete(ACTIVATIONS, displaced_key)
     sessions.write_access(transaction, user_id, replace(own, activations=kept[-ACTIVATIONS_OF_A_USER_MAX:]))
-    return context.done("activation_issued", user_id)
+    return context.user_result("activation_issued", user_id)
 
 
 def handle_of(code: bytes) -> bytes:
@@ -164,7 +168,7 @@ def open_code(transaction: Transaction, digest: bytes, context: Context) -> tupl
     elif blocks.is_blocked(transaction, activation.user_id.encode(), context.now_ms):
         reason = Reason.BLOCKED
     if reason is not Reason.NONE:
-        return Result(Code.OK, reason, events=(refused(context, "activation", activation.user_id, "", reason),))
+        return Result(Code.OK, reason, events=(refusal_event(context, "activation", activation.user_id, "", reason),))
     return found
 
 
@@ -182,8 +186,10 @@ def activate(transaction: Transaction, command: Activate, context: Context) -> R
     if not settings.app_address or command.domain != settings.passkey_domain:
         return Result(Code.OK, Reason.WRONG)
     name = own_rights.device_name(command.name)
-    made = passkeys.Made(command.credential, command.domain, command.synced, name, added_with=activation.added_with)
-    token_id = passkeys.add(transaction, activation.user_id, made, activation.added_by, context)
+    made = passkeys.CreatedPasskey(
+        command.credential, command.domain, command.synced, name, added_with=activation.added_with
+    )
+    token_id = passkeys.store_passkey(transaction, activation.user_id, made, activation.added_by, context)
     device = AppDevice(
         visit_digest(visit_of(transaction, context.client, context.request_id, token_id)),
         handle_of(command.digest),
@@ -191,7 +197,9 @@ def activate(transaction: Transaction, command: Activate, context: Context) -> R
     )
     transaction.write(APP_DEVICES, token_id.encode(), device)
     transaction.write(ACTIVATIONS, key, replace(activation, device=token_id))
-    return own_rights.added(transaction, activation.user_id, token_id, "token_added", context, activation.session)
+    return own_rights.finish_adding_device(
+        transaction, activation.user_id, token_id, "token_added", context, activation.session
+    )
 
 
 # Visits
@@ -206,7 +214,9 @@ class Visit(NamedTuple):
 
 def visit_of(reads: Reads, client: str, request_id: str, token_id: str) -> bytes:
     """Derive the visit secret for a request. It begins with the device's id, so no lookup table is needed."""
-    return b32decode(token_id.upper()) + _derived(reads, b"app visit", client, request_id, token_id)[:_SECRET_BYTES]
+    return (
+        b32decode(token_id.upper()) + _derive_bytes(reads, b"app visit", client, request_id, token_id)[:_SECRET_BYTES]
+    )
 
 
 def visit_digest(secret: bytes) -> bytes:
@@ -239,11 +249,11 @@ def open_visit(transaction: Transaction, command: OpenVisit, context: Context) -
     if token is None or device is None:
         return Result(Code.OK, Reason.NO_TOKEN)
     facts = facts_of(context)
-    reason = passkeys.decide(transaction, token, token.user_id, command.challenge, facts, context)
+    reason = passkeys.decide_assertion(transaction, token, token.user_id, command.challenge, facts, context)
     if reason is Reason.ACCEPTED and is_copied(device, facts):
         reason = Reason.REPLAYED
     if reason is not Reason.ACCEPTED:
-        event = refused(context, "visit", token.user_id, command.token_id, reason)
+        event = refusal_event(context, "visit", token.user_id, command.token_id, reason)
         return Result(Code.OK, reason, events=(event,))
     visit = visit_digest(visit_of(transaction, context.client, context.request_id, command.token_id))
     after = replace(device, visit=visit, seen_ms=context.now_ms, signatures=facts.signatures)
@@ -306,7 +316,7 @@ def forget_push(transaction: Transaction, command: ForgetPush, context: Context)
     return Result(Code.OK)
 
 
-def refused(context: Context, what: str, user_id: str, token_id: str, reason: Reason) -> Event:
+def refusal_event(context: Context, what: str, user_id: str, token_id: str, reason: Reason) -> Event:
     """Return the event for a refused request of the app's server."""
     return ChangeEvent("app_refused", context.client, context.request_id, user_id, token_id, reason, subject=what)
 
@@ -317,7 +327,7 @@ def _settings(reads: Reads) -> Settings:
     return settings
 
 
-def _derived(reads: Reads, purpose: bytes, *parts: str) -> bytes:
+def _derive_bytes(reads: Reads, purpose: bytes, *parts: str) -> bytes:
     """Derive 32 bytes from these parts with the cluster's secret key."""
     key = reads.read(REQUEST_KEY, SINGLE)
     assert key is not None, "every state has one"

@@ -61,26 +61,28 @@ def take(transaction: Transaction, given: Given, token: Token, context: Context)
     """Apply the answer of an active device. The result's `token_id` is the number of an Answered."""
     challenge = transaction.read(CHALLENGES, given.challenge_id)
     if challenge is None or challenge.method is not Method.APP or challenge.user_id != token.user_id:
-        return refused(Answered.OVER, token, given, Reason.EXPIRED, context)
+        return refusal_result(Answered.OVER, token, given, Reason.EXPIRED, context)
     if given.answer is Answer.APPROVE and not given.signed:
-        return refused(Answered.NOT_SIGNED, token, given, Reason.WRONG, context)
-    if (before := _answered(challenge, given)) is not None:
-        return _told(before)
-    is_other_thought = given.answer is Answer.NOT_ME and _declined_by(challenge, given.token_id)
+        return refusal_result(Answered.NOT_SIGNED, token, given, Reason.WRONG, context)
+    if (before := _find_earlier_outcome(challenge, given)) is not None:
+        return _answer_result(before)
+    is_other_thought = given.answer is Answer.NOT_ME and _was_declined_by(challenge, given.token_id)
     reason = challenge_ends.end_of(transaction, challenge, context.now_ms)
     if reason is not Reason.NONE and not is_other_thought:
-        return refused(Answered.OVER, token, given, reason, context)
+        return refusal_result(Answered.OVER, token, given, reason, context)
     if given.copied:
-        return refused(Answered.NOT_SIGNED, token, given, Reason.REPLAYED, context)
+        return refusal_result(Answered.NOT_SIGNED, token, given, Reason.REPLAYED, context)
     if given.answer is Answer.APPROVE:
         barred = challenges.objection(transaction, replace(challenge, device=given.token_id), context)
         if barred is not Reason.NONE:  # the user's state has changed, or the rule refuses this device
             ended = challenge_ends.end(transaction, given.challenge_id, challenge, barred, context)
-            return _told(Answered.OVER, ended)
-    return _decided(transaction, given, challenge, token, context)
+            return _answer_result(Answered.OVER, ended)
+    return _apply_answer(transaction, given, challenge, token, context)
 
 
-def _decided(transaction: Transaction, given: Given, challenge: Challenge, token: Token, context: Context) -> Result:
+def _apply_answer(
+    transaction: Transaction, given: Given, challenge: Challenge, token: Token, context: Context
+) -> Result:
     outcome = _OUTCOMES[given.answer]
     is_right = _is_right(challenge, given.number)
     event = event_of(challenge.state, outcome, right=is_right, tries=0, phones_left=False)
@@ -100,23 +102,23 @@ def _decided(transaction: Transaction, given: Given, challenge: Challenge, token
         events = jobs.apply_ending(transaction, challenge, after, effect, context)
     else:
         fraud_reports.note(transaction, token.user_id, challenge.application, challenge.address, context)
-        events = [blocks.after_fraud(transaction, token.user_id, jobs.FRAUD_IN_APP, context)]
+        events = [blocks.block_after_fraud(transaction, token.user_id, jobs.FRAUD_IN_APP, context)]
     if state is State.ACCEPTED:
         key = token.user_id.encode()
         own = transaction.read(USER_CHALLENGES, key) or UserChallenges()
         transaction.write(USER_CHALLENGES, key, rate_limits.without_miss(own, challenge.began_ms))
         transaction.write(TOKENS, given.token_id.encode(), replace(token, last_used_ms=context.now_ms))
     events.append(challenge_ends.decision_event(transaction, after, context, given.challenge_id))
-    answered = _answered(after, given)
+    answered = _find_earlier_outcome(after, given)
     assert answered is not None, "it was answered just now"
-    return _told(answered, *events)
+    return _answer_result(answered, *events)
 
 
 def _is_right(challenge: Challenge, number: str) -> bool:
     return challenge.expected is not Expected.NUMBER or compare_digest(challenge.answer.encode(), number.encode())
 
 
-def _answered(challenge: Challenge, given: Given) -> Answered | None:
+def _find_earlier_outcome(challenge: Challenge, given: Given) -> Answered | None:
     """Return the outcome of this answer if the device has already given it; otherwise None."""
     if challenge.device != given.token_id or challenge.tried[-1].outcome != _OUTCOMES[given.answer]:
         return None
@@ -130,14 +132,14 @@ def _answered(challenge: Challenge, given: Given) -> Answered | None:
     return Answered.APPROVED if is_right else Answered.WRONG_NUMBER
 
 
-def _declined_by(challenge: Challenge, token_id: str) -> bool:
+def _was_declined_by(challenge: Challenge, token_id: str) -> bool:
     is_declined = challenge.state is State.DENIED and challenge.tried[-1].outcome == Outcome.DENIED
     return is_declined and challenge.device == token_id
 
 
-def refused(answered: Answered, token: Token, given: Given, reason: Reason, context: Context) -> Result:
-    return _told(answered, app_devices.refused(context, "answer", token.user_id, given.token_id, reason))
+def refusal_result(answered: Answered, token: Token, given: Given, reason: Reason, context: Context) -> Result:
+    return _answer_result(answered, app_devices.refusal_event(context, "answer", token.user_id, given.token_id, reason))
 
 
-def _told(answered: Answered, *events: Event) -> Result:
+def _answer_result(answered: Answered, *events: Event) -> Result:
     return Result(Code.OK, value=AnswerQuestion.ANSWER.encode(answered), events=events)

@@ -71,7 +71,7 @@ class AnswerByKey(Command, frozen=True):
     KIND = 16
     SINCE = 6
     ACCESS = allow(Role.RELAY, effect=Effect.OWN_USE)
-    ANSWER = answers.numbered(Answered)
+    ANSWER = answers.integer_of(Answered)
     token_id: str
     challenge_id: bytes
     answer: Answer
@@ -91,7 +91,7 @@ class AnswerQuestion(OfDevice, frozen=True):
 
     KIND = 37
     ACCESS = allow(Role.RELAY, effect=Effect.OWN_USE)
-    ANSWER = answers.numbered(Answered)
+    ANSWER = answers.integer_of(Answered)
     challenge_id: bytes
     answer: Answer
     number: str = ""

@@ -27,7 +27,7 @@ from cluster.state.core.store import SINGLE, Transaction
 from cluster.state.core.vocabulary import handles
 from cluster.state.sessions import own_rights
 from cluster.state.tokens.commands import TOKEN_ID_RANDOM_BYTES
-from cluster.state.tokens.lifecycle import give
+from cluster.state.tokens.lifecycle import give_to_user
 from cluster.state.tokens.passkeys import digest_of
 from cluster.state.tokens.records import TOKENS, Token, TokenStatus, TokenType
 from factors.otp import Algorithm
@@ -69,10 +69,12 @@ def enroll(transaction: Transaction, command: EnrollStoreApp, context: Context) 
         name=NAME,
         added_with=activation.added_with,
     )
-    give(transaction, activation.user_id, token_id, token, context, activation.added_by)
+    give_to_user(transaction, activation.user_id, token_id, token, context, activation.added_by)
     transaction.write(APP_DEVICES, token_id.encode(), AppDevice(_NO_VISIT, b"", context.now_ms))
     transaction.write(ACTIVATIONS, key, replace(activation, device=token_id))
-    return own_rights.added(transaction, activation.user_id, token_id, "token_added", context, activation.session)
+    return own_rights.finish_adding_device(
+        transaction, activation.user_id, token_id, "token_added", context, activation.session
+    )
 
 
 @handles(AnswerByKey)
@@ -87,5 +89,5 @@ def answer(transaction: Transaction, command: AnswerByKey, context: Context) -> 
     signed = facts.right and facts.credential == digest_of(token.secret)
     given = Given(command.token_id, command.challenge_id, command.answer, command.number, signed)
     if not signed:
-        return approvals.refused(Answered.NOT_SIGNED, token, given, Reason.WRONG, context)
+        return approvals.refusal_result(Answered.NOT_SIGNED, token, given, Reason.WRONG, context)
     return approvals.take(transaction, given, token, context)

@@ -36,5 +36,5 @@ def clean_site(transaction: Transaction, files: Mapping[bytes, Parts]) -> None:
     transaction.delete(KIT, SINGLE)  # `setup backups` would add its recipient again
     transaction.delete(APPLICATION_INDEX, SINGLE)  # it has positions in the file; the next revision brings a new one
     empty_tables(transaction, UPLOADS)
-    for digest in set(transaction.keys(PARTS)) - contents.in_use(transaction):
+    for digest in set(transaction.keys(PARTS)) - contents.parts_in_use(transaction):
         transaction.delete(PARTS, digest)

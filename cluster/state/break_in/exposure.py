@@ -92,13 +92,13 @@ def _candidates(reads: Reads, key: bytes, now_ms: int) -> Iterator[Item]:
         yield from _credentials(break_in, tokens, reads.read(RECOVERY_CODES, key), reads.read(PINS, key))
 
 
-def of_user(reads: Reads, key: bytes, now_ms: int) -> list[Item]:
+def list_user_items(reads: Reads, key: bytes, now_ms: int) -> list[Item]:
     """All that is left to do for a user."""
     trusted = recovery_of(reads, key).trusted
     return [each for each in _candidates(reads, key, now_ms) if each.name not in trusted]
 
 
-def of_deleted(break_in: BreakIn, deleted: DeletedUser) -> list[Item]:
+def list_deleted_user_items(break_in: BreakIn, deleted: DeletedUser) -> list[Item]:
     """The exposed secrets of a deleted user. Addresses and passkeys await their review once the user is restored."""
     kept = dict(deleted.records)
     codes = RECOVERY_CODES.decode(kept[RECOVERY_CODES.name]) if RECOVERY_CODES.name in kept else None
@@ -124,7 +124,9 @@ def is_exposed_proof(reads: Reads, key: bytes, token_id: str, now_ms: int) -> bo
     if token_id == BYPASS:
         return not break_in.keys_ms  # the new keys end all earlier bypasses
     is_phone = token_id in (PHONE_CALL, TEXT_MESSAGE)
-    return any(each.kind is Kind.PHONES if is_phone else each.name == token_id for each in of_user(reads, key, now_ms))
+    return any(
+        each.kind is Kind.PHONES if is_phone else each.name == token_id for each in list_user_items(reads, key, now_ms)
+    )
 
 
 def trust(transaction: Transaction, key: bytes, names: Iterable[str], now_ms: int) -> None:

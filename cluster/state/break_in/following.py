@@ -46,7 +46,7 @@ def follow(before: Reads, transaction: Transaction, command: Command, result: Re
     return replace(result, events=(*result.events, *events)) if events else result
 
 
-def _written(transaction: Transaction, table: Table[Any]) -> list[bytes]:
+def _written_keys(transaction: Transaction, table: Table[Any]) -> list[bytes]:
     return sorted(key for (name, key), packed in transaction.writes.items() if name == table.name and packed)
 
 
@@ -57,12 +57,12 @@ def _earlier_keys(command: Command, key: bytes) -> tuple[bytes, ...]:
 
 def _trust_addresses(before: Reads, transaction: Transaction, command: Command, context: Context) -> None:
     """An address needs no review if it is new, or if a directory has supplied it again."""
-    for key in _written(transaction, USER_DETAILS):
+    for key in _written_keys(transaction, USER_DETAILS):
         earlier = [before.read(USER_DETAILS, each) or NOBODY for each in _earlier_keys(command, key)]
         old = {address for each in earlier for address in (each.mail, *each.phones, *each.phones_before)}
         details = transaction.read(USER_DETAILS, key) or NOBODY
         exposure.trust(transaction, key, {details.mail, *details.phones} - old, context.now_ms)
-    if isinstance(command, PutUser) and transaction.packed(DIRECTORY_REPORTS, command.lease.encode()) is not None:
+    if isinstance(command, PutUser) and transaction.read_packed(DIRECTORY_REPORTS, command.lease.encode()) is not None:
         key = command.user_id.encode()
         details = transaction.read(USER_DETAILS, key) or NOBODY
         supplied = [text for name, text in command.values if name in ADDRESSES and text == getattr(details, name)]
@@ -71,7 +71,7 @@ def _trust_addresses(before: Reads, transaction: Transaction, command: Command, 
 
 def _trust_pins(before: Reads, transaction: Transaction, command: Command, result: Result, context: Context) -> None:
     """A PIN is not new if it was imported, or if the intruder could have chosen it with an exposed code."""
-    for key in _written(transaction, PINS):
+    for key in _written_keys(transaction, PINS):
         pin = transaction.read(PINS, key)
         earlier = (before.read(PINS, each) for each in _earlier_keys(command, key))
         if pin is None or pin.imported or any(each and each.version == pin.version for each in earlier):
@@ -87,7 +87,7 @@ def _follow_mail(before: Reads, transaction: Transaction, command: Command, cont
     if not isinstance(command, FinishMail) or command.outcome is not Outcome.SENT:
         return []
     mail = before.read(MAILS, command.mail_id)
-    if mail is None or not mail.link or before.packed(LINKS, expiring.key_of(mail.link)) is None:
+    if mail is None or not mail.link or before.read_packed(LINKS, expiring.key_of(mail.link)) is None:
         return []
     return _finish(transaction, mail.user_id, context, needs_link=True)
 
@@ -96,14 +96,14 @@ def _follow_methods(before: Reads, transaction: Transaction, command: Command, c
     """A user who has got a new method needs no link anymore, and no exposed device."""
     users = []
     stamp = exposure.stamp_of(before)
-    for key in _written(transaction, TOKENS):
+    for key in _written_keys(transaction, TOKENS):
         old = before.read(TOKENS, key)
         new = transaction.read(TOKENS, key)
         was_unusable = old is None or old.status is TokenStatus.PENDING or not old.user_id
         if was_unusable and new and new.status is TokenStatus.ACTIVE and new.created_ms > stamp:
             users.append(new.user_id)
     if isinstance(command, ConfirmOwnPhone):
-        users += map(bytes.decode, _written(transaction, USER_DETAILS))
+        users += map(bytes.decode, _written_keys(transaction, USER_DETAILS))
     return [event for each in users for event in _finish(transaction, each, context, needs_link=False)]
 
 

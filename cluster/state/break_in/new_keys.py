@@ -64,16 +64,18 @@ def finish_new_keys(transaction: Transaction, command: FinishNewKeys, context: C
     result = authority.step_authority(transaction, command, context)
     if not transaction.writes:
         return result  # a repeat must not end the sessions that were opened since
-    break_in = reviews.existing(transaction)
+    break_in = reviews.require_break_in(transaction)
     if not break_in.has_new_kek or key_rotation.rotation(transaction).previous_kek_id:
         raise Refused(Code.FAILED_PRECONDITION, "kek_exposed")
-    if key_rotation.behind(transaction) or not all(each.has_no_recipients for each in authority.nodes(transaction)):
+    if key_rotation.list_members_behind(transaction) or not all(
+        each.has_no_recipients for each in authority.nodes(transaction)
+    ):
         raise Refused(Code.FAILED_PRECONDITION, "authority_pending")
     if [number for number, _ in command.files] != [*map(int.from_bytes, transaction.keys(REVISIONS))]:
         raise Refused(Code.FAILED_PRECONDITION, "site_changed")
     for _, parts in command.files:
         contents.content_of(transaction, parts)
-    needs_kit = break_in.needs_kit or transaction.packed(KIT, SINGLE) is not None
+    needs_kit = break_in.needs_kit or transaction.read_packed(KIT, SINGLE) is not None
     cleaning.clean_site(transaction, {revisions.key_of(number): parts for number, parts in command.files})
     revisions.note_change(transaction, context)
     cleaning.empty_tables(transaction, *cleaning.LINKS_AND_SESSIONS)

@@ -38,7 +38,7 @@ def check_ready(reads: Reads) -> BreakIn:
     return break_in
 
 
-def chosen(items: Iterable[Item], also: Collection[Also]) -> list[Item]:
+def select_items(items: Iterable[Item], also: Collection[Also]) -> list[Item]:
     """The items that a replacement with these options retires."""
     asked = {Kind.HARDWARE: Also.HARDWARE, Kind.PINS: Also.PINS}
     return [each for each in items if each.kind in (Kind.APPS, Kind.RECOVERY_CODES) or asked.get(each.kind) in also]
@@ -49,16 +49,18 @@ def replace_exposed(transaction: Transaction, command: ReplaceExposed, context: 
     """FAILED_PRECONDITION: as in `check_ready`, and `mails_max`."""
     break_in = check_ready(transaction)
     if command.deleted:
-        outcome, events = _of_deleted(transaction, break_in, command, context)
+        outcome, events = _replace_for_deleted_user(transaction, break_in, command, context)
     else:
-        outcome, events = _of_user(transaction, command, context)
+        outcome, events = _replace_for_user(transaction, command, context)
     return Result(Code.OK, value=command.ANSWER.encode(outcome), events=tuple(events))
 
 
-def _of_user(transaction: Transaction, command: ReplaceExposed, context: Context) -> tuple[Outcome, list[Event]]:
+def _replace_for_user(
+    transaction: Transaction, command: ReplaceExposed, context: Context
+) -> tuple[Outcome, list[Event]]:
     user_id = command.user_id
     key = command.user_id.encode()
-    items = chosen(exposure.of_user(transaction, key, context.now_ms), command.also)
+    items = select_items(exposure.list_user_items(transaction, key, context.now_ms), command.also)
     if not items:
         return Outcome.NOTHING, []
     if Also.STAFF not in command.also and protection.is_protected(transaction, user_id):
@@ -81,7 +83,7 @@ def _of_user(transaction: Transaction, command: ReplaceExposed, context: Context
     transaction.write(RECOVERIES, key, replace(own, retiring=tuple(sorted(later))))
     events = retire(transaction, user_id, [each for each in names if each not in later], context)
     events += outbox.withhold_links(transaction, user_id, context)  # each further email would end the earlier link
-    kind = links.needed(transaction, key, context.now_ms)
+    kind = links.needed_mail_kind(transaction, key, context.now_ms)
     details = transaction.read(USER_DETAILS, key) or NOBODY
     assert kind is not None, "the user lacks a method or a PIN"
     outbox.put(transaction, kind, user_id, details.mail, details.language, context)
@@ -117,10 +119,10 @@ def retire(transaction: Transaction, user_id: str, names: Iterable[str], context
         if name == RECOVERY_CODE:
             working_factors.mark_enrolled(transaction, key)  # they may have been the user's only method
             transaction.delete(RECOVERY_CODES, key)
-            events.append(context.change("secret_retired", Kind.RECOVERY_CODES.value, user_id))
+            events.append(context.change_event("secret_retired", Kind.RECOVERY_CODES.value, user_id))
         elif (pin := transaction.read(PINS, key)) and name == exposure.pin_name(pin):
             transaction.delete(PINS, key)
-            events.append(context.change("secret_retired", Kind.PINS.value, user_id))
+            events.append(context.change_event("secret_retired", Kind.PINS.value, user_id))
         elif (token := transaction.read(TOKENS, name.encode())) and token.user_id == user_id:
             deleted_tokens.remember(transaction, token, context)
             lifecycle.remove_token(transaction, name, token)
@@ -128,12 +130,14 @@ def retire(transaction: Transaction, user_id: str, names: Iterable[str], context
     return events
 
 
-def _of_deleted(
+def _replace_for_deleted_user(
     transaction: Transaction, break_in: BreakIn, command: ReplaceExposed, context: Context
 ) -> tuple[Outcome, list[Event]]:
     """The event names no user, because the name may belong to somebody else by now."""
     deleted = transaction.read(DELETED_USERS, command.deleted)
-    if deleted is None or not (items := chosen(exposure.of_deleted(break_in, deleted), command.also)):
+    if deleted is None or not (
+        items := select_items(exposure.list_deleted_user_items(break_in, deleted), command.also)
+    ):
         return Outcome.NOTHING, []
     kinds = {each.kind for each in items}
     names = {each.name for each in items}
@@ -147,4 +151,4 @@ def _of_deleted(
     devices = tuple(each for each in deleted.devices if each.token_id not in names)
     after = replace(deleted, devices=devices, records=tuple(sorted(records.items())))
     transaction.write(DELETED_USERS, command.deleted, after)
-    return Outcome.RETIRED, [context.change("secret_retired", "deleted-user")]
+    return Outcome.RETIRED, [context.change_event("secret_retired", "deleted-user")]

@@ -37,19 +37,19 @@ def change_break_in(transaction: Transaction, command: ChangeBreakIn, context: C
             record = replace(record, limits_recipients=last.limits_recipients, needs_kit=last.needs_kit)
         transaction.write(BREAK_IN, SINGLE, record)
         cleaning.empty_tables(transaction, RESTORABLE_TOKENS)  # no further one is kept before the keys are new
-        return context.changed("break_in_changed", f"record {began_ms}")
+        return context.change_result("break_in_changed", f"record {began_ms}")
     if command.step is Step.CONFIRM:
         return _confirm(transaction, command, context)
-    break_in = existing(transaction)
+    break_in = require_break_in(transaction)
     if command.step is Step.ACCEPT:
         if context.command_version >= features.CLEAN_RECOVERY:
             _end_exposed_access(transaction)
         transaction.write(BREAK_IN, SINGLE, replace(break_in, is_accepted=True))
-        return context.changed("break_in_changed", "accept")
+        return context.change_result("break_in_changed", "accept")
     if command.began_ms > break_in.recorded_ms:
         raise Refused(Code.INVALID_ARGUMENT, "began_ms")
     transaction.write(BREAK_IN, SINGLE, replace(break_in, began_ms=command.began_ms))
-    return context.changed("break_in_changed", f"began {command.began_ms}")
+    return context.change_result("break_in_changed", f"began {command.began_ms}")
 
 
 def _end_exposed_access(transaction: Transaction) -> None:
@@ -67,7 +67,7 @@ def next_stamp(reads: Reads, now_ms: int) -> int:
     return max(now_ms, exposure.stamp_of(reads) + 1)
 
 
-def existing(reads: Reads) -> BreakIn:
+def require_break_in(reads: Reads) -> BreakIn:
     if (found := exposure.open_break_in(reads)) is None:
         raise Refused(Code.FAILED_PRECONDITION, "no_break_in")
     return found
@@ -75,7 +75,7 @@ def existing(reads: Reads) -> BreakIn:
 
 def with_new_keys(reads: Reads) -> BreakIn:
     """The open break-in. Before the keys are new, the intruder could undo any review, and read any new secret."""
-    if not (found := existing(reads)).keys_ms:
+    if not (found := require_break_in(reads)).keys_ms:
         raise Refused(Code.FAILED_PRECONDITION, "keys_exposed")
     return found
 
@@ -83,7 +83,7 @@ def with_new_keys(reads: Reads) -> BreakIn:
 def version_of(reads: Reads, kind: Kind) -> str:
     """A digest of a list that is reviewed as a whole."""
     tables: list[Table[Any]] = [TABLES[name] for name in tables_of(kind)]
-    records = [[(key, reads.packed(table, key)) for key in reads.keys(table)] for table in tables]
+    records = [[(key, reads.read_packed(table, key)) for key in reads.keys(table)] for table in tables]
     return sha256(msgspec.msgpack.encode(records)).hexdigest()
 
 
@@ -97,9 +97,9 @@ def _confirm(transaction: Transaction, command: ChangeBreakIn, context: Context)
     if kind in REVIEWED_BY_USER:
         events = []
         for user_id, name in command.entries:
-            if (kind, name) in exposure.of_user(transaction, user_id.encode(), context.now_ms):
+            if (kind, name) in exposure.list_user_items(transaction, user_id.encode(), context.now_ms):
                 exposure.trust(transaction, user_id.encode(), [name], context.now_ms)
-                events.append(context.change("break_in_reviewed", kind.value, user_id))
+                events.append(context.change_event("break_in_reviewed", kind.value, user_id))
         return Result(Code.OK, events=tuple(events))
     if command.version != version_of(transaction, kind):
         raise Refused(Code.FAILED_PRECONDITION, "list_changed")
@@ -107,4 +107,4 @@ def _confirm(transaction: Transaction, command: ChangeBreakIn, context: Context)
     if kind is Kind.SITE:  # the directories are now known to be the organization's own, so their addresses count
         for lease in transaction.keys(DIRECTORY_REPORTS):
             connectors.ask_for_run(transaction, lease.decode(), context)
-    return context.changed("break_in_reviewed", kind.value)
+    return context.change_result("break_in_reviewed", kind.value)

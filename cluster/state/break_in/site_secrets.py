@@ -61,7 +61,7 @@ def note_value(transaction: Transaction, value: bytes) -> None:
 
 
 def is_noted(reads: Reads, value: bytes) -> bool:
-    return reads.packed(EXPOSED_VALUES, _digest(value)) is not None
+    return reads.read_packed(EXPOSED_VALUES, _digest(value)) is not None
 
 
 def is_known(reads: Reads, break_in: BreakIn, value: bytes) -> bool:

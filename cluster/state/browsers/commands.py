@@ -31,7 +31,7 @@ class UseBrowser(Command, frozen=True):
     KIND = 351
     SINCE = 7
     ACCESS = allow(Role.FRONTEND, effect=Effect.OWN_USE)
-    ANSWER = answers.optional(answers.pair(answers.numbered(Proof), answers.NUMBER))  # how and when it signed in
+    ANSWER = answers.optional(answers.pair(answers.integer_of(Proof), answers.NUMBER))  # how and when it signed in
     COST = 3
     user_id: str
     digest: bytes
@@ -129,7 +129,7 @@ class UseWebSession(Command, frozen=True):
     KIND = 1166
     SINCE = 10
     ACCESS = FinishSignIn.ACCESS
-    ANSWER = answers.optional(answers.numbered(Proof))
+    ANSWER = answers.optional(answers.integer_of(Proof))
     COST = 3
     user_id: str
     digest: bytes

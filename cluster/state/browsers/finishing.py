@@ -54,7 +54,7 @@ def finish_sign_in(transaction: Transaction, command: FinishSignIn, context: Con
     """A form that arrives again is decided again, but its acceptance is recorded only once."""
     if len(command.sign_in_id) != SIGN_IN_ID_BYTES:
         raise Refused(Code.INVALID_ARGUMENT, "sign_in_id")
-    verdict, application, required = requirements.required_for(transaction, command, context)
+    verdict, application, required = requirements.reassess(transaction, command, context)
     cause = (
         _check_second_factor(transaction, command, verdict.rule, required, context)
         or _check_first_factor(transaction, command, context)
@@ -65,7 +65,7 @@ def finish_sign_in(transaction: Transaction, command: FinishSignIn, context: Con
         return Result(Code.OK, Reason.ACCEPTED, events=events)
     if cause == ASK_DIRECTORY:
         return Result(Code.OK, value=cause)
-    events = refusals.record(transaction, command.user_id, cause, command.application, command.address, context)
+    events = refusals.record_refusal(transaction, command.user_id, cause, command.application, command.address, context)
     return Result(Code.OK, refusals.REASON_OF[cause], cause, events=events)
 
 
@@ -109,7 +109,7 @@ def _session_of(reads: Reads, command: FinishSignIn, context: Context) -> WebSes
     """The session on which a factor of this sign-in rests, unless it has ended."""
     if not (isinstance(command, FinishWithSession) and command.uses_session):
         return None
-    session = web_sessions.usable(reads, command, command.session, context)
+    session = web_sessions.find_usable(reads, command, command.session, context)
     return session if session is not None and context.now_ms < session.signed_in_ms + command.lifetime_ms else None
 
 
@@ -135,7 +135,7 @@ def _check_first_factor(reads: Reads, command: FinishSignIn, context: Context) -
             return "pin_not_sufficient"
     elif account != command.directory_id or (account and not command.passwordless):
         return ENDED
-    elif (passkey := _passkey(reads, command)) is None or not account_links.is_enough(reads, passkey):
+    elif (passkey := _passkey(reads, command)) is None or not account_links.replaces_password(reads, passkey):
         return "passkey_not_sufficient"
     return "" if resolver.is_local(reads, command.user_id.encode()) else _BY_DIRECTORY[command.account_check]
 
@@ -157,7 +157,7 @@ def _check_claims(reads: Reads, command: FinishSignIn, context: Context) -> str:
     has_signed_in = claims.may_be_read(reads, command.user_id, context.client_short, context.now_ms)
     if not (has_signed_in or _is_by_session(command)):
         return ENDED
-    groups = map(SourcedGroup.of, wanted.groups)
+    groups = map(SourcedGroup.parse, wanted.groups)
     if Membership.POSSIBLY in (membership(reads, e, command.user_id, context.now_ms, Purpose.CLAIM) for e in groups):
         return GROUPS_UNKNOWN
     email = claims.email_of(reads, command.user_id)
@@ -202,7 +202,7 @@ def _record(
         transaction.write(FINISHED, key, (*finished, command.sign_in_id)[-FINISHED_KEPT:])
         refusals.note_sign_in(transaction, key, context.now_ms)
     first = command.first.name.lower() if command.first else ""
-    event = context.change(tallies.FINISHED, first, command.user_id, token_id)
+    event = context.change_event(tallies.FINISHED, first, command.user_id, token_id)
     event = replace(event, reason=Reason.ACCEPTED, application=command.application, address=command.address)
     events = enforcement.events_of(event, verdict._replace(reported=()))
     is_proved = factor is not None or context.command_version < features.OWN_FACTORS

@@ -30,7 +30,7 @@ from cluster.state.sign_in.records import ATTEMPTS
 from cluster.state.users.records import USERS, existing_user
 
 
-def remembered(reads: Reads, user_id: str, now_ms: int) -> tuple[Browser, ...]:
+def list_remembered(reads: Reads, user_id: str, now_ms: int) -> tuple[Browser, ...]:
     """The user's browsers that have not expired, oldest first."""
     own = reads.read(BROWSERS, user_id.encode()) or Browsers()
     return tuple(each for each in own.browsers if now_ms < each.until_ms)
@@ -45,7 +45,7 @@ def web_sessions(reads: Reads, user_id: str, now_ms: int) -> tuple[WebSession, .
     return tuple(each for each in sessions_of(reads, user_id).sessions if now_ms < each.until_ms)
 
 
-def of_browser(reads: Reads, user_id: str, digest: bytes) -> list[SpentSession]:
+def sessions_of_browser(reads: Reads, user_id: str, digest: bytes) -> list[SpentSession]:
     """All sessions that a sign-out with this cookie concerns, including spent and expired ones."""
     return [each for each in sessions_of(reads, user_id).for_sign_out if compare_digest(each.digest, digest)]
 
@@ -75,11 +75,11 @@ def end_session(transaction: Transaction, user_id: str, ended: WebSession, cause
         sign_out(transaction, user_id, (*earlier, ended.as_spent), context)
     left = tuple(each for each in web_sessions(transaction, user_id, context.now_ms) if each.digest != ended.digest)
     _keep_only(transaction, user_id, left, context)
-    return context.change("web_session_ended", f"{ended.id} {cause.name.lower()}", user_id)
+    return context.change_event("web_session_ended", f"{ended.id} {cause.name.lower()}", user_id)
 
 
 def _keep_only(transaction: Transaction, user_id: str, left: tuple[WebSession, ...], context: Context) -> None:
-    own = sessions_of(transaction, user_id).keeping(left, context.command_version)
+    own = sessions_of(transaction, user_id).with_only(left, context.command_version)
     transaction.write(WEB_SESSIONS, user_id.encode(), replace(own, spent_ms=context.now_ms))
 
 
@@ -88,15 +88,17 @@ def forget_all(transaction: Transaction, user_id: str, context: Context) -> None
     if context.command_version < features.REMEMBERED_BROWSERS:
         return
     key = user_id.encode()
-    if transaction.packed(WEB_SESSIONS, key) is not None:
+    if transaction.read_packed(WEB_SESSIONS, key) is not None:
         _keep_only(transaction, user_id, (), context)
     ages_ms = [context.now_ms - each.at_ms for each in transaction.read(ATTEMPTS, key) or ()]
-    may_be_in_use = transaction.packed(FINISHED, key) is not None or any(each <= RECHECK_WITHIN_MS for each in ages_ms)
+    may_be_in_use = transaction.read_packed(FINISHED, key) is not None or any(
+        each <= RECHECK_WITHIN_MS for each in ages_ms
+    )
     if context.command_version >= features.RECHECKED_SIGN_INS and may_be_in_use:
         transaction.write(REVOKED, key, context.now_ms)
     if any(each < REMEMBER_WITHIN_MS for each in ages_ms):
         transaction.write(BROWSERS, key, Browsers(spent_ms=context.now_ms))
-    elif transaction.packed(BROWSERS, key) is not None:
+    elif transaction.read_packed(BROWSERS, key) is not None:
         transaction.delete(BROWSERS, key)
 
 
@@ -123,10 +125,10 @@ def _forget(transaction: Transaction, user_id: str, browser_id: str, context: Co
     for session in web_sessions(transaction, user_id, context.now_ms):
         if session.id == browser_id:
             return Result(Code.OK, events=(end_session(transaction, user_id, session, EndCause.SIGNED_OUT, context),))
-    browsers = remembered(transaction, user_id, context.now_ms)
+    browsers = list_remembered(transaction, user_id, context.now_ms)
     found = next((each for each in browsers if each.id == browser_id), None)
     if found is None:
         return RESULT_OK
     left = tuple(each for each in browsers if each is not found)
     transaction.write(BROWSERS, user_id.encode(), Browsers(left, context.now_ms))
-    return Result(Code.OK, events=(context.change("browser_forgotten", f"{found.id} {found.key}", user_id),))
+    return Result(Code.OK, events=(context.change_event("browser_forgotten", f"{found.id} {found.key}", user_id),))

@@ -22,7 +22,7 @@ from cluster.state.users.records import USERS
 @handles(RecheckSignIn)
 def recheck_sign_in(transaction: Transaction, command: RecheckSignIn, context: Context) -> Result:
     """The reason is ACCEPTED or EXPIRED. A lockout doesn't count, since anyone can cause one."""
-    verdict, _, _ = requirements.required_for(transaction, command, context)
+    verdict, _, _ = requirements.reassess(transaction, command, context)
     key = command.user_id.encode()
     user = transaction.read(USERS, key)
     stands = (

@@ -10,7 +10,7 @@ from hmac import compare_digest
 from msgspec.structs import replace
 
 from cluster.state.browsers.commands import FinishSignIn, RememberBrowser, UseBrowser
-from cluster.state.browsers.forgetting import remembered
+from cluster.state.browsers.forgetting import list_remembered
 from cluster.state.browsers.records import (
     BROWSERS,
     BROWSERS_MAX,
@@ -39,8 +39,8 @@ def remember_browser(transaction: Transaction, command: RememberBrowser, context
     """Remember at most one browser for a sign-in. The result's `token_id` is its id, or empty after a refusal."""
     if len(command.digest) != DIGEST_BYTES or len(command.name.encode()) > NAME_BYTES_MAX:
         raise Refused(Code.INVALID_ARGUMENT, "name")
-    verdict, application, required = requirements.required_for(transaction, command, context)
-    browsers = remembered(transaction, command.user_id, context.now_ms)
+    verdict, application, required = requirements.reassess(transaction, command, context)
+    browsers = list_remembered(transaction, command.user_id, context.now_ms)
     if (same := _find(browsers, command.digest, application)) is not None:
         return Result(Code.OK, value=same.id)  # the form was submitted twice
     signed_in = _sign_in(transaction, command, context)
@@ -61,7 +61,7 @@ def remember_browser(transaction: Transaction, command: RememberBrowser, context
     transaction.write(
         BROWSERS, command.user_id.encode(), Browsers((*browsers, browser)[-BROWSERS_MAX:], signed_in.at_ms)
     )
-    event = context.change("browser_remembered", f"{browser.id} {application}", command.user_id, browser.token_id)
+    event = context.change_event("browser_remembered", f"{browser.id} {application}", command.user_id, browser.token_id)
     event = replace(event, application=command.application, address=command.address)
     return Result(Code.OK, value=browser.id, events=enforcement.events_of(event, verdict._replace(reported=())))
 
@@ -86,8 +86,8 @@ def use_browser(transaction: Transaction, command: UseBrowser, context: Context)
 
     A cookie that doesn't count is no failure: the user is asked for the second factor as usual.
     """
-    verdict, application, required = requirements.required_for(transaction, command, context)
-    browser = _find(remembered(transaction, command.user_id, context.now_ms), command.digest, application)
+    verdict, application, required = requirements.reassess(transaction, command, context)
+    browser = _find(list_remembered(transaction, command.user_id, context.now_ms), command.digest, application)
     if browser is None or not _is_allowed(transaction, browser, verdict, required, context.now_ms):
         return RESULT_OK
     is_too_old = command.max_age_ms is not None and context.now_ms >= browser.signed_in_ms + command.max_age_ms
@@ -97,7 +97,7 @@ def use_browser(transaction: Transaction, command: UseBrowser, context: Context)
     attempt = Attempt(context.now_ms, Reason.ACCEPTED, REMEMBERED_BROWSER, *who, enforcement.note_of(verdict))
     attempts.remember(transaction, command.user_id.encode(), attempt)
     failure_budget.note_browser(transaction, command.user_id.encode(), context)
-    event = context.change("exempted", browser.id, command.user_id, REMEMBERED_BROWSER)
+    event = context.change_event("exempted", browser.id, command.user_id, REMEMBERED_BROWSER)
     event = replace(event, reason=Reason.ACCEPTED, application=command.application, address=command.address)
     events = enforcement.events_of(event, verdict, browser.proof)
     return Result(Code.OK, Reason.ACCEPTED, command.ANSWER.encode((browser.proof, browser.signed_in_ms)), events=events)
@@ -105,11 +105,11 @@ def use_browser(transaction: Transaction, command: UseBrowser, context: Context)
 
 def has_browser(reads: Reads, command: FinishSignIn, context: Context) -> bool:
     """Whether the user still has a browser that counts here, and that was remembered after the command's method."""
-    verdict, application, required = requirements.required_for(reads, command, context)
+    verdict, application, required = requirements.reassess(reads, command, context)
     return any(
         (each.key, each.proof) == (application, command.method)
         and _is_allowed(reads, each, verdict, required, context.now_ms)
-        for each in remembered(reads, command.user_id, context.now_ms)
+        for each in list_remembered(reads, command.user_id, context.now_ms)
     )
 
 

@@ -51,7 +51,7 @@ def find(reads: Reads, user_id: str, digest: bytes, now_ms: int) -> WebSession |
     return session if is_known and claims.is_active(reads, user_id, now_ms) else None
 
 
-def usable(
+def find_usable(
     reads: Reads, command: FinishWithSession | UseWebSession, digest: bytes, context: Context
 ) -> WebSession | None:
     """Return the session if the caller may use it at the command's application."""
@@ -80,7 +80,9 @@ def is_first_factor(reads: Reads, session: WebSession, *, passwordless: bool) ->
         return True
     passkey = reads.read(TOKENS, session.factors[0].token_id.encode())
     return (
-        (passwordless or not session.directory_id) and passkey is not None and account_links.is_enough(reads, passkey)
+        (passwordless or not session.directory_id)
+        and passkey is not None
+        and account_links.replaces_password(reads, passkey)
     )
 
 
@@ -88,7 +90,7 @@ def is_first_factor(reads: Reads, session: WebSession, *, passwordless: bool) ->
 def use_session(transaction: Transaction, command: UseWebSession, context: Context) -> Result:
     """A cookie that doesn't count is no failure: the user signs in as usual."""
     rule = enforcement.verdict_for(transaction, command, command.user_id, context).rule
-    session = usable(transaction, command, command.digest, context)
+    session = find_usable(transaction, command, command.digest, context)
     if session is None or not _names(transaction, command.user_id).issuperset(map(str.casefold, command.hints)):
         return RESULT_OK
     method = next(iter(methods_of(transaction, command.user_id, session, rule)), Proof.NONE)
@@ -99,7 +101,7 @@ def _names(reads: Reads, user_id: str) -> set[str]:
     """How an application may refer to this user. An email address that is also a user name means that user."""
     email = claims.email_of(reads, user_id).casefold()
     permanent_id = identities.permanent_id(reads, user_id).hex()
-    return {user_id.casefold(), permanent_id, *[email] * (reads.packed(USERS, email.encode()) is None)}
+    return {user_id.casefold(), permanent_id, *[email] * (reads.read_packed(USERS, email.encode()) is None)}
 
 
 def open_session(
@@ -129,7 +131,7 @@ def open_session(
         factor.at_ms,
         context.now_ms,
         factor.at_ms + command.lifetime_ms,
-        _with(earlier.applications if earlier else (), application),
+        _add_application(earlier.applications if earlier else (), application),
         None if right is SessionRight.UNCHECKED else right is SessionRight.TRUSTED,
     )
     _store(transaction, command.user_id, command.session, session, context)
@@ -143,7 +145,7 @@ def _shows_password_changes(
     is_shown = command.password_ms > 0
     if not is_shown and transaction.count(WITHOUT_SESSIONS) < APPLICATIONS_MAX:
         transaction.write(WITHOUT_SESSIONS, key, context.now_ms)
-    elif is_shown and transaction.packed(WITHOUT_SESSIONS, key) is not None:
+    elif is_shown and transaction.read_packed(WITHOUT_SESSIONS, key) is not None:
         transaction.delete(WITHOUT_SESSIONS, key)
     own = forgetting.sessions_of(transaction, command.user_id)
     if own.lacks_password_time == is_shown and context.command_version >= features.SPENT_SESSIONS:
@@ -166,14 +168,17 @@ def note_use(
         factors = (*others, Factor(command.method, factor.token_id))
     has_password = before.has_password or command.first is FirstProof.PASSWORD
     after = replace(
-        before, has_password=has_password, factors=factors, applications=_with(before.applications, application)
+        before,
+        has_password=has_password,
+        factors=factors,
+        applications=_add_application(before.applications, application),
     )
     if after != before:
         _store(transaction, command.user_id, before.digest, after, context)
     return after != before
 
 
-def after_finish(reads: Reads, command: FinishWithSession, now_ms: int) -> WebSession | None:
+def session_after_finish(reads: Reads, command: FinishWithSession, now_ms: int) -> WebSession | None:
     """The session that an accepted sign-in has used, or has just opened."""
     if command.uses_session:
         return find(reads, command.user_id, command.session, now_ms)
@@ -181,14 +186,14 @@ def after_finish(reads: Reads, command: FinishWithSession, now_ms: int) -> WebSe
     return opened if opened is not None and now_ms < opened.opened_ms + _REPEAT_MS else None
 
 
-def _with(applications: tuple[str, ...], application: str) -> tuple[str, ...]:
+def _add_application(applications: tuple[str, ...], application: str) -> tuple[str, ...]:
     return applications if application in applications else (*applications, application)[-APPLICATIONS_MAX:]
 
 
 def _store(transaction: Transaction, user_id: str, replaced: bytes, session: WebSession, context: Context) -> None:
     """The browser's spent sessions follow it to its new cookie."""
     others = (each for each in forgetting.web_sessions(transaction, user_id, context.now_ms) if each.digest != replaced)
-    own = forgetting.sessions_of(transaction, user_id).keeping(
+    own = forgetting.sessions_of(transaction, user_id).with_only(
         (*others, session)[-WEB_SESSIONS_MAX:], context.command_version
     )
     spent = tuple(replace(each, digest=session.digest) if each.digest == replaced else each for each in own.spent)
@@ -203,8 +208,8 @@ def end_session(transaction: Transaction, command: EndWebSession, context: Conte
     user_id = command.user_id
     ended = [session.as_spent] if session else []
     if context.command_version >= features.SPENT_SESSIONS and command.cause is EndCause.SIGNED_OUT:
-        user_id, ended = _of_cookie(transaction, command)
-    reachable = {each.application for each in signed_in.of(transaction, user_id.encode()).signed_in}
+        user_id, ended = _resolve_cookie(transaction, command)
+    reachable = {each.application for each in signed_in.read_record(transaction, user_id.encode()).signed_in}
     if session is None and all(reachable.isdisjoint(each.applications) for each in ended):
         return Result(Code.OK, value=command.ANSWER.encode(0))
     indexes = (each.index_at(enforcement.place_of(command, context.access).key) for each in ended)
@@ -218,12 +223,12 @@ def end_session(transaction: Transaction, command: EndWebSession, context: Conte
     return Result(Code.OK, value=command.ANSWER.encode(0), events=(event,))
 
 
-def _of_cookie(reads: Reads, command: EndWebSession) -> tuple[str, list[SpentSession]]:
+def _resolve_cookie(reads: Reads, command: EndWebSession) -> tuple[str, list[SpentSession]]:
     """Find the user and the sessions that a cookie belongs to.
 
     The user may have been renamed since the cookie was set, so its secret is also tried for former holders of its name.
     """
-    for user_id in (command.user_id, *resolver.renamed_from(reads, command.user_id)):
-        if found := forgetting.of_browser(reads, user_id, command.digest):
+    for user_id in (command.user_id, *resolver.find_renamed_users(reads, command.user_id)):
+        if found := forgetting.sessions_of_browser(reads, user_id, command.digest):
             return user_id, found
     return command.user_id, []

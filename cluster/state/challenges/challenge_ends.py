@@ -150,7 +150,7 @@ def make_room(transaction: Transaction, context: Context, random: bytes) -> None
 
     The search begins at a random place, because open text messages may fill the oldest places for ten minutes.
     """
-    order = transaction.before(CHALLENGES)
+    order = transaction.keys_before(CHALLENGES)
     if context.command_version < features.SHARED_TABLES or len(order) < CROWDED:
         return
     first = int.from_bytes(random, "big") % len(order)
@@ -164,7 +164,7 @@ def make_room(transaction: Transaction, context: Context, random: bytes) -> None
 
 def forget(store: Store, now_ms: int) -> None:
     """Delete old challenges, up to FORGOTTEN_MAX at a time. Called with each log entry."""
-    order = store.ordered(CHALLENGES)
+    order = store.sorted_keys(CHALLENGES)
     oldest = ((now_ms - KEPT_MS) // MINUTE_MS).to_bytes(MINUTE_BYTES, "big")
     if not order or order[0] >= oldest:
         return

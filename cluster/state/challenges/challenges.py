@@ -143,7 +143,7 @@ def begin_challenge(transaction: Transaction, command: BeginChallenge, context: 
     at_portal = _is_of_portal(command, context)
     verdict = enforcement.verdict_for(transaction, command, command.user_id, context, at_portal=at_portal)
     try:
-        return _begun(transaction, command, _facts_of(context), verdict, context)
+        return _begin_or_reject(transaction, command, _facts_of(context), verdict, context)
     except Rejected as rejected:
         if rejected.reason in enforcement.REFUSALS:
             who = (context.client_short, command.application, command.address)
@@ -151,7 +151,7 @@ def begin_challenge(transaction: Transaction, command: BeginChallenge, context: 
             attempts.remember(transaction, command.user_id.encode(), latest)
         refused = _event("challenge_refused", context, command, rejected.reason, TOKEN_IDS.get(command.method, ""))
         is_guess = command.pin_given and at_portal
-        spent = failure_budget.count(transaction, command.application, context) if is_guess else ()
+        spent = failure_budget.count_failure(transaction, command.application, context) if is_guess else ()
         events = enforcement.events_of(refused, verdict, PROOF_OF.get(command.method, Proof.NONE))
         return Result(Code.OK, rejected.reason, events=(*rejected.events, *events, *spent))
 
@@ -189,7 +189,7 @@ def try_phone(transaction: Transaction, command: TryPhone, context: Context, *, 
     try:
         phones = _phones((command.to,), command.method, facts)
         wanted = _Wanted("", command.method, phones, language=command.language, apart=apart)
-        challenge_id, events = _started(transaction, wanted, facts, context)
+        challenge_id, events = _store_new_challenge(transaction, wanted, facts, context)
     except Rejected as rejected:
         return Result(Code.OK, rejected.reason, events=rejected.events)
     return Result(Code.OK, value=command.ANSWER.encode(challenge_id), events=events)
@@ -204,7 +204,7 @@ def verify_caller(transaction: Transaction, command: VerifyCaller, context: Cont
     """
     key = command.user_id.encode()
     facts = _facts_of(context)
-    if transaction.packed(USERS, key) is None:
+    if transaction.read_packed(USERS, key) is None:
         raise Refused(Code.NOT_FOUND, "user_id")
     details = transaction.read(USER_DETAILS, key) or NOBODY
     wanted = _Wanted("", command.method, (), language=details.language, application=HELPDESK_APPLICATION, apart=True)
@@ -218,21 +218,23 @@ def verify_caller(transaction: Transaction, command: VerifyCaller, context: Cont
             wanted = wanted._replace(user_id=command.user_id, expected=Expected.NUMBER)
         else:
             raise Refused(Code.INVALID_ARGUMENT, "method")
-        challenge_id, events = _started(transaction, wanted, facts, context)
+        challenge_id, events = _store_new_challenge(transaction, wanted, facts, context)
     except Rejected as rejected:
         return Result(Code.OK, rejected.reason, events=rejected.events)
-    asked = context.change("caller_challenged", command.method.name.lower(), command.user_id)
+    asked = context.change_event("caller_challenged", command.method.name.lower(), command.user_id)
     return Result(Code.OK, value=command.ANSWER.encode(challenge_id), events=(asked, *events))
 
 
 def _check_approval(transaction: Transaction, key: bytes, context: Context) -> None:
     """Raise Rejected unless the helpdesk may send this user an approval request now. It replaces an earlier one."""
-    if (reason := barred(transaction, key, HELPDESK_APPLICATION, context, after_password=False)) is not Reason.NONE:
+    if (
+        reason := find_barring_reason(transaction, key, HELPDESK_APPLICATION, context, after_password=False)
+    ) is not Reason.NONE:
         raise Rejected(reason)
     if not working_factors.has_app(transaction, key):
         raise Rejected(Reason.NO_PHONE)
-    unreviewed = exposure.of_user(transaction, key, context.now_ms)
-    if any(transaction.packed(APP_DEVICES, each.name.encode()) for each in unreviewed):
+    unreviewed = exposure.list_user_items(transaction, key, context.now_ms)
+    if any(transaction.read_packed(APP_DEVICES, each.name.encode()) for each in unreviewed):
         raise Rejected(Reason.METHOD_NOT_ALLOWED)  # any of the user's apps can answer, including an intruder's
     own = transaction.read(USER_CHALLENGES, key) or UserChallenges()
     latest = transaction.read(CHALLENGES, own.latest)
@@ -245,13 +247,13 @@ def _check_approval(transaction: Transaction, key: bytes, context: Context) -> N
         end(transaction, own.latest, latest, Reason.CANCELLED, context)
 
 
-def _begun(
+def _begin_or_reject(
     transaction: Transaction, command: BeginChallenge, facts: BeginFacts, verdict: Verdict, context: Context
 ) -> Result:
     key = command.user_id.encode()
     if lacks_password(context):
         raise Rejected(Reason.METHOD_NOT_POSSIBLE)
-    reason = barred(transaction, key, command.application, context, after_password=context.access.password)
+    reason = find_barring_reason(transaction, key, command.application, context, after_password=context.access.password)
     if reason := reason or enforcement.refusal(verdict.rule):
         raise Rejected(reason)
     details = transaction.read(USER_DETAILS, key) or NOBODY
@@ -283,7 +285,7 @@ def _begun(
         method,
         () if method is Method.APP else _phones(details.phones_at(context.now_ms), method, facts),
         command.session,
-        _expected(command, own, method, context, apart=apart),
+        _choose_expected_answer(command, own, method, context, apart=apart),
         pin_on_phone,
         command.language or details.language,
         command.application,
@@ -296,7 +298,7 @@ def _begun(
         place=_place_of(command, context),
     )
     code = latest if latest is not None and is_open and _stays(latest, method, context) else None
-    challenge_id, events = _started(transaction, wanted, facts, context, code)
+    challenge_id, events = _store_new_challenge(transaction, wanted, facts, context, code)
     if latest is not None and is_open:
         events = (end(transaction, own.latest, latest, Reason.CANCELLED, context), *events)
     events = (*events[:-1], *enforcement.events_of(events[-1], verdict, PROOF_OF[method]))
@@ -313,7 +315,7 @@ def objection(reads: Reads, challenge: Challenge, context: Context) -> Reason:
     """Why a confirmation no longer signs the user in, since the account or the access rules have changed; or NONE."""
     key = challenge.user_id.encode()
     rule = verdict_of(reads, challenge, context).rule
-    reason = barred(reads, key, challenge.application, context, after_password=challenge.place.password)
+    reason = find_barring_reason(reads, key, challenge.application, context, after_password=challenge.place.password)
     if reason := reason or enforcement.refusal(rule, PROOF_OF[challenge.method]):
         return reason
     return Reason.NONE if devices.counts(reads, rule, key, challenge.token_id) else Reason.RULE_METHOD
@@ -360,7 +362,9 @@ def _check_limits(
         raise Rejected(Reason.LIMITED)
 
 
-def barred(reads: Reads, key: bytes, application: str, context: Context, *, after_password: bool) -> Reason:
+def find_barring_reason(
+    reads: Reads, key: bytes, application: str, context: Context, *, after_password: bool
+) -> Reason:
     """Return why the user currently cannot sign in by any method, or NONE."""
     user = reads.read(USERS, key)
     if user is None:
@@ -475,7 +479,7 @@ def _stays(latest: Challenge, method: Method, context: Context) -> bool:
     return is_text and left_ms >= context.rules.phones.text_valid_ms // 2
 
 
-def _expected(
+def _choose_expected_answer(
     command: BeginChallenge, own: UserChallenges, method: Method, context: Context, *, apart: bool
 ) -> Expected:
     if method is Method.TEXT_MESSAGE:
@@ -507,7 +511,7 @@ def _phones(numbers: tuple[str, ...], method: Method, facts: BeginFacts) -> tupl
     return phones
 
 
-def _started(
+def _store_new_challenge(
     transaction: Transaction, wanted: _Wanted, facts: BeginFacts, context: Context, code: Challenge | None = None
 ) -> tuple[bytes, tuple[Event, ...]]:
     """Store a new challenge, and return its id and events. `code` is an earlier challenge whose SMS code is kept."""
@@ -560,7 +564,7 @@ def _started(
     if wanted.user_id:
         own = transaction.read(USER_CHALLENGES, wanted.user_id.encode()) or UserChallenges()
         if method is Method.APP and not wanted.apart:
-            own = rate_limits.asked(own, now_ms, context.rules.phones)
+            own = rate_limits.add_approval_request(own, now_ms, context.rules.phones)
         if is_text and not is_quiet and context.command_version >= features.LAST_TEXTS:
             own = replace(own, last_text=SentText(now_ms, phones[0].number, wanted.application, wanted.address))
         transaction.write(USER_CHALLENGES, wanted.user_id.encode(), replace(own, latest=challenge_id))

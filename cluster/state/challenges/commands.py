@@ -110,7 +110,7 @@ class ReportJob(UnderLease, frozen=True):
     KIND = 45
     SINCE = 6
     ACCESS = allow(Role.CALLER)
-    ANSWER = answers.numbered(Next)
+    ANSWER = answers.integer_of(Next)
     COST = 8
     challenge_id: bytes
     attempt: int

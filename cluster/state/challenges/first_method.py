@@ -39,7 +39,9 @@ def first_method(
     looks = place.password and command_version_of(reads) >= features.OWN_METHOD_FIRST
     if looks and screen.passkeys and _is_windows_logon(reads, place.key):
         screen = screen._replace(passkeys=details.method is Method.PASSKEY and _has_security_key(reads, key, rule))
-    preferred = (working_factors.asked_first if screen.passkeys else working_factors.preferred)(reads, key, details)
+    preferred = (working_factors.method_to_ask_first if screen.passkeys else working_factors.preferred_method)(
+        reads, key, details
+    )
     method = _allowed_instead(reads, key, preferred, rule, now_ms, passkeys=screen.passkeys)
     if not looks:
         return method
@@ -47,7 +49,7 @@ def first_method(
     usable -= refused_methods(reads, key, now_ms)
     if PROOF_OF[method or Method.OATH_TOKEN] in usable:
         return method
-    working = working_factors.choices(reads, key, now_ms)
+    working = working_factors.selectable_methods(reads, key, now_ms)
     return next((each for each in _ORDER if each in working and PROOF_OF[each] in usable), method)
 
 
@@ -60,7 +62,7 @@ def _allowed_instead(
     allowed = set(filter(rule.allows, Proof)) - devices.refused_methods(reads, rule, key)
     if PROOF_OF[preferred or Method.OATH_TOKEN] in allowed:
         return preferred
-    others = (working_factors.choices if passkeys else working_factors.methods)(reads, key, now_ms)
+    others = (working_factors.selectable_methods if passkeys else working_factors.working_methods)(reads, key, now_ms)
     return next((each for each in others if PROOF_OF[each] in allowed), preferred)
 
 
@@ -78,5 +80,5 @@ def _is_windows_logon(reads: Reads, application: str) -> bool:
 
 def _has_security_key(reads: Reads, key: bytes, rule: Rule | None) -> bool:
     """The logon screen waits for an attached key, which a passkey that can be synchronized never is."""
-    own = working_factors.passkeys(reads, key)
+    own = working_factors.active_passkeys(reads, key)
     return any(not (each.synced or each.syncable) and enforcement.counts_for(rule, each) for each in own)

@@ -20,7 +20,7 @@ def tell_former_phone(transaction: Transaction, command: TellFormerPhone, contex
     if not former or not challenge_ends.has_room(transaction, context, is_minor=True):
         return Result(Code.OK)
     begun = challenges.try_phone(transaction, TryPhone(former, Method.TEXT_MESSAGE, details.language), context)
-    if key := TryPhone.ANSWER.of(begun):
+    if key := TryPhone.ANSWER.value_of(begun):
         challenge = transaction.read(CHALLENGES, key)
         assert challenge is not None, "it has just begun"
         transaction.write(CHALLENGES, key, replace(challenge, answer=""))  # a text message without a code

@@ -60,11 +60,11 @@ def report_job(transaction: Transaction, command: ReportJob, context: Context) -
         raise Refused(Code.INVALID_ARGUMENT, "detail")
     challenge = transaction.read(CHALLENGES, command.challenge_id)
     if challenge is None or not _is_of(transaction, challenge, command, context):
-        return _next(Next.OVER)
+        return _result_with_next(Next.OVER)
     if challenge.method is Method.APP:  # only the user's device can answer
         raise Refused(Code.INVALID_ARGUMENT, "outcome")
     if command.outcome is Outcome.REPLIED and not challenge.reply:
-        return _next(Next.OVER)
+        return _result_with_next(Next.OVER)
     facts = _facts_of(context)
     if challenge.pin and command.outcome in TYPED and facts.pin_version != _pin_version(transaction, challenge):
         raise Refused(Code.STALE, "pin")
@@ -83,7 +83,9 @@ def report_job(transaction: Transaction, command: ReportJob, context: Context) -
     if is_guess and context.command_version >= features.BLIND_ANSWERS:
         reason = _objection_to_guess(transaction, challenge, context)
     if reason is not Reason.NONE:
-        return _next(Next.REFUSED, challenge_ends.end(transaction, command.challenge_id, challenge, reason, context))
+        return _result_with_next(
+            Next.REFUSED, challenge_ends.end(transaction, command.challenge_id, challenge, reason, context)
+        )
     return _apply_step(transaction, command, challenge, event, facts, context)
 
 
@@ -153,9 +155,9 @@ def _apply_step(
     transaction.write(CHALLENGES, command.challenge_id, after)
     if after.state.is_open:
         events.append(challenge_ends.event_of(after, "phone_tried", context, command.challenge_id))
-        return _next(Next.ELSEWHERE if Effect.JOB in effect else Next.AGAIN, *events)
+        return _result_with_next(Next.ELSEWHERE if Effect.JOB in effect else Next.AGAIN, *events)
     events.append(challenge_ends.decision_event(transaction, after, context, command.challenge_id))
-    return _next(Next.VERIFIED if after.state is State.ACCEPTED else Next.REFUSED, *events)
+    return _result_with_next(Next.VERIFIED if after.state is State.ACCEPTED else Next.REFUSED, *events)
 
 
 def _next_phone(
@@ -195,7 +197,7 @@ def apply_ending(
     if Effect.CLEAR in effect:
         transaction.delete(MAIN_FAILURES, key)
         if before.state is State.TEXTED:
-            long_locks.restart(transaction, key, _choose_failure_table(before))
+            long_locks.restart_streak(transaction, key, _choose_failure_table(before))
         elif before.pin:
             long_locks.take_back_pins(transaction, key, _choose_failure_table(before))
     if is_accepted and context.command_version >= features.ENROLLMENT_BY_PHONE:
@@ -218,7 +220,7 @@ def apply_ending(
         return []
     fraud_reports.note(transaction, before.user_id, before.application, before.address, context)
     why = FRAUD_IN_APP if before.method is Method.APP else FRAUD
-    return [blocks.after_fraud(transaction, before.user_id, why, context)]
+    return [blocks.block_after_fraud(transaction, before.user_id, why, context)]
 
 
 def _note(challenge: Challenge) -> str:
@@ -243,10 +245,10 @@ def return_lease(transaction: Transaction, command: ReturnLease, context: Contex
     ):
         return Result(Code.OK)
     transaction.write(LEASES, command.name.encode(), replace(lease, until_ms=context.now_ms))
-    return context.changed("lease_released", f"{command.name} {lease.epoch}")
+    return context.change_result("lease_released", f"{command.name} {lease.epoch}")
 
 
-def _next(next_: Next, *events: Event) -> Result:
+def _result_with_next(next_: Next, *events: Event) -> Result:
     return Result(Code.OK, value=ReportJob.ANSWER.encode(next_), events=events)
 
 

@@ -118,14 +118,14 @@ def refusal(
             if apart:
                 return Reason.LIMITED, ()
             transaction.write(COUNTRIES, phone.country.encode(), replace(country, closed_ms=now_ms))
-            return Reason.COUNTRY_CLOSED, (context.change("country_closed", phone.country),)
+            return Reason.COUNTRY_CLOSED, (context.change_event("country_closed", phone.country),)
     if is_limited(transaction, user_id, phone.number, now_ms, limits, apart=apart):
         return Reason.LIMITED, ()
     if of_country.begun >= limits.country_hour:
         if not country.home:
-            return Reason.LIMITED, (context.change("reach_limited", phone.country),)
+            return Reason.LIMITED, (context.change_event("reach_limited", phone.country),)
         if of_country.begun == limits.country_hour:
-            return Reason.NONE, (context.change("reach_limited", phone.country),)
+            return Reason.NONE, (context.change_event("reach_limited", phone.country),)
     return Reason.NONE, ()
 
 
@@ -162,7 +162,7 @@ def paused_until_ms(own: UserChallenges, limits: PhoneRules) -> int:
     return own.paused_until_ms
 
 
-def asked(own: UserChallenges, now_ms: int, limits: PhoneRules) -> UserChallenges:
+def add_approval_request(own: UserChallenges, now_ms: int, limits: PhoneRules) -> UserChallenges:
     """Return the record with a new approval request counted as ignored. See UserChallenges."""
     return replace(own, missed_ms=(*own.missed_ms, now_ms)[-limits.pause.failures_max :])
 
@@ -205,7 +205,7 @@ def set_countries(transaction: Transaction, command: SetCountries, context: Cont
         allowed = [
             name for name, is_open in (("calls", rule.calls), ("texts", rule.texts), ("home", rule.home)) if is_open
         ]
-        events.append(context.change("country_set", f"{rule.country}={'+'.join(allowed) or 'closed'}"))
+        events.append(context.change_event("country_set", f"{rule.country}={'+'.join(allowed) or 'closed'}"))
     if transaction.count(COUNTRIES) > COUNTRIES_MAX:
         raise Refused(Code.INVALID_ARGUMENT, "countries")
     return Result(Code.OK, events=tuple(events))
@@ -213,7 +213,7 @@ def set_countries(transaction: Transaction, command: SetCountries, context: Cont
 
 def forget(store: Store, now_ms: int) -> None:
     """Delete the counts of past hours, up to FORGOTTEN_MAX at a time. Called with each log entry."""
-    order = store.ordered(REACHED)
+    order = store.sorted_keys(REACHED)
     oldest = (now_ms // HOUR_MS - HOURS_KEPT).to_bytes(_HOUR_BYTES, "big")
     over = order[: min(FORGOTTEN_MAX, bisect_left(order, oldest))] if order and order[0] < oldest else ()
     if over:

@@ -39,7 +39,7 @@ def get_challenge(state: State, challenge_id: bytes, client: str) -> Challenge |
     return challenge if challenge is not None and full_client(state, challenge.client) == client else None
 
 
-def standing(state: State, challenge: Challenge, now_ms: int) -> Standing:
+def standing_of(state: State, challenge: Challenge, now_ms: int) -> Standing:
     """Return the decision so far. An acceptance is reported only for a limited time."""
     reason = end_of(state, challenge, now_ms)
     if reason is Reason.NONE:
@@ -90,7 +90,7 @@ def list_groups(state: State) -> Iterator[tuple[str, tuple[Method, ...]]]:
         yield key.decode(), state.read(GROUP_METHODS, key) or ()
 
 
-def reached_by_country(state: State) -> Iterator[tuple[int, str, Reached]]:
+def list_counts_by_country(state: State) -> Iterator[tuple[int, str, Reached]]:
     """For each hour that is kept, and each country: the beginning of the hour, the country, and the counts."""
     found: dict[tuple[int, str], Reached] = {}
     for key in state.keys(REACHED):

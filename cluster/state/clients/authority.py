@@ -68,7 +68,7 @@ def step_authority(transaction: Transaction, command: StepAuthority, context: Co
         raise Refused(Code.INVALID_ARGUMENT, "step")
     if command.step is Step.TRUST and command.root != replacement(transaction).root:
         _begin(transaction, command.root, context)
-        return context.changed("authority_changed", "trust")
+        return context.change_result("authority_changed", "trust")
     before = _current(transaction, command.root)
     if command.step <= before.step:
         return RESULT_OK
@@ -80,7 +80,7 @@ def step_authority(transaction: Transaction, command: StepAuthority, context: Co
     if command.step is Step.DONE:
         _finish(transaction, command, context)
     transaction.write(REPLACEMENT, SINGLE, replace(before, step=command.step, step_ms=context.now_ms))
-    return context.changed("authority_changed", command.step.name.lower())
+    return context.change_result("authority_changed", command.step.name.lower())
 
 
 def _begin(transaction: Transaction, root: bytes, context: Context) -> None:
@@ -120,8 +120,10 @@ def report_holder(transaction: Transaction, command: ReportHolder, context: Cont
     """Record the caller's step and request. FAILED_PRECONDITION: `authority_changed`."""
     _current(transaction, command.root)
     path = context.client_short
-    is_node = path.startswith(NODE) and transaction.packed(MEMBERS, path.removeprefix(NODE).encode()) is not None
-    if not (is_node or machines.machine_of(transaction, path) or transaction.packed(ROLES, context.client.encode())):
+    is_node = path.startswith(NODE) and transaction.read_packed(MEMBERS, path.removeprefix(NODE).encode()) is not None
+    if not (
+        is_node or machines.machine_of(transaction, path) or transaction.read_packed(ROLES, context.client.encode())
+    ):
         raise Refused(Code.PERMISSION_DENIED, "machine")  # an agent reports for its programs
     if not Step.TRUST <= command.reached <= Step.RETIRE:
         raise Refused(Code.INVALID_ARGUMENT, "step")
@@ -151,7 +153,7 @@ def certify_holder(transaction: Transaction, command: CertifyHolder, context: Co
     if client := transaction.read(ROLES, key):
         certificates = (*client.certificates, command.first)[-CERTIFICATES_KEPT:]
         transaction.write(ROLES, key, replace(client, certificates=certificates))
-    return context.changed("holder_certified", command.holder)
+    return context.change_result("holder_certified", command.holder)
 
 
 def _current(reads: Reads, root: bytes) -> Replacement:

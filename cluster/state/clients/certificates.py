@@ -73,11 +73,13 @@ def add_client(transaction: Transaction, command: AddClient, context: Context) -
         application=application,
     )
     if isinstance(command, AddScopedClient):
-        client = replace(client, scope=scopes.checked(transaction, command.scope, command.roles, context.now_ms))
+        client = replace(
+            client, scope=scopes.check_new_scope(transaction, command.scope, command.roles, context.now_ms)
+        )
     identity = _identity(transaction, command.name, generation)
     transaction.write(ROLES, identity.encode(), client)
     subject = programs.with_application(_short(identity), application)
-    return context.changed("client_added", scopes.with_scope(subject, client.scope))
+    return context.change_result("client_added", scopes.with_scope(subject, client.scope))
 
 
 def node_operator_name(node_name: str) -> str:
@@ -98,7 +100,7 @@ def add_certificate(
     _check_certificate(command)
     certificates = (*client.certificates, _certificate(command, context))[-CERTIFICATES_KEPT:]
     transaction.write(ROLES, key, replace(client, certificates=certificates))
-    return context.changed("client_renewed", _short(key.decode()))
+    return context.change_result("client_renewed", _short(key.decode()))
 
 
 def revoke_node_operator(transaction: Transaction, member_id: str, node_name: str, now_ms: int) -> None:
@@ -128,7 +130,7 @@ def revoke_client(transaction: Transaction, command: RevokeClient, context: Cont
             raise Refused(Code.FAILED_PRECONDITION, "last_operator")
         revoked = replace(client, revoked_ms=context.now_ms, revoked_by=context.client_short)
         transaction.write(ROLES, identity.encode(), revoked)
-    return context.changed("client_revoked", _short(identity))
+    return context.change_result("client_revoked", _short(identity))
 
 
 @handles(RenewClient)
@@ -173,7 +175,7 @@ def _identity(transaction: Transaction, name: str, generation: int) -> str:
 def _latest(transaction: Transaction, name: str) -> int:
     """Return how many times the name has been added; 0 if it is unknown."""
     generation = 0
-    while transaction.packed(ROLES, _identity(transaction, name, generation + 1).encode()) is not None:
+    while transaction.read_packed(ROLES, _identity(transaction, name, generation + 1).encode()) is not None:
         generation += 1
     return generation
 

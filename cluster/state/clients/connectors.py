@@ -33,20 +33,20 @@ def approve_connector(transaction: Transaction, command: ApproveConnector, conte
     if not 0 < len(command.run) <= RUN_CHARACTERS_MAX:
         raise Refused(Code.INVALID_ARGUMENT, "run")
     if departures.approve(transaction, command.name, command.run, context):
-        return context.changed("connector_approved", command.name)
+        return context.change_result("connector_approved", command.name)
     key = command.name.encode()
     before = transaction.read(CONNECTORS, key)
     if before is None:
         raise Refused(Code.NOT_FOUND, "connector")
     transaction.write(CONNECTORS, key, replace(before, approved=command.run, approved_by=context.client_short))
-    return context.changed("connector_approved", command.name)
+    return context.change_result("connector_approved", command.name)
 
 
 @handles(RequestSync)
 def request_sync(transaction: Transaction, command: RequestSync, context: Context) -> Result:
     if not ask_for_run(transaction, command.name, context):
         raise Refused(Code.NOT_FOUND, "connector")
-    return context.changed("sync_requested", command.name)
+    return context.change_result("sync_requested", command.name)
 
 
 def ask_for_run(transaction: Transaction, name: str, context: Context) -> bool:

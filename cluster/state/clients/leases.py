@@ -50,7 +50,7 @@ def acquire_lease(transaction: Transaction, command: AcquireLease, context: Cont
         epoch = before.epoch + 1
     until_ms = context.now_ms + command.ttl_ms
     transaction.write(LEASES, key, Lease(context.client_short, epoch, until_ms, context.now_ms))
-    return context.changed("lease_acquired", f"{command.name} {epoch}", command.ANSWER.encode(epoch))
+    return context.change_result("lease_acquired", f"{command.name} {epoch}", command.ANSWER.encode(epoch))
 
 
 def _check_role(name: str, context: Context) -> None:
@@ -133,7 +133,7 @@ def release_lease(transaction: Transaction, command: ReleaseLease, context: Cont
     if lease.holder != context.client_short and Role.OPERATOR not in context.roles:
         raise Refused(Code.FAILED_PRECONDITION, "lease_lost")
     transaction.write(LEASES, key, replace(lease, until_ms=context.now_ms))
-    return context.changed("lease_released", f"{command.name} {lease.epoch}", command.ANSWER.encode(lease.epoch))
+    return context.change_result("lease_released", f"{command.name} {lease.epoch}", command.ANSWER.encode(lease.epoch))
 
 
 @handles(HoldNodeLease)
@@ -157,7 +157,7 @@ def hold_node_lease(transaction: Transaction, command: HoldNodeLease, context: C
         raise Refused(Code.FAILED_PRECONDITION, "leases_max")
     epoch = 1 if before is None else before.epoch + 1
     transaction.write(LEASES, key, Lease(context.client_short, epoch, until_ms, context.now_ms))
-    return context.changed("lease_acquired", f"{command.name} {epoch}", command.ANSWER.encode(epoch))
+    return context.change_result("lease_acquired", f"{command.name} {epoch}", command.ANSWER.encode(epoch))
 
 
 def check_lease(reads: Reads, name: str, epoch: int, context: Context) -> None:

@@ -21,12 +21,12 @@ class AnswerType(Generic[T]):
     encode: Callable[[T], str]
     decode: Callable[[str], T]
 
-    def of(self, result: Result) -> T:
+    def value_of(self, result: Result) -> T:
         """The value in a result that is OK."""
         return self.decode(result.value)
 
 
-def numbered(kind: Callable[[int], N]) -> AnswerType[N]:
+def integer_of(kind: Callable[[int], N]) -> AnswerType[N]:
     """An integer, or a member of an IntEnum."""
     return AnswerType(lambda value: str(int(value)), lambda text: kind(int(text)))
 
@@ -48,6 +48,6 @@ def pair(first: AnswerType[T], second: AnswerType[U]) -> AnswerType[tuple[T, U]]
     return AnswerType(lambda values: f"{first.encode(values[0])} {second.encode(values[1])}", decode)
 
 
-NUMBER: Final = numbered(int)
+NUMBER: Final = integer_of(int)
 TEXT: Final = AnswerType[str](str, str)
 RECORD_KEY: Final = AnswerType[bytes](bytes.hex, bytes.fromhex)  # empty if the command has made or found no record

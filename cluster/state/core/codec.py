@@ -54,7 +54,7 @@ class Envelope(Record, frozen=True):
     session: bytes = b""  # the key of the console session, for a command with Passkey.FOR_ACCESS
 
 
-class Head(Record, frozen=True):
+class GroupHead(Record, frozen=True):
     """The first element of a group. `issued_ms`: the stamp of the last entry that the group's node had applied."""
 
     version: int
@@ -73,7 +73,7 @@ class Newer(Exception):
 _encoder: Final = msgspec.msgpack.Encoder()
 _envelope: Final = msgspec.msgpack.Decoder(Envelope)
 _group: Final = msgspec.msgpack.Decoder(list[bytes])
-_group_head: Final = msgspec.msgpack.Decoder(Head)
+_group_head: Final = msgspec.msgpack.Decoder(GroupHead)
 
 
 def pack(
@@ -108,7 +108,7 @@ def pack(
 
 def unpack(packed: bytes, known: int = VERSION) -> Envelope | None:
     """The envelope with its real kind, or None if it is corrupt. Raises Newer if its version is higher than `known`."""
-    version, _ = _head(packed)
+    version, _ = _read_version_and_kind(packed)
     if version > known:
         raise Newer(version)
     try:
@@ -134,7 +134,7 @@ def unpack(packed: bytes, known: int = VERSION) -> Envelope | None:
     return replace(envelope, kind=kind, contents=envelope.contents[_KIND_BYTES:])
 
 
-def _head(packed: bytes) -> tuple[int, int]:
+def _read_version_and_kind(packed: bytes) -> tuple[int, int]:
     """Version and kind. Only the first three bytes are read, so what follows may be of a newer form, or corrupt.
 
     (0, 0) unless the bytes begin with an array of 2 to 15 elements, whose first two are integers up to 127.
@@ -147,7 +147,7 @@ def _head(packed: bytes) -> tuple[int, int]:
 
 def pack_group(commands: Sequence[bytes], issued_ms: int = NEVER_LATE) -> bytes:
     """The payload of a group. `issued_ms`: the log's time when the group is made."""
-    return _encoder.encode((_encoder.encode(Head(COMMAND_VERSION_FIRST, HEAD_KIND, issued_ms)), *commands))
+    return _encoder.encode((_encoder.encode(GroupHead(COMMAND_VERSION_FIRST, HEAD_KIND, issued_ms)), *commands))
 
 
 def unpack_group(payload: bytes) -> list[bytes] | None:
@@ -162,7 +162,7 @@ def split_head(group: list[bytes] | None, known: int = VERSION) -> tuple[int, li
     """The time when a group was made, and its packed commands. None if it is not a group. Raises Newer."""
     if not group:
         return None
-    version, kind = _head(group[0])
+    version, kind = _read_version_and_kind(group[0])
     if kind != HEAD_KIND:
         return None
     if version > known:
@@ -175,7 +175,7 @@ def split_head(group: list[bytes] | None, known: int = VERSION) -> tuple[int, li
 
 def kind_of(packed: bytes) -> int:
     """The kind of a packed command; 0, as for a barrier, if the bytes are corrupt."""
-    kind = _head(packed)[1]
+    kind = _read_version_and_kind(packed)[1]
     if kind != EXTENDED_KIND:
         return kind
     envelope = unpack(packed, COMMAND_VERSION_MAX)

@@ -52,24 +52,24 @@ class Context(Record, frozen=True):
         """An event about a user."""
         return Event(kind, self.client, self.request_id, user_id, token_id)
 
-    def done(self, kind: str, user_id: str, token_id: str = "") -> Result:
+    def user_result(self, kind: str, user_id: str, token_id: str = "") -> Result:
         """The result of a command that changed a user, or the user's token, with one event."""
         return Result(Code.OK, value=token_id, events=(self.event(kind, user_id, token_id),))
 
-    def change(self, kind: str, subject: str, user_id: str = "", token_id: str = "") -> Event:
+    def change_event(self, kind: str, subject: str, user_id: str = "", token_id: str = "") -> Event:
         """An event that says what was changed, or why."""
         return ChangeEvent(kind, self.client, self.request_id, user_id, token_id, subject=subject)
 
-    def changed(self, kind: str, subject: str, answer: str = "") -> Result:
+    def change_result(self, kind: str, subject: str, answer: str = "") -> Result:
         """The result of a command that changed something other than a user, with one event."""
-        return Result(Code.OK, value=answer, events=(self.change(kind, subject),))
+        return Result(Code.OK, value=answer, events=(self.change_event(kind, subject),))
 
 
 class Reads(Protocol):
     """Read access to records, which both the state and a transaction provide."""
 
     def read(self, table: Table[R], key: bytes) -> R | None: ...
-    def packed(self, table: Table[Any], key: bytes) -> bytes | None: ...
+    def read_packed(self, table: Table[Any], key: bytes) -> bytes | None: ...
     def keys(self, table: Table[Any]) -> Sequence[bytes]: ...
     def find(self, table: Table[Any], term: bytes) -> list[bytes]: ...
     def has(self, table: Table[Any], term: bytes) -> bool: ...

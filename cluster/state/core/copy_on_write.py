@@ -15,10 +15,12 @@ from itertools import chain, islice
 from typing import Final
 
 PIECES_MIN: Final = 256  # a power of two
-PIECE: Final = 256  # records in a piece on average, if there are more than PIECES_MIN; at most about twice as many
+RECORDS_PER_PIECE: Final = (
+    256  # records in a piece on average, if there are more than PIECES_MIN; at most about twice as many
+)
 SORTED_AT_ONCE: Final = 500  # approximately how many records are sorted between two pauses
 
-Frozen = tuple[dict[bytes, bytes], ...]
+FrozenPieces = tuple[dict[bytes, bytes], ...]
 
 
 class CopyOnWriteDict:
@@ -37,13 +39,13 @@ class CopyOnWriteDict:
         self._split = 0
 
     @classmethod
-    def of(cls, keys: Sequence[bytes], values: Sequence[bytes]) -> "CopyOnWriteDict":
+    def from_columns(cls, keys: Sequence[bytes], values: Sequence[bytes]) -> "CopyOnWriteDict":
         """Build a dict from these records. If a key occurs twice, the dict is shorter than `keys`."""
         result = cls()
         if not keys:
             return result
         count = PIECES_MIN
-        while count * PIECE < len(keys):
+        while count * RECORDS_PER_PIECE < len(keys):
             count *= 2
         result._mask = count - 1
         result._wider = 2 * count - 1
@@ -62,7 +64,7 @@ class CopyOnWriteDict:
         return chain.from_iterable(self._pieces)
 
     def __contains__(self, key: bytes) -> bool:
-        return key in self._pieces[self._place(key)]
+        return key in self._pieces[self._piece_index(key)]
 
     def get(self, key: bytes) -> bytes | None:
         number = hash(key)  # _place is inlined here, because each sign-in reads a dozen records
@@ -73,22 +75,22 @@ class CopyOnWriteDict:
         return chain.from_iterable(piece.items() for piece in self._pieces)
 
     def put(self, key: bytes, value: bytes) -> None:
-        place = self._place(key)
-        piece = self._writable(place) if self._shared[place] else self._pieces[place]
+        place = self._piece_index(key)
+        piece = self._writable_piece(place) if self._shared[place] else self._pieces[place]
         before = len(piece)
         piece[key] = value
         if len(piece) > before:
             self._count += 1
-            if self._count > PIECE * len(self._pieces):
+            if self._count > RECORDS_PER_PIECE * len(self._pieces):
                 self._split_next()
 
     def discard(self, key: bytes) -> None:
-        place = self._place(key)
+        place = self._piece_index(key)
         if key in self._pieces[place]:
-            del self._writable(place)[key]
+            del self._writable_piece(place)[key]
             self._count -= 1
 
-    def freeze(self) -> Frozen:
+    def freeze(self) -> FrozenPieces:
         """Return an immutable view of the current contents."""
         self._shared = bytearray(b"\1") * len(self._pieces)
         return tuple(self._pieces)
@@ -100,12 +102,12 @@ class CopyOnWriteDict:
         duplicate._shared = self._shared.copy()  # noqa: SLF001 - after `freeze`, which marks every piece as shared
         return duplicate
 
-    def _place(self, key: bytes) -> int:
+    def _piece_index(self, key: bytes) -> int:
         number = hash(key)
         place = number & self._mask
         return place if place >= self._split else number & self._wider
 
-    def _writable(self, place: int) -> dict[bytes, bytes]:
+    def _writable_piece(self, place: int) -> dict[bytes, bytes]:
         if self._shared[place]:
             self._shared[place] = 0
             self._pieces[place] = self._pieces[place].copy()
@@ -131,7 +133,7 @@ def no_pause() -> None:
     """Do nothing. This is the `pause` of callers that need not let other threads run while they sort."""
 
 
-def sorted_items(pieces: Frozen, pause: Callable[[], None] = no_pause) -> Iterator[tuple[bytes, bytes]]:
+def sorted_items(pieces: FrozenPieces, pause: Callable[[], None] = no_pause) -> Iterator[tuple[bytes, bytes]]:
     """Keys and values in order of the keys.
 
     `pause` is called after every SORTED_AT_ONCE records or so, before the first item is returned. A thread that sorts
@@ -144,12 +146,12 @@ def sorted_digests(digests: Iterable[bytes], pause: Callable[[], None] = no_paus
     """Digests in order, with pauses as in `sorted_items`."""
     digests = iter(digests)
     pieces = []
-    while piece := dict.fromkeys(islice(digests, PIECE), b""):
+    while piece := dict.fromkeys(islice(digests, RECORDS_PER_PIECE), b""):
         pieces.append(piece)
     return (digest for digest, _ in sorted_items(tuple(pieces), pause))
 
 
-def _sorted_parts(pieces: Frozen, pause: Callable[[], None]) -> Iterator[Iterable[tuple[bytes, bytes]]]:
+def _sorted_parts(pieces: FrozenPieces, pause: Callable[[], None]) -> Iterator[Iterable[tuple[bytes, bytes]]]:
     """Yield all items in order, in parts of about 4 * PIECE.
 
     One key is sampled from each piece, at a different position each time, because the keys of a piece may be sorted.

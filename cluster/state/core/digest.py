@@ -31,7 +31,7 @@ def hash_to_show(running: bytes) -> bytes:
     return sha256(b"watchword shown digest\0" + running).digest()
 
 
-def reincarnated(previous: bytes, incarnation_counter: int, incarnation_id: str) -> bytes:
+def begin_incarnation(previous: bytes, incarnation_counter: int, incarnation_id: str) -> bytes:
     """The digest with which a restored cluster starts. No other incarnation can have it."""
     chain = sha256(previous)
     chain.update(b"watchword incarnation %d " % incarnation_counter + incarnation_id.encode())

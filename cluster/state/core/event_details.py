@@ -30,7 +30,7 @@ def with_address(result: Result, command: Command, context: Context) -> Result:
     return replace(result, events=tuple(filled))
 
 
-def user_changed(user_id: str, before: UserDetails, after: UserDetails, context: Context) -> Event:
+def user_changed_event(user_id: str, before: UserDetails, after: UserDetails, context: Context) -> Event:
     """The event for a change of a user's details. It names the fields that differ, and never their values."""
     if context.command_version < features.EVENT_DETAILS:
         return context.event("user_changed", user_id)

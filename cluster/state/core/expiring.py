@@ -24,13 +24,13 @@ def key_of(secret: bytes) -> bytes:
     return secret[:MINUTE_BYTES] + blake2b(secret, digest_size=DIGEST_BYTES).digest()
 
 
-def is_over(key: bytes, now_ms: int) -> bool:
+def is_expired(key: bytes, now_ms: int) -> bool:
     return int.from_bytes(key[:MINUTE_BYTES], "big") * MINUTE_MS <= now_ms
 
 
-def over(store: Store, table: Table[Any], now_ms: int) -> list[bytes]:
+def list_expired(store: Store, table: Table[Any], now_ms: int) -> list[bytes]:
     """Return the keys of the oldest expired records, up to FORGOTTEN_MAX."""
-    order = store.ordered(table)
+    order = store.sorted_keys(table)
     present = (now_ms // MINUTE_MS).to_bytes(MINUTE_BYTES, "big")
     if not order or order[0] >= present:
         return []

@@ -20,8 +20,8 @@ class Overlay(Store):
     def read(self, table: Table[R], key: bytes) -> R | None:
         return self._transaction.read(table, key)
 
-    def packed(self, table: Table[Any], key: bytes) -> bytes | None:
-        return self._transaction.packed(table, key)
+    def read_packed(self, table: Table[Any], key: bytes) -> bytes | None:
+        return self._transaction.read_packed(table, key)
 
     def find(self, table: Table[Any], term: bytes) -> list[bytes]:
         return self._transaction.find(table, term)
@@ -29,22 +29,22 @@ class Overlay(Store):
     def count_of(self, table: Table[Any], term: bytes) -> int:
         return self._transaction.count_of(table, term)
 
-    def single(self, table: Table[R]) -> R:
+    def read_single(self, table: Table[R]) -> R:
         record = self.read(table, SINGLE)
         assert record is not None, f"the state has a record {table.name}"
         return record
 
-    def ordered(self, table: Table[Any]) -> Sequence[bytes]:
-        return self._transaction.keys(table) if self.written(table) else self._below.ordered(table)
+    def sorted_keys(self, table: Table[Any]) -> Sequence[bytes]:
+        return self._transaction.keys(table) if self.written_keys(table) else self._below.sorted_keys(table)
 
     def keys_from(self, table: Table[Any], key: bytes) -> Iterator[bytes]:
-        if self.written(table):
-            return (each for each in self.ordered(table) if each >= key)
+        if self.written_keys(table):
+            return (each for each in self.sorted_keys(table) if each >= key)
         return self._below.keys_from(table, key)
 
     def count(self, table: Table[Any]) -> int:
         return self._transaction.count(table)
 
-    def written(self, table: Table[Any]) -> set[bytes]:
+    def written_keys(self, table: Table[Any]) -> set[bytes]:
         """The keys that the transaction has written or deleted."""
         return {key for name, key in self._transaction.writes if name == table.name}

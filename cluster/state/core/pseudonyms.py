@@ -11,7 +11,7 @@ _PURPOSE: Final = b"watchword events"  # separates this key from others derived 
 
 
 class Pseudonyms:
-    """Computes pseudonyms. `of` returns 32 hexadecimal digits, and is thread-safe."""
+    """Computes pseudonyms. `pseudonym_of` returns 32 hexadecimal digits, and is thread-safe."""
 
     __slots__ = ("_hash",)
 
@@ -19,7 +19,7 @@ class Pseudonyms:
         derived = blake2b(_PURPOSE, key=request_key, digest_size=32).digest()
         self._hash = blake2b(key=derived, digest_size=PSEUDONYM_BYTES)
 
-    def of(self, user_id: str) -> str:
+    def pseudonym_of(self, user_id: str) -> str:
         return self.digest(user_id.encode()).hex()
 
     def digest(self, user_key: bytes) -> bytes:

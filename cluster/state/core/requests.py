@@ -64,14 +64,14 @@ class RequestMemory:
         hasher.update(b"%d " % kind + contents)
         return hasher.digest()
 
-    def advance(self, now_ms: int, kept_ms: int) -> None:
+    def forget_expired(self, now_ms: int, kept_ms: int) -> None:
         """Forget the generations whose requests are all at least `kept_ms` old."""
         expired = [number for number in self._generations if (number + 1) * GENERATION_MS + kept_ms <= now_ms]
         for number in expired:
             generation = self._generations.pop(number)
             self._count -= len(generation.requests)
             for client, count in generation.clients.items():
-                self._add(client, -count)
+                self._add_to_count(client, -count)
 
     def find(self, key: bytes, *contents: bytes) -> Result | None:
         """The first answer to this request, REQUEST_ID_REUSED if it was another request, or None if it is new.
@@ -81,10 +81,12 @@ class RequestMemory:
         for generation in reversed(self._generations.values()):
             remembered = generation.requests.get(key)
             if remembered is not None:
-                return _answer(remembered) if remembered[:CONTENTS_BYTES] in contents else RESULT_REQUEST_ID_REUSED
+                return (
+                    _decode_result(remembered) if remembered[:CONTENTS_BYTES] in contents else RESULT_REQUEST_ID_REUSED
+                )
         return None
 
-    def admits(self, client: str, requests_max: int) -> bool:
+    def has_room_for(self, client: str, requests_max: int) -> bool:
         """Whether another request of this client can be remembered. `most` is the limit for all clients."""
         if self._count >= requests_max:
             return False
@@ -103,10 +105,10 @@ class RequestMemory:
         detail = result.value if result.code is Code.OK else result.field
         generation.requests[key] = contents + bytes((result.code, result.reason)) + detail.encode()
         generation.clients[client] = generation.clients.get(client, 0) + 1
-        self._add(client, 1)
+        self._add_to_count(client, 1)
         self._count += 1
 
-    def _add(self, client: str, count: int) -> None:
+    def _add_to_count(self, client: str, count: int) -> None:
         total = self._clients.get(client, 0) + count
         if total:
             self._clients[client] = total
@@ -127,17 +129,17 @@ class RequestMemory:
         rest = key[_NUMBER_BYTES:]
         generation = self._generations.setdefault(number, Generation({}, {}))
         if table == CLIENTS:
-            client = _client(rest)
+            client = _decode_client(rest)
             count = int.from_bytes(packed, "big")
             if len(packed) != _NUMBER_BYTES or not count or client in generation.clients:
                 raise DamagedState(table, "a record cannot be decoded")
             generation.clients[client] = count
-            self._add(client, count)
+            self._add_to_count(client, count)
         else:
             if len(rest) != KEY_BYTES or len(packed) < _HEAD_BYTES or rest in generation.requests:
                 raise DamagedState(table, "a record cannot be decoded")
             try:
-                _answer(packed)
+                _decode_result(packed)
             except ValueError:
                 raise DamagedState(table, "a record cannot be decoded") from None
             generation.requests[rest] = packed
@@ -166,14 +168,14 @@ def records_of(
                 yield table, prefix + name, count.to_bytes(_NUMBER_BYTES, "big")
 
 
-def _answer(remembered: bytes) -> Result:
+def _decode_result(remembered: bytes) -> Result:
     code = Code(remembered[CONTENTS_BYTES])
     reason = Reason(remembered[CONTENTS_BYTES + 1])
     detail = remembered[_HEAD_BYTES:].decode()
     return Result(code, reason, detail) if code is Code.OK else Result(code, reason, field=detail)
 
 
-def _client(name: bytes) -> str:
+def _decode_client(name: bytes) -> str:
     try:
         return name.decode()
     except UnicodeDecodeError:

@@ -26,7 +26,7 @@ class SortedKeys(Sequence[bytes]):
         self._count = 0
 
     @classmethod
-    def of(cls, keys: list[bytes]) -> "SortedKeys":
+    def from_keys(cls, keys: list[bytes]) -> "SortedKeys":
         """Build the sequence from `keys`, which are sorted in place. That is very fast if they are already in order."""
         keys.sort()
         result = cls()
@@ -96,12 +96,12 @@ class SortedKeys(Sequence[bytes]):
     def __getitem__(self, place: int | slice) -> bytes | list[bytes]:
         if isinstance(place, slice):
             start, stop, step = place.indices(self._count)
-            return [] if start >= stop else list(islice(self._from(start), 0, stop - start, step))
+            return [] if start >= stop else list(islice(self._iterate_from(start), 0, stop - start, step))
         if not -self._count <= place < self._count:
             raise IndexError(place)
-        return next(self._from(place % self._count))
+        return next(self._iterate_from(place % self._count))
 
-    def _from(self, start: int) -> Iterator[bytes]:
+    def _iterate_from(self, start: int) -> Iterator[bytes]:
         for number, piece in enumerate(self._pieces):
             if start < len(piece):
                 return chain(islice(piece, start, None), chain.from_iterable(islice(self._pieces, number + 1, None)))

@@ -12,7 +12,7 @@ from typing import Any, Final, Generic, TypeVar, cast
 import msgspec
 from msgspec.structs import astuple
 
-from cluster.state.core.copy_on_write import CopyOnWriteDict, Frozen
+from cluster.state.core.copy_on_write import CopyOnWriteDict, FrozenPieces
 from cluster.state.core.records import ClusterIdentity, RequestKey
 from cluster.state.core.sorted_keys import SortedKeys
 from cluster.state.core.term_index import TermIndex, Terms
@@ -23,8 +23,8 @@ _encoder: Final = msgspec.msgpack.Encoder()
 SINGLE: Final = b""  # the key of a table that has one record
 # Each feature declares its tables in its `records` module, which fills these.
 TABLES: Final[dict[str, "Table[Any]"]] = {}
-OF_A_USER: Final[list["Table[Any]"]] = []
-LARGE_IN_ORDER: Final[list["Table[Any]"]] = []
+USER_TABLES: Final[list["Table[Any]"]] = []
+LARGE_ORDERED_TABLES: Final[list["Table[Any]"]] = []
 
 
 class AfterDeletion(Enum):
@@ -98,9 +98,9 @@ class Table(Generic[R]):
         assert (of_user is None) == (revoked is None), f"{name} declares both `of_user` and `revoked`, or neither"
         TABLES[name] = self
         if of_user:
-            OF_A_USER.append(self)
+            USER_TABLES.append(self)
         if in_order:
-            LARGE_IN_ORDER.append(self)
+            LARGE_ORDERED_TABLES.append(self)
         self.name = name
         self.decode = msgspec.msgpack.Decoder(record).decode
         self.of_user = of_user
@@ -117,9 +117,11 @@ class Table(Generic[R]):
         inner_count = self._later_inner_fields
         if not (self._later_defaults or inner_count) or not isinstance(record, msgspec.Struct):
             return _encoder.encode(record)
-        fields = _without(record, self._later_defaults)
+        fields = _strip_defaults(record, self._later_defaults)
         if inner_count:
-            inner_records = [_without(inner, _last_defaults(inner.__class__, inner_count)) for inner in fields[0]]
+            inner_records = [
+                _strip_defaults(inner, _last_defaults(inner.__class__, inner_count)) for inner in fields[0]
+            ]
             fields = (inner_records, *fields[1:])
         return _encoder.encode(fields)
 
@@ -130,7 +132,7 @@ def _last_defaults(record: Any, count: int) -> tuple[Any, ...]:
     return tuple(field.default for field in msgspec.structs.fields(record)[-count:])
 
 
-def _without(record: msgspec.Struct, defaults: tuple[Any, ...]) -> tuple[Any, ...]:
+def _strip_defaults(record: msgspec.Struct, defaults: tuple[Any, ...]) -> tuple[Any, ...]:
     """A record's fields, without those at its end that have these defaults."""
     fields = astuple(record)
     while defaults and fields[-len(defaults) :] != defaults:
@@ -149,15 +151,15 @@ class Store:
 
     def __init__(self) -> None:
         self._tables = {name: CopyOnWriteDict() for name in TABLES}
-        # The sorted keys. Large tables always have them, and other tables after the first call of `ordered`.
-        self._orders: dict[str, SortedKeys | list[bytes]] = {table.name: SortedKeys() for table in LARGE_IN_ORDER}
+        # The sorted keys. Large tables always have them, and other tables after the first call of `sorted_keys`.
+        self._orders: dict[str, SortedKeys | list[bytes]] = {table.name: SortedKeys() for table in LARGE_ORDERED_TABLES}
         self._indexes = {name: TermIndex(table.terms) for name, table in TABLES.items() if table.terms}
 
     def read(self, table: Table[R], key: bytes) -> R | None:
         packed = self._tables[table.name].get(key)
         return None if packed is None else table.decode(packed)
 
-    def packed(self, table: Table[Any], key: bytes) -> bytes | None:
+    def read_packed(self, table: Table[Any], key: bytes) -> bytes | None:
         return self._tables[table.name].get(key)
 
     def find(self, table: Table[Any], term: bytes) -> list[bytes]:
@@ -168,13 +170,13 @@ class Store:
         """The number of records that have this term."""
         return self._indexes[table.name].count(term)
 
-    def single(self, table: Table[R]) -> R:
+    def read_single(self, table: Table[R]) -> R:
         """The record of a table that has exactly one record."""
         packed = self._tables[table.name].get(SINGLE)
         assert packed is not None, f"the state has a record {table.name}"
         return table.decode(packed)
 
-    def ordered(self, table: Table[Any]) -> Sequence[bytes]:
+    def sorted_keys(self, table: Table[Any]) -> Sequence[bytes]:
         """The keys of a table in order. The first call for a small table sorts them."""
         order = self._orders.get(table.name)
         if order is None:
@@ -190,11 +192,11 @@ class Store:
     def count(self, table: Table[Any]) -> int:
         return len(self._tables[table.name])
 
-    def pieces(self, table: Table[Any]) -> Frozen:
+    def pieces(self, table: Table[Any]) -> FrozenPieces:
         """Return an immutable view of the current contents of one table."""
         return self._tables[table.name].freeze()
 
-    def freeze(self) -> dict[str, Frozen]:
+    def freeze(self) -> dict[str, FrozenPieces]:
         """Return an immutable view of the current contents of all tables."""
         return {name: records.freeze() for name, records in self._tables.items()}
 
@@ -203,7 +205,7 @@ class Store:
         assert not self._tables[name], f"{name} is empty"
         self._tables[name] = records
         if name in self._orders:
-            self._orders[name] = SortedKeys.of(keys)
+            self._orders[name] = SortedKeys.from_keys(keys)
 
     def index(self, name: str, records: Iterable[tuple[bytes, bytes]]) -> None:
         """Index some of the records that `fill` will get."""
@@ -256,20 +258,20 @@ class Transaction:
         self.writes: dict[tuple[str, bytes], bytes | None] = {}
         self.touches_unpacked = False  # whether it wrote to a table whose records the state also keeps decoded
 
-    def packed(self, table: Table[Any], key: bytes) -> bytes | None:
+    def read_packed(self, table: Table[Any], key: bytes) -> bytes | None:
         if self.writes:
             place = (table.name, key)
             if place in self.writes:
                 return self.writes[place]
-        return self._store.packed(table, key)
+        return self._store.read_packed(table, key)
 
     def read(self, table: Table[R], key: bytes) -> R | None:
-        packed = self.packed(table, key)
+        packed = self.read_packed(table, key)
         return None if packed is None else table.decode(packed)
 
     def keys(self, table: Table[Any]) -> list[bytes]:
         """The keys of a small table in order, including this transaction's changes."""
-        keys = set(self._store.ordered(table))
+        keys = set(self._store.sorted_keys(table))
         for (name, key), packed in self.writes.items():
             if name != table.name:
                 continue
@@ -305,12 +307,12 @@ class Transaction:
                 continue
             if packed is not None and term in table.terms(key, packed):
                 count += 1
-            committed = self._store.packed(table, key)
+            committed = self._store.read_packed(table, key)
             if committed is not None and term in table.terms(key, committed):
                 count -= 1
         return count
 
-    def unchanged(self) -> "Transaction":
+    def without_changes(self) -> "Transaction":
         """A view without this transaction's changes."""
         return Transaction(self._store)
 
@@ -326,9 +328,9 @@ class Transaction:
         """As `Store.keys_from`, without this transaction's changes."""
         return self._store.keys_from(table, key)
 
-    def before(self, table: Table[Any]) -> Sequence[bytes]:
+    def keys_before(self, table: Table[Any]) -> Sequence[bytes]:
         """Return the sorted keys of a large table, without this transaction's changes. Use them immediately."""
-        return self._store.ordered(table)
+        return self._store.sorted_keys(table)
 
     def count(self, table: Table[Any]) -> int:
         """The number of records, including this transaction's changes."""
@@ -338,7 +340,7 @@ class Transaction:
                 continue
             if packed is not None:
                 count += 1
-            if self._store.packed(table, key) is not None:
+            if self._store.read_packed(table, key) is not None:
                 count -= 1
         return count
 

@@ -21,7 +21,7 @@ Handler = Callable[[Transaction, Any, Context], Result]
 H = TypeVar("H", bound=Handler)
 
 
-class Row(NamedTuple):
+class CommandHandler(NamedTuple):
     """One kind of command, and the function that applies it."""
 
     command: type[Command]
@@ -36,7 +36,9 @@ class Row(NamedTuple):
         return self.command.ACCESS.proposer
 
 
-ROWS: dict[int, Row] = {}  # of this program, by kind; `handles` fills it while the features are imported
+COMMAND_HANDLERS: dict[
+    int, CommandHandler
+] = {}  # of this program, by kind; `handles` fills it while the features are imported
 
 
 def check_declaration(command: type[Command]) -> None:
@@ -61,21 +63,21 @@ def handles(*commands: type[Command]) -> Callable[[H], H]:
     def register(handler: H) -> H:
         for command in commands:
             check_declaration(command)
-            assert command.KIND not in ROWS, f"{command.__name__} has the number of another command"
-            ROWS[command.KIND] = Row(command, handler)
+            assert command.KIND not in COMMAND_HANDLERS, f"{command.__name__} has the number of another command"
+            COMMAND_HANDLERS[command.KIND] = CommandHandler(command, handler)
         return handler
 
     return register
 
 
-class Vocabulary:
+class CommandRegistry:
     """The commands of one version. `rows` has every kind except the barrier, which needs no handler or role."""
 
     __slots__ = ("_decoders", "rows", "version")
 
-    def __init__(self, version: int, rows: Iterable[Row]) -> None:
+    def __init__(self, version: int, rows: Iterable[CommandHandler]) -> None:
         self.version = version
-        self.rows: dict[int, Row] = {row.command.KIND: row for row in rows}
+        self.rows: dict[int, CommandHandler] = {row.command.KIND: row for row in rows}
         commands: list[type[Command]] = [Barrier, *(row.command for row in self.rows.values())]
         self._decoders = {int(command.KIND): msgspec.msgpack.Decoder(command) for command in commands}
 
@@ -89,12 +91,12 @@ class Vocabulary:
         except (msgspec.DecodeError, UnicodeDecodeError):
             return None
 
-    def watched(self, watch: Callable[[Handler], Handler]) -> "Vocabulary":
+    def with_wrapped_handlers(self, watch: Callable[[Handler], Handler]) -> "CommandRegistry":
         """The same vocabulary, with `watch` around each handler."""
-        return Vocabulary(self.version, (row._replace(handler=watch(row.handler)) for row in self.rows.values()))
+        return CommandRegistry(self.version, (row._replace(handler=watch(row.handler)) for row in self.rows.values()))
 
-    def next(self, command: type[Command], handler: Handler) -> "Vocabulary":
+    def with_next_version(self, command: type[Command], handler: Handler) -> "CommandRegistry":
         """Return the vocabulary of a later program, whose next version adds this one command."""
         assert command.KIND not in self.rows, "kinds are never used anew"
         assert self.version + 1 == command.SINCE, "it comes with the next version"
-        return Vocabulary(self.version + 1, (*self.rows.values(), Row(command, handler)))
+        return CommandRegistry(self.version + 1, (*self.rows.values(), CommandHandler(command, handler)))

@@ -67,12 +67,12 @@ def _limit(reads: Reads) -> int:
 
 def _disconnect(transaction: Transaction, key: bytes, one: SignedIn, context: Context) -> None:
     is_departure = context.command_version >= features.UNDONE_DEPARTURES
-    queue.put(transaction, key, signed_in.of(transaction, key), one, context, is_departure=is_departure)
+    queue.put(transaction, key, signed_in.read_record(transaction, key), one, context, is_departure=is_departure)
 
 
 def _directory_of(reads: Reads, command: Command) -> str:
     """The lease of the directory whose synchronization this command belongs to, if any."""
-    if isinstance(command, PutUser) and reads.packed(DIRECTORY_REPORTS, command.lease.encode()) is not None:
+    if isinstance(command, PutUser) and reads.read_packed(DIRECTORY_REPORTS, command.lease.encode()) is not None:
         return command.lease
     return command.lease if isinstance(command, PutMemberships) else ""
 
@@ -84,7 +84,7 @@ def _follow_memberships(transaction: Transaction, users: list[bytes], lease: str
     found = [
         (key, each, signed_in.has_left(transaction, each.application, key, context.now_ms))
         for key in users
-        for each in signed_in.of(transaction, key).signed_in
+        for each in signed_in.read_record(transaction, key).signed_in
         if each.progress <= Progress.HELD
     ]
     holds: dict[str, str] = {}
@@ -141,8 +141,8 @@ def complete_holds(reads: Reads, applications: Collection[str], now_ms: int) -> 
     """The holds that no connector settles, and whose change is complete or was undone."""
 
     def is_complete(hold: str, each: DisconnectHold) -> bool:
-        groups = permitted.of(reads, each.application)
-        if reads.packed(SWEEPS, each.application.encode()) is not None or (
+        groups = permitted.permission_of(reads, each.application)
+        if reads.read_packed(SWEEPS, each.application.encode()) is not None or (
             each.revision and groups.active != groups.written
         ):
             return False
@@ -167,7 +167,7 @@ def settle(
         allowed = limit - released
     if count and allowed is not None and count > allowed:
         transaction.write(HOLDS, hold.encode(), replace(record, is_waiting=True))
-        return [replace(context.change("disconnects_waiting", f"{hold} {count}"), application=record.application)]
+        return [replace(context.change_event("disconnects_waiting", f"{hold} {count}"), application=record.application)]
     if count and limit:
         transaction.write(RELEASED, key, (since_ms, released + count))
     _release(transaction, hold, record, context)
@@ -181,7 +181,7 @@ def approve_revision(transaction: Transaction, command: ApproveRevision, context
     for hold, record in found:
         transaction.delete(HOLDS, hold.encode())
         transaction.write(SWEEPS, record.application.encode(), b"")
-    return context.changed("connector_approved", OF_SITE) if found else Result(Code.OK)
+    return context.change_result("connector_approved", OF_SITE) if found else Result(Code.OK)
 
 
 def is_waiting(reads: Reads, hold: str) -> bool:
@@ -208,9 +208,11 @@ def _release(transaction: Transaction, hold: str, record: DisconnectHold, contex
 def _follow_permitted(before: Reads, transaction: Transaction, context: Context, *, is_limited: bool) -> None:
     """A changed list may concern all users, which are too many for one command. So they are swept in steps."""
     earlier = {each.application: (hold, each) for hold, each in holds_of(transaction, OF_SITE) if each.revision}
-    for application in sorted({*permitted.by_application(before), *permitted.by_application(transaction)}):
-        old = permitted.of(before, application)
-        new = permitted.of(transaction, application)
+    for application in sorted(
+        {*permitted.permissions_by_application(before), *permitted.permissions_by_application(transaction)}
+    ):
+        old = permitted.permission_of(before, application)
+        new = permitted.permission_of(transaction, application)
         if new.active != old.active:
             transaction.write(SWEEPS, application.encode(), b"")
         if new.written != old.written and application in earlier:
@@ -245,7 +247,7 @@ def _check(transaction: Transaction, application: str, users: list[bytes], conte
     found = [
         (key, each, signed_in.has_left(transaction, application, key, context.now_ms))
         for key in users
-        for each in signed_in.of(transaction, key).signed_in
+        for each in signed_in.read_record(transaction, key).signed_in
         if each.application == application and each.progress <= Progress.HELD
     ]
     of_file = [
@@ -254,7 +256,7 @@ def _check(transaction: Transaction, application: str, users: list[bytes], conte
     for key, sign_in, has_left in found:
         if has_left and of_file and sign_in.progress is Progress.NONE:
             signed_in.advance(transaction, key, sign_in, Progress.HELD, context, of_file[0])
-        elif has_left and transaction.packed(HOLDS, sign_in.hold.encode()) is None:
+        elif has_left and transaction.read_packed(HOLDS, sign_in.hold.encode()) is None:
             _disconnect(transaction, key, sign_in, context)
         elif not has_left and sign_in.progress is Progress.HELD:
             signed_in.advance(transaction, key, sign_in, Progress.NONE, context)

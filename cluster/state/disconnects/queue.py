@@ -92,7 +92,7 @@ def put(
 
 def cancel_departures(transaction: Transaction, key: bytes, context: Context) -> None:
     """Cancel the disconnects of a user who is permitted again. The receipt of one that has succeeded stays."""
-    for one in signed_in.of(transaction, key).signed_in:
+    for one in signed_in.read_record(transaction, key).signed_in:
         if one.is_departure and signed_in.is_permitted(transaction, one.application, key, context.now_ms):
             for place in transaction.find_before(DISCONNECTS, name_term(one.application, one.name)):
                 if (message := transaction.read(DISCONNECTS, place)) and _is_undone(transaction, message, context):
@@ -106,7 +106,7 @@ def _is_undone(transaction: Transaction, message: Disconnect, context: Context) 
     """Whether the message has no cause any longer. If it may be for several users, that must hold for all."""
     users = [key for key, _ in _records_of(transaction, message)] if message.is_departure else []
     return bool(users) and all(
-        signed_in.of(transaction, key).revoked_ms < message.created_ms
+        signed_in.read_record(transaction, key).revoked_ms < message.created_ms
         and signed_in.is_permitted(transaction, message.application, key, context.now_ms)
         for key in users
     )
@@ -127,7 +127,9 @@ def is_added_to(transaction: Transaction) -> bool:
 def put_sign_out(transaction: Transaction, user_id: str, application: str, index: bytes, context: Context) -> None:
     """Queue the logout of one session of single sign-on, if the application has got its index and takes logouts."""
     for one in (
-        each for each in signed_in.of(transaction, user_id.encode()).signed_in if each.application == application
+        each
+        for each in signed_in.read_record(transaction, user_id.encode()).signed_in
+        if each.application == application
     ):
         if context.command_version >= features.EXACT_DISCONNECTS:
             if index in one.places or one.may_lack_places:
@@ -138,7 +140,7 @@ def put_sign_out(transaction: Transaction, user_id: str, application: str, index
 
 def put_all_sign_outs(transaction: Transaction, user_id: str, context: Context) -> None:
     """Queue a logout for every index that the user's applications have got, with a session or without."""
-    for one in signed_in.of(transaction, key := user_id.encode()).signed_in:
+    for one in signed_in.read_record(transaction, key := user_id.encode()).signed_in:
         if _has_indexes(one, context):
             _put_sign_outs(transaction, user_id, one, signed_in.retire_standing(transaction, key, one).places, context)
 
@@ -153,7 +155,7 @@ def _put_sign_outs(
     is_departure: bool = False,
 ) -> bool:
     """Returns whether the queue has room."""
-    has_room = len(transaction.before(DISCONNECTS)) < SIGN_OUTS_MAX
+    has_room = len(transaction.keys_before(DISCONNECTS)) < SIGN_OUTS_MAX
     for index in indexes if has_room else ():
         message = Disconnect(one.application, one.name, (index,), user_id, context.now_ms, is_sign_out=True)
         _put(transaction, replace(message, is_departure=is_departure), context)
@@ -163,7 +165,7 @@ def _put_sign_outs(
 def _put(transaction: Transaction, message: Disconnect, context: Context) -> None:
     """A trial must not end the sessions of the live site. Each message also clears away two that nobody takes."""
     if trial_of(transaction) is None:
-        for key in due(transaction, message.application, context.now_ms - GIVEN_UP_MS, 2):
+        for key in list_due(transaction, message.application, context.now_ms - GIVEN_UP_MS, 2):
             transaction.delete(DISCONNECTS, key)
         _write(transaction, message, context.now_ms)
 
@@ -178,7 +180,7 @@ def _start(application: str, due_ms: int) -> bytes:
     return application.encode() + b"\0" + max(0, due_ms).to_bytes(8, "big")
 
 
-def due(reads: InOrder, application: str, now_ms: int, most: int) -> list[bytes]:
+def list_due(reads: InOrder, application: str, now_ms: int, most: int) -> list[bytes]:
     end = _start(application, now_ms + 1)
     keys = reads.keys_from(DISCONNECTS, _start(application, 0))
     return list(islice(takewhile(lambda key: key < end, keys), most))
@@ -186,7 +188,7 @@ def due(reads: InOrder, application: str, now_ms: int, most: int) -> list[bytes]
 
 def take(transaction: Transaction, application: str, context: Context) -> tuple[int, list[Event]]:
     """Begin an attempt with the messages that are due. Returns their number, and the events of withheld ones."""
-    keys = due(transaction, application, context.now_ms, TAKEN_MAX)
+    keys = list_due(transaction, application, context.now_ms, TAKEN_MAX)
     events = []
     for key in keys:
         if (message := transaction.read(DISCONNECTS, key)) is not None:
@@ -228,7 +230,7 @@ def _records_of(transaction: Transaction, message: Disconnect) -> Iterator[tuple
     """The records with the message's name: those of renamed users, and that of the user who now has its `user_id`."""
     renamed = transaction.find_before(SIGNED_IN, name_term(message.application, message.name))
     for key in (*renamed, message.user_id.encode()):
-        for one in signed_in.of(transaction, key).signed_in:
+        for one in signed_in.read_record(transaction, key).signed_in:
             if (one.application, one.name) == (message.application, message.name):
                 yield key, one
 
@@ -252,5 +254,7 @@ def _record(transaction: Transaction, message: Disconnect, answer: Progress, con
 
 
 def _event(message: Disconnect, user_id: str, answer: Progress, context: Context) -> Event:
-    event = context.change("user_disconnected" if answer in DONE else "disconnect_failed", answer.name.lower(), user_id)
+    event = context.change_event(
+        "user_disconnected" if answer in DONE else "disconnect_failed", answer.name.lower(), user_id
+    )
     return replace(event, application=message.application)

@@ -32,7 +32,7 @@ from cluster.state.users import claims
 from cluster.state.users.records import USERS
 
 
-def of(reads: Reads, key: bytes) -> UserSignedIn:
+def read_record(reads: Reads, key: bytes) -> UserSignedIn:
     return reads.read(SIGNED_IN, key) or UserSignedIn()
 
 
@@ -52,7 +52,8 @@ def is_shared(transaction: Transaction, key: bytes, one: SignedIn) -> bool:
     if one.is_passed_on or transaction.count_before(SIGNED_IN, term) > 1:
         return True
     others = (each for each in transaction.find_before(SIGNED_IN, term) if each != key)
-    return any(transaction.packed(SIGNED_IN, each) is not None for each in others)  # this command may have renamed it
+    # This command may have renamed it.
+    return any(transaction.read_packed(SIGNED_IN, each) is not None for each in others)
 
 
 def is_incomplete(own: UserSignedIn, one: SignedIn) -> bool:
@@ -62,7 +63,9 @@ def is_incomplete(own: UserSignedIn, one: SignedIn) -> bool:
 
 
 def standing_index(reads: Reads, key: bytes, application: str) -> bytes:
-    return next((e.standing for e in of(reads, key).signed_in if e.application == application and e.standing), b"")
+    return next(
+        (e.standing for e in read_record(reads, key).signed_in if e.application == application and e.standing), b""
+    )
 
 
 def is_callers(application: str, context: Context) -> bool:
@@ -87,7 +90,7 @@ def record_signed_in(transaction: Transaction, command: RecordSignedIn, context:
     admitted = Result(Code.OK, value=command.ANSWER.encode(1))
     if not is_callers(application, context):
         return admitted
-    is_user = transaction.packed(USERS, key) is not None  # an application may admit unknown names
+    is_user = transaction.read_packed(USERS, key) is not None  # an application may admit unknown names
     is_out = not claims.is_active(transaction, command.user_id, context.now_ms)
     if is_user and (is_out or has_left(transaction, application, key, context.now_ms)):
         return Result(Code.OK, value=command.ANSWER.encode(0))
@@ -110,7 +113,7 @@ def _spare(transaction: Transaction, key: bytes, command: RecordSignedIn) -> Non
         late = transaction.read(DISCONNECTS, place)
         if late is None or command.place in late.spared:
             continue
-        own = (each for each in of(transaction, key).signed_in if each.application == command.application)
+        own = (each for each in read_record(transaction, key).signed_in if each.application == command.application)
         if late.name != command.name and any(each.name == late.name and not each.is_passed_on for each in own):
             continue
         spared = (*late.spared, command.place)
@@ -124,7 +127,7 @@ def _pass_on(transaction: Transaction, key: bytes, command: RecordSignedIn) -> N
     """Users who were renamed or disconnected lose the name. They keep its record, so their receipts say so."""
     term = passing_term(command.application, command.name)
     for former in (each for each in transaction.find(SIGNED_IN, term) if each != key):
-        for one in of(transaction, former).signed_in:
+        for one in read_record(transaction, former).signed_in:
             if one.may_pass_on and passing_term(one.application, one.name) == term:
                 _replace(transaction, former, one, replace(one, is_passed_on=True))
 
@@ -135,7 +138,7 @@ def _take_name(transaction: Transaction, key: bytes, term: bytes) -> None:
         transaction.delete(DISCONNECTS, late)
     for former in transaction.find(SIGNED_IN, term):
         if former != key:
-            own = of(transaction, former)
+            own = read_record(transaction, former)
             _write(transaction, former, (e for e in own.signed_in if name_term(e.application, e.name) != term))
 
 
@@ -154,7 +157,7 @@ def _with_sign_in(before: SignedIn, command: RecordSignedIn, *, is_exact: bool) 
 
 def _add(transaction: Transaction, key: bytes, command: RecordSignedIn, context: Context) -> None:
     """A client that exceeds a limit gives up the record that it has used least recently. Other clients keep theirs."""
-    own = of(transaction, key).signed_in
+    own = read_record(transaction, key).signed_in
     has_shares = context.command_version >= features.OWN_SIGNED_IN
     is_exact = context.command_version >= features.EXACT_DISCONNECTS
     client = context.client_short if has_shares and not services_of(context.client_short) else ""
@@ -172,12 +175,12 @@ def _add(transaction: Transaction, key: bytes, command: RecordSignedIn, context:
 
 
 def _write(transaction: Transaction, key: bytes, signed_in: Iterable[SignedIn]) -> None:
-    transaction.write(SIGNED_IN, key, replace(of(transaction, key), signed_in=tuple(signed_in)))
+    transaction.write(SIGNED_IN, key, replace(read_record(transaction, key), signed_in=tuple(signed_in)))
 
 
 def _replace(transaction: Transaction, key: bytes, one: SignedIn, after: SignedIn) -> None:
     """A deleted user has no record to change."""
-    if one in (own := of(transaction, key).signed_in):
+    if one in (own := read_record(transaction, key).signed_in):
         _write(transaction, key, (after if each == one else each for each in own))
 
 
@@ -211,5 +214,5 @@ def forget_place(transaction: Transaction, key: bytes, one: SignedIn, place: byt
 
 def follow_rename(transaction: Transaction, key: bytes) -> None:
     """The old names stay, since what is open has them. They pass on when another user signs in with them."""
-    if own := of(transaction, key).signed_in:
+    if own := read_record(transaction, key).signed_in:
         _write(transaction, key, (replace(each, is_renamed=True) for each in own))

@@ -48,8 +48,8 @@ def _is_out(reads: Reads, command: Command, event: Event) -> bool:
 def _disconnect_everywhere(before: Reads, transaction: Transaction, user_id: str, context: Context) -> None:
     """Staff can repeat a disconnect. A connector doesn't, since a name may have a new owner when it removes a user."""
     key = user_id.encode()
-    exists = transaction.packed(USERS, key) is not None
-    own = signed_in.of(transaction if exists else before, key)
+    exists = transaction.read_packed(USERS, key) is not None
+    own = signed_in.read_record(transaction if exists else before, key)
     due = [each for each in own.signed_in if each.progress not in DONE or Role.CONNECTOR not in context.roles]
     if exists:
         transaction.write(SIGNED_IN, key, replace(own, revoked_ms=context.now_ms))
@@ -69,7 +69,7 @@ def take_disconnects(transaction: Transaction, command: TakeDisconnects, context
     own = [each for each in dict.fromkeys(command.applications) if signed_in.is_callers(each, context)]
     complete = departures.complete_holds(transaction, own, context.now_ms)[:1]
     events = [event for each in complete for event in departures.settle(transaction, *each, context)]
-    swept = next((each for each in own if transaction.packed(SWEEPS, each.encode()) is not None), None)
+    swept = next((each for each in own if transaction.read_packed(SWEEPS, each.encode()) is not None), None)
     if swept is not None:
         departures.sweep(transaction, swept, transaction.read(SWEEPS, swept.encode()) or b"", context)
     events += [event for key, answer in command.finished for event in queue.finish(transaction, key, answer, context)]

@@ -42,7 +42,7 @@ def reserve(transaction: Transaction, holder: str, source: Source, context: Cont
     """Count a try for this request. Returns False if none is left for the source."""
     key = holder.encode()
     table, limit = _count_of(transaction, key, source)
-    tries = _counting(transaction, table, key, limit, context.now_ms)
+    tries = _read_current_tries(transaction, table, key, limit, context.now_ms)
     if not _has_try(transaction, key, tries, source, limit.tries):
         return False
     tries = (*tries, PasswordTry(context.now_ms, source, request_digest(context.request_id, context)))
@@ -54,7 +54,7 @@ def refused_until_ms(reads: Reads, user_id: str, source: Source, now_ms: int) ->
     """Until when the user has no try from this source; 0 if there is one now."""
     key = holder_of(reads, user_id, "").encode()
     table, limit = _count_of(reads, key, source)
-    tries = _counting(reads, table, key, limit, now_ms)
+    tries = _read_current_tries(reads, table, key, limit, now_ms)
     return 0 if _has_try(reads, key, tries, source, limit.tries) else tries[-1].at_ms + limit.pause_ms
 
 
@@ -64,7 +64,7 @@ def _count_of(reads: Reads, key: bytes, source: Source) -> tuple[Table[Tries], p
     return TRIES, policies.limit_of(reads, key)
 
 
-def _counting(reads: Reads, table: Table[Tries], key: bytes, limit: policies.Limit, now_ms: int) -> Tries:
+def _read_current_tries(reads: Reads, table: Table[Tries], key: bytes, limit: policies.Limit, now_ms: int) -> Tries:
     tries = reads.read(table, key) or ()
     return tries if tries and now_ms < tries[-1].at_ms + limit.pause_ms else ()
 
@@ -73,7 +73,7 @@ def _has_try(reads: Reads, key: bytes, tries: Tries, source: Source, most: int) 
     if source is Source.LOGON:
         return len(tries) < most or policies.has_lockout(reads, key)
     for_unknown = max(1, most // 2)
-    if source is Source.UNKNOWN and len(_of_strangers(tries)) >= for_unknown:
+    if source is Source.UNKNOWN and len(_select_strangers_tries(tries)) >= for_unknown:
         return False
     if source is not Source.PASSKEY and most - for_unknown > 1 and working_factors.has_passkey(reads, key):
         most -= 1
@@ -95,7 +95,7 @@ def release(transaction: Transaction, holder: str, reserved: str, context: Conte
             transaction,
             table,
             key,
-            (*(_of_strangers(tries[:index]) if accepted else tries[:index]), *tries[index + 1 :]),
+            (*(_select_strangers_tries(tries[:index]) if accepted else tries[:index]), *tries[index + 1 :]),
         )
         if accepted and table is LOGON_TRIES and (of_pages := transaction.read(TRIES, key)):
             left = (each for each in of_pages if each.source is Source.UNKNOWN or each.at_ms >= tries[index].at_ms)
@@ -113,11 +113,11 @@ def forgive(transaction: Transaction, user_id: str, context: Context) -> None:
                 transaction,
                 table,
                 key,
-                () if context.command_version >= features.COMPLETE_UNLOCK else _of_strangers(tries),
+                () if context.command_version >= features.COMPLETE_UNLOCK else _select_strangers_tries(tries),
             )
 
 
-def _of_strangers(tries: Tries) -> Tries:
+def _select_strangers_tries(tries: Tries) -> Tries:
     """A correct password doesn't end these. They may still be on their way, or count at another domain controller."""
     return tuple(each for each in tries if each.source is Source.UNKNOWN)
 

@@ -65,7 +65,7 @@ class BeginPasswordChange(Command, frozen=True):
     KIND = 1040
     SINCE = 9
     ACCESS = allow(Role.FRONTEND, Role.PORTAL, effect=Effect.OWN_USE)
-    ANSWER = answers.numbered(PasswordChange)
+    ANSWER = answers.integer_of(PasswordChange)
     COST = 5
     user_id: str
     directory_id: str
@@ -108,7 +108,9 @@ class IdentifyByPasskey(Command, frozen=True):
     SINCE = 8
     ACCESS = allow(Role.FRONTEND, effect=Effect.OWN_USE)
     # The time of the proof, which a repeated request must not renew; the passkey's worth; and its user.
-    ANSWER = answers.optional(answers.pair(answers.NUMBER, answers.pair(answers.numbered(PasskeyWorth), answers.TEXT)))
+    ANSWER = answers.optional(
+        answers.pair(answers.NUMBER, answers.pair(answers.integer_of(PasskeyWorth), answers.TEXT))
+    )
     COST = 3
     token_id: str
     challenge: bytes

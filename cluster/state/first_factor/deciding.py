@@ -60,11 +60,16 @@ def identify_by_passkey(transaction: Transaction, command: IdentifyByPasskey, co
     token = transaction.read(TOKENS, command.token_id.encode())
     found = None
     if token is not None and result.reason is Reason.ACCEPTED:
-        worth = PasskeyWorth.BOTH_FACTORS if account_links.is_enough(transaction, token) else PasskeyWorth.SECOND_FACTOR
+        worth = (
+            PasskeyWorth.BOTH_FACTORS
+            if account_links.replaces_password(transaction, token)
+            else PasskeyWorth.SECOND_FACTOR
+        )
         found = worth, token.user_id
     elif token is not None and result.reason in enforcement.REFUSALS:
         facts = msgspec.msgpack.decode(context.generated, type=PasskeyFacts)
-        if passkeys.decide(transaction, token, token.user_id, command.challenge, facts, context) is Reason.ACCEPTED:
+        reason = passkeys.decide_assertion(transaction, token, token.user_id, command.challenge, facts, context)
+        if reason is Reason.ACCEPTED:
             found = PasskeyWorth.PASSWORD_TRY, token.user_id
     return replace(result, value=command.ANSWER.encode((context.now_ms, found) if found else None))
 

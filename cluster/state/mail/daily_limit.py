@@ -21,7 +21,7 @@ class Memory(Struct, frozen=True, omit_defaults=True):
     is_holding: bool = False
 
 
-def counted(sent: dict[int, int], more: int, now_ms: int) -> dict[int, int]:
+def add_to_counts(sent: dict[int, int], more: int, now_ms: int) -> dict[int, int]:
     """Add emails to the present hour, which is always listed, and drop the hours that have ended a day ago."""
     hour = now_ms - now_ms % HOUR_MS
     recent = {each: count for each, count in sent.items() if abs(hour - each) <= 24 * HOUR_MS}

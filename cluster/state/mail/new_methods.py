@@ -16,14 +16,14 @@ from cluster.state.mail import outbox
 from cluster.state.mail.records import MAILS
 from cluster.state.sessions import own_rights, sessions
 from cluster.state.sign_in import working_factors
-from cluster.state.sign_in.commands import Verify, WithPin
+from cluster.state.sign_in.commands import PinCommand, Verify
 from cluster.state.sign_in.records import BYPASSES, RECOVERY_CODES
 from cluster.state.tokens.commands import AddNumberedToken, PutToken
 from cluster.state.tokens.records import TOKENS, TokenStatus
 from cluster.state.users.commands import ImportUser, PutReviewedUser, PutUser, RestoreUser
 from cluster.state.users.records import NOBODY, USER_DETAILS
 
-_SIGN_INS: Final = (Verify, WithPin)  # they only use codes up, and are too frequent to be examined
+_SIGN_INS: Final = (Verify, PinCommand)  # they only use codes up, and are too frequent to be examined
 
 
 class _NewMethod(NamedTuple):
@@ -61,10 +61,13 @@ def _brings_existing_methods(command: Command) -> bool:
 def _find_new_methods(before: Reads, after: Transaction, now_ms: int) -> Iterator[_NewMethod]:
     for table, key in after.writes:
         if table == TOKENS.name and (owner := _active_owner(after, key)) and owner != _active_owner(before, key):
-            yield _NewMethod(owner, "device", ("added", *own_rights.described(after, key.decode())))
+            yield _NewMethod(owner, "device", ("added", *own_rights.describe_device(after, key.decode())))
         elif table == USER_DETAILS.name and _has_new_phone(before, after, key, now_ms):
             yield _NewMethod(key.decode(), "phone")
-        elif table == BYPASSES.name and after.packed(BYPASSES, key) not in (None, before.packed(BYPASSES, key)):
+        elif table == BYPASSES.name and after.read_packed(BYPASSES, key) not in (
+            None,
+            before.read_packed(BYPASSES, key),
+        ):
             yield _NewMethod(key.decode(), "bypass")
         elif table == RECOVERY_CODES.name and _recovery_codes(after, key) - _recovery_codes(before, key):
             yield _NewMethod(key.decode(), "recovery_codes")

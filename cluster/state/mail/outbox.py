@@ -100,7 +100,7 @@ def next_in_line(
 def _dequeue(transaction: Transaction, mail_id: bytes) -> None:
     transaction.delete(MAILS, mail_id)
     for table in _URGENT:
-        if transaction.packed(table, mail_id) is not None:
+        if transaction.read_packed(table, mail_id) is not None:
             transaction.delete(table, mail_id)
 
 
@@ -119,7 +119,7 @@ def notify_of_change(
     The email also goes to the old address. `but_at` is an address to skip, because it gets another email about the same
     change. `always` sends it even if notifications are off.
     """
-    if transaction.packed(UNWELCOMED, user_id.encode()) is not None:
+    if transaction.read_packed(UNWELCOMED, user_id.encode()) is not None:
         return ()  # the welcome email has not been sent yet
     is_other = {"phone": before.phones != after.phones, "mail": before.mail != after.mail}
     changed = tuple(name for name, other in is_other.items() if other)
@@ -234,7 +234,7 @@ def withhold_links(transaction: Transaction, user_id: str, context: Context) -> 
         mail = transaction.read(MAILS, mail_id) or transaction.read(MAILS_FAILED, mail_id)
         if mail is not None and mail.kind in kinds:
             transaction.delete(MAILS_FAILED, mail_id)
-            events.append(_withheld(transaction, mail_id, mail, context))
+            events.append(_withhold_mail(transaction, mail_id, mail, context))
     return tuple(events)
 
 
@@ -246,20 +246,20 @@ def take_mail(transaction: Transaction, command: TakeMail, context: Context) -> 
         raise Refused(Code.INVALID_ARGUMENT, "most")
     taken = 0
     events = []
-    for key in next_in_line(transaction, transaction.before, only_urgent=isinstance(command, TakeUrgentMail)):
+    for key in next_in_line(transaction, transaction.keys_before, only_urgent=isinstance(command, TakeUrgentMail)):
         mail = transaction.read(MAILS, key)
         assert mail is not None, "every key of the table has a record"
         if mail.begun_epoch == command.epoch or context.now_ms < mail.next_ms:
             continue
         to = _address(transaction, mail)
         if not to or _is_outdated(mail, to, context):
-            events.append(_withheld(transaction, key, mail, context))
+            events.append(_withhold_mail(transaction, key, mail, context))
             continue
         if mail.kind not in _NOTICES and exposure.awaits_review(transaction, mail.user_id.encode(), to):
             continue  # it may have a link or a PIN, so it waits for the review
         if mail.kind in _WITH_LINK and context.command_version >= features.EMAILED_LINKS:
             if not links.is_due(transaction, mail.user_id, context, for_pin=mail.kind is MailKind.CHOOSE_PIN):
-                events.append(_withheld(transaction, key, mail, context))
+                events.append(_withhold_mail(transaction, key, mail, context))
                 continue
             mail = links.with_link(transaction, key, mail, context)
         elif mail.kind is MailKind.NEW_USER and context.command_version >= features.EMAILED_LINKS:
@@ -289,7 +289,7 @@ def _is_outdated(mail: Mail, to: str, context: Context) -> bool:
     return mail.kind is MailKind.CONFIRMATION and (to != mail.to or context.now_ms >= mail.created_ms + SESSION_MS)
 
 
-def _withheld(transaction: Transaction, mail_id: bytes, mail: Mail, context: Context) -> Event:
+def _withhold_mail(transaction: Transaction, mail_id: bytes, mail: Mail, context: Context) -> Event:
     """Delete an email that must not be sent."""
     _dequeue(transaction, mail_id)
     _unlist(transaction, mail_id, mail.user_id)
@@ -330,7 +330,7 @@ def retry_mail(transaction: Transaction, command: RetryMail, context: Context) -
     if command.mail_id:
         mail_ids: Sequence[bytes] = [command.mail_id]
     else:
-        mail_ids = transaction.before(MAILS_FAILED)[:RETRIED_MAX]
+        mail_ids = transaction.keys_before(MAILS_FAILED)[:RETRIED_MAX]
     events = []
     for mail_id in mail_ids:
         mail = transaction.read(MAILS_FAILED, mail_id) or transaction.read(MAILS, mail_id)

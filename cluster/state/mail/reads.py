@@ -7,7 +7,7 @@ from cluster.state.mail.outbox import next_in_line
 from cluster.state.mail.records import MAILS, MAILS_FAILED, Mail
 
 
-def begun_by(state: State, request_id: str, epoch: int) -> list[tuple[bytes, Mail]]:
+def list_begun_by(state: State, request_id: str, epoch: int) -> list[tuple[bytes, Mail]]:
     """Return the emails that one TakeMail has taken and that are not finished yet."""
     found = []
     for key in next_in_line(state, state.keys):
@@ -29,9 +29,9 @@ def list_mails(
     return found, page[-1] if start + limit < len(order) else None
 
 
-def waiting(state: State) -> int:
+def count_waiting(state: State) -> int:
     return state.count(MAILS)
 
 
-def failed(state: State) -> int:
+def count_failed(state: State) -> int:
     return state.count(MAILS_FAILED)

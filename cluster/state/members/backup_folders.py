@@ -58,4 +58,4 @@ def report_backup_folder(transaction: Transaction, command: ReportBackupFolder, 
         return RESULT_OK
     numbers = zip(_PERIODS, known[member_id].keep, folder.keep, strict=True)
     lowered = ", ".join(f"keep_{name} from {old} to {new}" for name, old, new in numbers if new < old)
-    return context.changed("retention_shortened", lowered) if lowered else RESULT_OK
+    return context.change_result("retention_shortened", lowered) if lowered else RESULT_OK

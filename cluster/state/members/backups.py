@@ -38,21 +38,21 @@ def record_backup(transaction: Transaction, command: RecordBackup, context: Cont
     """Record the latest backup. The event names the recovery keys that can decrypt it."""
     if Role.OPERATOR not in context.roles:
         own_member(transaction, context)
-    made = _made(context)
+    made = _decode_backup(context)
     _check_recipients(command.recipients)
     _note_last(transaction, made, context)
-    return _created(made, command.recipients, context)
+    return _backup_created_result(made, command.recipients, context)
 
 
 @handles(AnnounceBackup)
 def announce_backup(_transaction: Transaction, command: AnnounceBackup, context: Context) -> Result:
     _check_recipients(command.recipients, 2 * BACKUP_RECIPIENTS_MAX)  # the caller's and the site's
-    return _created(_made(context), command.recipients, context)
+    return _backup_created_result(_decode_backup(context), command.recipients, context)
 
 
 @handles(ConfirmBackup)
 def confirm_backup(transaction: Transaction, command: ConfirmBackup, context: Context) -> Result:
-    _note_last(transaction, _checked(BackupMade(command.index, command.digest), "digest"), context)
+    _note_last(transaction, _check_backup(BackupMade(command.index, command.digest), "digest"), context)
     return RESULT_OK
 
 
@@ -64,17 +64,17 @@ def request_backup(transaction: Transaction, _command: RequestBackup, context: C
     if last is not None and context.now_ms < last.at_ms + BACKUP_REQUEST_PAUSE_MS:
         raise Refused(Code.FAILED_PRECONDITION, "backup_too_soon")
     transaction.write(BACKUP_REQUEST, SINGLE, BackupRequest(context.now_ms, int.from_bytes(context.generated)))
-    return context.changed("backup_requested", "")
+    return context.change_result("backup_requested", "")
 
 
-def _made(context: Context) -> BackupMade:
+def _decode_backup(context: Context) -> BackupMade:
     try:
-        return _checked(_decode(context.generated), "generated")
+        return _check_backup(_decode(context.generated), "generated")
     except (msgspec.DecodeError, UnicodeDecodeError):
         raise Refused(Code.INVALID_ARGUMENT, "generated") from None
 
 
-def _checked(made: BackupMade, field: str) -> BackupMade:
+def _check_backup(made: BackupMade, field: str) -> BackupMade:
     if not 0 < made.index < 2**63 or len(made.digest) != STATE_DIGEST_BYTES:
         raise Refused(Code.INVALID_ARGUMENT, field)
     return made
@@ -87,8 +87,8 @@ def _note_last(transaction: Transaction, made: BackupMade, context: Context) -> 
         transaction.write(LAST_BACKUP, SINGLE, record)
 
 
-def _created(made: BackupMade, recipients: tuple[str, ...], context: Context) -> Result:
-    return context.changed("backup_created", " ".join((f"entry {made.index}", *recipients)))
+def _backup_created_result(made: BackupMade, recipients: tuple[str, ...], context: Context) -> Result:
+    return context.change_result("backup_created", " ".join((f"entry {made.index}", *recipients)))
 
 
 @handles(RecordTokenExport)
@@ -97,7 +97,7 @@ def record_token_export(_transaction: Transaction, command: RecordTokenExport, c
     if not command.recipients:
         raise Refused(Code.INVALID_ARGUMENT, "recipients")
     _check_recipients(command.recipients)
-    return context.changed("tokens_exported", " ".join(command.recipients))
+    return context.change_result("tokens_exported", " ".join(command.recipients))
 
 
 def _check_recipients(recipients: tuple[str, ...], most: int = BACKUP_RECIPIENTS_MAX) -> None:

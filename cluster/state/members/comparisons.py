@@ -33,10 +33,10 @@ _REPACKED: Final[dict[str, Table[Any]]] = {each.name: each for each in (ATTEMPTS
 def comparable(records: Iterable[tuple[str, bytes, bytes]]) -> Iterator[tuple[str, bytes, bytes]]:
     """The records in a form that does not depend on the release that wrote them."""
     for name, key, packed in records:
-        yield name, key, _repacked(_REPACKED[name], packed) if name in _REPACKED else packed
+        yield name, key, _repack(_REPACKED[name], packed) if name in _REPACKED else packed
 
 
-def _repacked(table: Table[Any], packed: bytes) -> bytes:
+def _repack(table: Table[Any], packed: bytes) -> bytes:
     try:
         return table.encode(table.decode(packed))
     except (msgspec.DecodeError, UnicodeDecodeError):
@@ -87,12 +87,12 @@ def report_records(transaction: Transaction, command: ReportRecords, context: Co
     found = findings(transaction)
     if found and command.begun_ms == transaction.read(COMPARISON, SINGLE):
         found[member_id] = replace(found[member_id], records_hash=command.records_hash, missed_ms=0)
-        for judged_id, compared in _judged(found, context.now_ms).items():
+        for judged_id, compared in _judge_answers(found, context.now_ms).items():
             transaction.write(COMPARED, judged_id.encode(), compared)
     return RESULT_OK
 
 
-def _judged(found: dict[str, Compared], now_ms: int) -> dict[str, Compared]:
+def _judge_answers(found: dict[str, Compared], now_ms: int) -> dict[str, Compared]:
     """The new findings of the members that have answered. A majority is one of all members, not of the answers."""
     answers = {member_id: each for member_id, each in found.items() if each.records_hash}
     [(common, votes)] = Counter(each.records_hash for each in answers.values()).most_common(1)

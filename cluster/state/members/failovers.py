@@ -24,13 +24,13 @@ def new_failover(before: Reads, last_ms: int, first: Member, further_peers: Sequ
     return Failover(now_ms, last_ms, identity.incarnation_id, first, names, tuple(dict.fromkeys(peers))[:PEERS_MAX])
 
 
-def announced(reads: Reads, now_ms: int) -> Failover | None:
+def announced_failover(reads: Reads, now_ms: int) -> Failover | None:
     """The failover whose notice the nodes send."""
     failover = reads.read(FAILOVER, SINGLE)
     return failover if failover is not None and now_ms < failover.at_ms + ANNOUNCED_MS else None
 
 
-def replaced(reads: Reads, failover: Failover) -> list[str]:
+def list_replaced_peers(reads: Reads, failover: Failover) -> list[str]:
     """The peer addresses of the replaced nodes that have not joined the new cluster."""
     present = {each.peer_address for each in members_of(reads).values()}
     return [each for each in failover.peers if each not in present]

@@ -67,7 +67,7 @@ def create_join_code(transaction: Transaction, command: CreateJoinCode, context:
     code = JoinCode(context.now_ms + JOIN_CODE_MS, command.machines, command.with_node, services)
     transaction.write(JOIN_CODES, command.secret_digest, code)
     subject = " ".join((str(code.machines), "with_node" if code.with_node else "without_node", *services))
-    return context.changed("join_code_created", subject, command.ANSWER.encode(code.expires_ms))
+    return context.change_result("join_code_created", subject, command.ANSWER.encode(code.expires_ms))
 
 
 @handles(RevokeJoinCode)
@@ -83,7 +83,7 @@ def revoke_join_code(transaction: Transaction, command: RevokeJoinCode, context:
         invitation = transaction.read(INVITATIONS, key)
         if invitation and invitation.expires_ms == code.expires_ms and Admitted(invitation.name) in code.admitted:
             transaction.write(INVITATIONS, key, replace(invitation, expires_ms=context.now_ms))
-    return context.changed("join_code_revoked", command.code_id)
+    return context.change_result("join_code_revoked", command.code_id)
 
 
 @handles(RedeemJoinCode)
@@ -112,7 +112,7 @@ def redeem_join_code(transaction: Transaction, command: RedeemJoinCode, context:
         admitted = _enroll_machine(transaction, code, name, context)
         answer = str(admitted.enrolled_ms)
     transaction.write(JOIN_CODES, command.secret_digest, replace(code, admitted=(*others, admitted)))
-    return context.changed("join_code_redeemed", f"{name} {command.host}", answer)
+    return context.change_result("join_code_redeemed", f"{name} {command.host}", answer)
 
 
 def _invite_node(transaction: Transaction, code: JoinCode, name: str, context: Context) -> str:
@@ -134,7 +134,7 @@ def _enroll_machine(transaction: Transaction, code: JoinCode, name: str, context
         _check_name_is_free(transaction, name)
     else:
         machine = transaction.read(MACHINES, name.encode())
-        has_started = transaction.packed(MACHINE_REPORTS, name.encode()) is not None
+        has_started = transaction.read_packed(MACHINE_REPORTS, name.encode()) is not None
         if has_started or machine is None or machine.enrolled_ms != earlier.enrolled_ms:
             raise Refused(Code.FAILED_PRECONDITION, "join_code_used")
     # A repetition keeps the services, which an operator may have reduced since.

@@ -39,7 +39,7 @@ def invite(transaction: Transaction, command: Invite, context: Context) -> Resul
     if not INVITATION_MS_MIN <= command.lifetime_ms <= INVITATION_MS_MAX:
         raise Refused(Code.INVALID_ARGUMENT, "lifetime")
     invitation_id = add_invitation(transaction, context, context.now_ms + command.lifetime_ms)
-    return context.changed("node_invited", invitation_id, invitation_id)
+    return context.change_result("node_invited", invitation_id, invitation_id)
 
 
 def add_invitation(
@@ -75,7 +75,7 @@ def join(transaction: Transaction, command: Join, context: Context) -> Result:
         raise Refused(Code.NOT_FOUND, "invitation")
     new = Member(command.name, command.peer_address, command.client_address, voter=False)
     if invitation.member_id:
-        return _again(transaction, command, invitation, new)
+        return _answer_retry(transaction, command, invitation, new)
     if invitation.expires_ms <= context.now_ms:
         raise Refused(Code.FAILED_PRECONDITION, "invitation_expired")
     if len(context.generated) != MEMBER_ID_BYTES:
@@ -85,7 +85,7 @@ def join(transaction: Transaction, command: Join, context: Context) -> Result:
     if invitation.name:
         _join_by_code(transaction, command.name, invitation, context)
     transaction.write(INVITATIONS, key, replace(invitation, member_id=member_id, key_digest=command.key_digest))
-    return context.changed("member_added", member_id, member_id)
+    return context.change_result("member_added", member_id, member_id)
 
 
 def _join_by_code(transaction: Transaction, name: str, invitation: Invitation, context: Context) -> None:
@@ -99,7 +99,7 @@ def _join_by_code(transaction: Transaction, name: str, invitation: Invitation, c
     machines.enroll(transaction, name, invitation.services, context)
 
 
-def _again(transaction: Transaction, command: Join, invitation: Invitation, new: Member) -> Result:
+def _answer_retry(transaction: Transaction, command: Join, invitation: Invitation, new: Member) -> Result:
     """Answer the retry of a node that has already used the invitation, and may have missed the response."""
     member = transaction.read(MEMBERS, invitation.member_id.encode())
     same = hmac.compare_digest(invitation.key_digest, command.key_digest)

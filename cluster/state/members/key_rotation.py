@@ -33,7 +33,7 @@ def rotate_keys(transaction: Transaction, command: RotateKeys, context: Context)
     if KEK_ID.fullmatch(in_force) is None:
         raise Refused(Code.INVALID_ARGUMENT, "generated")
     before = rotation(transaction)
-    if before.previous_kek_id or behind(transaction):
+    if before.previous_kek_id or list_members_behind(transaction):
         raise Refused(Code.FAILED_PRECONDITION, "rotation_pending")
     in_force = before.kek_id or in_force
     number = before.number + 1
@@ -49,7 +49,7 @@ def rotate_keys(transaction: Transaction, command: RotateKeys, context: Context)
         after = replace(after, kek_id=command.kek_id, previous_kek_id=in_force)
         subject = f"kek {command.kek_id}"
     transaction.write(KEY_ROTATIONS, SINGLE, after)
-    return context.changed("keys_rotated", subject)
+    return context.change_result("keys_rotated", subject)
 
 
 @handles(FinishKeyExchange)
@@ -59,11 +59,11 @@ def finish_key_exchange(transaction: Transaction, command: FinishKeyExchange, co
     before = rotation(transaction)
     if not before.previous_kek_id or command.number != before.number:
         return Result(Code.OK)  # the second step has started already
-    if behind(transaction):
+    if list_members_behind(transaction):
         raise Refused(Code.FAILED_PRECONDITION, "rotation_pending")
     after = replace(before, number=before.number + 1, previous_kek_id="", retired_kek_id=before.previous_kek_id)
     transaction.write(KEY_ROTATIONS, SINGLE, after)
-    return context.changed("kek_exchanged", after.kek_id)
+    return context.change_result("kek_exchanged", after.kek_id)
 
 
 def replace_data_keys(transaction: Transaction, context: Context) -> None:
@@ -78,7 +78,7 @@ def rotation(reads: Reads) -> KeyRotation:
     return reads.read(KEY_ROTATIONS, SINGLE) or BEFORE_THE_FIRST
 
 
-def behind(reads: Reads) -> tuple[str, ...]:
+def list_members_behind(reads: Reads) -> tuple[str, ...]:
     """The ids of members that have not completed the latest rotation. Members that are being removed do not count."""
     number = rotation(reads).number
     return tuple(member_id for member_id, report in _reports(reads) if report.data_key_number < number)

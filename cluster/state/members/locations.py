@@ -57,22 +57,22 @@ def set_location(transaction: Transaction, command: SetLocation, context: Contex
     if transaction.count(LOCATIONS) > LOCATIONS_KEPT:
         for gone in [each for each in transaction.keys(LOCATIONS) if each not in known]:
             transaction.delete(LOCATIONS, gone)
-    return context.changed("location_changed", f"{command.name} {command.location}".strip())
+    return context.change_result("location_changed", f"{command.name} {command.location}".strip())
 
 
 def record_of(reads: Reads, name: str) -> Location:
     return reads.read(LOCATIONS, name.encode()) or NOWHERE
 
 
-def of_voters(reads: Reads) -> dict[str, str]:
+def locations_of_voters(reads: Reads) -> dict[str, str]:
     """The location of each voter by member id; empty for a voter without one."""
     return {key: record_of(reads, each.name).name for key, each in members_of(reads).items() if each.voter}
 
 
-def preferred(reads: Reads) -> str:
+def preferred_location(reads: Reads) -> str:
     """Where the leader should be: as the setting says, or else where the majority is. Empty if anywhere."""
     settings = reads.read(SETTINGS, SINGLE)
-    voters = of_voters(reads)
+    voters = locations_of_voters(reads)
     assert settings is not None, "every state has settings"
     majorities = (location for location, count in Counter(voters.values()).items() if 2 * count > len(voters))
     return settings.preferred_location or next(majorities, "")
@@ -83,7 +83,7 @@ def losses(reads: Reads, online: Collection[str]) -> list[Loss]:
 
     A voter without a location may be anywhere, so it counts as lost with each.
     """
-    voters = of_voters(reads)
+    voters = locations_of_voters(reads)
     found = []
     for location in sorted(set(voters.values()) - {""}):
         left = {key for key, each in voters.items() if each not in {location, ""}}

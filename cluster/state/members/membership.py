@@ -59,7 +59,7 @@ def add_member(transaction: Transaction, command: AddMember, context: Context) -
     if len(member_id) != 2 * MEMBER_ID_BYTES or set(member_id) - _HEX:
         raise Refused(Code.INVALID_ARGUMENT, "member_id")
     add(transaction, member_id, Member(command.name, command.peer_address, command.client_address, voter=False))
-    return context.changed("member_added", member_id)
+    return context.change_result("member_added", member_id)
 
 
 def add(transaction: Transaction, member_id: str, new: Member) -> None:
@@ -94,7 +94,7 @@ def remove_member(transaction: Transaction, command: RemoveMember, context: Cont
     if not any(other.voter for other in others):
         raise Refused(Code.FAILED_PRECONDITION, "last_member")
     transaction.write(MEMBERS, command.member_id.encode(), replace(member, leaving=True))
-    return context.changed("member_removed", command.member_id)
+    return context.change_result("member_removed", command.member_id)
 
 
 @handles(SettleMember)
@@ -108,7 +108,7 @@ def settle_member(transaction: Transaction, command: SettleMember, context: Cont
         _forget(transaction, command.member_id, member, context.now_ms)
         return Result(Code.OK)
     transaction.write(MEMBERS, command.member_id.encode(), replace(member, leaving=False))
-    return context.changed("member_kept", command.member_id)
+    return context.change_result("member_kept", command.member_id)
 
 
 @handles(TransferLeadership)
@@ -124,14 +124,14 @@ def transfer_leadership(transaction: Transaction, command: TransferLeadership, c
     if command.to_member and command.to_member not in voters:
         raise Refused(Code.FAILED_PRECONDITION, "not_a_voter")
     transaction.write(TRANSFERS, SINGLE, Transfer(leads, command.to_member, context.now_ms))
-    return context.changed("leadership_transferred", command.to_member)
+    return context.change_result("leadership_transferred", command.to_member)
 
 
 @handles(AcceptClock)
 def accept_clock(transaction: Transaction, command: AcceptClock, context: Context) -> Result:
     if command.member_id not in members_of(transaction):
         raise Refused(Code.NOT_FOUND, "member_id")
-    return context.changed("clock_accepted", command.member_id)
+    return context.change_result("clock_accepted", command.member_id)
 
 
 @handles(AddNodeOperator)

@@ -51,5 +51,7 @@ def announce(transaction: Transaction, node: str, context: Context) -> tuple[Eve
         if not origin.is_announced:
             age_s = max(0, origin.at_ms - origin.last_ms) // 1000
             subject = f"incarnation {counter} on {node}, with data that was {age_s} s old"
-            events.append(context.change("cluster_failed_over" if origin.is_failover else "cluster_restored", subject))
+            events.append(
+                context.change_event("cluster_failed_over" if origin.is_failover else "cluster_restored", subject)
+            )
     return tuple(events)

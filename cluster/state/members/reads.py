@@ -5,7 +5,7 @@ from dataclasses import dataclass
 from cluster.state.apply import State
 from cluster.state.clients import reads as client_reads
 from cluster.state.core.store import SINGLE
-from cluster.state.members.key_rotation import behind, rotation
+from cluster.state.members.key_rotation import list_members_behind, rotation
 from cluster.state.members.membership import members_of, reports_of
 from cluster.state.members.records import (
     FORMER_MEMBERS,
@@ -88,7 +88,7 @@ class KeysView:
 def key_status(state: State, own_kek_id: str) -> KeysView:
     """Return the status of key rotation. This node's `own_kek_id` is the current key if none was ever replaced."""
     latest = rotation(state)
-    late = set(behind(state))
+    late = set(list_members_behind(state))
     nodes = []
     for member_id, member in members(state).items():
         report = state.read(MEMBER_REPORTS, member_id.encode()) or MemberReport(0, "")

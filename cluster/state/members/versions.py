@@ -92,7 +92,7 @@ def raise_version(transaction: Transaction, command: RaiseVersion, context: Cont
     machines.allow_new_services(transaction, identity.command_version, wanted)
     if isinstance(command, RaiseWithNewKeys):
         key_rotation.replace_data_keys(transaction, context)
-    return context.changed("cluster_version_raised", str(wanted))
+    return context.change_result("cluster_version_raised", str(wanted))
 
 
 def needed_version(command: Command) -> int:

@@ -29,21 +29,21 @@ from cluster.state.rules.sourced_groups import BARE, SourcedGroup
 from cluster.state.site.records import REVISIONS
 
 
-def of(known: KnownGroups, groups: Iterable[SourcedGroup]) -> Bindings:
+def bindings_of(known: KnownGroups, groups: Iterable[SourcedGroup]) -> Bindings:
     """What these names stand for. Those that are not bound yet are left out."""
     named = sorted(set(groups))
-    names = (known.names[each] for each in named if each.source == BARE and known.meant_by(each))
-    meant = sorted({each for group in named for each in known.meant_by(group)})
+    names = (known.names[each] for each in named if each.source == BARE and known.groups_meant_by(each))
+    meant = sorted({each for group in named for each in known.groups_meant_by(group)})
     entries = (BoundEntry(*each, bound.id) for each in meant if (bound := known.bound.get(each)) and bound.id)
     return Bindings(tuple(names), tuple(entries))
 
 
-def contradicted(known: KnownGroups, bindings: Bindings) -> list[SourcedGroup]:
+def list_contradicted(known: KnownGroups, bindings: Bindings) -> list[SourcedGroup]:
     """The names that stand for other groups now."""
     names = ((SourcedGroup(BARE, each.name), each) for each in bindings.names)
     entries = ((SourcedGroup(each.lease, each.name), each.id) for each in bindings.entries)
     return [
-        *(group for group, each in names if known.meant_by(group) and known.names[group] != each),
+        *(group for group, each in names if known.groups_meant_by(group) and known.names[group] != each),
         *(group for group, own in entries if group in known.bound and known.bound[group].id not in ("", own)),
     ]
 
@@ -76,7 +76,7 @@ def note_change(transaction: Transaction, context: Context) -> None:
 
 def restore(transaction: Transaction, known: KnownGroups, bindings: Bindings, context: Context) -> list[Event]:
     """Bind the names as they were, in all their uses. The same command must use them, or they are dropped again."""
-    if changed := contradicted(known, bindings):
+    if changed := list_contradicted(known, bindings):
         note_change(transaction, context)
     if bindings.names:
         returning = {SourcedGroup(BARE, each.name): each for each in bindings.names}
@@ -86,7 +86,7 @@ def restore(transaction: Transaction, known: KnownGroups, bindings: Bindings, co
         present = {group.name: each.id for group, each in known.bound.items() if group.source == lease}
         if ids := {e.name: e.id for e in bindings.entries if e.lease == lease and present.get(e.name) != e.id}:
             _bind_unread(transaction, lease.encode(), ids)
-    return [context.change("group_rebound", str(each)) for each in changed]
+    return [context.change_event("group_rebound", str(each)) for each in changed]
 
 
 def _bind_unread(transaction: Transaction, lease: bytes, ids: dict[str, str]) -> None:

@@ -16,7 +16,7 @@ class Match(NamedTuple):
     is_certain: bool
 
 
-def combined(matches: Sequence[Match]) -> Rule:
+def combine_matches(matches: Sequence[Match]) -> Rule:
     """Combine the matches in the order of the list. The first certain one that doesn't continue must be the last.
 
     The rules that don't continue are combined as they would be alone, so a continuing one can take none of their

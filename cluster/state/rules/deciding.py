@@ -12,7 +12,7 @@ from typing import Final, NamedTuple
 
 from msgspec.structs import replace
 
-from cluster.state.rules.combining import Match, combined
+from cluster.state.rules.combining import Match, combine_matches
 from cluster.state.rules.records import OWN_APPLICATIONS, Action, Rule
 from cluster.state.rules.worst_case import strictest
 
@@ -21,7 +21,7 @@ REPORTED_MAX: Final = 5  # report-only rules for one sign-in
 _LOWER: Final = {letter: letter | 0x20 for letter in range(ord("A"), ord("Z") + 1)}
 
 
-def folded(name: str) -> str:
+def fold_name(name: str) -> str:
     """The name of an application or a group as it is compared. Only ASCII is folded: Unicode tables differ."""
     return name.lower() if name.isascii() else name.translate(_LOWER)
 
@@ -184,7 +184,7 @@ class Verdict(NamedTuple):
     holds: tuple[int, ...] = ()
     applied: int = 0
 
-    def missed(self, place: int) -> list[str]:
+    def missed_conditions(self, place: int) -> list[str]:
         """The conditions of the rule at this place that don't hold. The rule matches if there are none."""
         return [name for name, bits in zip(CONDITIONS, self.holds, strict=True) if not bits >> place & 1]
 
@@ -229,24 +229,24 @@ def decide(
     rule = index.rules[first.bit_length() - 1] if first else None
     applied = deciding & earlier | first
     if applied & index.continuing:
-        rule = _combined(index, applied, certain)
+        rule = _combine_applied(index, applied, certain)
     elif applied != first:
         rule = strictest(list(index.rules_of(applied & earlier)), rule)
     reported = matching & holds[1] & holds[3] & index.reporting & earlier
     if not reported:
         return Verdict(rule, index.revision, (), holds, applied)
-    would = (_if_enforced(index, each, applied, certain) for each in islice(each_bit(reported), REPORTED_MAX))
+    would = (_rule_if_enforced(index, each, applied, certain) for each in islice(each_bit(reported), REPORTED_MAX))
     return Verdict(rule, index.revision, tuple(would), holds, applied)
 
 
-def _combined(index: RuleIndex, applied: int, certain: int) -> Rule:
-    return combined([Match(index.rules[bit.bit_length() - 1], bool(bit & certain)) for bit in each_bit(applied)])
+def _combine_applied(index: RuleIndex, applied: int, certain: int) -> Rule:
+    return combine_matches([Match(index.rules[bit.bit_length() - 1], bool(bit & certain)) for bit in each_bit(applied)])
 
 
-def _if_enforced(index: RuleIndex, bit: int, applied: int, certain: int) -> Rule:
+def _rule_if_enforced(index: RuleIndex, bit: int, applied: int, certain: int) -> Rule:
     """What a report-only rule would decide, together with the continuing rules."""
     rule = index.rules[bit.bit_length() - 1]
     applied = bit | (applied if rule.continues else applied & bit - 1)
     if not applied & index.continuing:
         return rule
-    return replace(_combined(index, applied, certain | bit), name=rule.name)
+    return replace(_combine_applied(index, applied, certain | bit), name=rule.name)

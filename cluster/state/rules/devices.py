@@ -19,7 +19,7 @@ def counts(reads: Reads, rule: Rule | None, key: bytes, token_id: str) -> bool:
         return True
     if (token := reads.read(TOKENS, token_id.encode())) is not None:
         return enforcement.counts_for(rule, token)
-    proofs = provenance.of(reads, key, token_id)
+    proofs = provenance.proofs_of(reads, key, token_id)
     written = map(enforcement.as_written, enforcement.parts_of(rule))
     return all(each is None or all(map(each.allows, proofs)) for each in written)
 
@@ -45,7 +45,7 @@ def needs_approval(reads: Reads, rules: Sequence[Rule], key: bytes, token_id: st
 
 def would_need_approval(reads: Reads, rules: Sequence[Rule], session: Session) -> set[Proof]:
     """The methods for which a device that this session adds would need approval."""
-    proofs = provenance.of_session(reads, session)
+    proofs = provenance.proofs_of_session(reads, session)
     found = {each for rule in rules if not all(map(rule.allows, proofs)) for each in rule.methods if rule.allows(each)}
     if not device_trust.vouches_for_passkeys(session) and any(rule.is_passkeys_only for rule in rules):
         found.add(Proof.PASSKEY)

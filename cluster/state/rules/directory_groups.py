@@ -39,7 +39,7 @@ def bind_groups(transaction: Transaction, command: BindGroups, context: Context)
     changes = ((each, before.get(each.name, each)) for each in taken)
     rebound = [SourcedGroup(command.lease, each.name) for each, was in changes if was.id not in ("", each.id)]
     bindings.follow_rebinding(transaction, rebound, context)
-    return Result(Code.OK, events=tuple(context.change("group_rebound", str(each)) for each in rebound))
+    return Result(Code.OK, events=tuple(context.change_event("group_rebound", str(each)) for each in rebound))
 
 
 def _is_valid(group: BoundGroup, context: Context) -> bool:
@@ -60,7 +60,7 @@ def rebind_group(transaction: Transaction, command: RebindGroup, context: Contex
         raise Refused(Code.NOT_FOUND, "bound_group")
     after = (replace(each, is_released=True) if each.name == command.name else each for each in before)
     transaction.write(BOUND_GROUPS, key, tuple(after))
-    return context.changed("group_rebind_requested", str(SourcedGroup(command.lease, command.name)))
+    return context.change_result("group_rebind_requested", str(SourcedGroup(command.lease, command.name)))
 
 
 @handles(PutGroupNames)

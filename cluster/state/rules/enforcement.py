@@ -15,7 +15,7 @@ from cluster.state.core.records import AccessContext, PageAccess, Role
 from cluster.state.core.results import REMEMBERED_BROWSER, Code, Event, Reason, Refused, RuleEvent
 from cluster.state.core.store import SINGLE
 from cluster.state.rules import known_groups, named_users, permitted
-from cluster.state.rules.deciding import NO_VERDICT, RuleIndex, UserFacts, Verdict, decide, folded, packed_address
+from cluster.state.rules.deciding import NO_VERDICT, RuleIndex, UserFacts, Verdict, decide, fold_name, packed_address
 from cluster.state.rules.permitted import Exclusion
 from cluster.state.rules.records import (
     ALLOWED,
@@ -51,7 +51,7 @@ def place_of(command: Command, access: AccessContext, *, at_portal: bool = False
     if not application:  # a program that was written before keys existed
         application = getattr(command, "application", "")
         address = address or getattr(command, "address", "")
-    application = folded(application)
+    application = fold_name(application)
     return replace(access, key="" if application in OWN_APPLICATIONS else application, user_address=address)
 
 
@@ -67,7 +67,7 @@ def verdict_for(reads: Reads, command: Command, user_id: str, context: Context, 
     """
     index = context.access_rules
     if not index.rules and not permitted.were_used(reads):
-        return narrowed(NO_VERDICT, context.access)
+        return narrow_verdict(NO_VERDICT, context.access)
     place = place_of(command, context.access, at_portal=at_portal)
     if context.client_short.startswith(SERVICE) and place.key not in OWN_APPLICATIONS:
         services = context.client_short.removeprefix(SERVICE).split("+")
@@ -83,23 +83,23 @@ def verdict_at(reads: Reads, index: RuleIndex, place: AccessContext, user_id: st
     verdict = decide(index, place.key, facts_of(reads, index, user_id, now_ms), address, now_ms, lenient=lenient)
     if exclusion := permitted.exclusion_of(reads, place.key, user_id, now_ms):
         return verdict._replace(rule=exclusion, reported=(), applied=0)
-    return narrowed(verdict, place)
+    return narrow_verdict(verdict, place)
 
 
-def narrowed(verdict: Verdict, access: AccessContext) -> Verdict:
+def narrow_verdict(verdict: Verdict, access: AccessContext) -> Verdict:
     """Combine the application's methods with the rule. If no rule matches, the result has no name."""
     if not isinstance(access, PageAccess):
         return verdict
-    return verdict._replace(rule=_narrowed(verdict.rule, access))
+    return verdict._replace(rule=_narrow_rule(verdict.rule, access))
 
 
-def _narrowed(written: Rule | None, access: PageAccess) -> Rule | None:
+def _narrow_rule(written: Rule | None, access: PageAccess) -> Rule | None:
     rule = written or Rule("")
     allowed = tuple(sorted(rule.methods or METHODS))
     # Empty methods would allow all, and a link is no second factor.
     methods = tuple(each for each in allowed if each in access.methods) or (Proof.LINK,)
     if isinstance(rule, CombinedRule):
-        parts = tuple(_narrowed(each, access) or each for each in rule.parts)
+        parts = tuple(_narrow_rule(each, access) or each for each in rule.parts)
         return replace(rule, methods=rule.methods if methods == allowed else methods, parts=parts)
     return written if methods == allowed else NarrowedRule(**asdict(replace(rule, methods=methods)), written=written)
 
@@ -120,7 +120,7 @@ def facts_of(reads: Reads, index: RuleIndex, user_id: str, now_ms: int) -> UserF
     """What is known about a user that the rules ask about."""
     if not index.groups.named:
         return named_users.with_groups(reads, index, user_id, index.groups.free, 0)
-    known = known_groups.of(reads, now_ms, index)
+    known = known_groups.current_view(reads, now_ms, index)
     groups, possible = known.rules_of(index, known_groups.account_of(reads, user_id.encode()))
     possible = possible if known.command_version >= features.EXTENDED_RULES else 0
     return named_users.with_groups(reads, index, user_id, groups, possible)
@@ -181,7 +181,7 @@ def events_of(event: Event, verdict: Verdict, method: Proof = Proof.NONE) -> tup
     first = event if rule is None else with_rule(event, rule, verdict.revision)
     if not verdict.reported:
         return (first,)
-    return (first, *(reported(event, verdict, rule, _would(rule, method)) for rule in verdict.reported))
+    return (first, *(report_event(event, verdict, rule, _would(rule, method)) for rule in verdict.reported))
 
 
 def _cause_of(event: Event, rule: CombinedRule, method: Proof) -> str:
@@ -210,7 +210,7 @@ def with_rule(event: Event, rule: Rule, revision: int) -> Event:
     )
 
 
-def reported(event: Event, verdict: Verdict, rule: Rule, would: str) -> Event:
+def report_event(event: Event, verdict: Verdict, rule: Rule, would: str) -> Event:
     """The event that says what a report-only rule would have decided."""
     who = (event.client, event.request_id, event.user_id, "", Reason.NONE, event.application, event.address)
     return RuleEvent("rule_reported", *who, would, rule.name, verdict.revision)

@@ -21,11 +21,11 @@ def follow(before: Reads, after: Transaction, result: Result, context: Context) 
     if not exempting or Role.CONNECTOR in context.roles or context.command_version < features.EXEMPT_GROUP_EVENTS:
         return result
     for key in sorted(key for table, key in after.writes if table == USER_DETAILS.name):
-        known = known_groups.of(after, context.now_ms, index)
+        known = known_groups.current_view(after, context.now_ms, index)
         account = known_groups.account_of(after, key)
         earlier = account._replace(local_groups=known_groups.account_of(before, key).local_groups)
         if exempting & known.rules_of(index, account)[0] & ~known.rules_of(index, earlier)[0]:
             groups = "; ".join(sorted(account.local_groups - earlier.local_groups))
-            event = context.change("exempt_group_joined", groups, key.decode())
+            event = context.change_event("exempt_group_joined", groups, key.decode())
             result = replace(result, events=(*result.events, event))
     return result

@@ -17,7 +17,7 @@ from cluster.state.core import features
 from cluster.state.core.context import Context, Reads, command_version_of
 from cluster.state.core.store import IDENTITY, SINGLE, Table, Transaction
 from cluster.state.rules import bindings, directory_groups, known_groups, permitted, reviewed_groups, revisions
-from cluster.state.rules.deciding import folded
+from cluster.state.rules.deciding import fold_name
 from cluster.state.rules.known_groups import KnownGroups
 from cluster.state.rules.records import (
     ACTIVE,
@@ -55,18 +55,18 @@ class Declaration(NamedTuple):
     place: str
 
 
-def _of_rules(reads: Reads, now_ms: int, lists: Iterable[bytes] = (ACTIVE, WAITING)) -> Iterable[SourcedGroup]:
-    return map(known_groups.of(reads, now_ms).in_rule, revisions.stored_groups(reads, lists))
+def _groups_of_rules(reads: Reads, now_ms: int, lists: Iterable[bytes] = (ACTIVE, WAITING)) -> Iterable[SourcedGroup]:
+    return map(known_groups.current_view(reads, now_ms).parse_rule_group, revisions.stored_groups(reads, lists))
 
 
 USES: Final[Mapping[Use, Declaration]] = {
-    Use.RULES: Declaration((RULE_LISTS,), _of_rules, "the access rules"),
+    Use.RULES: Declaration((RULE_LISTS,), _groups_of_rules, "the access rules"),
     Use.PROTECTION: Declaration((SETTINGS,), lambda reads, _: scopes.protected_groups(reads), "protected_groups"),
     Use.SCOPES: Declaration((STAFF, ROLES, API_KEYS), scopes.scope_groups, "a helpdesk's scope"),
     Use.CLAIMS: Declaration(
         (APPLICATION_GROUPS,), lambda reads, _: claims.application_groups(reads), "an application's `groups`"
     ),
-    Use.PERMITTED: Declaration((PERMISSIONS,), lambda reads, _: permitted.in_use(reads), "permitted_groups"),
+    Use.PERMITTED: Declaration((PERMISSIONS,), lambda reads, _: permitted.groups_in_use(reads), "permitted_groups"),
 }
 _WATCHED: Final = frozenset(
     {IDENTITY.name, DIRECTORY_REPORTS.name, NEEDS.name} | {table.name for use in USES.values() for table in use.tables}
@@ -75,7 +75,7 @@ _REMEMBERED: Final = frozenset({IDENTITY.name, REVISIONS.name, BOUND_NAMES.name,
 _WATCHED_OR_USERS: Final = _WATCHED | {USER_DETAILS.name}
 
 
-def in_use(reads: Reads, now_ms: int) -> dict[SourcedGroup, list[Use]]:
+def groups_in_use(reads: Reads, now_ms: int) -> dict[SourcedGroup, list[Use]]:
     """Each group that is named somewhere, as it is written there, with its uses."""
     found: dict[SourcedGroup, list[Use]] = {}
     for use, declaration in USES.items():
@@ -84,13 +84,13 @@ def in_use(reads: Reads, now_ms: int) -> dict[SourcedGroup, list[Use]]:
     return found
 
 
-def wanted_from(known: KnownGroups, groups: Iterable[SourcedGroup], lease: str) -> set[str]:
+def names_wanted_from(known: KnownGroups, groups: Iterable[SourcedGroup], lease: str) -> set[str]:
     """The names that a directory's connector must follow. It may not have reported yet."""
     return {
         group.name
         for group in groups
-        if lease in {each.source for each in known.meant_by(group)}
-        or (not group.source and (not known.meant_by(group) or known.names[group].is_inherited))
+        if lease in {each.source for each in known.groups_meant_by(group)}
+        or (not group.source and (not known.groups_meant_by(group) or known.names[group].is_inherited))
     }
 
 
@@ -100,9 +100,11 @@ def follow(transaction: Transaction, context: Context) -> None:
     if any(table in _REMEMBERED for table, _ in transaction.writes) and (
         command_version_of(transaction) >= features.RETURNING_BINDINGS
     ):
-        lists = permitted.written(transaction).values()
+        lists = permitted.written_groups(transaction).values()
         groups = chain(claims.application_groups(transaction), *map(permitted.groups_in, lists))
-        bindings.remember(transaction, bindings.of(known_groups.of(transaction, context.now_ms), groups))
+        bindings.remember(
+            transaction, bindings.bindings_of(known_groups.current_view(transaction, context.now_ms), groups)
+        )
 
 
 def _follow_uses(transaction: Transaction, context: Context) -> None:
@@ -118,37 +120,37 @@ def _follow_uses(transaction: Transaction, context: Context) -> None:
 
 def inherited_names(reads: Reads, now_ms: int) -> list[BoundName]:
     """Bind the names in the rules of an earlier release to the groups that they match at an upgrade or a restore."""
-    known = known_groups.of(reads, now_ms)
+    known = known_groups.current_view(reads, now_ms)
     texts = revisions.stored_groups(reads, reads.keys(RULE_LISTS))
-    return [_bound(reads, known, SourcedGroup(BARE, each), is_inherited=True) for each in sorted(texts)]
+    return [_bind_name(reads, known, SourcedGroup(BARE, each), is_inherited=True) for each in sorted(texts)]
 
 
 def _joins_unbound(reads: Reads, key: bytes, now_ms: int) -> bool:
     """Whether the user is in a local group that a name in use is still looking for."""
     if (details := reads.read(USER_DETAILS, key)) is None or not details.groups:
         return False
-    known = known_groups.of(reads, now_ms)
-    named = (SourcedGroup(source, folded(name)) for name in details.groups for source in (BARE, LOCAL))
+    known = known_groups.current_view(reads, now_ms)
+    named = (SourcedGroup(source, fold_name(name)) for name in details.groups for source in (BARE, LOCAL))
     return any((bound := known.names.get(each)) and not bound.sources and not known.is_unread(each) for each in named)
 
 
 def _bind(transaction: Transaction, now_ms: int) -> None:
     """The rules that `site revert` would restore keep their bindings too."""
-    known = known_groups.of(transaction, now_ms)
-    groups = sorted({*in_use(transaction, now_ms), *_of_rules(transaction, now_ms, [kept.RULES])})
-    _write_names(transaction, [_bound(transaction, known, each) for each in groups if each.source in (BARE, LOCAL)])
+    known = known_groups.current_view(transaction, now_ms)
+    groups = sorted({*groups_in_use(transaction, now_ms), *_groups_of_rules(transaction, now_ms, [kept.RULES])})
+    _write_names(transaction, [_bind_name(transaction, known, each) for each in groups if each.source in (BARE, LOCAL)])
     for lease, directory in known.directories.items():
-        if not directory.counts_for_own and transaction.packed(GROUP_LISTS, lease.encode()) is not None:
+        if not directory.counts_for_own and transaction.read_packed(GROUP_LISTS, lease.encode()) is not None:
             directory_groups.drop_names(transaction, lease)  # it was removed
         if before := transaction.read(BOUND_GROUPS, lease.encode()):
             # Until the connector has dropped a group's members, its binding says what they are worth.
-            wanted = wanted_from(known, [*groups, *reviewed_groups.current(transaction, now_ms)], lease)
+            wanted = names_wanted_from(known, [*groups, *reviewed_groups.current(transaction, now_ms)], lease)
             after = tuple(e for e in before if e.name in wanted or SourcedGroup(lease, e.name) in known.reports)
             if after != before:
                 transaction.write(BOUND_GROUPS, lease.encode(), after)
 
 
-def _bound(reads: Reads, known: KnownGroups, group: SourcedGroup, *, is_inherited: bool = False) -> BoundName:
+def _bind_name(reads: Reads, known: KnownGroups, group: SourcedGroup, *, is_inherited: bool = False) -> BoundName:
     bound = known.names.get(group) or BoundName(group.source, group.name, is_inherited=is_inherited)
     if bound.sources or known.is_unread(group):
         return bound

@@ -10,7 +10,7 @@ from cluster.state.core import features
 from cluster.state.core.context import Reads
 from cluster.state.core.names import SERVICE
 from cluster.state.core.store import IDENTITY, SINGLE
-from cluster.state.rules.deciding import NO_RULES, RuleIndex, folded
+from cluster.state.rules.deciding import NO_RULES, RuleIndex, fold_name
 from cluster.state.rules.records import (
     BOUND_GROUPS,
     BOUND_NAMES,
@@ -76,19 +76,19 @@ ACCOUNT_TABLES: Final = frozenset({USER_DETAILS.name, LOCAL_USERS.name, MEMBERSH
 def account_of(reads: Reads, key: bytes) -> Account:
     """Of the user's own records, it reads those in ACCOUNT_TABLES, whose changes can disconnect the user."""
     details = reads.read(USER_DETAILS, key) or NOBODY
-    local = frozenset(map(folded, details.groups))
+    local = frozenset(map(fold_name, details.groups))
     if is_local(reads, key):
         return Account(local, is_local=True)
-    directory = details.source if reads.packed(DIRECTORY_REPORTS, details.source.encode()) is not None else ""
+    directory = details.source if reads.read_packed(DIRECTORY_REPORTS, details.source.encode()) is not None else ""
     stored = reads.read(MEMBERSHIPS, key) or ()
-    former = frozenset(map(folded, ties.groups)) if (ties := reads.read(FORMER_TIES, key)) else frozenset()
+    former = frozenset(map(fold_name, ties.groups)) if (ties := reads.read(FORMER_TIES, key)) else frozenset()
     own = tuple(each for each in stored if directory in ("", each[0]))
     return Account(local, directory, own, former_groups=former)
 
 
 def foreign_name(group: SourcedGroup) -> str:
     """The name under which another directory stores and reports the members that it has in this group."""
-    return f"{FOREIGN}{folded(group.source)}:{group.name}"
+    return f"{FOREIGN}{fold_name(group.source)}:{group.name}"
 
 
 class _Directory(NamedTuple):
@@ -103,7 +103,7 @@ class _Directory(NamedTuple):
 
 
 class KnownGroups:
-    """An immutable view of the directories' reports and of the bindings. `of` returns the current one."""
+    """An immutable view of the directories' reports and of the bindings. `current_view` returns the current one."""
 
     def __init__(
         self, directories: tuple[_Directory, ...], names: bytes | None, identity: bytes, settings: bytes, needs: bool
@@ -133,7 +133,7 @@ class KnownGroups:
 
     # Names
 
-    def in_rule(self, text: str) -> SourcedGroup:
+    def parse_rule_group(self, text: str) -> SourcedGroup:
         """Parse a group of a rule. Earlier releases had no sources there, so a colon may be part of a bare name."""
         bare = SourcedGroup(BARE, text)
         if self.command_version < features.GROUP_IDENTITIES:
@@ -144,21 +144,21 @@ class KnownGroups:
 
     def with_source(self, text: str) -> SourcedGroup:
         """Parse a folded text, in which only `local` and a directory can be the source."""
-        group = SourcedGroup.of(text)
-        source = next((each for each in self._sources if folded(each) == group.source), "")
+        group = SourcedGroup.parse(text)
+        source = next((each for each in self._sources if fold_name(each) == group.source), "")
         is_source = source or group.source.partition("-")[0] == DIRECTORY
         return (
             SourcedGroup(source or group.source, group.name) if is_source and group.name else SourcedGroup(BARE, text)
         )
 
-    def meant_by(self, group: SourcedGroup) -> list[SourcedGroup]:
+    def groups_meant_by(self, group: SourcedGroup) -> list[SourcedGroup]:
         """The groups to which a name is bound; none if it is bare and not bound yet."""
         sources = (group.source,) if group.source else bound.sources if (bound := self.names.get(group)) else ()
         return [SourcedGroup(each, group.name) for each in sources]
 
-    def followed_for(self, group: SourcedGroup) -> list[SourcedGroup]:
+    def groups_followed_for(self, group: SourcedGroup) -> list[SourcedGroup]:
         """The groups whose members must be known. Namesakes matter until a name is bound, or if it is inherited."""
-        meant = self.meant_by(group)
+        meant = self.groups_meant_by(group)
         if group.source or (meant and not self.names[group].is_inherited):
             return meant
         return [SourcedGroup(each, group.name) for each in self._sources]
@@ -192,11 +192,13 @@ class KnownGroups:
     def is_awaited(self, group: SourcedGroup) -> bool:
         """Whether a change that names the group should wait. It doesn't for a directory that has long been silent."""
         if self._none_runs:
-            return any(each.source != LOCAL for each in self.followed_for(group))
+            return any(each.source != LOCAL for each in self.groups_followed_for(group))
         return any(self.directories[each].is_running for each in self._silent_about(group) if each in self.directories)
 
     def _silent_about(self, group: SourcedGroup) -> list[str]:
-        return [each.source for each in self.followed_for(group) if each.source != LOCAL and each not in self._known]
+        return [
+            each.source for each in self.groups_followed_for(group) if each.source != LOCAL and each not in self._known
+        ]
 
     def is_gone(self, group: SourcedGroup) -> bool:
         """A group that was already missing at the upgrade has no ID, and keeps its members until `tighten`."""
@@ -219,7 +221,7 @@ class KnownGroups:
             return GroupState.EMPTY if self._had_members(group.name) else GroupState.MISSING
         if self.is_ambiguous(reads, group):
             return GroupState.AMBIGUOUS
-        if not group.source and (meant := self.meant_by(group)):
+        if not group.source and (meant := self.groups_meant_by(group)):
             return min(self.state_of(reads, each) for each in meant)
         if self.has_vanished(group):
             return GroupState.GONE
@@ -237,19 +239,21 @@ class KnownGroups:
 
     def membership(self, group: SourcedGroup, account: Account, purpose: Purpose = Purpose.ACCESS) -> Membership:
         if group.source:
-            return self._in(group, account, purpose, must_exist=purpose is not Purpose.ACCESS)
-        meant = self.meant_by(group)
+            return self._membership_in(group, account, purpose, must_exist=purpose is not Purpose.ACCESS)
+        meant = self.groups_meant_by(group)
         # Members are stored before their directory first reports.
         unreported = () if meant else (SourcedGroup(lease, group.name) for lease, _ in account.stored)
         found = Membership.NO
-        for followed in (*self.followed_for(group), *unreported):
-            answer = self._in(followed, account, purpose)
+        for followed in (*self.groups_followed_for(group), *unreported):
+            answer = self._membership_in(followed, account, purpose)
             if meant and (followed not in meant or self.names[group].is_ambiguous):
                 answer = Membership.NO if purpose is Purpose.CLAIM else min(answer, Membership.POSSIBLY)
             found = max(found, answer)
         return found
 
-    def _in(self, group: SourcedGroup, account: Account, purpose: Purpose, *, must_exist: bool = False) -> Membership:
+    def _membership_in(
+        self, group: SourcedGroup, account: Account, purpose: Purpose, *, must_exist: bool = False
+    ) -> Membership:
         if group.source == LOCAL:
             if group.name in account.local_groups:
                 return Membership.YES
@@ -259,13 +263,15 @@ class KnownGroups:
             return Membership.NO
         directory = self.directories.get(group.source)
         if directory is None:  # it may be a misspelling of the user's directory
-            return Membership.POSSIBLY if must_exist else _stored(group, account, is_unread=self._expects_first)
+            return (
+                Membership.POSSIBLY if must_exist else _stored_membership(group, account, is_unread=self._expects_first)
+            )
         found = self._as_foreigner(group, account, purpose)
         if _may_have(group.source, account, purpose):
             if must_exist and not self.is_read(group):
                 return Membership.POSSIBLY
             counts = directory.counts_for_own if account.directory else directory.counts_for_all
-            found = max(found, _stored(group, account, is_unread=counts and group not in self._known))
+            found = max(found, _stored_membership(group, account, is_unread=counts and group not in self._known))
         return min(found, Membership.POSSIBLY) if self.is_gone(group) else found
 
     def _as_foreigner(self, group: SourcedGroup, account: Account, purpose: Purpose) -> Membership:
@@ -276,7 +282,7 @@ class KnownGroups:
             if lease != group.source and _may_have(lease, account, purpose):
                 part = SourcedGroup(lease, foreign_name(group))
                 is_unresolved = directory.counts_for_own and part in self.reports and part not in self._known
-                found = max(found, _stored(part, account, is_unread=is_unresolved))
+                found = max(found, _stored_membership(part, account, is_unread=is_unresolved))
         return found
 
     def rules_of(self, index: RuleIndex, account: Account) -> tuple[int, int]:
@@ -289,7 +295,7 @@ def _may_have(lease: str, account: Account, purpose: Purpose) -> bool:
     return account.directory == lease or (not account.directory and purpose is not Purpose.CLAIM)
 
 
-def _stored(group: SourcedGroup, account: Account, *, is_unread: bool) -> Membership:
+def _stored_membership(group: SourcedGroup, account: Account, *, is_unread: bool) -> Membership:
     names = dict(account.stored).get(group.source, ())
     if group.name in names:
         return Membership.YES
@@ -307,7 +313,7 @@ class _RuleGroups:
         self._free = index.groups.free
         self._by_name: dict[str, list[tuple[SourcedGroup, int]]] = {}
         for text, rules in index.groups.named.items():
-            group = known.in_rule(text)
+            group = known.parse_rule_group(text)
             self._by_name.setdefault(group.name, []).append((group, rules))
         self._without_groups: dict[Account, int] = {}
         self._cached: dict[Account, tuple[int, int]] = {}
@@ -316,14 +322,14 @@ class _RuleGroups:
         if (found := self._cached.get(account)) is None:
             plain = Account(directory=account.directory, is_local=account.is_local)
             if plain not in self._without_groups:
-                self._without_groups[plain] = self._asked(plain, iter(self._by_name))[1]
-            certain, possible = self._asked(account, _names_of(account))
+                self._without_groups[plain] = self._rules_for_names(plain, iter(self._by_name))[1]
+            certain, possible = self._rules_for_names(account, _names_of(account))
             if len(self._cached) >= _ACCOUNTS_CACHED:
                 self._cached.clear()
             found = self._cached[account] = certain, (possible | self._without_groups[plain]) & ~certain
         return found
 
-    def _asked(self, account: Account, names: Iterator[str]) -> tuple[int, int]:
+    def _rules_for_names(self, account: Account, names: Iterator[str]) -> tuple[int, int]:
         found = {Membership.NO: 0, Membership.POSSIBLY: 0, Membership.YES: self._free}
         for name in names:
             for group, rules in self._by_name.get(name, ()):
@@ -354,29 +360,31 @@ _known_groups: Final = lru_cache(maxsize=8)(KnownGroups)
 _rule_groups: Final = lru_cache(maxsize=8)(_RuleGroups)
 
 
-def of(reads: Reads, now_ms: int, index: RuleIndex = NO_RULES) -> KnownGroups:
+def current_view(reads: Reads, now_ms: int, index: RuleIndex = NO_RULES) -> KnownGroups:
     """The current view. It is cached, so this takes a few microseconds. Pass the rules if they are to be decided."""
-    reports = {key: packed for key in reads.keys(DIRECTORY_REPORTS) if (packed := reads.packed(DIRECTORY_REPORTS, key))}
+    reports = {
+        key: packed for key in reads.keys(DIRECTORY_REPORTS) if (packed := reads.read_packed(DIRECTORY_REPORTS, key))
+    }
     running = counting = [key for key, packed in reports.items() if now_ms < _summary(packed).at_ms + SILENT_MS]
-    needs = reads.packed(NEEDS, DIRECTORY.encode()) is not None
+    needs = reads.read_packed(NEEDS, DIRECTORY.encode()) is not None
     if needs and reports and not running:  # the site's connector is down, and its last report counts
         counting = [max(reports, key=lambda key: _recency(reports[key], index))]
     directories = tuple(
         _Directory(
             key.decode(),
             packed,
-            reads.packed(BOUND_GROUPS, key),
+            reads.read_packed(BOUND_GROUPS, key),
             key in running,
             key in counting,
             key in counting or (_summary(packed).at_ms > 0 and _is_of_site(reads, key)),
         )
         for key, packed in reports.items()
     )
-    identity = reads.packed(IDENTITY, SINGLE)
-    settings = reads.packed(SETTINGS, SINGLE)
+    identity = reads.read_packed(IDENTITY, SINGLE)
+    settings = reads.read_packed(SETTINGS, SINGLE)
     assert identity is not None, "every state has an identity"
     assert settings is not None, "every state has settings"
-    return _known_groups(directories, reads.packed(BOUND_NAMES, SINGLE), identity, settings, needs)
+    return _known_groups(directories, reads.read_packed(BOUND_NAMES, SINGLE), identity, settings, needs)
 
 
 def _recency(report: bytes, index: RuleIndex) -> tuple[int, int]:
@@ -395,4 +403,4 @@ def membership(
     reads: Reads, group: SourcedGroup, user_id: str, now_ms: int, purpose: Purpose = Purpose.ACCESS
 ) -> Membership:
     """A shorthand for one group and one user."""
-    return of(reads, now_ms).membership(group, account_of(reads, user_id.encode()), purpose)
+    return current_view(reads, now_ms).membership(group, account_of(reads, user_id.encode()), purpose)

@@ -11,7 +11,7 @@ from cluster.state.core.results import RESULT_OK, Code, Refused, Result
 from cluster.state.core.store import Transaction
 from cluster.state.core.vocabulary import handles
 from cluster.state.rules.commands import PutMemberships
-from cluster.state.rules.deciding import folded
+from cluster.state.rules.deciding import fold_name
 from cluster.state.rules.known_groups import account_of
 from cluster.state.rules.records import (
     GROUP_CHARACTERS_MAX,
@@ -29,11 +29,11 @@ from cluster.state.users.standing import is_tightened
 
 def with_sources(reads: Reads, key: bytes, details: UserDetails) -> list[tuple[str, str]]:
     """The source and the name of each group that lists a user, for display. It includes groups that are gone."""
-    found = list({folded(name): (LOCAL, name) for name in details.groups}.values())
+    found = list({fold_name(name): (LOCAL, name) for name in details.groups}.values())
     for lease, names in account_of(reads, key).stored:
         for name in names:
             if name.startswith(FOREIGN):
-                found += [SourcedGroup.of(name)] * is_tightened(reads)
+                found += [SourcedGroup.parse(name)] * is_tightened(reads)
             elif lease != LOCAL and not name.startswith(POSSIBLY):
                 found.append((lease, name))
     return list(dict.fromkeys(found))
@@ -41,7 +41,7 @@ def with_sources(reads: Reads, key: bytes, details: UserDetails) -> list[tuple[s
 
 def follow_rename(transaction: Transaction, former: str, user_id: str) -> None:
     """Move a user's memberships. A connector can't do so for a group that it can't read."""
-    if (stored := transaction.packed(MEMBERSHIPS, former.encode())) is None:
+    if (stored := transaction.read_packed(MEMBERSHIPS, former.encode())) is None:
         transaction.delete(MEMBERSHIPS, user_id.encode())
     else:
         transaction.write_packed(MEMBERSHIPS, user_id.encode(), stored)
@@ -50,18 +50,18 @@ def follow_rename(transaction: Transaction, former: str, user_id: str) -> None:
 
 def follow_deletion(transaction: Transaction, key: bytes, lease: str) -> None:
     """The name's next user may have another account, and so is only a possible member until a group is read again."""
-    if groups := _own(transaction, key, lease):
+    if groups := _read_group_names(transaction, key, lease):
         _put_own(transaction, key, lease, _uncertain(groups))
 
 
 def follow_restore(transaction: Transaction, key: bytes, lease: str, earlier: tuple[str, ...]) -> None:
     """Make a restored user a possible member of each group that has gained or lost the name, until it is read again."""
-    now = _own(transaction, key, lease)
+    now = _read_group_names(transaction, key, lease)
     if uncertain := _uncertain(now.symmetric_difference(earlier)):
         _put_own(transaction, key, lease, now.intersection(earlier) | uncertain)
 
 
-def _own(reads: Reads, key: bytes, lease: str) -> set[str]:
+def _read_group_names(reads: Reads, key: bytes, lease: str) -> set[str]:
     record = reads.read(MEMBERSHIPS, key) or ()
     return set(dict(record).get(lease, ()))
 
@@ -78,14 +78,14 @@ def _uncertain(groups: set[str]) -> set[str]:
 
 def is_name(name: str) -> bool:
     """Whether the text can be the folded name of an application."""
-    return 0 < len(name.encode()) <= NAME_BYTES_MAX and name == folded(name)
+    return 0 < len(name.encode()) <= NAME_BYTES_MAX and name == fold_name(name)
 
 
 def is_group(name: str, command_version: int) -> bool:
     """Whether the text can be the folded name of a group."""
     if command_version < features.EXTENDED_RULES:
         return is_name(name)
-    return 0 < len(name) <= GROUP_CHARACTERS_MAX and name == folded(name)
+    return 0 < len(name) <= GROUP_CHARACTERS_MAX and name == fold_name(name)
 
 
 @handles(PutMemberships)

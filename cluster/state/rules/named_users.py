@@ -50,8 +50,8 @@ def current_names(reads: Reads, revision: int) -> dict[str, str]:
 
 def follow_rename(transaction: Transaction, former: str, user_id: str) -> None:
     for revision, packed in _lists(transaction):
-        if (moved := _listed(transaction, revision, packed, former)) != Entries():
-            there = _listed(transaction, revision, packed, user_id)
+        if (moved := _entries_in_revision(transaction, revision, packed, former)) != Entries():
+            there = _entries_in_revision(transaction, revision, packed, user_id)
             joined = Entries(there.own + moved.own, there.inherited + moved.inherited)
             _write(transaction, revision, packed, former, Entries())
             _write(transaction, revision, packed, user_id, joined)
@@ -59,13 +59,13 @@ def follow_rename(transaction: Transaction, former: str, user_id: str) -> None:
 
 def follow_deletion(transaction: Transaction, user_id: str) -> None:
     for revision, packed in _lists(transaction):
-        if (entries := _listed(transaction, revision, packed, user_id)).own:
+        if (entries := _entries_in_revision(transaction, revision, packed, user_id)).own:
             _write(transaction, revision, packed, user_id, Entries((), entries.inherited + entries.own))
 
 
-def named_in(reads: Reads, user_id: str) -> tuple[NamedIn, ...]:
+def list_mentions(reads: Reads, user_id: str) -> tuple[NamedIn, ...]:
     """What `follow_restore` needs to know about a user who is about to be deleted."""
-    found = ((revision, _listed(reads, revision, packed, user_id)) for revision, packed in _lists(reads))
+    found = ((revision, _entries_in_revision(reads, revision, packed, user_id)) for revision, packed in _lists(reads))
     return tuple(NamedIn(revision, each.own, not each.inherited) for revision, each in found if each.own)
 
 
@@ -78,7 +78,7 @@ def follow_restore(transaction: Transaction, user_id: str, earlier: tuple[NamedI
     is_only_one = is_latest and bool(earlier) and all(each.is_alone for each in earlier)
     is_named = False
     for revision, packed in _lists(transaction):
-        entries = _listed(transaction, revision, packed, user_id)
+        entries = _entries_in_revision(transaction, revision, packed, user_id)
         meant = known.get(revision, entries.inherited if is_only_one else ())
         own = (*entries.own, *(each for each in entries.inherited if each in meant))
         others = tuple(each for each in entries.inherited if each not in meant)
@@ -122,11 +122,11 @@ def _lists(reads: Reads) -> Iterator[tuple[int, bytes]]:
             yield stored.revision, content_of(reads, stored.rules)
 
 
-def _listed(reads: Reads, revision: int, packed: bytes, name: str) -> Entries:
-    return _within(packed, _entries(reads, revision, name))
+def _entries_in_revision(reads: Reads, revision: int, packed: bytes, name: str) -> Entries:
+    return _keep_listed_entries(packed, _entries(reads, revision, name))
 
 
-def _within(packed: bytes, entries: Entries) -> Entries:
+def _keep_listed_entries(packed: bytes, entries: Entries) -> Entries:
     """Drop the entries that a list doesn't have. Searching is faster than unpacking, and a false hit is harmless."""
     own, inherited = (
         tuple(each for each in names if msgspec.msgpack.encode(each) in packed)
@@ -137,7 +137,7 @@ def _within(packed: bytes, entries: Entries) -> Entries:
 
 def _write(transaction: Transaction, revision: int, packed: bytes, name: str, entries: Entries) -> None:
     """Store only what differs from the list's text, so that repeated renames don't fill the table."""
-    if entries == _within(packed, _as_written(name)):
+    if entries == _keep_listed_entries(packed, _as_written(name)):
         transaction.delete(RULE_ENTRIES, _key(revision, name))
     else:
         transaction.write(RULE_ENTRIES, _key(revision, name), entries)

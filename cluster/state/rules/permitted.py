@@ -40,41 +40,43 @@ _decoded: Final = lru_cache(maxsize=4)(PERMISSIONS.decode)
 
 def were_used(reads: Reads) -> bool:
     """Whether an application has, or once had, permitted groups."""
-    return reads.packed(PERMISSIONS, SINGLE) is not None
+    return reads.read_packed(PERMISSIONS, SINGLE) is not None
 
 
-def by_application(reads: Reads) -> Mapping[str, Permission]:
-    packed = reads.packed(PERMISSIONS, SINGLE)
+def permissions_by_application(reads: Reads) -> Mapping[str, Permission]:
+    packed = reads.read_packed(PERMISSIONS, SINGLE)
     return {} if packed is None else _decoded(packed)
 
 
-def of(reads: Reads, application: str) -> Permission:
-    return by_application(reads).get(application) or Permission()
+def permission_of(reads: Reads, application: str) -> Permission:
+    return permissions_by_application(reads).get(application) or Permission()
 
 
 @lru_cache(maxsize=1_024)
 def groups_in(texts: tuple[str, ...]) -> tuple[SourcedGroup, ...]:
-    return tuple(map(SourcedGroup.of, texts))
+    return tuple(map(SourcedGroup.parse, texts))
 
 
-def in_use(reads: Reads) -> Iterable[SourcedGroup]:
+def groups_in_use(reads: Reads) -> Iterable[SourcedGroup]:
     """The groups that are in effect, and those that wait."""
-    return (group for each in by_application(reads).values() for group in groups_in(each.active + each.written))
+    return (
+        group for each in permissions_by_application(reads).values() for group in groups_in(each.active + each.written)
+    )
 
 
 def exclusion_of(reads: Reads, application: str, user_id: str, now_ms: int) -> Exclusion | None:
     """Why the user may not enter the application; None if the rules decide."""
-    if not (groups := groups_in(of(reads, application).active)):
+    if not (groups := groups_in(permission_of(reads, application).active)):
         return None
-    known = known_groups.of(reads, now_ms)
+    known = known_groups.current_view(reads, now_ms)
     account = known_groups.account_of(reads, user_id.encode())
     best = max(known.membership(each, account) for each in groups)
     return None if best is Membership.YES else POSSIBLE_MEMBER if best is Membership.POSSIBLY else NO_MEMBER
 
 
-def awaited(reads: Reads, permission: Permission, now_ms: int) -> list[SourcedGroup]:
+def awaited_groups(reads: Reads, permission: Permission, now_ms: int) -> list[SourcedGroup]:
     """The added groups that have not been read yet, or that are ambiguous."""
-    known = known_groups.of(reads, now_ms)
+    known = known_groups.current_view(reads, now_ms)
     present = groups_in(permission.active)
     added = (each for each in groups_in(permission.written) if each not in present)
     return [each for each in added if known.is_awaited(each) or known.is_ambiguous(reads, each)]
@@ -82,7 +84,7 @@ def awaited(reads: Reads, permission: Permission, now_ms: int) -> list[SourcedGr
 
 def store(transaction: Transaction, written: Mapping[str, tuple[str, ...]], context: Context) -> list[Event]:
     """Store the permitted groups of a new site file. Call this after the file's applications have been stored."""
-    before = by_application(transaction)
+    before = permissions_by_application(transaction)
     waiting = transaction.read(RULE_LISTS, WAITING)
     with_rules = (waiting and waiting.together) or ()
     after = {}
@@ -93,7 +95,7 @@ def store(transaction: Transaction, written: Mapping[str, tuple[str, ...]], cont
         if not new.written and not is_of_site(transaction, name):
             continue
         is_new = not _has(context.applications, name)
-        if is_new or not (name in with_rules or awaited(transaction, new, context.now_ms)):
+        if is_new or not (name in with_rules or awaited_groups(transaction, new, context.now_ms)):
             new = Permission(new.written, new.written)
         if new.active != old.active:
             events.append(_event("permitted_groups_changed", name, old.active, new.active, context))
@@ -101,7 +103,7 @@ def store(transaction: Transaction, written: Mapping[str, tuple[str, ...]], cont
             events.append(_event("permitted_groups_waiting", name, old.active, new.written, context))
         if new.written or new.active:
             after[name] = new
-    if any(written.get(name, ()) != of(transaction, name).written for name in {*before, *after}):
+    if any(written.get(name, ()) != permission_of(transaction, name).written for name in {*before, *after}):
         bindings.note_change(transaction, context)
     if after != before:
         transaction.write(PERMISSIONS, SINGLE, after)  # it stays even if it is empty: see `were_used`
@@ -116,17 +118,17 @@ def _has(by_service: Mapping[str, Collection[str]], name: str) -> bool:
     return PORTAL in by_service if name == PORTAL else any(name in each for each in by_service.values())
 
 
-def written(reads: Reads) -> dict[str, tuple[str, ...]]:
+def written_groups(reads: Reads) -> dict[str, tuple[str, ...]]:
     """The groups in the present site file."""
-    return {name: each.written for name, each in by_application(reads).items()}
+    return {name: each.written for name, each in permissions_by_application(reads).items()}
 
 
 def follow_report(transaction: Transaction, context: Context) -> list[Event]:
     """Let the changes take effect whose groups have now been read."""
-    return store(transaction, written(transaction), context)
+    return store(transaction, written_groups(transaction), context)
 
 
 def _event(kind: str, application: str, old: tuple[str, ...], new: tuple[str, ...], context: Context) -> Event:
     lists = ("; ".join(each) or "*" for each in (old, new))
     shown = (each[:_SHOWN_CHARACTERS_MAX] + "…" * (len(each) > _SHOWN_CHARACTERS_MAX) for each in lists)
-    return replace(context.change(kind, " -> ".join(shown)), application=application)
+    return replace(context.change_event(kind, " -> ".join(shown)), application=application)

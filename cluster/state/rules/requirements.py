@@ -143,7 +143,7 @@ def front_end_of(reads: Reads, command: Assess, place: AccessContext, client: st
 
 def methods_at(reads: Reads, service: str, application: str) -> frozenset[Proof]:
     """The methods that an application of this service can take. A passkey needs our page, or a plug-in's origin."""
-    lacks_page = service in _WITHOUT_PAGES and reads.packed(PLUGIN_ORIGINS, application.encode()) is None
+    lacks_page = service in _WITHOUT_PAGES and reads.read_packed(PLUGIN_ORIGINS, application.encode()) is None
     return _WITHOUT_PASSKEYS if lacks_page else METHODS
 
 
@@ -155,7 +155,7 @@ def _directory_id(command: Assess) -> str:
     return command.directory_id if isinstance(command, AssessAccount) else ""
 
 
-def required_for(
+def reassess(
     reads: Reads, command: RememberBrowser | UseBrowser | RecheckSignIn | RequestSetupLink, context: Context
 ) -> tuple[Verdict, str, Requirement]:
     """Assess a sign-in again for a later command. Returns the verdict, the application and the requirement."""
@@ -186,10 +186,10 @@ def requirement_of(reads: Reads, rule: Rule | None, user_id: str, asks: FrontEnd
         locked_until_ms = attempts.lockout_of(reads, key).locked_until_ms
         outcome = Outcome.SECOND_FACTOR if Proof.PASSKEY in methods else Outcome.LOCKED
         return Requirement(outcome, methods & {Proof.PASSKEY}, locked_until_ms=locked_until_ms)
-    return _of_admitted_user(reads, rule or Rule(""), who, methods, asks, now_ms)
+    return _requirement_of_admitted_user(reads, rule or Rule(""), who, methods, asks, now_ms)
 
 
-def _of_admitted_user(
+def _requirement_of_admitted_user(
     reads: Reads, rule: Rule, who: Identity, methods: frozenset[Proof], asks: FrontEnd, now_ms: int
 ) -> Requirement:
     """The requirement for a user who may sign in, and whose password was checked."""
@@ -286,12 +286,12 @@ def usable_methods(reads: Reads, rule: Rule | None, key: bytes, now_ms: int) -> 
         Proof.CODE: working_factors.has_device(reads, key, with_codes=True),
         Proof.PASSKEY: working_factors.has_passkey(reads, key),
         Proof.APP: working_factors.has_app(reads, key),
-        Proof.RECOVERY_CODE: reads.packed(RECOVERY_CODES, key) is not None,
+        Proof.RECOVERY_CODE: reads.read_packed(RECOVERY_CODES, key) is not None,
         Proof.BYPASS: bypass is not None and now_ms < bypass.expires_ms,
     }
     if details.phones_at(now_ms):
         for method in methods_of(reads, details) & BY_PHONE_NUMBER:
-            has[PROOF_OF[method]] = reads.packed(LEASES, LEASE_OF[method].encode()) is not None
+            has[PROOF_OF[method]] = reads.read_packed(LEASES, LEASE_OF[method].encode()) is not None
     allowed = frozenset(method for method, is_had in has.items() if is_had and (rule is None or rule.allows(method)))
     return allowed - devices.refused_methods(reads, rule, key)
 
@@ -313,8 +313,8 @@ def assess(transaction: Transaction, command: Assess, context: Context) -> Resul
         if corrects_typo(transaction, command, place, context.now_ms):
             refusals.note_sign_in(transaction, key, context.now_ms)
         return RESULT_OK
-    exists = transaction.packed(USERS, key) is not None
-    kind, reason = _recorded_as(transaction, required.outcome, verdict.rule, key, context.now_ms)
+    exists = transaction.read_packed(USERS, key) is not None
+    kind, reason = _event_kind_and_reason(transaction, required.outcome, verdict.rule, key, context.now_ms)
     if required.outcome is Outcome.FORWARD:
         # Other names may be anything that was typed, even a password.
         if (exists or command.in_directory) and transaction.count(FORWARDED) < FORWARDED_MAX:
@@ -334,7 +334,7 @@ def assess(transaction: Transaction, command: Assess, context: Context) -> Resul
     events: list[Event] = [*enforcement.events_of(event, verdict._replace(reported=()))]
     for rule in verdict.reported:
         would = requirement_of(transaction, rule, command.user_id, asks, context.now_ms)
-        events.append(enforcement.reported(event, verdict, rule, _word_of(would)))
+        events.append(enforcement.report_event(event, verdict, rule, _word_of(would)))
     return Result(Code.OK, reason, command.ANSWER.encode((required.outcome, required.token_id)), events=tuple(events))
 
 
@@ -343,7 +343,7 @@ def corrects_typo(reads: Reads, command: Assess, access: AccessContext, now_ms: 
     if not (command.only_by_rule and access.password):
         return False
     key = identity_of(reads, command).user_id.encode()
-    return reads.packed(WRONG_PASSWORDS, key) is not None and is_unenrolled(reads, key, now_ms)
+    return reads.read_packed(WRONG_PASSWORDS, key) is not None and is_unenrolled(reads, key, now_ms)
 
 
 def _check_fields(command: Assess) -> None:
@@ -355,7 +355,9 @@ def _check_fields(command: Assess) -> None:
         raise Refused(Code.INVALID_ARGUMENT, "client")
 
 
-def _recorded_as(reads: Reads, outcome: Outcome, rule: Rule | None, key: bytes, now_ms: int) -> tuple[str, Reason]:
+def _event_kind_and_reason(
+    reads: Reads, outcome: Outcome, rule: Rule | None, key: bytes, now_ms: int
+) -> tuple[str, Reason]:
     """The kind of event and the reason for an outcome."""
     fixed = {
         Outcome.ACCEPT: ("exempted", Reason.ACCEPTED),
@@ -365,7 +367,7 @@ def _recorded_as(reads: Reads, outcome: Outcome, rule: Rule | None, key: bytes, 
     }
     if outcome in fixed:
         return fixed[outcome]
-    if reads.packed(USERS, key) is None:
+    if reads.read_packed(USERS, key) is None:
         return "verify", Reason.UNKNOWN_USER
     is_refused = usable_methods(reads, None, key, now_ms) != usable_methods(reads, rule, key, now_ms)
     return "verify", Reason.RULE_METHOD if is_refused else Reason.NO_TOKEN

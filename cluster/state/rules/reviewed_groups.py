@@ -28,12 +28,12 @@ def current(reads: Reads, now_ms: int) -> list[SourcedGroup]:
     return [SourcedGroup(each.lease, each.name) for each in stored if now_ms < each.until_ms]
 
 
-def beside(reads: Reads, now_ms: int, in_use: Collection[SourcedGroup]) -> list[SourcedGroup]:
+def add_to_groups_in_use(reads: Reads, now_ms: int, in_use: Collection[SourcedGroup]) -> list[SourcedGroup]:
     """The groups in use, and the current ones for which a connector's report has room."""
-    return [*in_use, *fitting(current(reads, now_ms), _REPORT_BYTES_MAX - sum(map(_size, in_use)))]
+    return [*in_use, *select_fitting(current(reads, now_ms), _REPORT_BYTES_MAX - sum(map(_size, in_use)))]
 
 
-def fitting(groups: list[SourcedGroup], bytes_max: int = _BYTES_MAX) -> list[SourcedGroup]:
+def select_fitting(groups: list[SourcedGroup], bytes_max: int = _BYTES_MAX) -> list[SourcedGroup]:
     """As many of the first groups as can be followed at a time."""
     return [each for each, size in zip(groups, accumulate(map(_size, groups)), strict=True) if size <= bytes_max]
 
@@ -46,8 +46,8 @@ def _size(group: SourcedGroup) -> int:
 def read_groups(transaction: Transaction, command: ReadGroups, context: Context) -> Result:
     """The groups of earlier reviews make room, so that no review can keep another one from reading its groups."""
     wanted = [SourcedGroup(*each) for each in command.groups]
-    if fitting(wanted) != wanted or not all(
-        transaction.packed(DIRECTORY_REPORTS, each.source.encode()) is not None
+    if select_fitting(wanted) != wanted or not all(
+        transaction.read_packed(DIRECTORY_REPORTS, each.source.encode()) is not None
         and memberships.is_group(each.name, context.command_version)
         for each in wanted
     ):
@@ -56,5 +56,7 @@ def read_groups(transaction: Transaction, command: ReadGroups, context: Context)
     for reviewed in transaction.read(REVIEWED_GROUPS, SINGLE) or ():
         if context.now_ms < reviewed.until_ms:
             ends.setdefault(SourcedGroup(reviewed.lease, reviewed.name), reviewed.until_ms)
-    transaction.write(REVIEWED_GROUPS, SINGLE, tuple(ReviewedGroup(*each, ends[each]) for each in fitting([*ends])))
+    transaction.write(
+        REVIEWED_GROUPS, SINGLE, tuple(ReviewedGroup(*each, ends[each]) for each in select_fitting([*ends]))
+    )
     return RESULT_OK

@@ -86,7 +86,7 @@ def index_of(reads: Reads, stored: RuleList | None) -> RuleIndex:
     return RuleIndex(rules, stored.revision)
 
 
-def packed(rules: Sequence[Rule]) -> bytes:
+def pack_rules(rules: Sequence[Rule]) -> bytes:
     """Pack rules for `index_of`. Later fields that a rule doesn't use are left out, so that older nodes can read it."""
     return msgspec.msgpack.encode([fields_of(rule, "continues" if rule.schedule else "schedule") for rule in rules])
 
@@ -152,8 +152,8 @@ def directories(reads: Reads, now_ms: int) -> dict[str, DirectoryReport]:
 
 def awaited_groups(reads: Reads, index: RuleIndex, now_ms: int) -> list[str]:
     """The groups of a list that a directory connector has not looked up yet, or that are ambiguous, in order."""
-    known = known_groups.of(reads, now_ms)
-    groups = ((text, known.in_rule(text)) for text in sorted(index.groups.named))
+    known = known_groups.current_view(reads, now_ms)
+    groups = ((text, known.parse_rule_group(text)) for text in sorted(index.groups.named))
     return [text for text, group in groups if known.is_awaited(group) or known.is_ambiguous(reads, group)]
 
 
@@ -180,11 +180,11 @@ def replace_rules(
     waits = not command.at_once and _waits(transaction, index, together or {}, context.now_ms)
     if not waits and not reverts and shuts_out_operators(transaction, index, context.now_ms):
         raise Refused(Code.FAILED_PRECONDITION, "rules_shut_out")
-    events = [context.change("rules_waiting" if waits else "rules_changed", str(stored.revision))]
+    events = [context.change_event("rules_waiting" if waits else "rules_changed", str(stored.revision))]
     if context.command_version >= features.EXTENDED_RULES:
         before = _rules.decode(contents.content_of(transaction, latest(transaction).rules)) if command.replaces else ()
         events += differences.events_of(before, index.rules, stored.revision, context)
-    kept.before_rules_change(transaction, latest(transaction), context)
+    kept.on_rules_change(transaction, latest(transaction), context)
     transaction.delete(RULE_LISTS, WAITING)
     transaction.write(RULE_LISTS, WAITING if waits else ACTIVE, stored)
     named_users.tidy(transaction)
@@ -193,8 +193,10 @@ def replace_rules(
 
 
 def _waits(reads: Reads, index: RuleIndex, together: Mapping[str, tuple[str, ...]], now_ms: int) -> bool:
-    coming = (replace(permitted.of(reads, name), written=each) for name, each in together.items())
-    return bool(awaited_groups(reads, index, now_ms)) or any(permitted.awaited(reads, each, now_ms) for each in coming)
+    coming = (replace(permitted.permission_of(reads, name), written=each) for name, each in together.items())
+    return bool(awaited_groups(reads, index, now_ms)) or any(
+        permitted.awaited_groups(reads, each, now_ms) for each in coming
+    )
 
 
 @handles(ReportGroups)
@@ -214,7 +216,7 @@ def report_groups(transaction: Transaction, command: ReportGroups, context: Cont
     if waiting is None:
         return Result(Code.OK, events=events)
     index = index_of(transaction, waiting)
-    together = {name: permitted.of(transaction, name).written for name in waiting.together or ()}
+    together = {name: permitted.permission_of(transaction, name).written for name in waiting.together or ()}
     if _waits(transaction, index, together, context.now_ms) or (
         waiting.together is None and shuts_out_operators(transaction, index, context.now_ms)
     ):
@@ -224,7 +226,7 @@ def report_groups(transaction: Transaction, command: ReportGroups, context: Cont
     events += tuple(permitted.follow_report(transaction, context) if together else ())
     named_users.tidy(transaction)
     contents.tidy(transaction, (), context)
-    return Result(Code.OK, events=(*events, context.change("rules_changed", str(waiting.revision))))
+    return Result(Code.OK, events=(*events, context.change_event("rules_changed", str(waiting.revision))))
 
 
 def shuts_out_operators(reads: Reads, index: RuleIndex, now_ms: int) -> bool:
@@ -275,7 +277,7 @@ def _operators(reads: Reads) -> Iterator[tuple[str, list[Token]]]:
             for each in user.token_ids
             if (token := reads.read(TOKENS, each.encode())) is not None
             and token.status is TokenStatus.ACTIVE
-            and reads.packed(APP_DEVICES, each.encode()) is None
+            and reads.read_packed(APP_DEVICES, each.encode()) is None
             and device_trust.opens_console(token, staff)
         ]
         if devices:

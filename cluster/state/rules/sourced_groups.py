@@ -9,7 +9,7 @@ from typing import Final, NamedTuple
 
 from cluster.state.core import features
 from cluster.state.core.names import GROUP, LEASE_NAME, SOURCED_GROUP
-from cluster.state.rules.deciding import folded
+from cluster.state.rules.deciding import fold_name
 
 LOCAL: Final = "local"
 BARE: Final = ""
@@ -22,12 +22,12 @@ class SourcedGroup(NamedTuple):
     name: str
 
     @classmethod
-    def of(cls, text: str) -> "SourcedGroup":
+    def parse(cls, text: str) -> "SourcedGroup":
         """Parse a group as it was typed. For the groups of a rule, call `KnownGroups.in_rule`."""
         source, colon, name = text.strip(" ").partition(":")
         if colon and LEASE_NAME.fullmatch(source):
-            return cls(source, folded(name.strip(" ")))
-        return cls(BARE, folded(text.strip(" ")))
+            return cls(source, fold_name(name.strip(" ")))
+        return cls(BARE, fold_name(text.strip(" ")))
 
     def __str__(self) -> str:
         return f"{self.source}:{self.name}" if self.source else self.name
@@ -40,4 +40,4 @@ def is_spelling(text: str, command_version: int) -> bool:
 
 def groups_in(text: str) -> list[SourcedGroup]:
     """Parse a list that is separated by semicolons, since distinguished names contain commas."""
-    return [SourcedGroup.of(each) for each in text.split(";") if each]
+    return [SourcedGroup.parse(each) for each in text.split(";") if each]

@@ -18,7 +18,7 @@ def strictest(possible: Sequence[Rule], certain: Rule | None) -> Rule | None:
     rules = [*possible, certain or WITHOUT_RULE]
     if denial := next((each for each in rules if each.action is Action.DENY), None):
         return denial
-    requiring = _requiring(rules)
+    requiring = _select_requiring(rules)
     action = Action.REQUIRE if requiring else Action.SKIP
     methods = METHODS.intersection(*(each.methods for each in rules if each.methods))
     combined = replace(
@@ -35,14 +35,18 @@ def strictest(possible: Sequence[Rule], certain: Rule | None) -> Rule | None:
 
 def remembering_of(rules: Sequence[Rule]) -> Rule:
     """A rule with the `remember_ms` that all of these allow. It has `applications` if that also covers Entra ID."""
-    remember_ms = min(each.remember_ms for each in _requiring(rules) or rules)
+    remember_ms = min(each.remember_ms for each in _select_requiring(rules) or rules)
     covers_entra = all(each.applications and each.remember_ms >= remember_ms for each in rules)
     return Rule("", rules[0].applications if covers_entra else (), remember_ms=remember_ms)
 
 
 def unenrolled_of(rules: Sequence[Rule]) -> Unenrolled:
     """What all of these rules allow a user who has never had a factor."""
-    return Unenrolled.ALLOW if _unenrolled(_requiring(rules) or rules) is Unenrolled.ALLOW else _unenrolled(rules)
+    return (
+        Unenrolled.ALLOW
+        if _common_unenrolled(_select_requiring(rules) or rules) is Unenrolled.ALLOW
+        else _common_unenrolled(rules)
+    )
 
 
 def results_of(rule: Rule | None) -> tuple[object, ...]:
@@ -52,12 +56,12 @@ def results_of(rule: Rule | None) -> tuple[object, ...]:
     return rule.action, frozenset(rule.methods or METHODS), rule.remember_ms, rule.unenrolled, limits
 
 
-def _requiring(rules: Sequence[Rule]) -> list[Rule]:
+def _select_requiring(rules: Sequence[Rule]) -> list[Rule]:
     """A rule that skips admits more than `remember` and `allow` do. Its other results count where it can't skip."""
     return [each for each in rules if each.action is Action.REQUIRE or each.unenrolled is Unenrolled.FORWARD]
 
 
-def _unenrolled(rules: Sequence[Rule]) -> Unenrolled:
+def _common_unenrolled(rules: Sequence[Rule]) -> Unenrolled:
     choices = {each.unenrolled for each in rules}
     if len(choices) == 1:
         return rules[0].unenrolled

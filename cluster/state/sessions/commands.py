@@ -5,12 +5,12 @@ from enum import IntEnum
 from cluster.state.core import answers
 from cluster.state.core.commands import Command, Effect, Passkey, allow
 from cluster.state.core.records import PinFinding, Record, Role
-from cluster.state.sign_in.commands import VerifyApart, VerifyPasskey, VerifyPinApart
+from cluster.state.sign_in.commands import VerifyPasskey, VerifyPinWithoutPassword, VerifyWithoutPassword
 from cluster.state.sign_in.records import PinHash
 from cluster.state.users.records import Method
 
 
-class OpenByCode(VerifyApart, frozen=True):
+class OpenByCode(VerifyWithoutPassword, frozen=True):
     """Opens a session if the passcode is accepted. The result has the session's key."""
 
     KIND = 63
@@ -18,7 +18,7 @@ class OpenByCode(VerifyApart, frozen=True):
     ANSWER = answers.RECORD_KEY  # of the session
 
 
-class OpenByPin(VerifyPinApart, frozen=True):
+class OpenByPin(VerifyPinWithoutPassword, frozen=True):
     """Opens a session if a passcode that begins with a PIN is accepted. The result has the session's key."""
 
     KIND = 64
@@ -39,7 +39,7 @@ class OpenByLink(Command, frozen=True):
     address: str = ""
 
 
-class OpenForPin(VerifyApart, frozen=True):
+class OpenForPin(VerifyWithoutPassword, frozen=True):
     """Opens a session that sets the first PIN, for a link and a code. The link is given as in OpenByLink."""
 
     KIND = 123

@@ -34,7 +34,7 @@ def send_enrollment(transaction: Transaction, command: SendEnrollment, context: 
     if exposure.awaits_review(transaction, command.user_id.encode(), details.mail):
         raise Refused(Code.FAILED_PRECONDITION, "address_unreviewed")
     outbox.put(transaction, kind, command.user_id, details.mail, details.language, context)
-    return context.done("enrolment_requested", command.user_id)
+    return context.user_result("enrolment_requested", command.user_id)
 
 
 @handles(ShowLink)
@@ -48,7 +48,7 @@ def show_link(transaction: Transaction, command: ShowLink, context: Context) -> 
         raise Refused(Code.FAILED_PRECONDITION, "link_of_staff")
     if transaction.count(LINKS) >= LINKS_MAX:
         raise Refused(Code.FAILED_PRECONDITION, "links_max")
-    drawn = links.drawn_for(transaction, context.client, context.request_id, command.user_id)
+    drawn = links.derive_secret(transaction, context.client, context.request_id, command.user_id)
     secret = links.put(transaction, command.user_id, drawn, context, for_pin=kind is MailKind.CHOOSE_PIN, shown=True)
     shown = context.event("link_shown", command.user_id)
     # A welcome email that is sent later would replace this link.
@@ -66,7 +66,7 @@ def _prepare(transaction: Transaction, user_id: str, context: Context) -> MailKi
         raise Refused(Code.FAILED_PRECONDITION, "user_state")
     if not context.rules.own.enrolment:
         raise Refused(Code.FAILED_PRECONDITION, "not_by_oneself")
-    kind = links.needed(transaction, key, context.now_ms)
+    kind = links.needed_mail_kind(transaction, key, context.now_ms)
     if kind is None:
         raise Refused(Code.FAILED_PRECONDITION, "has_factor")
     if kind is MailKind.ENROLMENT and not working_factors.has_any(transaction, key, context.now_ms):

@@ -48,7 +48,7 @@ def secret_of(text: str) -> bytes:
         return b""
 
 
-def usable(reads: Reads, key: bytes, browser: bytes, now_ms: int) -> Link | None:
+def find_usable(reads: Reads, key: bytes, browser: bytes, now_ms: int) -> Link | None:
     """The link, if it works in this browser. `browser` is a digest."""
     link = reads.read(LINKS, key)
     if link is None or now_ms >= link.until_ms or len(browser) != BROWSER_BYTES:
@@ -65,7 +65,7 @@ def usable(reads: Reads, key: bytes, browser: bytes, now_ms: int) -> Link | None
 
 def usable_for_pin(reads: Reads, key: bytes, browser: bytes, user_id: str, context: Context) -> Link | None:
     """The link, if this user may set a PIN with it in this browser."""
-    link = usable(reads, key, browser, context.now_ms) if context.rules.own.enrolment else None
+    link = find_usable(reads, key, browser, context.now_ms) if context.rules.own.enrolment else None
     return link if link is not None and link.for_pin and link.user_id == user_id else None
 
 
@@ -77,7 +77,7 @@ def is_needed(reads: Reads, key: bytes, now_ms: int, *, for_pin: bool) -> bool:
 
 def lacks_pin(reads: Reads, key: bytes) -> bool:
     """Whether the user needs a PIN, and has none."""
-    return reads.packed(PINS, key) is None and needs_pin(reads, key)
+    return reads.read_packed(PINS, key) is None and needs_pin(reads, key)
 
 
 def may_choose_pin(reads: Reads, key: bytes) -> bool:
@@ -96,7 +96,7 @@ def needs_pin(reads: Reads, key: bytes) -> bool:
     return is_required or (details.pin_mode and not methods_of(reads, details).isdisjoint(LEASE_OF))
 
 
-def needed(reads: Reads, key: bytes, now_ms: int) -> MailKind | None:
+def needed_mail_kind(reads: Reads, key: bytes, now_ms: int) -> MailKind | None:
     """Return the kind of email whose link the user needs in order to sign in, or None if nothing is missing."""
     if is_needed(reads, key, now_ms, for_pin=False):
         return MailKind.ENROLMENT
@@ -156,6 +156,6 @@ def put(
     return secret
 
 
-def drawn_for(reads: Reads, client: str, request_id: str, user_id: str) -> bytes:
+def derive_secret(reads: Reads, client: str, request_id: str, user_id: str) -> bytes:
     """The random part of a link that is shown. It is derived from the request, so a retry gets the same one."""
     return sessions.secret_of(reads, client, f"link {request_id} {user_id}", b"")[:_SECRET_BYTES]

@@ -74,7 +74,7 @@ def set_own_pin(transaction: Transaction, command: SetOwnPin, context: Context) 
         long_locks.take_back_pins(transaction, key, counted)
     if facts.recent:
         raise Refused(Code.FAILED_PRECONDITION, "new_pin")
-    pins.write(transaction, session.user_id, facts.hash, context, must_change=False)
+    pins.write_pin(transaction, session.user_id, facts.hash, context, must_change=False)
     is_known = is_first and session.announced
     told = () if is_known else own_rights.tell(transaction, session.user_id, "pin", context)
     return Result(Code.OK, Reason.ACCEPTED, events=(context.event("pin_changed", session.user_id), *told))
@@ -124,7 +124,7 @@ def try_own_phone(transaction: Transaction, command: TryOwnPhone, context: Conte
         return Result(Code.OK, Reason.LIMITED)
     tried = TryPhone(command.to, command.method, command.language)
     begun = challenges.try_phone(transaction, tried, context, apart=context.command_version >= features.SECOND_PROOFS)
-    if challenge_id := tried.ANSWER.of(begun):
+    if challenge_id := tried.ANSWER.value_of(begun):
         own = sessions.access_of(transaction, session.user_id)
         own = replace(own, tested=challenge_id, tested_field=command.field)
         sessions.write_access(transaction, session.user_id, own)
@@ -154,8 +154,8 @@ def confirm_own_phone(transaction: Transaction, command: ConfirmOwnPhone, contex
     changed = user_details.change_own(transaction, session.user_id, values, context, is_known=is_known)
     key = session.user_id.encode()
     number = challenge.phone.number
-    if number not in details.phones_at(context.now_ms) or number in provenance.listed(transaction, key):
-        provenance.record(transaction, key, number, provenance.of_session(transaction, session))
+    if number not in details.phones_at(context.now_ms) or number in provenance.read_proofs(transaction, key):
+        provenance.record_proofs(transaction, key, number, provenance.proofs_of_session(transaction, session))
     return replace(changed, reason=Reason.ACCEPTED)
 
 
@@ -192,7 +192,7 @@ def set_own_details(transaction: Transaction, command: SetOwnDetails, context: C
         elif name == "method":
             own_rights.check(transaction, command.session, "method", context)
             method = FIELDS[name].parse(text)
-            if method not in working_factors.choices(transaction, key, context.now_ms):
+            if method not in working_factors.selectable_methods(transaction, key, context.now_ms):
                 raise Refused(Code.INVALID_ARGUMENT, name)
             others = details.methods - {Method.OATH_TOKEN, method}
             values |= {name: method, "allowed": tuple(sorted(others))}

@@ -32,11 +32,13 @@ def add_own_app(transaction: Transaction, command: AddOwnApp, context: Context) 
             return Result(Code.OK, value=own.pending)
         lifecycle.remove_token(transaction, own.pending, pending)
     token_id, token = lifecycle.new_token(transaction, AddToken(session.user_id, TokenType.TOTP, pending=True), context)
-    token = replace(token, added_with=provenance.of_session(transaction, session))
-    lifecycle.give(transaction, session.user_id, token_id, token, context, device_trust.added_by(context, session))
+    token = replace(token, added_with=provenance.proofs_of_session(transaction, session))
+    lifecycle.give_to_user(
+        transaction, session.user_id, token_id, token, context, device_trust.origin_of_device(context, session)
+    )
     own = replace(own, pending=token_id, pending_in=command.session)
     sessions.write_access(transaction, session.user_id, own)
-    return context.done("token_added", session.user_id, token_id)
+    return context.user_result("token_added", session.user_id, token_id)
 
 
 @handles(ConfirmOwnApp)
@@ -47,7 +49,7 @@ def confirm_own_app(transaction: Transaction, command: ConfirmOwnApp, context: C
     """
     session = own_rights.check(transaction, command.session, "devices", context)
     name = own_rights.device_name(command.name)
-    token = _own(transaction, session.user_id, command.token_id)
+    token = _require_own_token(transaction, session.user_id, command.token_id)
     own = sessions.access_of(transaction, session.user_id)
     if (own.pending, own.pending_in) != (command.token_id, command.session):
         raise Refused(Code.NOT_FOUND, "token_id")
@@ -59,31 +61,35 @@ def confirm_own_app(transaction: Transaction, command: ConfirmOwnApp, context: C
         return Result(Code.OK, Reason.WRONG)
     if outcome.verdict is not Verdict.ACCEPTED:
         return Result(Code.OK, Reason.REPLAYED if outcome.verdict is Verdict.REPLAYED else Reason.WRONG)
-    used = code_search.used(token, outcome.position, context.now_ms)
-    confirmed = replace(used, status=TokenStatus.ACTIVE, name=name, added_by=device_trust.added_by(context, session))
+    used = code_search.use_code(token, outcome.position, context.now_ms)
+    confirmed = replace(
+        used, status=TokenStatus.ACTIVE, name=name, added_by=device_trust.origin_of_device(context, session)
+    )
     transaction.write(TOKENS, command.token_id.encode(), confirmed)
-    return own_rights.added(transaction, session.user_id, command.token_id, "token_confirmed", context, command.session)
+    return own_rights.finish_adding_device(
+        transaction, session.user_id, command.token_id, "token_confirmed", context, command.session
+    )
 
 
 @handles(RenameDevice)
 def rename_device(transaction: Transaction, command: RenameDevice, context: Context) -> Result:
     session = own_rights.check(transaction, command.session, "devices", context)
-    token = _own(transaction, session.user_id, command.token_id)
+    token = _require_own_token(transaction, session.user_id, command.token_id)
     named = replace(token, name=own_rights.device_name(command.name))
     transaction.write(TOKENS, command.token_id.encode(), named)
-    return context.done("token_renamed", session.user_id, command.token_id)
+    return context.user_result("token_renamed", session.user_id, command.token_id)
 
 
 @handles(RemoveDevice)
 def remove_device(transaction: Transaction, command: RemoveDevice, context: Context) -> Result:
     """Delete one of the user's devices, or unassign it if it has a serial number. The last factor cannot be removed."""
     session = own_rights.check(transaction, command.session, "devices", context)
-    token = _own(transaction, session.user_id, command.token_id)
+    token = _require_own_token(transaction, session.user_id, command.token_id)
     if token.status is TokenStatus.ACTIVE:
         own_rights.keep_a_factor(transaction, session.user_id, context, but=command.token_id)
-    device = ("removed", *own_rights.described(transaction, command.token_id))
+    device = ("removed", *own_rights.describe_device(transaction, command.token_id))
     if token.serial:
-        lifecycle.take(transaction, command.token_id, token)
+        lifecycle.take_from_user(transaction, command.token_id, token)
         lifecycle.put_into_stock(transaction, command.token_id, token, context)
         kind = "token_unassigned"
     else:
@@ -91,7 +97,7 @@ def remove_device(transaction: Transaction, command: RemoveDevice, context: Cont
         lifecycle.remove_token(transaction, command.token_id, token)
         kind = "token_deleted"
     told = own_rights.tell(transaction, session.user_id, "device", context, device)
-    done = context.done(kind, session.user_id, command.token_id)
+    done = context.user_result(kind, session.user_id, command.token_id)
     return replace(done, events=(*done.events, *told))
 
 
@@ -102,7 +108,9 @@ def issue_own_recovery_codes(transaction: Transaction, command: IssueOwnRecovery
     if not working_factors.has_any(transaction, session.user_id.encode(), context.now_ms):
         raise Refused(Code.FAILED_PRECONDITION, "no_factor")
     issued = issue_recovery_codes(transaction, IssueRecoveryCodes(session.user_id), context)
-    provenance.record(transaction, session.user_id.encode(), RECOVERY_CODE, provenance.of_session(transaction, session))
+    provenance.record_proofs(
+        transaction, session.user_id.encode(), RECOVERY_CODE, provenance.proofs_of_session(transaction, session)
+    )
     if own_rights.is_announced(transaction, command.session):
         return issued
     return replace(
@@ -110,7 +118,7 @@ def issue_own_recovery_codes(transaction: Transaction, command: IssueOwnRecovery
     )
 
 
-def _own(transaction: Transaction, user_id: str, token_id: str) -> Token:
+def _require_own_token(transaction: Transaction, user_id: str, token_id: str) -> Token:
     token = transaction.read(TOKENS, token_id.encode())
     if token is None or token.user_id != user_id:
         raise Refused(Code.NOT_FOUND, "token_id")

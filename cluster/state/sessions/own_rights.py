@@ -65,10 +65,12 @@ def device_name(name: str) -> str:
     return name
 
 
-def added(transaction: Transaction, user_id: str, token_id: str, kind: str, context: Context, session: bytes) -> Result:
+def finish_adding_device(
+    transaction: Transaction, user_id: str, token_id: str, kind: str, context: Context, session: bytes
+) -> Result:
     """Finish adding a working device: invalidate the emailed link, notify the user, and return the result."""
     links.end(transaction, user_id)
-    device = ("added", *described(transaction, token_id))
+    device = ("added", *describe_device(transaction, token_id))
     told = tell(transaction, user_id, "device", context, device) if announces(transaction, session, context) else ()
     events = (context.event(kind, user_id, token_id), *told)
     return Result(Code.OK, Reason.ACCEPTED, token_id, events=events)
@@ -94,12 +96,12 @@ def is_announced(reads: Reads, key: bytes) -> bool:
     return session is not None and session.announced
 
 
-def described(reads: Reads, token_id: str) -> tuple[str, str]:
+def describe_device(reads: Reads, token_id: str) -> tuple[str, str]:
     """Return the kind and the name of a device, for an email about it."""
     token = reads.read(TOKENS, token_id.encode())
     assert token is not None, "the caller has just read or written it"
     if token.type is TokenType.PASSKEY:
-        return "passkey" if reads.packed(APP_DEVICES, token_id.encode()) is None else "app", token.name
+        return "passkey" if reads.read_packed(APP_DEVICES, token_id.encode()) is None else "app", token.name
     return "hardware" if token.serial else "authenticator", token.name or token.serial
 
 

@@ -58,13 +58,13 @@ _REQUEST_BYTES: Final = 8
 @handles(OpenByCode)
 def open_by_code(transaction: Transaction, command: OpenByCode, context: Context) -> Result:
     result = authentication.verify(transaction, command, context)
-    return _opened(transaction, command.user_id, result, context, confirmed=False)
+    return _open_if_accepted(transaction, command.user_id, result, context, confirmed=False)
 
 
 @handles(OpenByPin)
 def open_by_pin(transaction: Transaction, command: OpenByPin, context: Context) -> Result:
     result = pins.verify_pin(transaction, command, context)
-    return _opened(transaction, command.user_id, result, context, confirmed=True)
+    return _open_if_accepted(transaction, command.user_id, result, context, confirmed=True)
 
 
 @handles(OpenByPasskey)
@@ -75,8 +75,10 @@ def open_by_passkey(transaction: Transaction, command: OpenByPasskey, context: C
         return replace(result, value="")
     confirmed = device_trust.counts_as_two(token)
     is_earlier = context.command_version >= features.DEVICE_TRUST and confirmed and not device_trust.is_trusted(token)
-    result = _opened(transaction, token.user_id, result, context, confirmed=confirmed, by_earlier_passkey=is_earlier)
-    key = command.ANSWER.of(result)
+    result = _open_if_accepted(
+        transaction, token.user_id, result, context, confirmed=confirmed, by_earlier_passkey=is_earlier
+    )
+    key = command.ANSWER.value_of(result)
     session = sessions.session_of(transaction, key, context.now_ms)
     if token.unvouched and not token.approved:
         session = replace(session, by_unvouched_passkey=True)
@@ -113,9 +115,11 @@ def open_by_call(transaction: Transaction, command: OpenByCall, context: Context
     proof = Proof.APP if challenge.method is Method.APP else Proof.PHONE_CALL
     if link is not None:
         links.hold(transaction, command.link, link, command.browser)
-        return _opened(transaction, challenge.user_id, accepted, context, confirmed=False, proof=proof, for_pin=True)
+        return _open_if_accepted(
+            transaction, challenge.user_id, accepted, context, confirmed=False, proof=proof, for_pin=True
+        )
     confirmed = challenge.pin or not challenge.apart
-    return _opened(transaction, challenge.user_id, accepted, context, confirmed=confirmed, proof=proof)
+    return _open_if_accepted(transaction, challenge.user_id, accepted, context, confirmed=confirmed, proof=proof)
 
 
 def _is_for_portal(transaction: Transaction, challenge_id: bytes, challenge: Challenge) -> bool:
@@ -139,27 +143,28 @@ def open_for_pin(transaction: Transaction, command: OpenForPin, context: Context
     result = authentication.verify_code(transaction, command, context)
     if result.decision is Decision.ACCEPT:
         links.hold(transaction, command.link, link, command.browser)
-    return _opened(transaction, command.user_id, result, context, confirmed=False, for_pin=True)
+    return _open_if_accepted(transaction, command.user_id, result, context, confirmed=False, for_pin=True)
 
 
 @handles(OpenByLink)
 def open_by_link(transaction: Transaction, command: OpenByLink, context: Context) -> Result:
     """Open a session with a link. The link then works only in this browser, until a device is confirmed."""
-    link = links.usable(transaction, command.link, command.browser, context.now_ms)
+    link = links.find_usable(transaction, command.link, command.browser, context.now_ms)
     if link is None or link.for_pin or not context.rules.own.enrolment:
         return _REFUSED
     verdict = enforcement.verdict_for(transaction, command, link.user_id, context)
-    if reason := enforcement.refusal(verdict.rule):  # a link is for users without a method, so `methods` don't apply
+    # A link is for users without a method, so `working_methods` don't apply.
+    if reason := enforcement.refusal(verdict.rule):
         event = replace(context.event("verify", link.user_id), reason=reason, application=PORTAL_APPLICATION)
         return Result(Code.OK, reason, events=enforcement.events_of(replace(event, address=command.address), verdict))
     used = () if link.holder else (context.event("link_used", link.user_id),)
     links.hold(transaction, command.link, link, command.browser)
     failure_budget.note_browser(transaction, link.user_id.encode(), context)
     accepted = Result(Code.OK, Reason.ACCEPTED, events=used)
-    return _opened(transaction, link.user_id, accepted, context, confirmed=False, proof=Proof.LINK)
+    return _open_if_accepted(transaction, link.user_id, accepted, context, confirmed=False, proof=Proof.LINK)
 
 
-def _opened(
+def _open_if_accepted(
     transaction: Transaction,
     user_id: str,
     result: Result,
@@ -184,7 +189,7 @@ def _opened(
         confirmed=confirmed,
         for_pin=for_pin,
         by_earlier_passkey=by_earlier_passkey,
-        added_with=provenance.of(transaction, user_id.encode(), result.token_id),
+        added_with=provenance.proofs_of(transaction, user_id.encode(), result.token_id),
     )
     return replace(result, value=OpenByCode.ANSWER.encode(key), events=(*result.events, event))
 
@@ -251,7 +256,9 @@ def _is_other_account(transaction: Transaction, user_id: str, directory_id: str)
 def _reserve_password(
     transaction: Transaction, user_id: str, holder: str, session: Session | None, context: Context
 ) -> bool:
-    reachable = set(working_factors.methods(transaction, user_id.encode(), context.now_ms)) - {Method.OATH_TOKEN}
+    reachable = set(working_factors.working_methods(transaction, user_id.encode(), context.now_ms)) - {
+        Method.OATH_TOKEN
+    }
     if session is None and not reachable:
         return False
     if context.command_version >= features.PASSWORD_ALLOWANCE:

@@ -103,18 +103,20 @@ class OwnAccess(Record, frozen=True):
     caller_check: CallerCheck | None = None
 
 
-def _opened_by(_key: bytes, packed: bytes) -> tuple[bytes]:
+def _terms_of_session(_key: bytes, packed: bytes) -> tuple[bytes]:
     return (SESSIONS.decode(packed).client.encode(),)
 
 
-def _spent_by(_key: bytes, packed: bytes) -> tuple[bytes, ...]:
+def _terms_of_spent_challenge(_key: bytes, packed: bytes) -> tuple[bytes, ...]:
     return (client.encode(),) if isinstance(client := SPENT.decode(packed), str) else ()
 
 
 # In portals and the console, by `expiring.key_of`.
-SESSIONS: Final[Table[Session]] = Table("sessions", Session, later_fields=10, in_order=True, terms=_opened_by)
+SESSIONS: Final[Table[Session]] = Table("sessions", Session, later_fields=10, in_order=True, terms=_terms_of_session)
 LINKS: Final = Table("links", Link, later_fields=2, in_order=True)  # to the portal, by `expiring.key_of`
 # The challenges that were answered, by `expiring.key_of`. Each has its client, or True before features.SHARED_TABLES.
-SPENT: Final[Table[bool | str]] = Table("spent", cast("type[bool | str]", bool | str), in_order=True, terms=_spent_by)
+SPENT: Final[Table[bool | str]] = Table(
+    "spent", cast("type[bool | str]", bool | str), in_order=True, terms=_terms_of_spent_challenge
+)
 SELF_ENROLLED: Final = Table("self_enrolled", bool, of_user=RESTORED, revoked=KEPT)  # see `self_enrollment`
 OWN_ACCESS: Final = Table("own_access", OwnAccess, later_fields=2, of_user=DISCARDED, revoked=ENDED)

@@ -16,7 +16,7 @@ from cluster.state.core import features
 from cluster.state.core.commands import Command
 from cluster.state.core.context import Context, Reads
 from cluster.state.core.results import Event, Reason, Result
-from cluster.state.core.store import ERASED, ERASED_IF_LOST, OF_A_USER, Table, Transaction
+from cluster.state.core.store import ERASED, ERASED_IF_LOST, USER_TABLES, Table, Transaction
 from cluster.state.mail import outbox
 from cluster.state.mail.commands import FinishMail
 from cluster.state.sessions import sessions
@@ -71,7 +71,7 @@ def _revokes(before: Reads, after: Reads, event: Event) -> bool:
         token = before.read(TOKENS, event.token_id.encode())
         return token is not None and token.status is not TokenStatus.PENDING
     if event.kind in _OF_PINS:
-        return before.packed(PINS, key) is not None
+        return before.read_packed(PINS, key) is not None
     if event.kind in _ALWAYS:
         return True
     was = before.read(USER_DETAILS, key) or NOBODY
@@ -95,9 +95,9 @@ def _resets_codes(before: Reads, after: Reads, event: Event) -> bool:
 
 def _erase(transaction: Transaction, event: Event, context: Context) -> None:
     """Delete the records that are declared so. Restoring an earlier user of the account must not bring them back."""
-    erased = [each for each in OF_A_USER if each.revoked is ERASED_IF_LOST and event.kind == "phone_lost"]
+    erased = [each for each in USER_TABLES if each.revoked is ERASED_IF_LOST and event.kind == "phone_lost"]
     if context.command_version >= features.ERASED_ADDRESSES:
-        always: list[Table[Any]] = [each for each in OF_A_USER if each.revoked is ERASED]
+        always: list[Table[Any]] = [each for each in USER_TABLES if each.revoked is ERASED]
         deleted_users.erase_kept(transaction, event.user_id, always)
         erased += always
     for table in erased:
@@ -136,6 +136,8 @@ def _end_challenge(transaction: Transaction, user_id: str, context: Context) -> 
         return ()
     key = user_id.encode()
     after_password = latest.place.password
-    reason = challenges.barred(transaction, key, latest.application, context, after_password=after_password)
+    reason = challenges.find_barring_reason(
+        transaction, key, latest.application, context, after_password=after_password
+    )
     reason = reason or Reason.CANCELLED
     return (challenge_ends.end(transaction, own.latest, latest, reason, context),)

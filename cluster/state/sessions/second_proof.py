@@ -52,8 +52,8 @@ _pin_check: Final = msgspec.msgpack.Decoder(PinCheck)
 def available(reads: Reads, user_id: str) -> tuple[SecondProof, ...]:
     """The second proofs that the user can give, besides the directory's password."""
     key = user_id.encode()
-    found = [SecondProof.PIN] if reads.packed(PINS, key) is not None else []
-    if any(map(device_trust.counts_as_two, working_factors.passkeys(reads, key))):
+    found = [SecondProof.PIN] if reads.read_packed(PINS, key) is not None else []
+    if any(map(device_trust.counts_as_two, working_factors.active_passkeys(reads, key))):
         found.append(SecondProof.PASSKEY)
     return tuple(found) or ((SecondProof.EMAIL,) if may_use_email(reads, user_id) else ())
 
@@ -132,10 +132,10 @@ def _decide_proof(
             transaction, session.user_id, SECOND_PROOF_FAILURES, guess, context, is_possible=is_right is not None
         )
         return Result(Code.OK, Reason.WRONG, events=locked)
-    long_locks.restart(transaction, user_key, SECOND_PROOF_FAILURES)
+    long_locks.restart_streak(transaction, user_key, SECOND_PROOF_FAILURES)
     transaction.delete(SECOND_PROOF_FAILURES, user_key)
     sessions.confirm(transaction, key, session)
-    confirmed = context.change("session_confirmed", proof.name.lower(), session.user_id)
+    confirmed = context.change_event("session_confirmed", proof.name.lower(), session.user_id)
     return Result(Code.OK, Reason.ACCEPTED, events=(confirmed,))
 
 

@@ -26,7 +26,7 @@ from cluster.state.users.records import NOBODY, USER_DETAILS
 @handles(RequestSetupLink, EmailSetupLink)
 def request_setup_link(transaction: Transaction, command: RequestSetupLink, context: Context) -> Result:
     """Email or show a setup link, if the rules and the rate limits allow one now."""
-    verdict, _, required = requirements.required_for(transaction, command, context)
+    verdict, _, required = requirements.reassess(transaction, command, context)
     if required.outcome is not (Outcome.EMAIL_LINK if command.by_email else Outcome.ENROLL):
         return RESULT_OK
     user_id = command.user_id
@@ -39,9 +39,9 @@ def request_setup_link(transaction: Transaction, command: RequestSetupLink, cont
         outbox.put(transaction, MailKind.ENROLMENT, user_id, details.mail, details.language, context, is_awaited=True)
         key = b""
     else:
-        drawn = links.drawn_for(transaction, context.client, context.request_id, user_id)
+        drawn = links.derive_secret(transaction, context.client, context.request_id, user_id)
         key = expiring.key_of(links.put(transaction, user_id, drawn, context, for_pin=False, shown=True))
-    event = context.change("setup_link_requested", "email" if command.by_email else "page", user_id)
+    event = context.change_event("setup_link_requested", "email" if command.by_email else "page", user_id)
     event = replace(event, application=command.application, address=command.address)
     return Result(
         Code.OK, value=command.ANSWER.encode(key), events=enforcement.events_of(event, verdict._replace(reported=()))
@@ -51,7 +51,7 @@ def request_setup_link(transaction: Transaction, command: RequestSetupLink, cont
 def start_afresh(transaction: Transaction, user_id: str) -> None:
     """Remove the mark from a user without a factor, to whom staff give a link. Earlier links and sessions end."""
     key = user_id.encode()
-    if transaction.packed(SELF_ENROLLED, key) is not None and transaction.packed(RECOVERY_CODES, key) is None:
+    if transaction.read_packed(SELF_ENROLLED, key) is not None and transaction.read_packed(RECOVERY_CODES, key) is None:
         links.end(transaction, user_id)
         sessions.end_others(transaction, user_id)
         transaction.delete(SELF_ENROLLED, key)

@@ -61,7 +61,7 @@ def begin(
     until_ms = context.now_ms + (staff_records.SESSION_MS if in_console else SESSION_MS)
     key = expiring.key_of(secret_of(transaction, context.client, context.request_id, expiring.minute_after(until_ms)))
     own = access_of(transaction, user_id)
-    open_ = [each for each in own.sessions if transaction.packed(SESSIONS, each) is not None and each != key]
+    open_ = [each for each in own.sessions if transaction.read_packed(SESSIONS, each) is not None and each != key]
     for displaced_key in open_[: max(0, len(open_) + 1 - SESSIONS_OF_A_USER_MAX)]:
         transaction.delete(SESSIONS, displaced_key)
         open_.remove(displaced_key)
@@ -69,15 +69,17 @@ def begin(
     session = Session(
         user_id, context.client_short, proof, until_ms, confirmed, in_console, used_ms, for_pin, by_earlier_passkey
     )
-    is_self_enrolled = transaction.packed(SELF_ENROLLED, user_id.encode()) is not None
+    is_self_enrolled = transaction.read_packed(SELF_ENROLLED, user_id.encode()) is not None
     session = replace(session, self_enrolled=is_self_enrolled, added_with=added_with)
     # A session that sets the first PIN also rests on a link, which the intruder doesn't have.
-    if for_pin or not exposure.is_exposed_proof(transaction.unchanged(), user_id.encode(), token_id, context.now_ms):
+    if for_pin or not exposure.is_exposed_proof(
+        transaction.without_changes(), user_id.encode(), token_id, context.now_ms
+    ):
         session = replace(session, stamp=exposure.stamp_of(transaction))
     transaction.write(SESSIONS, key, session)
     write_access(transaction, user_id, replace(own, sessions=(*open_, key)))
     kind = "console_opened" if in_console else "session_opened"
-    return key, context.change(kind, proof.name.lower(), user_id)
+    return key, context.change_event(kind, proof.name.lower(), user_id)
 
 
 def secret_of(reads: Reads, client: str, request_id: str, minute: bytes) -> bytes:
@@ -135,10 +137,10 @@ def write_access(transaction: Transaction, user_id: str, own: OwnAccess) -> None
 
 def drop(transaction: Transaction, user_id: str) -> None:
     """End the user's sessions, link, activation codes and remembered browsers, when the user is deleted or renamed."""
-    if transaction.packed(BROWSERS, user_id.encode()) is not None:
+    if transaction.read_packed(BROWSERS, user_id.encode()) is not None:
         transaction.delete(BROWSERS, user_id.encode())
     if (browsers := transaction.read(WEB_SESSIONS, user_id.encode())) is not None:
-        if (left := browsers.keeping((), command_version_of(transaction))).spent:  # a renamed user can still sign out
+        if (left := browsers.with_only((), command_version_of(transaction))).spent:  # a renamed user can still sign out
             transaction.write(WEB_SESSIONS, user_id.encode(), left)
         else:
             transaction.delete(WEB_SESSIONS, user_id.encode())
@@ -168,7 +170,7 @@ def spend(transaction: Transaction, challenge: bytes, context: Context) -> bool:
     `challenge`: a key that begins with the minute after which the challenge is too old. FAILED_PRECONDITION:
     `spent_max`.
     """
-    if transaction.packed(SPENT, challenge) is not None:
+    if transaction.read_packed(SPENT, challenge) is not None:
         return False
     if not shares.has_room(transaction, SPENT, SPENT_MAX, context):
         raise Refused(Code.FAILED_PRECONDITION, "spent_max")
@@ -179,10 +181,10 @@ def spend(transaction: Transaction, challenge: bytes, context: Context) -> bool:
 
 def forget(store: Store, now_ms: int) -> None:
     """Delete expired sessions, links, activation codes and spent challenges. Called with each log entry."""
-    sessions = expiring.over(store, SESSIONS, now_ms)
-    links = expiring.over(store, LINKS, now_ms)
-    spent = expiring.over(store, SPENT, now_ms)
-    activations = expiring.over(store, ACTIVATIONS, now_ms)
+    sessions = expiring.list_expired(store, SESSIONS, now_ms)
+    links = expiring.list_expired(store, LINKS, now_ms)
+    spent = expiring.list_expired(store, SPENT, now_ms)
+    activations = expiring.list_expired(store, ACTIVATIONS, now_ms)
     if not sessions and not links and not spent and not activations:
         return
     transaction = Transaction(store)

@@ -54,7 +54,7 @@ def set_settings(transaction: Transaction, command: SetSettings, context: Contex
     if before.long_locks and not after.long_locks:
         long_locks.end_all(transaction)
     transaction.write(SETTINGS, SINGLE, after)
-    events = tuple(context.change("settings_changed", f"{name}={values[name]}") for name in sorted(values))
+    events = tuple(context.change_event("settings_changed", f"{name}={values[name]}") for name in sorted(values))
     return Result(Code.OK, events=events)
 
 

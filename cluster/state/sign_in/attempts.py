@@ -32,11 +32,11 @@ _raw_attempts: Final = msgspec.msgpack.Decoder(list[msgspec.Raw])
 
 def remember(transaction: Transaction, key: bytes, latest: Attempt) -> None:
     """Append an attempt to the user's recent ones, without decoding them."""
-    packed = transaction.packed(ATTEMPTS, key)
+    packed = transaction.read_packed(ATTEMPTS, key)
     earlier = [] if packed is None else _raw_attempts.decode(packed)[-(ATTEMPTS_KEPT - 1) :]
     transaction.write_packed(ATTEMPTS, key, _encode([*earlier, latest]))
     if latest.reason in ACCEPTANCES:
-        spraying.clear(transaction, key)
+        spraying.clear_user(transaction, key)
 
 
 def note_page(transaction: Transaction, key: bytes, latest: Attempt, application: str, context: Context) -> None:
@@ -81,7 +81,7 @@ def locked_until_ms(reads: Reads, key: bytes, now_ms: int, lockout_table: Table[
     return max(lock_of(reads, key, now_ms, lockout_table, after_password=False))
 
 
-def locked_apart_until_ms(reads: Reads, key: bytes, now_ms: int) -> int:
+def other_lockouts_end_ms(reads: Reads, key: bytes, now_ms: int) -> int:
     """Until when the user is locked out of sign-ins without a password, or of second proofs; 0 if of neither."""
     return max(
         locked_until_ms(reads, key, now_ms, table) for table in (FAILURES_WITHOUT_PASSWORD, SECOND_PROOF_FAILURES)
@@ -90,7 +90,7 @@ def locked_apart_until_ms(reads: Reads, key: bytes, now_ms: int) -> int:
 
 def locked_anywhere_until_ms(reads: Reads, key: bytes, now_ms: int) -> int:
     """When the last of the user's locks ends; 0 if there is none."""
-    return max(locked_until_ms(reads, key, now_ms), locked_apart_until_ms(reads, key, now_ms))
+    return max(locked_until_ms(reads, key, now_ms), other_lockouts_end_ms(reads, key, now_ms))
 
 
 def has_ordinary_lock(

@@ -44,12 +44,12 @@ from cluster.state.sign_in import (
 from cluster.state.sign_in.commands import (
     IdentifyByCode,
     IdentifyByPin,
+    PinCommand,
     RehashFailure,
     Verify,
-    VerifyApart,
     VerifyHidden,
-    VerifyPinApart,
-    WithPin,
+    VerifyPinWithoutPassword,
+    VerifyWithoutPassword,
 )
 from cluster.state.sign_in.failures import count_failure, replace_fingerprint
 from cluster.state.sign_in.records import (
@@ -73,7 +73,7 @@ from factors.passcode import PasscodeTooLong, normalise
 from factors.pin import SALT_BYTES
 from factors.recovery import CHARACTERS, canonical, has_letter
 
-__all__ = ["Context", "TypedPasscode", "attempt", "verify"]
+__all__ = ["Context", "TypedPasscode", "verify", "verify_with_pin"]
 
 # A dummy that is searched when there is no token, so that every answer takes as long as that to a wrong code.
 NO_TOKEN: Final = Token(
@@ -114,7 +114,7 @@ class TypedPasscode(Record, frozen=True):
         return self.pin is not None and not self.code
 
 
-class _Found(Record, frozen=True):
+class _Finding(Record, frozen=True):
     """The decision about a passcode. `accepted`: (token id, token, position) of each token whose code it is."""
 
     reason: Reason
@@ -136,7 +136,7 @@ class _LockEffect(Enum):
     LIMITS_PIN = auto()  # an issued code follows the PIN, so a wrong PIN also counts as a wrong second proof
 
 
-@handles(Verify, VerifyApart, VerifyHidden, IdentifyByCode)
+@handles(Verify, VerifyWithoutPassword, VerifyHidden, IdentifyByCode)
 def verify(transaction: Transaction, command: Verify, context: Context) -> Result:
     """Verify a passcode without a PIN. Raises Refused: INVALID_ARGUMENT, or STALE if PINs are required."""
     if context.rules.pin_required:
@@ -158,7 +158,7 @@ def verify_code(transaction: Transaction, command: Verify, context: Context) -> 
         whole=(lettered or passcode).encode() or context.generated,
         is_possible=isinstance(command, VerifyHidden) or is_short_code(passcode),
     )
-    return _attempt(transaction, command, context, typed)
+    return _decide_and_record(transaction, command, context, typed)
 
 
 def is_lettered(passcode: str) -> bool:
@@ -169,13 +169,15 @@ def is_lettered(passcode: str) -> bool:
         raise Refused(Code.INVALID_ARGUMENT, "passcode") from None
 
 
-def attempt(transaction: Transaction, command: WithPin, context: Context, typed: TypedPasscode) -> Result:
-    """Decide an attempt to sign in with PIN and code; see `_attempt`. Raises Refused (INVALID_ARGUMENT)."""
+def verify_with_pin(transaction: Transaction, command: PinCommand, context: Context, typed: TypedPasscode) -> Result:
+    """Decide an attempt to sign in with PIN and code; see `_decide_and_record`. Raises Refused (INVALID_ARGUMENT)."""
     _check_fields(command)
-    return _attempt(transaction, command, context, typed)
+    return _decide_and_record(transaction, command, context, typed)
 
 
-def _attempt(transaction: Transaction, command: Verify | WithPin, context: Context, typed: TypedPasscode) -> Result:
+def _decide_and_record(
+    transaction: Transaction, command: Verify | PinCommand, context: Context, typed: TypedPasscode
+) -> Result:
     """Decide a sign-in attempt, count a failure, and record the attempt.
 
     Only WRONG, REPLAYED and TOO_OLD can be failures. In all other cases nothing can be guessed: either no passcode
@@ -185,49 +187,50 @@ def _attempt(transaction: Transaction, command: Verify | WithPin, context: Conte
     key = command.user_id.encode()
     user = transaction.read(USERS, key)
     verdict = enforcement.verdict_for(transaction, command, command.user_id, context)
-    lacks_first_factor = isinstance(command, VerifyApart | VerifyPinApart) or lacks_password(context)
+    is_without_password = isinstance(command, VerifyWithoutPassword | VerifyPinWithoutPassword)
+    lacks_first_factor = is_without_password or lacks_password(context)
     is_over_budget = lacks_first_factor and _is_over_budget(transaction, command, context)
     if user is None or is_over_budget:
         _spend_equal_time(context)
-        refusal = _Found(Reason.UNKNOWN_USER if user is None else Reason.LIMITED)
+        refusal = _Finding(Reason.UNKNOWN_USER if user is None else Reason.LIMITED)
         if user is not None:
-            _record(transaction, key, command, context, refusal)
-        events = failure_budget.count(transaction, command.application, context) if lacks_first_factor else ()
-        return _result(command, context, refusal, verdict, events)
+            _record_attempt(transaction, key, command, context, refusal)
+        events = failure_budget.count_failure(transaction, command.application, context) if lacks_first_factor else ()
+        return _build_result(command, context, refusal, verdict, events)
 
     lockout_table = FAILURES_WITHOUT_PASSWORD if lacks_first_factor else MAIN_FAILURES
     # An identification comes before the password. The rule can refuse only its correct code, which is then used up.
     is_identification = isinstance(command, IdentifyByCode | IdentifyByPin)
     rule = None if is_identification else verdict.rule
-    finding, events = _examine(transaction, user, lockout_table, command, typed, context, rule)
+    finding, events = _check_under_lockout(transaction, user, lockout_table, command, typed, context, rule)
     if finding.reason is Reason.ACCEPTED:
-        _spend(transaction, command, finding, typed, context)
-        if typed.pin is not None and is_due(typed.pin, context.now_ms, context.rules.pin_max_age_ms):
+        _use_up_code(transaction, command, finding, typed, context)
+        if typed.pin is not None and is_pin_due(typed.pin, context.now_ms, context.rules.pin_max_age_ms):
             finding = replace(finding, reason=Reason.PIN_DUE)
-        if is_identification and (refused := _refusal(transaction, verdict.rule, key, finding.token_id)):
-            finding = _Found(refused, finding.token_id)
+        if is_identification and (refused := _find_rule_refusal(transaction, verdict.rule, key, finding.token_id)):
+            finding = _Finding(refused, finding.token_id)
 
     note = enforcement.note_of(verdict) if finding.reason in enforcement.REFUSALS else ""
-    _record(transaction, key, command, context, replace(finding, note=note) if note else finding)
+    _record_attempt(transaction, key, command, context, replace(finding, note=note) if note else finding)
     if finding.reason in ACCEPTANCES:
         events = challenge_ends.end_by_code(transaction, key, context, texted=finding.token_id == TEXT_MESSAGE)
         failure_budget.note_address(transaction, key, command.address, context)
         if finding.token_id == TEXT_MESSAGE and context.command_version >= features.ENROLLMENT_BY_PHONE:
             working_factors.mark_enrolled(transaction, key)
     elif lacks_first_factor:  # every rejection counts, so that the budget does not reveal which users exist
-        events += failure_budget.count(transaction, command.application, context)
-    return _result(command, context, finding, verdict, events)
+        events += failure_budget.count_failure(transaction, command.application, context)
+    return _build_result(command, context, finding, verdict, events)
 
 
-def _examine(
+def _check_under_lockout(
     transaction: Transaction,
     user: User,
     lockout_table: Table[Failures],
-    command: Verify | WithPin,
+    command: Verify | PinCommand,
     typed: TypedPasscode,
     context: Context,
     rule: Rule | None,
-) -> tuple[_Found, tuple[Event, ...]]:
+) -> tuple[_Finding, tuple[Event, ...]]:
     """Check a passcode, and update one lockout's failure count. Also returns an event if this locks the user out.
 
     The invariant: a guess that could have succeeded either counts as a failure, or is refused even if it is right.
@@ -253,9 +256,9 @@ def _examine(
         fingerprint = _fingerprint(transaction, user, command, typed.whole, context)
     has_failed_before = _has_failed_before(fingerprint, lockout, streak, context)
     if has_failed_before and _reveals_valid_code(finding, context):
-        finding = _Found(Reason.WRONG)  # otherwise one guess, repeated for long enough, would succeed
+        finding = _Finding(Reason.WRONG)  # otherwise one guess, repeated for long enough, would succeed
     if _note_bound_code(transaction, key, command, typed, finding, context):
-        return _Found(Reason.REPLAYED), ()
+        return _Finding(Reason.REPLAYED), ()
 
     # 3. Update the lockout.
     if finding.reason is Reason.ACCEPTED:
@@ -286,7 +289,7 @@ def _effect_of_locks(
     return _LockEffect.LIMITS_PIN if typed.has_issued_code else _LockEffect.IGNORES_PIN
 
 
-def _needs_fingerprint(finding: _Found, lockout: Lockout, streak: Streak) -> bool:
+def _needs_fingerprint(finding: _Finding, lockout: Lockout, streak: Streak) -> bool:
     """Whether the passcode may repeat a failure, or become one. An acceptance without earlier failures does neither."""
     return bool(lockout.passcodes or streak.guesses) or finding.reason is not Reason.ACCEPTED
 
@@ -295,15 +298,15 @@ def _has_failed_before(fingerprint: bytes, lockout: Lockout, streak: Streak, con
     """Whether a failure with this passcode still counts, toward an ordinary lock or a long one."""
     if not fingerprint:
         return False
-    return is_repeated(lockout, context.now_ms, context.rules.lockout, fingerprint) or streak.has(fingerprint)
+    return is_repeated(lockout, context.now_ms, context.rules.lockout, fingerprint) or streak.has_passcode(fingerprint)
 
 
 def _note_bound_code(
     transaction: Transaction,
     key: bytes,
-    command: Verify | WithPin,
+    command: Verify | PinCommand,
     typed: TypedPasscode,
-    finding: _Found,
+    finding: _Finding,
     context: Context,
 ) -> bool:
     """Pass an examined code to `bound_codes`. Returns whether the user has already bound to the LDAP proxy with it."""
@@ -311,7 +314,7 @@ def _note_bound_code(
     if not is_accepted and finding.reason not in _FAILURES:
         return False
     application = context.access.key or command.application
-    return bound_codes.note(transaction, key, application, typed.code, context, accepted=is_accepted)
+    return bound_codes.note_code(transaction, key, application, typed.code, context, accepted=is_accepted)
 
 
 def _clear_failures(
@@ -325,12 +328,12 @@ def _clear_failures(
     if lockout is not CLEAR:
         transaction.delete(lockout_table, key)
     if typed.lettered is None:
-        long_locks.restart(transaction, key, lockout_table)
+        long_locks.restart_streak(transaction, key, lockout_table)
     elif typed.pin is not None:
         long_locks.take_back_pins(transaction, key, lockout_table)
 
 
-def _is_failure(transaction: Transaction, finding: _Found, context: Context) -> bool:
+def _is_failure(transaction: Transaction, finding: _Finding, context: Context) -> bool:
     """Whether a rejection counts toward a lockout: the passcode was examined, and was not merely late."""
     return finding.reason in _FAILURES and not faultless.is_late(transaction, finding.reason, finding.token_id, context)
 
@@ -355,14 +358,14 @@ def _count_guess(
     return lock_events or pin_lock_events
 
 
-def _reveals_valid_code(finding: _Found, context: Context) -> bool:
+def _reveals_valid_code(finding: _Finding, context: Context) -> bool:
     """Whether the decision says that the passcode works, here or under another rule."""
     if finding.reason is Reason.RULE_METHOD and finding.token_id:
         return context.command_version >= features.BLIND_ANSWERS
     return finding.reason is Reason.ACCEPTED
 
 
-def _is_over_budget(reads: Reads, command: Verify | WithPin, context: Context) -> bool:
+def _is_over_budget(reads: Reads, command: Verify | PinCommand, context: Context) -> bool:
     """Whether `failure_budget` refuses the attempt.
 
     It does not refuse a user with a link, or one who has just been sent a text message after a password or a PIN.
@@ -375,16 +378,16 @@ def _is_over_budget(reads: Reads, command: Verify | WithPin, context: Context) -
     )
 
 
-def is_due(pin: Pin, now_ms: int, max_age_ms: int) -> bool:
+def is_pin_due(pin: Pin, now_ms: int, max_age_ms: int) -> bool:
     """Whether the PIN must be changed at the next sign-in. `max_age_ms` 0: PINs have no age limit."""
     return pin.must_change or 0 < max_age_ms <= now_ms - pin.changed_ms
 
 
-def _spend(
-    transaction: Transaction, command: Verify | WithPin, finding: _Found, typed: TypedPasscode, context: Context
+def _use_up_code(
+    transaction: Transaction, command: Verify | PinCommand, finding: _Finding, typed: TypedPasscode, context: Context
 ) -> None:
     """Use up an accepted code, on every token that has accepted it."""
-    advance = code_search.used_hidden if isinstance(command, VerifyHidden) else code_search.used
+    advance = code_search.use_hidden_code if isinstance(command, VerifyHidden) else code_search.use_code
     for token_id, token, position in finding.accepted:
         transaction.write(TOKENS, token_id.encode(), advance(token, position, context.now_ms))
         used_codes.note_if_ahead(transaction, token, position, context)
@@ -398,7 +401,7 @@ def _spend_equal_time(context: Context) -> None:
     code_search.search(NO_TOKEN, "", context.now_ms, context.rules)
 
 
-def _check_fields(command: Verify | WithPin) -> None:
+def _check_fields(command: Verify | PinCommand) -> None:
     """Raises Refused if a field is too long, or the user id is empty."""
     if not is_user_id(command.user_id.encode()):
         raise Refused(Code.INVALID_ARGUMENT, "user_id")
@@ -426,7 +429,7 @@ def rehash_failure(transaction: Transaction, command: RehashFailure, context: Co
 
 
 def _fingerprint(
-    transaction: Transaction, user: User, command: Verify | WithPin | RehashFailure, whole: bytes, context: Context
+    transaction: Transaction, user: User, command: Verify | PinCommand | RehashFailure, whole: bytes, context: Context
 ) -> bytes:
     """Return the keyed digest under which a failed passcode is remembered; empty if the passcode is unknown.
 
@@ -443,65 +446,67 @@ def _fingerprint(
 def _decide_by_rule(
     transaction: Transaction,
     user: User,
-    command: Verify | WithPin,
+    command: Verify | PinCommand,
     typed: TypedPasscode,
     context: Context,
     rule: Rule | None,
     *,
     locked: bool,
-) -> _Found:
+) -> _Finding:
     """Decide a passcode under an access rule. It is not checked if the rule would refuse even a correct one."""
     if rule is None:
-        return _decide(transaction, user, command, typed, context, locked=locked)
+        return _compare_passcode(transaction, user, command, typed, context, locked=locked)
     possible_methods = (
         (Proof.CODE, Proof.TEXT_MESSAGE) if typed.lettered is None else (Proof.RECOVERY_CODE, Proof.BYPASS)
     )
     if refused := enforcement.refusal(rule, *possible_methods):
         _spend_equal_time(context)
-        return _Found(refused)
-    finding = _decide(transaction, user, command, typed, context, locked=locked)
-    if finding.reason is Reason.ACCEPTED and _refusal(transaction, rule, command.user_id.encode(), finding.token_id):
-        return _Found(Reason.RULE_METHOD, finding.token_id)
+        return _Finding(refused)
+    finding = _compare_passcode(transaction, user, command, typed, context, locked=locked)
+    if finding.reason is Reason.ACCEPTED and _find_rule_refusal(
+        transaction, rule, command.user_id.encode(), finding.token_id
+    ):
+        return _Finding(Reason.RULE_METHOD, finding.token_id)
     return finding
 
 
-def _refusal(reads: Reads, rule: Rule | None, key: bytes, token_id: str) -> Reason:
+def _find_rule_refusal(reads: Reads, rule: Rule | None, key: bytes, token_id: str) -> Reason:
     """Why the rule refuses a correct passcode of this token, or NONE."""
     by_device = Reason.NONE if devices.counts(reads, rule, key, token_id) else Reason.RULE_METHOD
     return enforcement.refusal(rule, _METHODS.get(token_id, Proof.CODE)) or by_device
 
 
-def _decide(
+def _compare_passcode(
     transaction: Transaction,
     user: User,
-    command: Verify | WithPin,
+    command: Verify | PinCommand,
     typed: TypedPasscode,
     context: Context,
     *,
     locked: bool,
-) -> _Found:
+) -> _Finding:
     """Compare a passcode with everything that may accept it. Writes nothing.
 
     Every rejection searches at least one window of codes, so that its time reveals nothing about the user.
     """
-    reason, candidates = _candidates(transaction, user, command, context.now_ms, locked=locked)
+    reason, candidates = _list_candidate_tokens(transaction, user, command, context.now_ms, locked=locked)
     if reason in (Reason.NONE, Reason.NO_TOKEN):
         if typed.pin_missing:
             reason = Reason.NO_PIN
         elif not command.token_id:
             match = _match_issued_code(transaction, command, typed, context)
             if match.token_id:
-                return _Found(Reason.ACCEPTED, match.token_id, note=match.note)
+                return _Finding(Reason.ACCEPTED, match.token_id, note=match.note)
             if match.possible:
                 reason = Reason.NONE  # a guess could have succeeded, even if the user has no token
     if reason is not Reason.NONE or not candidates:
         _spend_equal_time(context)
-    finding = _search(candidates, typed, context) if reason is Reason.NONE else _Found(reason)
+    finding = _search_tokens(candidates, typed, context) if reason is Reason.NONE else _Finding(reason)
     return _find_excuse(transaction, user, command, typed, finding, context) or finding
 
 
 def _match_issued_code(
-    reads: Reads, command: Verify | WithPin, typed: TypedPasscode, context: Context
+    reads: Reads, command: Verify | PinCommand, typed: TypedPasscode, context: Context
 ) -> one_time_codes.Match:
     """Compare a passcode with the codes that come from no token: recovery codes, the bypass, or a texted code."""
     key = command.user_id.encode()
@@ -517,26 +522,28 @@ def _match_issued_code(
 def _find_excuse(
     transaction: Transaction,
     user: User,
-    command: Verify | WithPin,
+    command: Verify | PinCommand,
     typed: TypedPasscode,
-    finding: _Found,
+    finding: _Finding,
     context: Context,
-) -> _Found | None:
+) -> _Finding | None:
     """Return the real reason if a rejected code is correct, but closed by a restore or from a disabled token."""
-    if finding.reason not in faultless.ASKED or context.command_version < features.FAULTLESS_CODES:
+    if finding.reason not in faultless.EXCUSABLE_REASONS or context.command_version < features.FAULTLESS_CODES:
         return None
     can_be_guessed = typed.lettered is None or typed.pin is not None
     if finding.reason is Reason.NO_TOKEN and can_be_guessed and context.command_version >= features.BLIND_ANSWERS:
         return None  # a wrong passcode doesn't count here, so a right one must look the same
     if typed.lettered is not None:
-        excuse = faultless.of_one_time_code(transaction, command.user_id.encode(), typed.lettered)
+        excuse = faultless.excuse_one_time_code(transaction, command.user_id.encode(), typed.lettered)
     else:
-        excuse = faultless.of_token(transaction, _wanted(user, command.token_id), typed.codes, context)
-    return None if excuse is None else _Found(*excuse)
+        excuse = faultless.excuse_token_code(
+            transaction, _select_token_ids(user, command.token_id), typed.codes, context
+        )
+    return None if excuse is None else _Finding(*excuse)
 
 
-def _candidates(
-    transaction: Transaction, user: User, command: Verify | WithPin, now_ms: int, *, locked: bool
+def _list_candidate_tokens(
+    transaction: Transaction, user: User, command: Verify | PinCommand, now_ms: int, *, locked: bool
 ) -> tuple[Reason, list[tuple[str, Token]]]:
     """Return the tokens that may accept a code, or the reason why there are none."""
     if not user.enabled:
@@ -547,7 +554,7 @@ def _candidates(
         return Reason.LOCKED, []
     candidates = []
     has_disabled_token = False
-    for token_id in _wanted(user, command.token_id):
+    for token_id in _select_token_ids(user, command.token_id):
         token = transaction.read(TOKENS, token_id.encode())
         assert token is not None, "a user's token is in the table of tokens"
         if code_search.is_asked_for_codes(token):
@@ -560,14 +567,14 @@ def _candidates(
     return Reason.NO_TOKEN, []
 
 
-def _wanted(user: User, token_id: str) -> tuple[str, ...]:
+def _select_token_ids(user: User, token_id: str) -> tuple[str, ...]:
     """Return all of the user's token ids, or only `token_id` if the request names one of them."""
     if not token_id:
         return user.token_ids
     return (token_id,) if token_id in user.token_ids else ()
 
 
-def _search(candidates: list[tuple[str, Token]], typed: TypedPasscode, context: Context) -> _Found:
+def _search_tokens(candidates: list[tuple[str, Token]], typed: TypedPasscode, context: Context) -> _Finding:
     """Search the windows of all candidates.
 
     If one token knows the passcode as used, it is refused, even if another token shows the same digits at present. If
@@ -586,16 +593,18 @@ def _search(candidates: list[tuple[str, Token]], typed: TypedPasscode, context: 
         elif outcome.verdict is Verdict.TOO_OLD:
             too_old_id = too_old_id or token_id
     if replayed_id:
-        return _Found(Reason.REPLAYED, replayed_id)
+        return _Finding(Reason.REPLAYED, replayed_id)
     if accepted:
         first_id, _, _ = accepted[0]
-        return _Found(Reason.ACCEPTED, first_id, tuple(accepted))
+        return _Finding(Reason.ACCEPTED, first_id, tuple(accepted))
     if too_old_id:
-        return _Found(Reason.TOO_OLD, too_old_id)
-    return _Found(Reason.WRONG)
+        return _Finding(Reason.TOO_OLD, too_old_id)
+    return _Finding(Reason.WRONG)
 
 
-def _record(transaction: Transaction, key: bytes, command: Verify | WithPin, context: Context, finding: _Found) -> None:
+def _record_attempt(
+    transaction: Transaction, key: bytes, command: Verify | PinCommand, context: Context, finding: _Finding
+) -> None:
     latest = Attempt(
         context.now_ms,
         finding.reason,
@@ -610,10 +619,10 @@ def _record(transaction: Transaction, key: bytes, command: Verify | WithPin, con
         attempts.note_page(transaction, key, latest, enforcement.place_of(command, context.access).key, context)
 
 
-def _result(
-    command: Verify | WithPin,
+def _build_result(
+    command: Verify | PinCommand,
     context: Context,
-    finding: _Found,
+    finding: _Finding,
     verdict: RuleVerdict,
     further_events: tuple[Event, ...],
 ) -> Result:

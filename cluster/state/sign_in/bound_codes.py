@@ -18,7 +18,7 @@ CODES_KEPT: Final = 32  # of a user: those that were sent most recently
 _DIGEST_BYTES: Final = 8
 
 
-def note(
+def note_code(
     transaction: Transaction, user_key: bytes, application: str, code: str, context: Context, *, accepted: bool
 ) -> bool:
     """Remember an accepted code, or renew a remembered one. Returns whether it was remembered before."""

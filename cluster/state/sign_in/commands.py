@@ -21,7 +21,7 @@ class Verify(Command, frozen=True):
     address: str = ""
 
 
-class VerifyApart(Verify, frozen=True):
+class VerifyWithoutPassword(Verify, frozen=True):
     """As Verify, for a user who has given no first factor. These failures are counted separately from the others."""
 
     KIND = 28
@@ -49,7 +49,7 @@ class PinSplit(Record, frozen=True):
     code: str = ""
 
 
-class WithPin(Command, frozen=True):
+class PinCommand(Command, frozen=True):
     """The base of commands that are decided by PIN and code. `generated` has the version of the PIN that was hashed."""
 
     user_id: str
@@ -59,14 +59,14 @@ class WithPin(Command, frozen=True):
     address: str = ""
 
 
-class VerifyPin(WithPin, frozen=True):
+class VerifyPin(PinCommand, frozen=True):
     """Verifies a passcode that begins with a PIN. `generated` is a PinGenerated without `hash`."""
 
     KIND = 30
     ACCESS = allow(Role.FRONTEND, Role.PROGRAM, key=True, effect=Effect.OWN_USE)
 
 
-class VerifyPinApart(VerifyPin, frozen=True):
+class VerifyPinWithoutPassword(VerifyPin, frozen=True):
     """Verifies a passcode that begins with a PIN, and counts failures separately, as VerifyApart does."""
 
     KIND = 29
@@ -74,7 +74,7 @@ class VerifyPinApart(VerifyPin, frozen=True):
     ACCESS = allow(Role.FRONTEND, Role.PROGRAM, key=True, effect=Effect.OWN_USE)
 
 
-class IdentifyByCode(VerifyApart, frozen=True):
+class IdentifyByCode(VerifyWithoutPassword, frozen=True):
     """Verifies a code before the password, whatever the rules say. They refuse only a correct code, and use it up."""
 
     KIND = 970
@@ -82,7 +82,7 @@ class IdentifyByCode(VerifyApart, frozen=True):
     ACCESS = allow(Role.FRONTEND, effect=Effect.OWN_USE)
 
 
-class IdentifyByPin(VerifyPinApart, frozen=True):
+class IdentifyByPin(VerifyPinWithoutPassword, frozen=True):
     """As IdentifyByCode, for a passcode that begins with a PIN."""
 
     KIND = 971
@@ -90,7 +90,7 @@ class IdentifyByPin(VerifyPinApart, frozen=True):
     ACCESS = IdentifyByCode.ACCESS
 
 
-class ChangePin(WithPin, frozen=True):
+class ChangePin(PinCommand, frozen=True):
     """Changes a user's PIN after verifying a passcode as in VerifyPin. `generated` is a PinGenerated."""
 
     KIND = 31

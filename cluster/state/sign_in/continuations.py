@@ -46,18 +46,18 @@ def put_continuation(transaction: Transaction, command: PutContinuation, context
         raise Refused(Code.INVALID_ARGUMENT, "contents")
     if not 0 < command.ttl_ms <= TTL_MS_MAX:
         raise Refused(Code.INVALID_ARGUMENT, "seconds")
-    order = transaction.before(CONTINUATIONS)
-    client = _short(context.client, _OWNER_BYTES)
-    client_places = list(_places(order, client, context.now_ms))
-    for place in _replaced(client_places, len(order), context.command_version):
+    order = transaction.keys_before(CONTINUATIONS)
+    client = _short_digest(context.client, _OWNER_BYTES)
+    client_places = list(_places_by_minute(order, client, context.now_ms))
+    for place in _select_places_to_replace(client_places, len(order), context.command_version):
         transaction.delete(CONTINUATIONS, order[place])
-    owner = client + _short(command.user_id, _OWNER_BYTES)
-    user_keys = [order[place] for places in _places(order, owner, context.now_ms) for place in places]
+    owner = client + _short_digest(command.user_id, _OWNER_BYTES)
+    user_keys = [order[place] for places in _places_by_minute(order, owner, context.now_ms) for place in places]
     excess = max(0, len(user_keys) + 1 - OF_USER_MAX)
     for key in user_keys[:excess]:
         transaction.delete(CONTINUATIONS, key)
     minute, rest_ms = divmod(context.now_ms + command.ttl_ms, _MINUTE_MS)
-    request = _short(context.request_id, _REQUEST_BYTES)
+    request = _short_digest(context.request_id, _REQUEST_BYTES)
     key = minute.to_bytes(_MINUTE_BYTES, "big") + owner + rest_ms.to_bytes(2, "big") + request
     transaction.write(CONTINUATIONS, key, command.contents)
     return Result(Code.OK, value=command.ANSWER.encode(key))
@@ -70,7 +70,7 @@ def limits_at(version: int) -> tuple[int, int]:
     return LIMITS_BEFORE_SHARES if version >= features.MORE_CONTINUATIONS else EARLIER_LIMITS
 
 
-def _replaced(of_client: list[range], used: int, version: int) -> Iterable[int]:
+def _select_places_to_replace(of_client: list[range], used: int, version: int) -> Iterable[int]:
     """The places of the client's records that a new one replaces. Raises Refused if there is no room for it.
 
     `of_client` has a range of places for each expiry minute. `used` is the number of records of all clients.
@@ -101,7 +101,7 @@ def take_continuation(transaction: Transaction, command: TakeContinuation, conte
     contents = continuation_of(transaction, context.client, command.continuation_id)
     if contents is None:
         return Result(Code.OK)
-    taken = command.continuation_id[:-_REQUEST_BYTES] + _short(context.request_id, _REQUEST_BYTES)
+    taken = command.continuation_id[:-_REQUEST_BYTES] + _short_digest(context.request_id, _REQUEST_BYTES)
     transaction.delete(CONTINUATIONS, command.continuation_id)
     transaction.write(CONTINUATIONS, taken, contents)
     return Result(Code.OK, value=command.ANSWER.encode(taken))
@@ -109,30 +109,30 @@ def take_continuation(transaction: Transaction, command: TakeContinuation, conte
 
 def continuation_of(reads: Reads, client: str, continuation_id: bytes) -> bytes | None:
     """The data with this id if this client stored it; else None."""
-    is_own = continuation_id[_MINUTE_BYTES:].startswith(_short(client, _OWNER_BYTES))
+    is_own = continuation_id[_MINUTE_BYTES:].startswith(_short_digest(client, _OWNER_BYTES))
     return reads.read(CONTINUATIONS, continuation_id) if is_own else None
 
 
 def find_continuation(order: Sequence[bytes], client: str, user_id: str, request_id: str, now_ms: int) -> bytes:
     """The id of the data that a client stored with a request, or b"". `order`: the keys of the table."""
-    owner = _short(client, _OWNER_BYTES) + _short(user_id, _OWNER_BYTES)
-    request = _short(request_id, _REQUEST_BYTES)
-    for place in chain.from_iterable(_places(order, owner, now_ms)):
+    owner = _short_digest(client, _OWNER_BYTES) + _short_digest(user_id, _OWNER_BYTES)
+    request = _short_digest(request_id, _REQUEST_BYTES)
+    for place in chain.from_iterable(_places_by_minute(order, owner, now_ms)):
         if order[place].endswith(request):
             return order[place]
     return b""
 
 
-def forget(store: Store, now_ms: int) -> None:
+def forget_expired(store: Store, now_ms: int) -> None:
     """Delete expired records, up to FORGOTTEN_MAX at a time. Called with each log entry."""
-    order = store.ordered(CONTINUATIONS)
+    order = store.sorted_keys(CONTINUATIONS)
     present_minute = (now_ms // _MINUTE_MS).to_bytes(_MINUTE_BYTES, "big")
     expired = order[: min(FORGOTTEN_MAX, bisect_left(order, present_minute))]
     if expired:
         store.commit({(CONTINUATIONS.name, key): None for key in expired})
 
 
-def _places(order: Sequence[bytes], owner: bytes, now_ms: int) -> Iterator[range]:
+def _places_by_minute(order: Sequence[bytes], owner: bytes, now_ms: int) -> Iterator[range]:
     """The positions of an owner's keys in the order, for each minute in which some may expire."""
     for minute in range(now_ms // _MINUTE_MS, (now_ms + TTL_MS_MAX) // _MINUTE_MS + 1):
         prefix = minute.to_bytes(_MINUTE_BYTES, "big") + owner
@@ -140,5 +140,5 @@ def _places(order: Sequence[bytes], owner: bytes, now_ms: int) -> Iterator[range
         yield range(begin, bisect_right(order, prefix.ljust(ID_BYTES, b"\xff"), begin))
 
 
-def _short(text: str, size: int) -> bytes:
+def _short_digest(text: str, size: int) -> bytes:
     return blake2b(text.encode(), digest_size=size).digest()

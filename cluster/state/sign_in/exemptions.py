@@ -8,7 +8,7 @@ are options of a front end, and apply only if no access rule matches. The exempt
 
 from typing import Final
 
-from cluster.state.challenges.challenges import barred
+from cluster.state.challenges.challenges import find_barring_reason
 from cluster.state.challenges.records import USER_CHALLENGES, place_of
 from cluster.state.core import features
 from cluster.state.core.context import Context, Reads
@@ -44,9 +44,9 @@ def exempt(transaction: Transaction, command: Exempt, context: Context) -> Resul
         raise Refused(Code.PERMISSION_DENIED, "network")
     key = command.user_id.encode()
     verdict = enforcement.verdict_for(transaction, command, command.user_id, context)
-    reason = barred(transaction, key, command.application, context, after_password=context.access.password)
+    reason = find_barring_reason(transaction, key, command.application, context, after_password=context.access.password)
     reason = reason or enforcement.refusal(verdict.rule)
-    exemption = _exemption(transaction, command, verdict.rule, context) if reason is Reason.NONE else ""
+    exemption = _find_exemption(transaction, command, verdict.rule, context) if reason is Reason.NONE else ""
     if not exemption:
         return Result(Code.OK, reason)
     note = ""
@@ -86,7 +86,7 @@ def _may_exempt_networks(reads: Reads, context: Context) -> bool:
     return bool(settings.frontends_exempt) or Role.EXEMPTIONS in context.roles
 
 
-def _exemption(reads: Reads, command: Exempt, rule: Rule | None, context: Context) -> str:
+def _find_exemption(reads: Reads, command: Exempt, rule: Rule | None, context: Context) -> str:
     """Return the exemption that applies to the user, or an empty string. Changes nothing."""
     if command.network and rule is None:
         return NETWORK

@@ -36,7 +36,7 @@ def is_refused(reads: Reads, key: bytes, application: str, address: str, context
     budget = context.rules.failure_budget_hour
     if not budget:
         return False
-    failure_count = reads.read(FAILURE_BUDGETS, _key(reads, application, context)) or 0
+    failure_count = reads.read(FAILURE_BUDGETS, _budget_key(reads, application, context)) or 0
     if failure_count < budget:
         return False
     return not is_familiar(reads, key, address, context.now_ms)
@@ -44,7 +44,7 @@ def is_refused(reads: Reads, key: bytes, application: str, address: str, context
 
 def is_familiar(reads: Reads, key: bytes, address: str, now_ms: int) -> bool:
     """Whether the user has signed in from this address recently."""
-    place = _place(address, command_version_of(reads))
+    place = _network_of(address, command_version_of(reads))
     digests = _digest(address), _digest(place)  # earlier versions stored the first
     oldest_day = now_ms // _DAY_MS - RECENT_DAYS
     for entry in reads.read(RECENT_ADDRESSES, key) or ():  # a digest, followed by a day
@@ -53,11 +53,11 @@ def is_familiar(reads: Reads, key: bytes, address: str, now_ms: int) -> bool:
     return False
 
 
-def count(transaction: Transaction, application: str, context: Context) -> tuple[Event, ...]:
+def count_failure(transaction: Transaction, application: str, context: Context) -> tuple[Event, ...]:
     """Count a failure. Returns an event if it uses up the budget."""
     if not context.rules.failure_budget_hour:
         return ()
-    key = _key(transaction, application, context)
+    key = _budget_key(transaction, application, context)
     failure_count = transaction.read(FAILURE_BUDGETS, key) or 0
     if not failure_count:  # a new budget begins, so drop those of other hours
         for earlier in transaction.keys(FAILURE_BUDGETS):
@@ -66,14 +66,14 @@ def count(transaction: Transaction, application: str, context: Context) -> tuple
     transaction.write(FAILURE_BUDGETS, key, failure_count + 1)
     if failure_count + 1 != context.rules.failure_budget_hour:
         return ()
-    return (context.change("failure_budget_exhausted", key[_HOUR_BYTES:].decode()),)
+    return (context.change_event("failure_budget_exhausted", key[_HOUR_BYTES:].decode()),)
 
 
 def note_address(transaction: Transaction, key: bytes, address: str, context: Context) -> None:
     """Remember that the user was accepted from this address. It writes once a day for each address."""
     if not address or not (context.rules.failure_budget_hour or context.command_version >= features.FAMILIAR_ADDRESSES):
         return
-    digest = _digest(_place(address, context.command_version))
+    digest = _digest(_network_of(address, context.command_version))
     latest = digest + (context.now_ms // _DAY_MS).to_bytes(_DAY_BYTES, "big")
     known = transaction.read(RECENT_ADDRESSES, key) or ()
     if latest not in known and is_real_address(address):
@@ -87,32 +87,32 @@ def note_browser(transaction: Transaction, key: bytes, context: Context) -> None
         note_address(transaction, key, context.access.user_address, context)
 
 
-def failures(reads: Reads, now_ms: int) -> Iterator[tuple[str, int]]:
+def list_failures(reads: Reads, now_ms: int) -> Iterator[tuple[str, int]]:
     """Each application that has failures in the present hour, and their number."""
-    hour = _hour(now_ms)
+    hour = _hour_prefix(now_ms)
     for key in reads.keys(FAILURE_BUDGETS):
         if key.startswith(hour):
             yield key[_HOUR_BYTES:].decode(), reads.read(FAILURE_BUDGETS, key) or 0
 
 
-def _key(reads: Reads, application: str, context: Context) -> bytes:
+def _budget_key(reads: Reads, application: str, context: Context) -> bytes:
     """The key of the budget. A portal or a console gets no further budget by naming another application."""
     if context.roles.isdisjoint({Role.FRONTEND, Role.PROGRAM}):
         is_console = Role.CONSOLE in context.roles and (Role.PORTAL not in context.roles or application == "console")
         application = "console" if is_console else PORTAL_APPLICATION
-    hour = _hour(context.now_ms)
+    hour = _hour_prefix(context.now_ms)
     key = hour + application.encode()
-    if reads.packed(FAILURE_BUDGETS, key) is not None:
+    if reads.read_packed(FAILURE_BUDGETS, key) is not None:
         return key
     budget_keys = reads.keys(FAILURE_BUDGETS)
     return hour if len(budget_keys) >= APPLICATIONS_MAX and budget_keys[0].startswith(hour) else key
 
 
-def _hour(now_ms: int) -> bytes:
+def _hour_prefix(now_ms: int) -> bytes:
     return (now_ms // HOUR_MS).to_bytes(_HOUR_BYTES, "big")
 
 
-def _place(address: str, command_version: int) -> str:
+def _network_of(address: str, command_version: int) -> str:
     """The /64 network of an IPv6 address, within which a device changes its address daily. Other addresses stay."""
     if ":" in address and command_version >= features.FAMILIAR_NETWORKS:
         with suppress(ValueError):

@@ -7,7 +7,7 @@ from cluster.state.core.store import Table, Transaction
 from cluster.state.mail import lockouts as notices
 from cluster.state.sign_in import attempts, long_locks
 from cluster.state.sign_in.records import Failures
-from factors.lockout import Guess, record_failure, with_cause
+from factors.lockout import Guess, record_failure, record_password_exemption
 
 
 def count_failure(
@@ -28,10 +28,10 @@ def count_failure(
     after = record_failure(before, context.now_ms, context.rules.lockout, guess.passcode)
     # Without long locks, nothing else would limit the further guesses that a sparing lock allows.
     if context.rules.long_locks and context.command_version >= features.SPARING_LOCKS:
-        after = with_cause(before, after, context.rules.lockout, after_password=guess.after_password)
+        after = record_password_exemption(before, after, context.rules.lockout, after_password=guess.after_password)
     transaction.write(lockout_table, key, Failures(*after))
     extends_streak = is_possible or context.command_version < features.POSSIBLE_GUESSES
-    is_long = extends_streak and long_locks.count(transaction, key, lockout_table, guess, context)
+    is_long = extends_streak and long_locks.add_guess(transaction, key, lockout_table, guess, context)
     is_ordinary = attempts.has_ordinary_lock(
         transaction, key, context.now_ms, lockout_table, after_password=guess.after_password
     )
@@ -43,7 +43,9 @@ def count_failure(
 
 
 def has_failures(reads: Reads, key: bytes, lockout_table: Table[Failures]) -> bool:
-    return reads.packed(lockout_table, key) is not None or bool(long_locks.streak_of(reads, key, lockout_table).guesses)
+    return reads.read_packed(lockout_table, key) is not None or bool(
+        long_locks.streak_of(reads, key, lockout_table).guesses
+    )
 
 
 def replace_fingerprint(

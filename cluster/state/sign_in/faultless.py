@@ -19,11 +19,11 @@ from cluster.state.tokens.records import TOKENS, TokenStatus
 from factors.otp import Verdict
 
 # The rejections for which an excuse is looked for.
-ASKED: Final = frozenset({Reason.WRONG, Reason.REPLAYED, Reason.TOO_OLD, Reason.NO_TOKEN})
+EXCUSABLE_REASONS: Final = frozenset({Reason.WRONG, Reason.REPLAYED, Reason.TOO_OLD, Reason.NO_TOKEN})
 RETYPED_MS: Final = 2 * 60 * 1000  # after a token's last use
 
 
-def of_token(
+def excuse_token_code(
     transaction: Transaction, token_ids: Iterable[str], codes: Mapping[int, str], context: Context
 ) -> tuple[Reason, str] | None:
     """Return RESTORED or DISABLED with the token that the code belongs to, or None. `codes` are by number of digits."""
@@ -42,7 +42,7 @@ def of_token(
     return excuse
 
 
-def of_one_time_code(transaction: Transaction, key: bytes, code: str) -> tuple[Reason, str] | None:
+def excuse_one_time_code(transaction: Transaction, key: bytes, code: str) -> tuple[Reason, str] | None:
     """Return RESTORED if a restore has closed this recovery code or bypass, or None."""
     return (Reason.RESTORED, "") if one_time_codes.is_closed(transaction, key, code) else None
 

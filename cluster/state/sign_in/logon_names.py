@@ -20,6 +20,6 @@ def record_logon_names(transaction: Transaction, command: RecordLogonNames, _con
     for user_id, name in command.names:
         key = user_id.encode()
         known = transaction.read(LOGON_NAMES, key) or ()
-        if name not in known and transaction.packed(USERS, key) is not None:
+        if name not in known and transaction.read_packed(USERS, key) is not None:
             transaction.write(LOGON_NAMES, key, (*known, name)[-LOGON_NAMES_KEPT:])
     return RESULT_OK

@@ -51,14 +51,14 @@ def find(reads: Reads, key: bytes, code: str, now_ms: int) -> Match:
     possible = bypass is not None or codes is not None
     if bypass is not None and compare_digest(recovery.fingerprint(code, bypass.salt), bypass.fingerprint):
         return Match(results.BYPASS, possible, bypass.reason)
-    if codes is not None and _places(codes, code):
+    if codes is not None and _find_places(codes, code):
         return Match(results.RECOVERY_CODE, possible)
     return Match("", possible)
 
 
 def is_closed(transaction: Transaction, key: bytes, code: str) -> bool:
     """Whether a restore closed this code."""
-    return any(_places(codes, code) for codes in transaction.read(CLOSED_CODES, key) or ())
+    return any(_find_places(codes, code) for codes in transaction.read(CLOSED_CODES, key) or ())
 
 
 def spend(transaction: Transaction, key: bytes, code: str, token_id: str) -> None:
@@ -68,7 +68,7 @@ def spend(transaction: Transaction, key: bytes, code: str, token_id: str) -> Non
     if token_id == results.BYPASS:
         assert bypass is not None, "`find` found it"
         transaction.delete(BYPASSES, key)
-    if codes is not None and (places := _places(codes, code)):
+    if codes is not None and (places := _find_places(codes, code)):
         unused = tuple(each for place, each in enumerate(codes.fingerprints) if place not in places)
         if unused:
             transaction.write(RECOVERY_CODES, key, replace(codes, fingerprints=unused))
@@ -76,7 +76,7 @@ def spend(transaction: Transaction, key: bytes, code: str, token_id: str) -> Non
             transaction.delete(RECOVERY_CODES, key)
 
 
-def _places(codes: RecoveryCodes, code: str) -> list[int]:
+def _find_places(codes: RecoveryCodes, code: str) -> list[int]:
     """The indexes at which the code is found. All fingerprints are compared, to take equal time."""
     wanted = recovery.fingerprint(code, codes.salt)
     return [place for place, each in enumerate(codes.fingerprints) if compare_digest(each, wanted)]
@@ -85,14 +85,14 @@ def _places(codes: RecoveryCodes, code: str) -> list[int]:
 @handles(IssueRecoveryCodes)
 def issue_recovery_codes(transaction: Transaction, command: IssueRecoveryCodes, context: Context) -> Result:
     key = command.user_id.encode()
-    if transaction.packed(USERS, key) is None:
+    if transaction.read_packed(USERS, key) is None:
         raise Refused(Code.NOT_FOUND, "user_id")
     if len(context.generated) != RECOVERY_GENERATED_BYTES:
         raise Refused(Code.INVALID_ARGUMENT, "generated")
-    salt, fingerprints = issued(context.generated)
+    salt, fingerprints = split_generated(context.generated)
     transaction.write(RECOVERY_CODES, key, RecoveryCodes(salt, fingerprints, context.now_ms))
-    provenance.record(transaction, key, results.RECOVERY_CODE, ())
-    return context.done("recovery_codes_issued", command.user_id)
+    provenance.record_proofs(transaction, key, results.RECOVERY_CODE, ())
+    return context.user_result("recovery_codes_issued", command.user_id)
 
 
 @handles(IssueBypass, IssueOpenBypass)
@@ -118,26 +118,26 @@ def issue_bypass(transaction: Transaction, command: IssueBypass, context: Contex
         raise Refused(Code.NOT_FOUND, "user_id")
     if not user.enabled:
         raise Refused(Code.FAILED_PRECONDITION, "user_state")
-    salt, (fingerprint,) = issued(context.generated)
+    salt, (fingerprint,) = split_generated(context.generated)
     expires_ms = context.now_ms + 1000 * command.seconds
     bypass = Bypass(salt, fingerprint, expires_ms, command.reason, context.client_short, without_code)
     transaction.write(BYPASSES, key, bypass)
-    return Result(Code.OK, events=(context.change("bypass_issued", command.reason, command.user_id),))
+    return Result(Code.OK, events=(context.change_event("bypass_issued", command.reason, command.user_id),))
 
 
 @handles(RevokeBypass)
 def revoke_bypass(transaction: Transaction, command: RevokeBypass, context: Context) -> Result:
     key = command.user_id.encode()
     existing_user(transaction, command.user_id)
-    if transaction.packed(BYPASSES, key) is None:
+    if transaction.read_packed(BYPASSES, key) is None:
         return RESULT_OK
     transaction.delete(BYPASSES, key)
-    return context.done("bypass_revoked", command.user_id)
+    return context.user_result("bypass_revoked", command.user_id)
 
 
 def is_own_or_operator(transaction: Reads, user_id: str, client: str) -> bool:
     """Whether the user is the client itself, or an operator, by the names of the certificates."""
-    user_name = user_of(user_id)
+    user_name = comparable_name(user_id)
     operators = []
     for key in transaction.keys(ROLES):
         record = transaction.read(ROLES, key)
@@ -145,10 +145,10 @@ def is_own_or_operator(transaction: Reads, user_id: str, client: str) -> bool:
             operators.append(key.decode())
     # A client that was revoked and added again has a number after its name: client/vpn/2.
     names = filter(None, map(client_name, (client, *operators)))
-    return any(user_of(name) == user_name for name in names)
+    return any(comparable_name(name) == user_name for name in names)
 
 
-def user_of(name: str) -> str:
+def comparable_name(name: str) -> str:
     """Reduce the name of a user or a certificate to a comparable form: without a domain, and in lowercase.
 
     Two users whose names differ only by the domain count as one. An operator must then do what the helpdesk may not.
@@ -158,7 +158,7 @@ def user_of(name: str) -> str:
     return "".join(chr(ord(letter) | 0x20) if "A" <= letter <= "Z" else letter for letter in bare_name)
 
 
-def issued(generated: bytes) -> tuple[bytes, tuple[bytes, ...]]:
+def split_generated(generated: bytes) -> tuple[bytes, tuple[bytes, ...]]:
     """Split the `generated` part of a command into the salt and the fingerprints."""
     salt = generated[: recovery.SALT_BYTES]
     rest = generated[recovery.SALT_BYTES :]

@@ -24,11 +24,11 @@ from cluster.state.sign_in.commands import (
     IdentifyByPin,
     ImportPin,
     LetteredGenerated,
+    PinCommand,
     RehashPin,
     SetPin,
     VerifyPin,
-    VerifyPinApart,
-    WithPin,
+    VerifyPinWithoutPassword,
 )
 from cluster.state.sign_in.records import PINS, Pin, PinHash
 from cluster.state.tokens.code_search import is_asked_for_codes
@@ -44,12 +44,12 @@ _generated: Final = msgspec.msgpack.Decoder(LetteredGenerated)
 _LENGTHS: Final = (LETTERED, 6, 8)
 
 
-@handles(VerifyPin, VerifyPinApart, IdentifyByPin)
+@handles(VerifyPin, VerifyPinWithoutPassword, IdentifyByPin)
 def verify_pin(transaction: Transaction, command: VerifyPin, context: Context) -> Result:
     if not context.rules.pin_required:
         raise Refused(Code.STALE, "oath_pin")
     typed = _separate_pin(transaction, command, _decode_generated(context))
-    return authentication.attempt(transaction, command, context, typed)
+    return authentication.verify_with_pin(transaction, command, context, typed)
 
 
 @handles(ChangePin)
@@ -61,12 +61,12 @@ def change_pin(transaction: Transaction, command: ChangePin, context: Context) -
     if generated.hash is None:
         raise Refused(Code.INVALID_ARGUMENT, "generated")
     typed = _separate_pin(transaction, command, generated)
-    result = authentication.attempt(transaction, command, context, typed)
+    result = authentication.verify_with_pin(transaction, command, context, typed)
     if result.decision is not Decision.ACCEPT:
         return result
     if generated.recent:
         raise Refused(Code.FAILED_PRECONDITION, "new_pin")
-    write(transaction, command.user_id, generated.hash, context, must_change=False)
+    write_pin(transaction, command.user_id, generated.hash, context, must_change=False)
     changed = context.event("pin_changed", command.user_id)
     mail_events = outbox.notify_of_pin(transaction, command.user_id, context)
     return Result(result.code, Reason.ACCEPTED, result.token_id, events=(*result.events, changed, *mail_events))
@@ -77,13 +77,13 @@ def set_pin(transaction: Transaction, command: SetPin, context: Context) -> Resu
     generated = _decode_generated(context)
     if generated.hash is None:
         raise Refused(Code.INVALID_ARGUMENT, "generated")
-    if transaction.packed(USERS, command.user_id.encode()) is None:
+    if transaction.read_packed(USERS, command.user_id.encode()) is None:
         raise Refused(Code.NOT_FOUND, "user_id")
     if generated.version != version_of(transaction.read(PINS, command.user_id.encode())):
         raise Refused(Code.STALE, "pin")
     if generated.recent:
         raise Refused(Code.FAILED_PRECONDITION, "new_pin")
-    write(transaction, command.user_id, generated.hash, context, must_change=command.must_change)
+    write_pin(transaction, command.user_id, generated.hash, context, must_change=command.must_change)
     mail_events = outbox.notify_of_pin(transaction, command.user_id, context)
     return Result(Code.OK, events=(context.event("pin_set", command.user_id), *mail_events))
 
@@ -94,12 +94,12 @@ def import_pin(transaction: Transaction, command: ImportPin, context: Context) -
     hashed = command.hash
     if not is_importable(hashed.salt, hashed.hash, hashed.cost):
         raise Refused(Code.INVALID_ARGUMENT, "hash")
-    if transaction.packed(USERS, key) is None:
+    if transaction.read_packed(USERS, key) is None:
         raise Refused(Code.NOT_FOUND, "user_id")
-    if transaction.packed(PINS, key) is not None:
+    if transaction.read_packed(PINS, key) is not None:
         return Result(Code.OK)
     transaction.write(PINS, key, Pin(hashed, context.now_ms, imported=True))
-    return context.done("pin_set", command.user_id)
+    return context.user_result("pin_set", command.user_id)
 
 
 @handles(RehashPin)
@@ -142,7 +142,7 @@ def _decode_generated(context: Context) -> LetteredGenerated:
         raise Refused(Code.INVALID_ARGUMENT, "generated") from None
 
 
-def _separate_pin(transaction: Transaction, command: WithPin, generated: LetteredGenerated) -> TypedPasscode:
+def _separate_pin(transaction: Transaction, command: PinCommand, generated: LetteredGenerated) -> TypedPasscode:
     """The passcode without its PIN. Raises Refused: STALE if the service must start again, or INVALID_ARGUMENT."""
     pin = transaction.read(PINS, command.user_id.encode())
     if generated.version != version_of(pin):
@@ -170,7 +170,7 @@ def _separate_pin(transaction: Transaction, command: WithPin, generated: Lettere
     return TypedPasscode(codes=codes, pin=pin, pin_missing=pin is None, whole=generated.whole, is_possible=is_possible)
 
 
-def write(transaction: Transaction, user_id: str, hashed: PinHash, context: Context, *, must_change: bool) -> None:
+def write_pin(transaction: Transaction, user_id: str, hashed: PinHash, context: Context, *, must_change: bool) -> None:
     """Set a user's new PIN and keep the history. This also invalidates a link for choosing the first PIN."""
     key = user_id.encode()
     links.end(transaction, user_id, only_for_pin=True)

@@ -36,7 +36,7 @@ from cluster.state.sessions.records import LINKS
 from cluster.state.settings.records import Rules
 from cluster.state.sign_in import attempts, long_locks, one_time_codes, refusals, working_factors
 from cluster.state.sign_in.attempts import refused_methods
-from cluster.state.sign_in.authentication import is_due
+from cluster.state.sign_in.authentication import is_pin_due
 from cluster.state.sign_in.records import (
     ATTEMPTS,
     BYPASSES,
@@ -171,12 +171,12 @@ class Problem(NamedTuple):
     phone: str = ""  # the number to which a text message was sent
 
 
-class Explained(NamedTuple):
+class Diagnosis(NamedTuple):
     problems: tuple[Problem, ...]
     works: tuple[Method, ...] = ()  # the methods with which the user can sign in now
 
 
-class _Case(NamedTuple):
+class _UserFacts(NamedTuple):
     """The facts about one user that the diagnosis uses."""
 
     state: State
@@ -204,7 +204,7 @@ class _Case(NamedTuple):
 
 def explain(
     state: State, user_id: str, now_ms: int, country_of: Callable[[str], str], *, has_quorum: bool = True
-) -> Explained:
+) -> Diagnosis:
     """Diagnose a user's sign-in problems.
 
     `country_of` returns the country of a phone number. `now_ms` is the caller's clock; the log time is used if it is
@@ -215,10 +215,10 @@ def explain(
     key = user_id.encode()
     user = state.read(USERS, key)
     if user is None:
-        return Explained((*offline, _unknown(state, user_id)))
+        return Diagnosis((*offline, _explain_unknown_user(state, user_id)))
     stored_attempts: list[Attempt] = state.read(ATTEMPTS, key) or []
     tokens = ((token_id, state.read(TOKENS, token_id.encode())) for token_id in user.token_ids)
-    case = _Case(
+    case = _UserFacts(
         state,
         key,
         user,
@@ -229,53 +229,53 @@ def explain(
         now_ms,
         country_of,
     )
-    barring = tuple(_as_cause(each) for each in _barred(case))
-    works = _working(case)
-    method_problems = tuple(_of_methods(case, works))
+    barring = tuple(_mark_as_total(each) for each in _find_barring_problems(case))
+    works = _list_working_methods(case)
+    method_problems = tuple(_find_method_problems(case, works))
     if not works and not _has_passkey(case):
-        method_problems = tuple(map(_as_cause, method_problems))
+        method_problems = tuple(map(_mark_as_total, method_problems))
     locked_methods = refused_methods(state, key, now_ms)
     works = tuple(each for each in works if PROOF_OF[each] not in locked_methods)
     long_lock_problems = _find_long_locks(case, is_total=not works and not _has_passkey(case))
     tried_ms = case.tries[0].at_ms if case.tries else 0
-    refusal_problems = tuple(_of_refusals(case))
+    refusal_problems = tuple(_find_refusal_problems(case))
     # Refusals since the last attempt come before what the attempts show, and older ones after it.
     newer_refusals = [problem for problem in refusal_problems if problem.since_ms >= tried_ms]
-    recent = (*newer_refusals, *_recent(case), *refusal_problems)
+    recent = (*newer_refusals, *_find_recent_problems(case), *refusal_problems)
     in_order = (
         *offline,
         *barring,
         *long_lock_problems,
-        *_of_deletion(case),
-        *_of_allowance(case),
+        *_find_restorable_user(case),
+        *_find_password_problems(case),
         *method_problems,
         *recent,
     )
     problems = tuple(dict.fromkeys(in_order))
     texted_ms = case.last_text.at_ms if case.last_text else 0
-    refused_times = (refusal.latest.at_ms for refusal in refusals.of_user(state, key))
+    refused_times = (refusal.latest.at_ms for refusal in refusals.list_for_user(state, key))
     seen_ms = max([tried_ms, texted_ms, *refused_times])
     if not problems and seen_ms < now_ms - QUIET_MS:
         problems = (Problem(Kind.NOT_SEEN, (Remedy.TRY_AGAIN,), seen_ms),)
-    problems += tuple(_of_break_in(case))
-    return Explained(problems, () if offline or barring else works)
+    problems += tuple(_find_break_in_problems(case))
+    return Diagnosis(problems, () if offline or barring else works)
 
 
-def _as_cause(problem: Problem) -> Problem:
+def _mark_as_total(problem: Problem) -> Problem:
     """Mark a problem as preventing all sign-ins, unless it only reports the progress of a remedy."""
     return problem._replace(total=problem.kind not in _REMEDIES_BEGUN)
 
 
-def _unknown(state: State, user_id: str) -> Problem:
+def _explain_unknown_user(state: State, user_id: str) -> Problem:
     remedies = (Remedy.CHANGE_DIRECTORY,)
     if (former := state.read(FORMER_USERS, user_id.encode())) is not None:
         return Problem(Kind.DELETED, remedies, former.deleted_ms, by=former.by, total=True)
-    return Problem(Kind.UNKNOWN, remedies, detail=_namesake(state, user_id), total=True)
+    return Problem(Kind.UNKNOWN, remedies, detail=_find_namesake(state, user_id), total=True)
 
 
-def _namesake(state: State, user_id: str) -> str:
+def _find_namesake(state: State, user_id: str) -> str:
     """Return a user who has the same name with another domain or without one, or an empty string."""
-    bare = one_time_codes.user_of(user_id)
+    bare = one_time_codes.comparable_name(user_id)
     if bare != user_id and state.read(USERS, bare.encode()) is not None:
         return bare
     prefix = f"{bare}@".encode()
@@ -286,12 +286,12 @@ def _namesake(state: State, user_id: str) -> str:
 # Problems that stop every factor
 
 
-def _barred(case: _Case) -> Iterator[Problem]:
+def _find_barring_problems(case: _UserFacts) -> Iterator[Problem]:
     state = case.state
     key = case.key
     now_ms = case.now_ms
     if not case.user.enabled:
-        yield _disabled(case)
+        yield _explain_disabled_user(case)
     if blocks.is_blocked(state, key, now_ms):
         block = state.read(BLOCKS, key)
         assert block is not None, "the user is blocked"
@@ -303,13 +303,13 @@ def _barred(case: _Case) -> Iterator[Problem]:
         since_ms = wrong.at_ms if wrong else 0
         count = case.rules.lockout.failures_max
         yield Problem(Kind.LOCKED, remedies, since_ms, lockout.locked_until_ms, count, wrong)
-    is_missing = case.rules.pin_required and links.needed(state, key, now_ms) is MailKind.CHOOSE_PIN
+    is_missing = case.rules.pin_required and links.needed_mail_kind(state, key, now_ms) is MailKind.CHOOSE_PIN
     is_missing = is_missing and links.lacks_pin(state, key)  # an imported PIN may well work
-    if is_missing and working_factors.methods(state, key, now_ms, slack_ms=working_factors.SET_UP_MS):
-        yield from _without_pin(case)
+    if is_missing and working_factors.working_methods(state, key, now_ms, slack_ms=working_factors.SET_UP_MS):
+        yield from _explain_missing_pin(case)
 
 
-def _find_long_locks(case: _Case, *, is_total: bool) -> Iterator[Problem]:
+def _find_long_locks(case: _UserFacts, *, is_total: bool) -> Iterator[Problem]:
     """Yield the lock of sign-ins with a password, and the longest of the others. `is_total`: no other method works."""
     streaks = long_locks.streaks_of(case.state, case.key)
     wrong = next((each for each in case.failed if each.reason in {*_GUESSES, Reason.LOCKED}), None)
@@ -324,7 +324,7 @@ def _find_long_locks(case: _Case, *, is_total: bool) -> Iterator[Problem]:
         )
 
 
-def _without_pin(case: _Case) -> Iterator[Problem]:
+def _explain_missing_pin(case: _UserFacts) -> Iterator[Problem]:
     """Yield the problems of a user who lacks only a PIN. Other users choose one while enrolling; passkeys need none."""
     if not case.rules.own.enrolment:
         yield Problem(Kind.NO_PIN, (Remedy.SET_PIN,))
@@ -332,12 +332,12 @@ def _without_pin(case: _Case) -> Iterator[Problem]:
         yield Problem(Kind.NO_PIN, (Remedy.CHANGE_PERSON, Remedy.SET_PIN), detail="mail")
     else:
         yield Problem(Kind.NO_PIN, (Remedy.SEND_PIN_LINK, Remedy.SET_PIN), detail="link")
-        yield from _of_link(case)
+        yield from _find_link_problems(case)
 
 
-def _disabled(case: _Case) -> Problem:
+def _explain_disabled_user(case: _UserFacts) -> Problem:
     details = case.person
-    watched = watched_accounts.of(case.state, case.key)
+    watched = watched_accounts.read_record(case.state, case.key)
     if watched_accounts.bars(case.state, watched):
         return Problem(Kind.DISABLED, (Remedy.CHANGE_DIRECTORY, Remedy.ENABLE), detail=watched.disabled_in[0])
     if details.left_ms:
@@ -350,7 +350,7 @@ def _disabled(case: _Case) -> Problem:
     return Problem(Kind.DISABLED, (Remedy.ENABLE,))
 
 
-def _of_deletion(case: _Case) -> Iterator[Problem]:
+def _find_restorable_user(case: _UserFacts) -> Iterator[Problem]:
     """Yield the offer to restore a deleted user. It precedes that of a setup link: a new device rules it out."""
     if restorable := restoring.restorable(case.state, case.key.decode(), case.now_ms):
         key, deleted = restorable
@@ -362,8 +362,8 @@ def _of_deletion(case: _Case) -> Iterator[Problem]:
         )
 
 
-def _of_break_in(case: _Case) -> Iterator[Problem]:
-    remaining_work = {each.kind for each in exposure.of_user(case.state, case.key, case.now_ms)}
+def _find_break_in_problems(case: _UserFacts) -> Iterator[Problem]:
+    remaining_work = {each.kind for each in exposure.list_user_items(case.state, case.key, case.now_ms)}
     if Work.EMAILS in remaining_work:
         yield Problem(Kind.ADDRESS_UNREVIEWED)
     if remaining_work - {Work.EMAILS, Work.PINS}:
@@ -377,7 +377,7 @@ def _of_break_in(case: _Case) -> Iterator[Problem]:
 _OF_THE_PRESENT: Final = frozenset({Reason.NO_TRIES_LEFT, Reason.LOCKED, Reason.DISABLED, Reason.BLOCKED})
 
 
-def _of_allowance(case: _Case) -> Iterator[Problem]:
+def _find_password_problems(case: _UserFacts) -> Iterator[Problem]:
     if (waiting := case.state.read(WAITING_CHANGES, case.key)) is not None and waiting.renamed:
         yield Problem(Kind.NO_PASSWORD_TRIES, detail="renamed")
     if until_ms := allowance.refused_until_ms(case.state, case.key.decode(), Source.LOGON, case.now_ms):
@@ -388,11 +388,11 @@ def _of_allowance(case: _Case) -> Iterator[Problem]:
             return
 
 
-def _of_refusals(case: _Case) -> Iterator[Problem]:
+def _find_refusal_problems(case: _UserFacts) -> Iterator[Problem]:
     """Yield a problem for each reason among the refusals since the last acceptance, newest first."""
     changed_ms = (case.state.read(PASSWORD_CHANGES, case.key) or PasswordChanges()).changed_ms
     since_ms = max(refusals.accepted_ms(case.state, case.key), changed_ms, case.now_ms - REFUSED_MS)
-    recent = [each for each in reversed(refusals.of_user(case.state, case.key)) if each.latest.at_ms >= since_ms]
+    recent = [each for each in reversed(refusals.list_for_user(case.state, case.key)) if each.latest.at_ms >= since_ms]
     reasons = dict.fromkeys(refusal.latest.reason for refusal in recent if refusal.latest.reason not in _OF_THE_PRESENT)
     for reason in reasons:
         same_reason = [each for each in recent if each.latest.reason == reason]
@@ -406,16 +406,16 @@ def _of_refusals(case: _Case) -> Iterator[Problem]:
 # Problems of individual methods
 
 
-def _working(case: _Case) -> tuple[Method, ...]:
-    methods = working_factors.methods(case.state, case.key, case.now_ms)
-    return tuple(each for each in methods if not any(_of_method(case, each)))
+def _list_working_methods(case: _UserFacts) -> tuple[Method, ...]:
+    methods = working_factors.working_methods(case.state, case.key, case.now_ms)
+    return tuple(each for each in methods if not any(_explain_method(case, each)))
 
 
-def _has_passkey(case: _Case) -> bool:
+def _has_passkey(case: _UserFacts) -> bool:
     return any(token.type is TokenType.PASSKEY and token.status is TokenStatus.ACTIVE for _, token in case.tokens)
 
 
-def _of_methods(case: _Case, works: tuple[Method, ...]) -> Iterator[Problem]:
+def _find_method_problems(case: _UserFacts, works: tuple[Method, ...]) -> Iterator[Problem]:
     """Yield the problems of the user's devices and first method, or of all methods if none works."""
     # Merely opening the portal's QR code leaves an unconfirmed app. That matters only if the user may be relying on it.
     is_fine = works and all(each.reason != Reason.WRONG for each in case.failed)
@@ -432,7 +432,7 @@ def _of_methods(case: _Case, works: tuple[Method, ...]) -> Iterator[Problem]:
     first = first_method(case.state, case.key, None, AccessContext(password=True), Screen(True), case.now_ms)
     for method in (Method.PHONE_CALL, Method.TEXT_MESSAGE, Method.APP):
         if method is first or (not works and method in {case.person.method, *allowed}):
-            yield from _of_method(case, method)
+            yield from _explain_method(case, method)
     if any(map(case.person.is_barred, case.person.phones)):
         yield Problem(Kind.PHONE_BARRED, (Remedy.SEND_LINK, Remedy.RELEASE_PHONES))
     if until_ms := case.person.delayed_until_ms(case.now_ms):
@@ -445,15 +445,15 @@ def _of_methods(case: _Case, works: tuple[Method, ...]) -> Iterator[Problem]:
             detail=next(iter(case.person.phones_at(case.now_ms)), ""),
         )
     if not works:
-        yield from _without_any(case)
+        yield from _explain_no_method(case)
 
 
-def _of_method(case: _Case, method: Method) -> Iterator[Problem]:
+def _explain_method(case: _UserFacts, method: Method) -> Iterator[Problem]:
     """Yield why this method does not work now. Token codes always work, and replace an app that is not set up."""
     if method not in LEASE_OF:
         return
     if case.person.pin_mode and not case.rules.pin_required and links.lacks_pin(case.state, case.key):
-        yield from _without_pin(case)
+        yield from _explain_missing_pin(case)
     if method is Method.APP:
         return
     phones = case.person.phones_at(case.now_ms)
@@ -483,7 +483,7 @@ def _of_method(case: _Case, method: Method) -> Iterator[Problem]:
         yield Problem(Kind.REACH_LIMITED, (Remedy.TRY_AGAIN, Remedy.BYPASS))
 
 
-def _without_any(case: _Case) -> Iterator[Problem]:
+def _explain_no_method(case: _UserFacts) -> Iterator[Problem]:
     """Yield the problems of a user for whom neither codes nor phones work, and the status of any link or bypass."""
     if _has_passkey(case):
         yield Problem(Kind.ONLY_PASSKEY, (Remedy.SEND_LINK, Remedy.BYPASS))
@@ -493,7 +493,7 @@ def _without_any(case: _Case) -> Iterator[Problem]:
     if not case.tokens and not by_phone:
         unused = "" if all(map(case.person.is_barred, case.person.phones)) else "phone"
         yield Problem(Kind.NO_FACTOR, (*remedies, Remedy.ASSIGN_TOKEN), case.user.created_ms, detail=unused)
-    about_link = tuple(_of_link(case))
+    about_link = tuple(_find_link_problems(case))
     if not about_link and case.person.mail and not by_phone and case.rules.own.enrolment:
         yield Problem(Kind.LINK_OVER, (Remedy.SEND_LINK,))
     yield from about_link
@@ -504,7 +504,7 @@ def _without_any(case: _Case) -> Iterator[Problem]:
         yield Problem(Kind.BYPASS_OVER, (Remedy.BYPASS,), until_ms=bypass.expires_ms, by=bypass.issuer)
 
 
-def _of_link(case: _Case) -> Iterator[Problem]:
+def _find_link_problems(case: _UserFacts) -> Iterator[Problem]:
     """Yield the status of the user's link and of the email that carries it."""
     link = case.state.read(LINKS, sessions.access_of(case.state, case.key.decode()).link)
     is_good = link is not None and links.is_needed(case.state, case.key, case.now_ms, for_pin=link.for_pin)
@@ -527,7 +527,7 @@ def _of_link(case: _Case) -> Iterator[Problem]:
 
 _NUMBER_WORKS: Final = ("busy", "voicemail", "no action")  # notes of calls that were not accepted
 _GUESSES: Final = frozenset({Reason.WRONG, Reason.REPLAYED, Reason.TOO_OLD})
-_SHOWN: Final = {
+_PROBLEM_BY_REASON: Final = {
     Reason.WRONG: (Kind.CODE_WRONG, (Remedy.TRY_AGAIN, Remedy.BYPASS)),
     Reason.REPLAYED: (Kind.CODE_REPEATED, (Remedy.TRY_AGAIN,)),
     Reason.TOO_OLD: (Kind.TOKEN_OUT_OF_STEP, (Remedy.TRY_AGAIN, Remedy.RESYNC_TOKEN)),
@@ -542,7 +542,7 @@ _SHOWN: Final = {
 }
 
 
-def _recent(case: _Case) -> Iterator[Problem]:
+def _find_recent_problems(case: _UserFacts) -> Iterator[Problem]:
     """Yield the problems that the user's latest attempts show, with the locks and due PINs that they lead to."""
     without_password = attempts.lockout_of(case.state, case.key, FAILURES_WITHOUT_PASSWORD)
     of_second_proofs = attempts.lockout_of(case.state, case.key, SECOND_PROOF_FAILURES)
@@ -550,25 +550,25 @@ def _recent(case: _Case) -> Iterator[Problem]:
     if case.now_ms < until_ms:
         yield Problem(Kind.LOCKED_APART, (Remedy.UNLOCK, Remedy.TRY_AGAIN), until_ms=until_ms)
     pin = case.state.read(PINS, case.key)
-    if case.rules.pin_required and pin is not None and is_due(pin, case.now_ms, case.rules.pin_max_age_ms):
+    if case.rules.pin_required and pin is not None and is_pin_due(pin, case.now_ms, case.rules.pin_max_age_ms):
         yield Problem(Kind.PIN_DUE, (Remedy.SEND_LINK, Remedy.SET_PIN), pin.changed_ms)
-    yield from _of_unused_text(case)
-    ahead = tuple(_of_clocks_ahead(case))
+    yield from _find_unused_text(case)
+    ahead = tuple(_find_clocks_ahead(case))
     yield from ahead
     is_explained = ahead and case.failed[0].reason in {Reason.WRONG, Reason.TOO_OLD}
     if case.failed and not is_explained:
         if not attempts.locked_until_ms(case.state, case.key, case.now_ms):
-            yield from _of_latest(case, case.failed)
-        yield from _of_long_lock(case)
+            yield from _explain_latest_attempt(case, case.failed)
+        yield from _find_cause_of_long_lock(case)
     reported = [each for each in case.tries if each.note == REPORTED]
     if reported:
         remedies = (Remedy.CHANGE_DIRECTORY, Remedy.BLOCK)
         yield Problem(Kind.REPORTED, remedies, reported[0].at_ms, times=len(reported), at=reported[0])
-    if case.tries and (ended := _ended_client(case, case.tries[0].client)):
+    if case.tries and (ended := _find_ended_client(case, case.tries[0].client)):
         yield ended
 
 
-def _of_unused_text(case: _Case) -> Iterator[Problem]:
+def _find_unused_text(case: _UserFacts) -> Iterator[Problem]:
     """Yield a texted code that no attempt has followed. A lost message leaves no other trace."""
     text = case.last_text
     if text is None or text.at_ms < case.now_ms - REFUSED_MS:
@@ -581,13 +581,13 @@ def _of_unused_text(case: _Case) -> Iterator[Problem]:
     yield Problem(Kind.TEXT_UNUSED, remedies, text.at_ms, at=begun, phone=text.phone)
 
 
-def _texted_number(case: _Case, attempt: Attempt) -> str:
+def _texted_number(case: _UserFacts, attempt: Attempt) -> str:
     """Return the number to which a code was texted shortly before this attempt, or an empty string."""
     text = case.last_text
     return text.phone if text is not None and 0 <= attempt.at_ms - text.at_ms <= KEPT_MS else ""
 
 
-def _of_long_lock(case: _Case) -> Iterator[Problem]:
+def _find_cause_of_long_lock(case: _UserFacts) -> Iterator[Problem]:
     """Yield a token that may have caused a long lock by being out of sync. Unlocking alone would not help its user."""
     streaks = long_locks.streaks_of(case.state, case.key)
     streaks.pop(SECOND_PROOF_FAILURES.name, None)
@@ -595,15 +595,15 @@ def _of_long_lock(case: _Case) -> Iterator[Problem]:
         wrong = tuple(each for each in case.failed if each.reason in _GUESSES)
         if len(wrong) <= 1:  # the attempts during the lock have displaced the others
             wrong = tuple(structs.replace(each, reason=Reason.WRONG) for each in case.failed)
-        yield from (each for each in _of_latest(case, wrong) if Remedy.RESYNC_TOKEN in each.remedies)
+        yield from (each for each in _explain_latest_attempt(case, wrong) if Remedy.RESYNC_TOKEN in each.remedies)
 
 
-def _of_clocks_ahead(case: _Case) -> Iterator[Problem]:
+def _find_clocks_ahead(case: _UserFacts) -> Iterator[Problem]:
     """Yield the devices that have used up the codes of the present, if a code has failed since the last acceptance."""
     guesses = [each for each in case.failed if each.reason in _GUESSES]
     if not guesses:
         return
-    for token_id, token in _with_codes(case):
+    for token_id, token in _list_tokens_with_codes(case):
         if until_ms := used_up_until_ms(token, case.now_ms, case.rules):
             remedies = (Remedy.BYPASS, Remedy.TRY_AGAIN)
             latest = guesses[0]
@@ -612,13 +612,13 @@ def _of_clocks_ahead(case: _Case) -> Iterator[Problem]:
             )
 
 
-def _of_latest(case: _Case, failed: tuple[Attempt, ...]) -> Iterator[Problem]:
+def _explain_latest_attempt(case: _UserFacts, failed: tuple[Attempt, ...]) -> Iterator[Problem]:
     """Yield the problem that the latest attempt shows. `failed` are the attempts since the last acceptance."""
     latest = failed[0]
-    kind, remedies = _SHOWN.get(Reason(latest.reason), (None, ()))
+    kind, remedies = _PROBLEM_BY_REASON.get(Reason(latest.reason), (None, ()))
     is_after_code = len(failed) < len(case.tries) and case.tries[len(failed)].token_id in {BYPASS, RECOVERY_CODE}
     if is_after_code and latest.reason == Reason.NO_TOKEN:  # that one-time code was the user's only factor
-        kind, remedies = _SHOWN[Reason.WRONG]
+        kind, remedies = _PROBLEM_BY_REASON[Reason.WRONG]
     if kind is None:
         return
     count = sum(each.reason == latest.reason for each in failed)
@@ -627,7 +627,7 @@ def _of_latest(case: _Case, failed: tuple[Attempt, ...]) -> Iterator[Problem]:
     if kind is Kind.CODE_WRONG and case.rules.pin_required and case.state.read(PINS, case.key) is None:
         return  # without a PIN, a wrong code says nothing about the device
     if kind is Kind.CODE_WRONG:
-        if count > 1 and (out_of_step := _out_of_step(case)):
+        if count > 1 and (out_of_step := _find_unsynchronized_token(case)):
             kind = Kind.TOKEN_OUT_OF_STEP
             remedies = (Remedy.RESYNC_TOKEN, Remedy.BYPASS)
             token_id = out_of_step
@@ -635,7 +635,7 @@ def _of_latest(case: _Case, failed: tuple[Attempt, ...]) -> Iterator[Problem]:
             detail = "pin"
         elif is_after_code:
             detail = "once"
-        elif not _with_codes(case):
+        elif not _list_tokens_with_codes(case):
             detail = "text"
         elif count > 1 and (device := _only_device(case)):
             token_id, token = device
@@ -659,7 +659,7 @@ def _of_latest(case: _Case, failed: tuple[Attempt, ...]) -> Iterator[Problem]:
     yield Problem(kind, remedies, latest.at_ms, 0, count, latest, token_id, detail, phone=phone)
 
 
-def _with_codes(case: _Case) -> list[tuple[str, Token]]:
+def _list_tokens_with_codes(case: _UserFacts) -> list[tuple[str, Token]]:
     return [
         (token_id, token)
         for token_id, token in case.tokens
@@ -667,13 +667,13 @@ def _with_codes(case: _Case) -> list[tuple[str, Token]]:
     ]
 
 
-def _only_device(case: _Case) -> tuple[str, Token] | None:
+def _only_device(case: _UserFacts) -> tuple[str, Token] | None:
     """Return the user's device with codes, if there is exactly one."""
-    devices = _with_codes(case)
+    devices = _list_tokens_with_codes(case)
     return devices[0] if len(devices) == 1 else None
 
 
-def _out_of_step(case: _Case) -> str:
+def _find_unsynchronized_token(case: _UserFacts) -> str:
     """Return a token that may be out of sync: a counter-based one, or a time-based one that was long unused."""
     for token_id, token in case.tokens:
         is_forgotten = token.last_used_ms < case.now_ms - UNUSED_MS and token.created_ms < case.now_ms - UNUSED_MS
@@ -684,7 +684,7 @@ def _out_of_step(case: _Case) -> str:
     return ""
 
 
-def _ended_client(case: _Case, client: str) -> Problem | None:
+def _find_ended_client(case: _UserFacts, client: str) -> Problem | None:
     """Return a problem if the application's certificate has expired or was revoked."""
     identity = f"watchword://{case.state.identity.cluster_id}/{client}"
     roles = case.state.read(ROLES, identity.encode())

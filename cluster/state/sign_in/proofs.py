@@ -44,5 +44,5 @@ def method_used(reads: Reads, attempt: Attempt) -> Proof:
 
     It is NONE after a rejection, an exemption, a recovery code or a bypass, and if the device has been deleted.
     """
-    is_known = attempt.token_id in (PHONE_CALL, TEXT_MESSAGE) or reads.packed(TOKENS, attempt.token_id.encode())
+    is_known = attempt.token_id in (PHONE_CALL, TEXT_MESSAGE) or reads.read_packed(TOKENS, attempt.token_id.encode())
     return proof_of(reads, attempt.token_id) if is_known and attempt.reason in ACCEPTANCES else Proof.NONE

@@ -30,14 +30,14 @@ def list_attempts(state: State, user_id: str) -> tuple[AttemptView, ...]:
     return tuple(_attempt_view(state, attempt) for attempt in reversed(attempts))
 
 
-def history(state: State, user_id: str) -> list[AttemptView]:
+def list_history(state: State, user_id: str) -> list[AttemptView]:
     """A user's last attempts and other refusals, newest first."""
-    newest_first = reversed(refusals.of_user(state, user_id.encode()))
+    newest_first = reversed(refusals.list_for_user(state, user_id.encode()))
     refused = [_attempt_view(state, refusal.latest, refusal.times) for refusal in newest_first]
     return sorted((*refused, *list_attempts(state, user_id)), key=lambda each: -each.at_ms)
 
 
-def pin(state: State, user_id: str) -> Pin | None:
+def get_pin(state: State, user_id: str) -> Pin | None:
     """A user's PIN with its hashes, for the service that checks PINs."""
     return state.read(PINS, user_id.encode())
 

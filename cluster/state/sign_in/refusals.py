@@ -74,13 +74,13 @@ def record_refusals(transaction: Transaction, command: RecordRefusals, context: 
         raise Refused(Code.INVALID_ARGUMENT, "refusals")
     events: list[Event] = []
     for refusal in command.refusals:
-        events += record(
+        events += record_refusal(
             transaction, refusal.user_id, refusal.cause, refusal.application, refusal.address, context, refusal.times
         )
     return Result(Code.OK, events=tuple(events))
 
 
-def record(
+def record_refusal(
     transaction: Transaction, user_id: str, cause: str, application: str, address: str, context: Context, times: int = 1
 ) -> tuple[Event, ...]:
     """Add a refusal to the user's history and to the dashboard's counts. Returns the events for the command's result.
@@ -91,32 +91,32 @@ def record(
     key = user_id.encode()
     hour = context.now_ms // HOUR_MS
     reason = REASON_OF.get(cause, Reason.OTHER)
-    if transaction.packed(USERS, key) is None:
+    if transaction.read_packed(USERS, key) is None:
         user_id = ""
         reason = Reason.UNKNOWN_USER
     note = "" if cause == reason.name.lower() else cause
-    tallies.write(transaction, Counter({(reason, Proof.NONE, application): times}), context.now_ms)
+    tallies.write_counts(transaction, Counter({(reason, Proof.NONE, application): times}), context.now_ms)
     event = CountedEvent(
         KIND, context.client, context.request_id, user_id, "", reason, application, address, note, times
     )
     if not user_id:
-        return _within_limit(transaction, event, context)
+        return _limit_events(transaction, event, context)
     user_refusals = transaction.read(REFUSALS, key) or UserRefusals()
     logged = user_refusals.logged if user_refusals.hour == hour else ()
-    events = _within_limit(transaction, event, context) if logged.count(reason) < USER_EVENTS_MAX else ()
+    events = _limit_events(transaction, event, context) if logged.count(reason) < USER_EVENTS_MAX else ()
     latest = Refusal(Attempt(context.now_ms, reason, "", context.client_short, application, address, note), times)
     # Only refusals of the last hour, and since the last sign-in, are counted together.
     since_ms = max(accepted_ms(transaction, key), context.now_ms - HOUR_MS)
-    kept = _added(user_refusals.kept, latest, since_ms)
+    kept = _add_refusal(user_refusals.kept, latest, since_ms)
     if events:
         logged = (*logged, reason)
     transaction.write(REFUSALS, key, replace(user_refusals, kept=kept, hour=hour, logged=logged))
     if reason is Reason.WRONG_PASSWORD:
-        events += spraying.count(transaction, key, context)
+        events += spraying.count_wrong_password(transaction, key, context)
     return events
 
 
-def of_user(reads: Reads, key: bytes) -> tuple[Refusal, ...]:
+def list_for_user(reads: Reads, key: bytes) -> tuple[Refusal, ...]:
     """A user's latest refusals, oldest first."""
     return (reads.read(REFUSALS, key) or UserRefusals()).kept
 
@@ -126,7 +126,7 @@ def note_sign_in(transaction: Transaction, key: bytes, now_ms: int) -> None:
     user_refusals = transaction.read(REFUSALS, key)
     if user_refusals is not None and user_refusals.kept[-1].latest.at_ms >= user_refusals.accepted_ms:
         transaction.write(REFUSALS, key, replace(user_refusals, accepted_ms=now_ms))
-    spraying.clear(transaction, key)
+    spraying.clear_user(transaction, key)
 
 
 def accepted_ms(reads: Reads, key: bytes) -> int:
@@ -136,7 +136,7 @@ def accepted_ms(reads: Reads, key: bytes) -> int:
     return max([user_refusals.accepted_ms, *accepted_times])
 
 
-def _added(kept: tuple[Refusal, ...], new: Refusal, since_ms: int) -> tuple[Refusal, ...]:
+def _add_refusal(kept: tuple[Refusal, ...], new: Refusal, since_ms: int) -> tuple[Refusal, ...]:
     """Append a refusal, or count it with an equal one that is not older than `since_ms`.
 
     A full list loses the oldest entry with its most frequent reason. If that is recent, the next one takes its count.
@@ -145,26 +145,26 @@ def _added(kept: tuple[Refusal, ...], new: Refusal, since_ms: int) -> tuple[Refu
     for earlier in kept:
         if earlier.latest.at_ms >= since_ms and replace(earlier.latest, at_ms=new.latest.at_ms) == new.latest:
             updated.remove(earlier)
-            new = _joined(earlier, new)
+            new = _merge_refusals(earlier, new)
     updated.append(new)
     if len(updated) > REFUSALS_KEPT:
         reasons = [each.latest.reason for each in updated]
         frequent = max(reasons, key=reasons.count)
         oldest, *later = (place for place, reason in enumerate(reasons) if reason == frequent)
         if later and updated[oldest].latest.at_ms >= since_ms:
-            updated[later[0]] = _joined(updated[oldest], updated[later[0]])
+            updated[later[0]] = _merge_refusals(updated[oldest], updated[later[0]])
         del updated[oldest]
     return tuple(updated)
 
 
-def _joined(earlier: Refusal, later: Refusal) -> Refusal:
+def _merge_refusals(earlier: Refusal, later: Refusal) -> Refusal:
     """Count two refusals together, without the details in which they differ."""
     details = ("client", "application", "address", "note")
     different = {name: "" for name in details if getattr(earlier.latest, name) != getattr(later.latest, name)}
     return Refusal(replace(later.latest, **different), min(earlier.times + later.times, REPEATS_MAX))
 
 
-def _within_limit(transaction: Transaction, event: Event, context: Context) -> tuple[Event, ...]:
+def _limit_events(transaction: Transaction, event: Event, context: Context) -> tuple[Event, ...]:
     """Return the event, unless its reason has had too many in this hour. The last one is followed by a notice."""
     key = bytes([event.reason])
     hour = context.now_ms // HOUR_MS
@@ -174,7 +174,7 @@ def _within_limit(transaction: Transaction, event: Event, context: Context) -> t
     if not left:
         return ()
     transaction.write(REFUSAL_EVENTS, key, (hour, left - 1))
-    return (event,) if left > 1 else (event, context.change("refusals_limited", event.reason.name))
+    return (event,) if left > 1 else (event, context.change_event("refusals_limited", event.reason.name))
 
 
 def _is_valid(refusal: ReportedRefusal) -> bool:

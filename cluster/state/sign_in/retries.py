@@ -17,9 +17,9 @@ from cluster.state.core.codec import Envelope
 from cluster.state.core.commands import Command
 from cluster.state.core.results import Code, Decision, Next, Result
 from cluster.state.sessions.commands import ConfirmByPin, OwnPinFacts, PinCheck, SetOwnPin
-from cluster.state.sign_in.commands import LetteredGenerated, VerifyHidden, WithPin
+from cluster.state.sign_in.commands import LetteredGenerated, PinCommand, VerifyHidden
 
-WITH_FINDINGS: Final = (WithPin, VerifyHidden, BeginChallenge, ReportJob, ConfirmByPin, SetOwnPin)
+WITH_FINDINGS: Final = (PinCommand, VerifyHidden, BeginChallenge, ReportJob, ConfirmByPin, SetOwnPin)
 _encode: Final = msgspec.msgpack.Encoder().encode
 
 
@@ -34,7 +34,7 @@ class RequestForms(NamedTuple):
 def forms_of(envelope: Envelope, command: Command, version: int) -> RequestForms:
     """Return the forms under which a request may be remembered. The blind form lacks the node's finding."""
     plain = envelope.contents
-    blind = _encode(replace(command, splits=())) if isinstance(command, WithPin) else plain
+    blind = _encode(replace(command, splits=())) if isinstance(command, PinCommand) else plain
     if version < features.BLIND_ANSWERS:
         return RequestForms(plain, blind, plain)
     if isinstance(command, VerifyHidden):
@@ -50,14 +50,14 @@ def choose_form(forms: RequestForms, command: Command, result: Result) -> bytes:
     if result.code is not Code.OK:
         return forms.failed
     if isinstance(command, ReportJob):
-        return forms.accepted if command.ANSWER.of(result) is Next.VERIFIED else forms.rejected
+        return forms.accepted if command.ANSWER.value_of(result) is Next.VERIFIED else forms.rejected
     return forms.rejected if result.decision is Decision.REJECT else forms.accepted
 
 
 def _name_secret(command: Command, generated: bytes) -> bytes:
     """What tells the right secret from all others, beyond the command's own fields. A PIN is named by its version."""
     match command:
-        case WithPin():
+        case PinCommand():
             return decode(generated, type=LetteredGenerated).version
         case BeginChallenge(pin_given=True):
             begin_facts = decode(generated, type=BeginFacts)

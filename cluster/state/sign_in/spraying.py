@@ -19,9 +19,9 @@ WINDOW_MINUTES: Final = 60
 QUIET_MS: Final = 24 * 60 * MINUTE_MS  # after an alert
 
 
-def count(transaction: Transaction, key: bytes, context: Context) -> tuple[Event, ...]:
+def count_wrong_password(transaction: Transaction, key: bytes, context: Context) -> tuple[Event, ...]:
     """Count a user's wrong password. Returns the event for the alert, if one is due."""
-    clear(transaction, key)
+    clear_user(transaction, key)
     before = transaction.read(SPRAYING, SINGLE) or Spraying()
     present = context.now_ms // MINUTE_MS
     recent = Counter({minute: users for minute, users in before.minutes if 0 <= present - minute < WINDOW_MINUTES})
@@ -35,10 +35,10 @@ def count(transaction: Transaction, key: bytes, context: Context) -> tuple[Event
     alerted_ms = context.now_ms if is_due else before.alerted_ms
     transaction.write(WRONG_PASSWORDS, key, present)
     transaction.write(SPRAYING, SINGLE, Spraying(tuple(sorted(recent.items())), alerted_ms))
-    return (context.change("password_spraying", f"{users} users"),) if is_due else ()
+    return (context.change_event("password_spraying", f"{users} users"),) if is_due else ()
 
 
-def clear(transaction: Transaction, key: bytes) -> None:
+def clear_user(transaction: Transaction, key: bytes) -> None:
     """Stop counting a user, who has signed in."""
     if (counted_minute := transaction.read(WRONG_PASSWORDS, key)) is None:
         return

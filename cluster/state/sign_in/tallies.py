@@ -34,7 +34,7 @@ _STEPS: Final = frozenset({"verify", "exempted", "challenge_refused", "challenge
 KINDS: Final = _STEPS | {FINISHED}
 
 
-Counted: TypeAlias = Counter[tuple[Reason, Proof, str]]  # by reason, proof and application
+SignInCounts: TypeAlias = Counter[tuple[Reason, Proof, str]]  # by reason, proof and application
 
 
 class Tally(NamedTuple):
@@ -45,7 +45,7 @@ class Tally(NamedTuple):
     number: int
 
 
-class InOrder(Reads, Protocol):
+class OrderedReads(Reads, Protocol):
     """The state, which has the keys of large tables in order."""
 
     def keys_from(self, table: Table[Any], key: bytes) -> Iterator[bytes]: ...
@@ -71,7 +71,7 @@ def is_test(kind: str, application: str, *, has_user: bool) -> bool:
     return kind == "challenge_ended" and (not has_user or application == HELPDESK_APPLICATION)
 
 
-def count(counts: Counted, reads: Reads, events: Sequence[Event], version: int) -> None:
+def count_sign_ins(counts: SignInCounts, reads: Reads, events: Sequence[Event], version: int) -> None:
     """Count the sign-ins among the events of one command."""
     for event in events:
         if is_sign_in(event) and (event.user_id or version >= features.MONTH_OF_TALLIES):
@@ -91,16 +91,19 @@ def key_of(at_ms: int, reason: Reason, proof: Proof, application: str) -> bytes:
     return (at_ms // HOUR_MS).to_bytes(_HOUR_BYTES, "big") + bytes((reason, proof)) + application.encode()
 
 
-def add(store: Store, counts: Counted, now_ms: int, version: int) -> None:
+def commit_counts(store: Store, counts: SignInCounts, now_ms: int, version: int) -> None:
     """Add the counts of a log entry to the records."""
     transaction = Transaction(store)
     records_max = TALLIES_MAX if version >= features.MONTH_OF_TALLIES else RECENT_TALLIES_MAX
-    write(transaction, counts, now_ms, records_max)
+    write_counts(transaction, counts, now_ms, records_max)
     store.commit(transaction.writes)
 
 
-def write(transaction: Transaction, counts: Counted, now_ms: int, records_max: int = TALLIES_MAX) -> None:
-    """Add counts to the records. A handler calls this for sign-ins that `count` doesn't find among its events."""
+def write_counts(transaction: Transaction, counts: SignInCounts, now_ms: int, records_max: int = TALLIES_MAX) -> None:
+    """Add counts to the records.
+
+    A handler calls this for sign-ins that `count_sign_ins` doesn't find among its events.
+    """
     for (reason, proof, application), number in counts.items():
         key = key_of(now_ms, reason, proof, application)
         before = transaction.read(TALLIES, key)
@@ -110,7 +113,7 @@ def write(transaction: Transaction, counts: Counted, now_ms: int, records_max: i
         transaction.write(TALLIES, key, (before or 0) + number)
 
 
-def counted_since_ms(reads: InOrder, now_ms: int) -> int:
+def counted_since_ms(reads: OrderedReads, now_ms: int) -> int:
     """Return the time from which an hour without a record had no sign-ins. An older release may have dropped others."""
     recent_ms = hours_kept(now_ms, RECENT_HOURS)[0]
     oldest = next(reads.keys_from(TALLIES, b""), None)
@@ -123,7 +126,7 @@ def hours_kept(now_ms: int, hours: int = HOURS_KEPT) -> range:
     return range(present - (hours - 1) * HOUR_MS, present + 1, HOUR_MS)
 
 
-def of_hour(reads: InOrder, hour_ms: int) -> Iterator[Tally]:
+def list_for_hour(reads: OrderedReads, hour_ms: int) -> Iterator[Tally]:
     """Yield the counts of the hour that begins at `hour_ms`."""
     begin = (hour_ms // HOUR_MS).to_bytes(_HOUR_BYTES, "big")
     for key in takewhile(lambda each: each.startswith(begin), reads.keys_from(TALLIES, begin)):
@@ -132,10 +135,10 @@ def of_hour(reads: InOrder, hour_ms: int) -> Iterator[Tally]:
         yield Tally(hour_ms, Reason(reason), Proof(proof), application, reads.read(TALLIES, key) or 0)
 
 
-def forget(store: Store, now_ms: int, version: int) -> None:
+def forget_old_hours(store: Store, now_ms: int, version: int) -> None:
     """Delete the counts of former hours, up to FORGOTTEN_MAX at a time. Called with each log entry."""
     hours = HOURS_KEPT if version >= features.MONTH_OF_TALLIES else RECENT_HOURS
     oldest = (now_ms // HOUR_MS - hours).to_bytes(_HOUR_BYTES, "big")
-    order = store.ordered(TALLIES)
+    order = store.sorted_keys(TALLIES)
     if order and order[0] < oldest:
         store.commit({(TALLIES.name, key): None for key in order[:FORGOTTEN_MAX] if key < oldest})

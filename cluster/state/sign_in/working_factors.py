@@ -20,7 +20,7 @@ from cluster.state.users.records import NOBODY, USER_DETAILS, USERS, Method, Use
 SET_UP_MS: Final = 24 * 3600 * 1000
 
 
-def methods(reads: Reads, key: bytes, now_ms: int, *, slack_ms: int = 0) -> tuple[Method, ...]:
+def working_methods(reads: Reads, key: bytes, now_ms: int, *, slack_ms: int = 0) -> tuple[Method, ...]:
     """The methods that the user may use, and for which there are a token, an app device, or a phone and a connector.
 
     `key`: the encoded user id. `slack_ms`: how long ago the connector may have stopped.
@@ -50,13 +50,13 @@ def _is_set_up(reads: Reads, method: Method, at_ms: int) -> bool:
     return False
 
 
-def choices(reads: Reads, key: bytes, now_ms: int) -> tuple[Method, ...]:
+def selectable_methods(reads: Reads, key: bytes, now_ms: int) -> tuple[Method, ...]:
     """The methods that the user may prefer: those that work, and passkeys."""
-    working = methods(reads, key, now_ms)
+    working = working_methods(reads, key, now_ms)
     return (*working, Method.PASSKEY) if has_passkey(reads, key) else working
 
 
-def preferred(reads: Reads, key: bytes, details: UserDetails) -> Method:
+def preferred_method(reads: Reads, key: bytes, details: UserDetails) -> Method:
     """Return the method for a sign-in that names none. A user who has the app and no codes is asked in the app.
 
     A user who prefers the app but has not set it up uses codes. A preference for passkeys is ignored here.
@@ -67,10 +67,10 @@ def preferred(reads: Reads, key: bytes, details: UserDetails) -> Method:
     return Method.APP if has_app(reads, key) else Method.UNSPECIFIED
 
 
-def asked_first(reads: Reads, key: bytes, details: UserDetails) -> Method:
+def method_to_ask_first(reads: Reads, key: bytes, details: UserDetails) -> Method:
     """Return the method to ask for first on a front end that supports passkeys."""
     wants_passkey = details.method is Method.PASSKEY and has_passkey(reads, key)
-    return Method.PASSKEY if wants_passkey else preferred(reads, key, details)
+    return Method.PASSKEY if wants_passkey else preferred_method(reads, key, details)
 
 
 def has_app(reads: Reads, key: bytes) -> bool:
@@ -89,10 +89,10 @@ def has_app(reads: Reads, key: bytes) -> bool:
 
 
 def has_passkey(reads: Reads, key: bytes) -> bool:
-    return bool(passkeys(reads, key))
+    return bool(active_passkeys(reads, key))
 
 
-def passkeys(reads: Reads, key: bytes) -> list[Token]:
+def active_passkeys(reads: Reads, key: bytes) -> list[Token]:
     """The user's active passkeys, without those of the app, which work only there."""
     user = reads.read(USERS, key)
     active = []
@@ -110,7 +110,7 @@ def has_phone(reads: Reads, details: UserDetails) -> bool:
     if not details.phones:
         return False
     allowed = methods_of(reads, details) & BY_PHONE_NUMBER
-    return any(reads.packed(LEASES, LEASE_OF[method].encode()) is not None for method in allowed)
+    return any(reads.read_packed(LEASES, LEASE_OF[method].encode()) is not None for method in allowed)
 
 
 def has_enrolled(reads: Reads, key: bytes) -> bool:
@@ -153,5 +153,5 @@ def has_device(reads: Reads, key: bytes, *, with_codes: bool = False, but: str =
 
 def has_any(reads: Reads, key: bytes, now_ms: int, *, but: str = "") -> bool:
     """Whether the user can sign in with a device besides `but`, or by phone."""
-    by_phone = BY_PHONE_NUMBER & set(methods(reads, key, now_ms, slack_ms=SET_UP_MS))
+    by_phone = BY_PHONE_NUMBER & set(working_methods(reads, key, now_ms, slack_ms=SET_UP_MS))
     return bool(by_phone) or has_device(reads, key, but=but)

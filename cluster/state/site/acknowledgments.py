@@ -33,15 +33,15 @@ def acknowledge_problem(transaction: Transaction, command: AcknowledgeProblem, c
         raise Refused(Code.INVALID_ARGUMENT, "id")
     if not 0 <= command.days <= DAYS_MAX:
         raise Refused(Code.INVALID_ARGUMENT, "days")
-    others = [(each.until_ms, name) for name, each in in_effect(transaction, -1) if name != command.problem_id]
+    others = [(each.until_ms, name) for name, each in list_in_effect(transaction, -1) if name != command.problem_id]
     if len(others) >= KEPT:
         transaction.delete(ACKNOWLEDGMENTS, min(others)[1].encode())
     until_ms = context.now_ms + command.days * 86_400_000 if command.days else 0
     transaction.write(ACKNOWLEDGMENTS, key, Acknowledgment(context.now_ms, until_ms))
-    return context.changed("problem_acknowledged", f"{command.problem_id} {command.days}")
+    return context.change_result("problem_acknowledged", f"{command.problem_id} {command.days}")
 
 
-def in_effect(reads: Reads, now_ms: int) -> Iterator[tuple[str, Acknowledgment]]:
+def list_in_effect(reads: Reads, now_ms: int) -> Iterator[tuple[str, Acknowledgment]]:
     for key in reads.keys(ACKNOWLEDGMENTS):
         if (found := reads.read(ACKNOWLEDGMENTS, key)) and now_ms < found.until_ms:
             yield key.decode(), found

@@ -21,7 +21,7 @@ from cluster.state.core.results import Code, Refused, Result
 from cluster.state.core.store import SINGLE, Transaction
 from cluster.state.core.vocabulary import handles
 from cluster.state.rules import permitted
-from cluster.state.rules.deciding import folded
+from cluster.state.rules.deciding import fold_name
 from cluster.state.rules.sourced_groups import SourcedGroup, is_spelling
 from cluster.state.site import contents, kept, kept_options, revisions, upgrades, writing
 from cluster.state.site.commands import (
@@ -128,10 +128,10 @@ def change_detailed_application(
     if not all(is_spelling(each, context.command_version) for each in details.groups):
         raise Refused(Code.INVALID_ARGUMENT, "groups")
     former = index.extended.details.get(command.name, Details())
-    if details.display_name != former.display_name and folded(details.display_name) in _names(index, command.name):
+    if details.display_name != former.display_name and fold_name(details.display_name) in _names(index, command.name):
         raise Refused(Code.FAILED_PRECONDITION, "application_conflict")
     # Only the directory knows whose name a DN is, so the proxy asks the cluster again at each bind.
-    if any(resolver.may_be_user(transaction, folded(each)) for each in details.service_accounts):
+    if any(resolver.may_be_user(transaction, fold_name(each)) for each in details.service_accounts):
         raise Refused(Code.FAILED_PRECONDITION, "service_account_is_user")
     return change_application(transaction, command, context)
 
@@ -161,7 +161,7 @@ def change_application(transaction: Transaction, command: ChangeApplication, con
         stored = None if is_simple and wanted.kind in KINDS_WITH_SECRET else details
         index = _with_details(transaction, _check_console(command, index, context), name, stored)
     if secret and (command.application is None or command.new_secret):
-        kept.before_secret_changes(transaction, secret, context)
+        kept.on_secret_change(transaction, secret, context)
     if command.application is not None:
         if before is None:
             _check_name(transaction, name, secret, index, context)
@@ -174,18 +174,22 @@ def change_application(transaction: Transaction, command: ChangeApplication, con
     table = _table(name, wanted, details) + _method_line(transaction, wanted, former) if command.application else b""
     if context.command_version >= features.KEPT_OPTIONS:
         table += _kept_lines(transaction, command, before, former)
-    table += writing.permitted_line(table, permitted.of(transaction, name).written) if command.application else b""
-    file, index = _edited(file, index, name, command.application, table)
+    table += (
+        writing.permitted_line(table, permitted.permission_of(transaction, name).written)
+        if command.application
+        else b""
+    )
+    file, index = _edit_file(file, index, name, command.application, table)
     if command.application is not None and len(file) > FILE_BYTES_MAX:
         raise Refused(Code.FAILED_PRECONDITION, "application_fixed")
     _write_need(transaction, wanted.kind, name, index, context)
     if command.application is None:
-        permitted.store(transaction, permitted.written(transaction) | {name: ()}, context)
+        permitted.store(transaction, permitted.written_groups(transaction) | {name: ()}, context)
     revision = revisions.add_revision(transaction, contents.store(transaction, file), index, context)
     contents.tidy(transaction, (), context)
     kind = "application_changed" if command.application else "application_removed"
-    events = [context.change(kind, name), context.change("site_changed", str(revision))]
-    events += [context.change("secret_set", secret)] if version else []
+    events = [context.change_event(kind, name), context.change_event("site_changed", str(revision))]
+    events += [context.change_event("secret_set", secret)] if version else []
     return Result(Code.OK, value=command.ANSWER.encode((revision, version)), events=tuple(events))
 
 
@@ -193,12 +197,12 @@ def _is_offered(wanted: Application, before: Editable | None, index: Application
     offer = index.offers.get(wanted.kind)
     if offer is None or wanted.kind not in EDITABLE_KINDS or (before and before.application.kind != wanted.kind):
         return False
-    if wanted.kind == "entra" and before is None and (offer.is_needed or _of_kind(index, "entra")):
+    if wanted.kind == "entra" and before is None and (offer.is_needed or _applications_of_kind(index, "entra")):
         return False  # a site has one at most
     return not wanted.checks_passwords or offer.directory is not None
 
 
-def _of_kind(index: ApplicationIndex, kind: str) -> dict[str, Application]:
+def _applications_of_kind(index: ApplicationIndex, kind: str) -> dict[str, Application]:
     return {name: each.application for name, each in index.editable.items() if each.application.kind == kind}
 
 
@@ -233,7 +237,7 @@ def _check_console(command: ChangeApplication, index: ApplicationIndex, context:
 
 def _names(index: ApplicationIndex, own: str) -> set[str]:
     """The names under which other applications appear in rules, prompts and the audit trail."""
-    shown = (folded(each.display_name) for name, each in index.extended.details.items() if name != own)
+    shown = (fold_name(each.display_name) for name, each in index.extended.details.items() if name != own)
     return {*_OWN_PAGES, *index.names, *index.editable} - {own} | {*filter(None, shown)}
 
 
@@ -247,7 +251,7 @@ def _with_details(
         return index
     certified = extension.groups if details else {key: each for key, each in extension.groups.items() if key != name}
     listed = certified | {key: each.groups for key, each in every.items()}
-    groups = tuple(sorted({str(SourcedGroup.of(text)) for texts in listed.values() for text in texts}))
+    groups = tuple(sorted({str(SourcedGroup.parse(text)) for texts in listed.values() for text in texts}))
     if len("".join(groups).encode()) > APPLICATION_GROUPS_BYTES_MAX:
         raise Refused(Code.INVALID_ARGUMENT, "groups")
     revisions.write_groups(transaction, groups)
@@ -262,7 +266,7 @@ def _check_name(reads: Reads, name: str, secret: str, index: ApplicationIndex, c
         raise Refused(Code.FAILED_PRECONDITION, "application_fixed")
     if name in index.names or name in _OWN_PAGES:
         raise Refused(Code.FAILED_PRECONDITION, "application_conflict")
-    if name in index.uses or reads.packed(SECRETS, secret.encode()) is not None:
+    if name in index.uses or reads.read_packed(SECRETS, secret.encode()) is not None:
         raise Refused(Code.FAILED_PRECONDITION, "application_conflict")
 
 
@@ -272,7 +276,7 @@ def _check_peers(name: str, wanted: Application, index: ApplicationIndex) -> Non
         raise Refused(Code.INVALID_ARGUMENT, "peers")
     if wanted.kind not in {"radius", "ldap"}:
         return
-    gateways = {key: each.peers for key, each in _of_kind(index, wanted.kind).items()}
+    gateways = {key: each.peers for key, each in _applications_of_kind(index, wanted.kind).items()}
     networks = {*map(ip_network, wanted.peers)} - {*map(ip_network, gateways.pop(name, ()))}
     if any(ip_network(each) in networks for peers in gateways.values() for each in peers):
         raise Refused(Code.FAILED_PRECONDITION, "application_conflict")
@@ -342,7 +346,7 @@ def _kept_lines(reads: Reads, command: ChangeApplication, before: Editable | Non
     return (b"token_lifetime_s = %d\n" % kept_options.NEW_TOKEN_LIFETIME_S if has_lifetime else b"") + shared
 
 
-def _edited(
+def _edit_file(
     file: bytes, index: ApplicationIndex, name: str, application: Application | None, table: bytes
 ) -> tuple[bytes, ApplicationIndex]:
     """Return the file with this application's table replaced, added or removed, and the index that describes it."""
@@ -356,7 +360,7 @@ def _edited(
         comments = before.comments
         start = before.start if table else before.comments
         end = before.end
-    file, index = writing.spliced(file, index, start, end, table)
+    file, index = writing.splice_file(file, index, start, end, table)
     editable = {other: each for other, each in index.editable.items() if other != name}
     if application is not None:
         editable[name] = Editable(application, comments, start, start + len(table))
@@ -367,7 +371,7 @@ def _write_need(transaction: Transaction, kind: str, changed: str, index: Applic
     """Give the kind's service the secrets of its applications, and what the operator's offer has for them."""
     offer = index.offers[kind]
     service = EDITABLE_KINDS[kind][0]
-    own = _of_kind(index, kind)
+    own = _applications_of_kind(index, kind)
     if not own and not offer.is_needed:
         transaction.delete(NEEDS, service.encode())
         return

@@ -55,14 +55,17 @@ def change_branding(transaction: Transaction, command: ChangeBranding, context: 
     if not before.end:
         file = writing.with_blank_line(file)
         before = replace(before, start=len(file), end=len(file))
-    file, index = writing.spliced(file, index, before.start, before.end, table)
+    file, index = writing.splice_file(file, index, before.start, before.end, table)
     after = Organization(before.start, before.start + len(table), logo, before.help_url)
     index = replace(index, extension=replace(index.extended, organization=after))
     if logo != before.logo:
         index = _deliver_logo(transaction, index, before.logo, logo)
     revision = revisions.add_revision(transaction, contents.store(transaction, file), index, context)
     contents.tidy(transaction, command.logo or (), context)
-    events = [context.change("branding_changed", command.branding.name), context.change("site_changed", str(revision))]
+    events = [
+        context.change_event("branding_changed", command.branding.name),
+        context.change_event("site_changed", str(revision)),
+    ]
     if (settings := transaction.read(SETTINGS, SINGLE)) and settings.issuer != command.issuer:
         events += set_settings(transaction, SetSettings((("issuer", command.issuer),)), context).events
     return Result(Code.OK, value=command.ANSWER.encode(revision), events=tuple(events))
@@ -82,11 +85,12 @@ def _replace_logo(transaction: Transaction, parts: Parts, context: Context) -> s
     """Store or delete the console's logo. Returns the name of the secret that the file names from now on."""
     if (stored := transaction.read(SECRETS, LOGO.encode())) and stored.uses != LOGO_USES:
         raise Refused(Code.FAILED_PRECONDITION, "branding_fixed")
-    kept.before_secret_changes(transaction, LOGO, context)
+    kept.on_secret_change(transaction, LOGO, context)
     if not parts:
         transaction.delete(SECRETS, LOGO.encode())
         return ""
-    if any(transaction.packed(UPLOADS, each) is None for each in parts):  # the part of a secret would become public
+    # The part of a secret would become public.
+    if any(transaction.read_packed(UPLOADS, each) is None for each in parts):
         raise Refused(Code.FAILED_PRECONDITION, "part_missing")
     image = contents.content_of(transaction, parts)
     if len(image) > LOGO_BYTES_MAX or not image.startswith(_RASTER_IMAGES):

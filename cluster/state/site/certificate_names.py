@@ -25,10 +25,10 @@ def names_in(tables: Mapping[str, Any]) -> tuple[str, ...]:
         raise WrongOption(f"{PLACE}: this must be a list of texts", 'write it like ["watchword.example.org"]')
     if len(listed) > NAMES_MAX:
         raise WrongOption(f"{PLACE}: there are {len(listed):,} names, and the limit is {NAMES_MAX}", "remove some")
-    return tuple(sorted({_checked(each) for each in listed}))
+    return tuple(sorted({_check_name(each) for each in listed}))
 
 
-def _checked(text: str) -> str:
+def _check_name(text: str) -> str:
     with suppress(ValueError):
         address = ip_address(text)
         if not (address.is_unspecified or address.is_multicast or "%" in text):

@@ -21,7 +21,7 @@ def url_of(reads: Reads) -> str | None:
 
 def is_shared(reads: Reads) -> bool:
     """Whether the site has a console under the host name of the other pages."""
-    return reads.packed(NEEDS, b"console") is not None and url_of(reads) is None
+    return reads.read_packed(NEEDS, b"console") is not None and url_of(reads) is None
 
 
 def check(reads: Reads, services: Collection[str], before: Collection[str] = ()) -> None:

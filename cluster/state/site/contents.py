@@ -55,7 +55,10 @@ def store(transaction: Transaction, content: bytes) -> Parts:
 
 def _is_overfull(reads: Reads) -> bool:
     digests = reads.keys(PARTS)
-    return len(digests) > PARTS_MAX or sum(len(reads.packed(PARTS, each) or b"") for each in digests) > STORED_BYTES_MAX
+    return (
+        len(digests) > PARTS_MAX
+        or sum(len(reads.read_packed(PARTS, each) or b"") for each in digests) > STORED_BYTES_MAX
+    )
 
 
 def content_of(reads: Reads, parts: Parts) -> bytes:
@@ -71,7 +74,7 @@ def content_of(reads: Reads, parts: Parts) -> bytes:
     return content
 
 
-def in_use(reads: Reads) -> set[bytes]:
+def parts_in_use(reads: Reads) -> set[bytes]:
     """The digests of all parts of revisions, secrets and rule lists."""
     used: set[bytes] = set()
     for key in reads.keys(REVISIONS):
@@ -92,7 +95,7 @@ def tidy(transaction: Transaction, taken: Parts, context: Context) -> None:
     for digest in transaction.keys(UPLOADS):
         if digest in taken or (transaction.read(UPLOADS, digest) or 0) <= context.now_ms:
             transaction.delete(UPLOADS, digest)
-    used = in_use(transaction)
+    used = parts_in_use(transaction)
     for digest in transaction.keys(PARTS):
-        if digest not in used and transaction.packed(UPLOADS, digest) is None:
+        if digest not in used and transaction.read_packed(UPLOADS, digest) is None:
             transaction.delete(PARTS, digest)

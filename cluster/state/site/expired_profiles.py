@@ -20,7 +20,7 @@ def renew_expired(transaction: Transaction, command: RenewExpired, context: Cont
     if command.expired_ms < context.now_ms:
         machine = machine_of(transaction, command.identity.removeprefix(prefix))
         if machine is not None and command.identity == f"{prefix}machine/{name}/{machine.enrolled_ms}":
-            return context.changed("machine_certificate_issued", name)
+            return context.change_result("machine_certificate_issued", name)
         client = transaction.read(ROLES, command.identity.encode())
         if client is not None and not client.revoked_ms and client.created_by == context.client_short:
             renewal = RenewClient(command.key_digest, command.lifetime_ms, command.issuer_until_ms)

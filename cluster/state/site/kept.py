@@ -24,29 +24,29 @@ def revision_of(reads: Reads) -> tuple[bytes, Revision | None]:
     return b"", None
 
 
-def before_secret_changes(transaction: Transaction, name: str, context: Context) -> None:
+def on_secret_change(transaction: Transaction, name: str, context: Context) -> None:
     """Secrets that a console has generated after the kept revision are not kept, so that it can't fill the table."""
     if context.command_version < features.GUARDED_SITE:
         return
     key = name.encode()
     if context.person is None:
         transaction.delete(KEPT_SECRETS, key)
-    elif (secret := transaction.read(SECRETS, key)) and transaction.packed(KEPT_SECRETS, key) is None:
+    elif (secret := transaction.read(SECRETS, key)) and transaction.read_packed(KEPT_SECRETS, key) is None:
         _, revision = revision_of(transaction)
         if revision and (secret.set_ms <= revision.at_ms or not secret.set_by.startswith(STAFF_USER)):
             transaction.write(KEPT_SECRETS, key, secret)
 
 
-def before_rules_change(transaction: Transaction, present: RuleList, context: Context) -> None:
+def on_rules_change(transaction: Transaction, present: RuleList, context: Context) -> None:
     if context.command_version < features.GUARDED_SITE:
         return
     if context.person is None:
         transaction.delete(RULE_LISTS, RULES)
-    elif transaction.packed(RULE_LISTS, RULES) is None:
+    elif transaction.read_packed(RULE_LISTS, RULES) is None:
         transaction.write(RULE_LISTS, RULES, present)
 
 
-def before_revision(transaction: Transaction, context: Context) -> bytes | None:
+def on_new_revision(transaction: Transaction, context: Context) -> bytes | None:
     """Returns the key of a revision that must stay beside the next one."""
     if context.command_version < features.GUARDED_SITE:
         return None

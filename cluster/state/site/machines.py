@@ -82,7 +82,7 @@ def name_of_agent(reads: Reads, path: str) -> str:
 def services_of(reads: Reads, name: str) -> list[str]:
     """The services that the machine runs now: those that it may run, and that the site needs."""
     machine = reads.read(MACHINES, name.encode())
-    services = [each for each in (machine.services if machine else ()) if reads.packed(NEEDS, each.encode())]
+    services = [each for each in (machine.services if machine else ()) if reads.read_packed(NEEDS, each.encode())]
     earlier = (reads.read(MACHINES, key) for key in reads.keys(MACHINES) if key < name.encode())
     if SINGLY in services and any(each and SINGLY in each.services for each in earlier):
         services.remove(SINGLY)
@@ -95,7 +95,7 @@ def secrets_of(reads: Reads, name: str) -> list[str]:
     return sorted({secret for need in needs if need for secret in need.secrets})
 
 
-def held_by(reads: Reads, name: str) -> str:
+def find_holding_machine(reads: Reads, name: str) -> str:
     """A machine that shares a service with this one, and has failed to take the latest change; or ""."""
     changed_ms = revisions.head_of(reads).changed_ms
     for key in reads.keys(MACHINE_REPORTS):
@@ -116,16 +116,18 @@ def add_machine(transaction: Transaction, command: AddMachine, context: Context)
         member = transaction.read(MEMBERS, member_id)
         if member is None or member.name != command.name or command.services:
             raise Refused(Code.PERMISSION_DENIED, "machine")
-        if transaction.packed(BARRED, member_id) is not None:
+        if transaction.read_packed(BARRED, member_id) is not None:
             raise Refused(Code.PERMISSION_DENIED, "machine_removed")
     enrolled_ms = enroll(transaction, command.name, command.services, context)
-    return context.changed("machine_added", command.name, command.ANSWER.encode(enrolled_ms))
+    return context.change_result("machine_added", command.name, command.ANSWER.encode(enrolled_ms))
 
 
 def is_taken(reads: Reads, name: str) -> bool:
     """Whether a machine has this name. One that has not been heard from since a restore does not count."""
     machine = reads.read(MACHINES, name.encode())
-    return machine is not None and (not machine.is_restored or reads.packed(MACHINE_REPORTS, name.encode()) is not None)
+    return machine is not None and (
+        not machine.is_restored or reads.read_packed(MACHINE_REPORTS, name.encode()) is not None
+    )
 
 
 def enroll(transaction: Transaction, name: str, wanted: tuple[str, ...], context: Context) -> int:
@@ -142,7 +144,7 @@ def enroll(transaction: Transaction, name: str, wanted: tuple[str, ...], context
         raise Refused(Code.FAILED_PRECONDITION, "machines_max")
     transaction.delete(MACHINE_REPORTS, key)
     for member_id in transaction.keys(BARRED):
-        if transaction.read(BARRED, member_id) == name or transaction.packed(MEMBERS, member_id) is None:
+        if transaction.read(BARRED, member_id) == name or transaction.read_packed(MEMBERS, member_id) is None:
             transaction.delete(BARRED, member_id)
     if SINGLY in services or SINGLY in before.services:
         _note_change(transaction, context, only_if=SINGLY)
@@ -151,15 +153,15 @@ def enroll(transaction: Transaction, name: str, wanted: tuple[str, ...], context
 
 def _note_change(transaction: Transaction, context: Context, only_if: str) -> None:
     """Make the agents look again if the site has this service, which may move to another machine."""
-    if transaction.packed(NEEDS, only_if.encode()) is not None:
+    if transaction.read_packed(NEEDS, only_if.encode()) is not None:
         revisions.note_change(transaction, context)
 
 
 def allow_new_services(transaction: Transaction, before: int, after: int) -> None:
     """Update the machines for a rise of the command version."""
     for key in transaction.keys(MACHINES):
-        machine = _existing(transaction, key.decode())
-        if (upgraded := machine.upgraded(before, after)) != machine:
+        machine = _require_machine(transaction, key.decode())
+        if (upgraded := machine.with_new_services(before, after)) != machine:
             transaction.write(MACHINES, key, upgraded)
 
 
@@ -169,7 +171,7 @@ def checked_services(services: tuple[str, ...], context: Context) -> tuple[str, 
     return tuple(sorted(set(services)))
 
 
-def _existing(reads: Reads, name: str) -> Machine:
+def _require_machine(reads: Reads, name: str) -> Machine:
     machine = reads.read(MACHINES, name.encode())
     if machine is None:
         raise Refused(Code.NOT_FOUND, "machine")
@@ -178,30 +180,30 @@ def _existing(reads: Reads, name: str) -> Machine:
 
 @handles(SetMachine)
 def set_machine(transaction: Transaction, command: SetMachine, context: Context) -> Result:
-    before = _existing(transaction, command.name)
+    before = _require_machine(transaction, command.name)
     machine = replace(before, services=checked_services(command.services, context))
     console_origin.check(transaction, machine.services, before.services)
     transaction.write(MACHINES, command.name.encode(), machine)
     revisions.note_change(transaction, context)
-    return context.changed("machine_changed", " ".join((command.name, *machine.services)))
+    return context.change_result("machine_changed", " ".join((command.name, *machine.services)))
 
 
 @handles(RemoveMachine)
 def remove_machine(transaction: Transaction, command: RemoveMachine, context: Context) -> Result:
-    _existing(transaction, command.name)
+    _require_machine(transaction, command.name)
     transaction.delete(MACHINES, command.name.encode())
     transaction.delete(MACHINE_REPORTS, command.name.encode())
     for member_id in transaction.keys(MEMBERS):
         if (member := transaction.read(MEMBERS, member_id)) and member.name == command.name:
             transaction.write(BARRED, member_id, command.name)
     _note_change(transaction, context, only_if=SINGLY)
-    return context.changed("machine_removed", command.name)
+    return context.change_result("machine_removed", command.name)
 
 
 @handles(DeliverSecrets)
 def deliver_secrets(transaction: Transaction, _: DeliverSecrets, context: Context) -> Result:
     name = name_of_agent(transaction, context.client_short)
-    return context.changed("secrets_delivered", " ".join((name, *services_of(transaction, name))))
+    return context.change_result("secrets_delivered", " ".join((name, *services_of(transaction, name))))
 
 
 @handles(IssueToMachine)
@@ -210,7 +212,7 @@ def issue_to_machine(transaction: Transaction, command: IssueToMachine, context:
     name = name_of_agent(transaction, context.client_short)
     if not set(command.services) <= set(services_of(transaction, name)):
         raise Refused(Code.PERMISSION_DENIED, "machine")
-    return context.changed("machine_certificate_issued", " ".join((name, *command.services)))
+    return context.change_result("machine_certificate_issued", " ".join((name, *command.services)))
 
 
 @handles(StoreCertificate)

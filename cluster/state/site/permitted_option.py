@@ -34,7 +34,7 @@ def groups_in(tables: Mapping[str, Any]) -> Groups:
     places = {f"applications.{name}": (name, each) for name, each in applications.items()}
     places |= {name: (name, tables.get(name)) for name in ("portal", "console")}
     listed = {
-        name: _checked(f"{place}.{OPTION}", name, options)
+        name: _check_groups(f"{place}.{OPTION}", name, options)
         for place, (name, options) in places.items()
         if isinstance(options, dict) and OPTION in options
     }
@@ -44,7 +44,7 @@ def groups_in(tables: Mapping[str, Any]) -> Groups:
     return listed
 
 
-def _checked(place: str, name: str, options: Mapping[str, Any]) -> tuple[str, ...]:
+def _check_groups(place: str, name: str, options: Mapping[str, Any]) -> tuple[str, ...]:
     groups = options[OPTION]
     if name == "console":
         raise WrongOption(

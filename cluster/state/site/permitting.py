@@ -28,7 +28,9 @@ def permit_groups(transaction: Transaction, command: PermitGroups, context: Cont
         raise Refused(Code.FAILED_PRECONDITION, "machine_outdated")
     if not permitted.is_of_site(transaction, name):
         raise Refused(Code.FAILED_PRECONDITION, "application_fixed")
-    written = {key: each for key, each in (permitted.written(transaction) | {name: command.groups}).items() if each}
+    written = {
+        key: each for key, each in (permitted.written_groups(transaction) | {name: command.groups}).items() if each
+    }
     if not permitted_option.are_valid(command.groups) or not permitted_option.fit(written):
         raise Refused(Code.INVALID_ARGUMENT, "groups")
     try:
@@ -38,12 +40,12 @@ def permit_groups(transaction: Transaction, command: PermitGroups, context: Cont
     if not 0 < start <= end <= len(file):
         raise Refused(Code.INVALID_ARGUMENT, "generated")
     line = writing.permitted_line(file[:start], command.groups)
-    file, index = writing.spliced(file, applications.index_of(transaction), start, end, line)
+    file, index = writing.splice_file(file, applications.index_of(transaction), start, end, line)
     if own := index.editable.get(name):
         own = replace(own, end=own.end + len(line) - (end - start))
         index = replace(index, editable=index.editable | {name: own})
     events = permitted.store(transaction, written, context)
     revision = revisions.add_revision(transaction, contents.store(transaction, file), index, context)
     contents.tidy(transaction, (), context)
-    events.append(context.change("site_changed", str(revision)))
+    events.append(context.change_event("site_changed", str(revision)))
     return Result(Code.OK, value=command.ANSWER.encode(revision), events=tuple(events))

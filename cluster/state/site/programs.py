@@ -48,7 +48,7 @@ def check_credential(reads: Reads, roles: tuple[Role, ...], application: str) ->
     """Refuse a new credential unless it has either an existing program and only that role, or neither."""
     if (application or Role.PROGRAM in roles) and not (application and set(roles) == {Role.PROGRAM}):
         raise Refused(Code.INVALID_ARGUMENT, "roles")
-    if application and reads.packed(PROGRAMS, application.encode()) is None:
+    if application and reads.read_packed(PROGRAMS, application.encode()) is None:
         raise Refused(Code.FAILED_PRECONDITION, "no_program")
 
 
@@ -68,8 +68,8 @@ def store(transaction: Transaction, programs: Mapping[str, Program], context: Co
         return []
     certificates = (key.decode().split("/", 3)[3] for key, _ in _revoke(transaction, ROLES, removed, context))
     keys = (path_of(key.decode(), each) for key, each in _revoke(transaction, API_KEYS, removed, context))
-    events = [context.change("client_revoked", each) for each in certificates]
-    return events + [context.change("api_key_revoked", each) for each in keys]
+    events = [context.change_event("client_revoked", each) for each in certificates]
+    return events + [context.change_event("api_key_revoked", each) for each in keys]
 
 
 def _revoke(

@@ -41,7 +41,7 @@ def revert_to_revision(transaction: Transaction, command: RevertToRevision, cont
         raise Refused(Code.INVALID_ARGUMENT, "reverts")
     key = revisions.key_of(command.revision)
     (kept_key, _) = kept.revision_of(transaction)
-    if transaction.packed(REVISIONS, key) is None or kept_key > revisions.key_of(command.replaces):
+    if transaction.read_packed(REVISIONS, key) is None or kept_key > revisions.key_of(command.replaces):
         raise Refused(Code.FAILED_PRECONDITION, "site_changed")
     events = _restore_secrets(transaction, context) if key == kept_key else []
     rules = _kept_rules(transaction) if key == kept_key else None
@@ -62,10 +62,10 @@ def repeat_access(transaction: Transaction, command: RepeatAccess, context: Cont
 def _together(
     transaction: Transaction, site: ActivateSite | None, rules: ReplaceRules | None, bound: Bindings, context: Context
 ) -> Result:
-    events = bindings.restore(transaction, known_groups.of(transaction, context.now_ms), bound, context)
+    events = bindings.restore(transaction, known_groups.current_view(transaction, context.now_ms), bound, context)
     if rules is not None:
-        written = permitted.written(transaction)
-        groups = revisions.permitted_in(context) if site else written
+        written = permitted.written_groups(transaction)
+        groups = revisions.permitted_groups_in(context) if site else written
         changed = {name: groups.get(name, ()) for name in sorted({*groups, *written})}
         changed = {name: each for name, each in changed.items() if each != written.get(name, ())}
         events += rule_revisions.replace_rules(transaction, rules, context, reverts=True, together=changed).events
@@ -79,7 +79,7 @@ def _restore_secrets(transaction: Transaction, context: Context) -> list[Event]:
         if secret := transaction.read(KEPT_SECRETS, key):
             version = max(secret.version, (transaction.read(SECRETS, key) or secret).version) + 1
             transaction.write(SECRETS, key, replace(secret, version=version))
-            events.append(context.change("secret_set", key.decode()))
+            events.append(context.change_event("secret_set", key.decode()))
     return events
 
 

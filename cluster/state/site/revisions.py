@@ -97,13 +97,13 @@ def request_check(transaction: Transaction, _: RequestCheck, context: Context) -
     head = head_of(transaction)
     check_ms = max(context.now_ms, head.check_ms + 1)
     transaction.write(HEAD, SINGLE, replace(head, check_ms=check_ms))
-    return context.changed("site_check_requested", str(head.revision), RequestCheck.ANSWER.encode(check_ms))
+    return context.change_result("site_check_requested", str(head.revision), RequestCheck.ANSWER.encode(check_ms))
 
 
 @handles(RecordKit)
 def record_kit(transaction: Transaction, command: RecordKit, context: Context) -> Result:
     transaction.write(KIT, SINGLE, command.kit)
-    return context.changed("kit_verified" if command.kit.verified else "kit_created", command.kit.client)
+    return context.change_result("kit_verified" if command.kit.verified else "kit_created", command.kit.client)
 
 
 @handles(ActivateSite)
@@ -116,7 +116,7 @@ def activate_site(transaction: Transaction, command: ActivateSite, context: Cont
     if command.replaces != revision - 1:
         raise Refused(Code.FAILED_PRECONDITION, "site_changed")
     contents.content_of(transaction, command.file)
-    wanted = _wanted_in(contents.content_of(transaction, command.needs), context)
+    wanted = _decode_needs(contents.content_of(transaction, command.needs), context)
     was_shared = console_origin.is_shared(transaction)
     _write_needs(transaction, wanted, context)
     facts = _facts_in(context)
@@ -133,11 +133,11 @@ def activate_site(transaction: Transaction, command: ActivateSite, context: Cont
     bind_secrets(transaction, wanted.uses, context)
     add_revision(transaction, command.file, wanted.applications, context)
     contents.tidy(transaction, command.file + command.needs, context)
-    result = context.changed("site_changed", str(revision), command.ANSWER.encode(revision))
+    result = context.change_result("site_changed", str(revision), command.ANSWER.encode(revision))
     return replace(result, events=(*result.events, *events))
 
 
-def _wanted_in(needs: bytes, context: Context) -> Wanted:
+def _decode_needs(needs: bytes, context: Context) -> Wanted:
     """While the cluster may have older nodes, this also refuses what they can't decode."""
     try:
         wanted = _wanted.decode(needs)
@@ -159,7 +159,7 @@ def _facts_in(context: Context) -> FileFacts | None:
         raise Refused(Code.INVALID_ARGUMENT, "generated") from None
 
 
-def permitted_in(context: Context) -> Mapping[str, tuple[str, ...]]:
+def permitted_groups_in(context: Context) -> Mapping[str, tuple[str, ...]]:
     """The permitted groups of the file that this command activates."""
     facts = _facts_in(context)
     return facts.permitted if isinstance(facts, LaterFileFacts) else {}
@@ -172,8 +172,8 @@ def _take_facts(transaction: Transaction, facts: FileFacts, context: Context) ->
     else:
         transaction.delete(CONSOLE_URL, SINGLE)
     write_groups(transaction, facts.groups)
-    removed = [context.change("destination_removed", each) for each in facts.removed]
-    return removed + [context.change("destination_added", each) for each in facts.added]
+    removed = [context.change_event("destination_removed", each) for each in facts.removed]
+    return removed + [context.change_event("destination_added", each) for each in facts.added]
 
 
 def _write_origins(transaction: Transaction, facts: LaterFileFacts) -> None:
@@ -194,7 +194,7 @@ def write_groups(transaction: Transaction, groups: tuple[str, ...]) -> None:
 def add_revision(transaction: Transaction, file: Parts, index: ApplicationIndex, context: Context) -> int:
     """Store the next revision, and return its number."""
     revision = head_of(transaction).revision + 1
-    staying = kept.before_revision(transaction, context)
+    staying = kept.on_new_revision(transaction, context)
     transaction.write(REVISIONS, key_of(revision), Revision(file, context.now_ms, context.client_short))
     transaction.write(APPLICATION_INDEX, SINGLE, index)
     for key in transaction.keys(REVISIONS)[:-REVISIONS_KEPT]:
@@ -207,14 +207,14 @@ def add_revision(transaction: Transaction, file: Parts, index: ApplicationIndex,
 @handles(RecordDrill)
 def record_drill(transaction: Transaction, command: RecordDrill, context: Context) -> Result:
     transaction.write(LAST_DRILL, SINGLE, Drill(context.now_ms, command.failed_step, command.recovery_ms))
-    return context.changed("drill_finished", command.failed_step or "ok")
+    return context.change_result("drill_finished", command.failed_step or "ok")
 
 
 @handles(RecordOffsiteDrill)
 def record_offsite_drill(transaction: Transaction, command: RecordOffsiteDrill, context: Context) -> Result:
     drill = OffsiteDrill(context.now_ms, command.failed_step, command.recovery_ms, command.offsite_url)
     transaction.write(LAST_OFFSITE_DRILL, SINGLE, drill)
-    return context.changed("drill_finished", command.failed_step or "ok")
+    return context.change_result("drill_finished", command.failed_step or "ok")
 
 
 def _write_needs(transaction: Transaction, wanted: Wanted, context: Context) -> None:
@@ -288,24 +288,24 @@ def set_secret(transaction: Transaction, command: SetSecret, context: Context) -
     former = before.parts if command.name.startswith(GENERATED) and len(before.parts) == 1 else ()
     previous = former if is_other else before.previous
     after = Secret(command.value, before.version + 1, context.now_ms, context.client_short, previous, before.uses)
-    kept.before_secret_changes(transaction, command.name, context)
+    kept.on_secret_change(transaction, command.name, context)
     transaction.write(SECRETS, key, after)
     if transaction.count(SECRETS) > SECRETS_MAX:
         raise Refused(Code.FAILED_PRECONDITION, "secrets_max")
     if is_other and command.name in services_using(transaction):
         note_change(transaction, context)
     contents.tidy(transaction, command.value, context)
-    return context.changed("secret_set", command.name)
+    return context.change_result("secret_set", command.name)
 
 
 @handles(RemoveSecret)
 def remove_secret(transaction: Transaction, command: RemoveSecret, context: Context) -> Result:
     """Remove a secret. Refuses with FAILED_PRECONDITION `secret_in_use` if a service uses it."""
-    if transaction.packed(SECRETS, command.name.encode()) is None:
+    if transaction.read_packed(SECRETS, command.name.encode()) is None:
         raise Refused(Code.NOT_FOUND, "site_secret")
     if command.name in services_using(transaction):
         raise Refused(Code.FAILED_PRECONDITION, "secret_in_use")
-    kept.before_secret_changes(transaction, command.name, context)
+    kept.on_secret_change(transaction, command.name, context)
     transaction.delete(SECRETS, command.name.encode())
     contents.tidy(transaction, (), context)
-    return context.changed("secret_removed", command.name)
+    return context.change_result("secret_removed", command.name)

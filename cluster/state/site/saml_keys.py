@@ -52,9 +52,9 @@ def change_saml_key(transaction: Transaction, command: ChangeSamlKey, context: C
     if prepared and not command.activate:
         return RESULT_OK
     parts = contents.store(transaction, prepared[0] if command.activate else present + context.generated)
-    kept.before_secret_changes(transaction, name, context)
+    kept.on_secret_change(transaction, name, context)
     after = replace(before, parts=parts, version=before.version + 1, set_ms=context.now_ms, set_by=context.client_short)
     transaction.write(SECRETS, name.encode(), after)
     revisions.note_change(transaction, context)
     contents.tidy(transaction, (), context)
-    return context.changed("saml_key_activated" if command.activate else "saml_key_prepared", command.name)
+    return context.change_result("saml_key_activated" if command.activate else "saml_key_prepared", command.name)

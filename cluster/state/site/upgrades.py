@@ -26,14 +26,18 @@ BEFORE_0_5: Final = frozenset({FIRST_WITH_AGENTS, "0.4"})
 BEFORE_0_6: Final = BEFORE_0_5 | {"0.5"}
 
 
-def outdated(releases: Mapping[str, str], earlier: str) -> list[str]:
+def list_outdated_machines(releases: Mapping[str, str], earlier: str) -> list[str]:
     """The machines that last reported this earlier release. One that has never reported runs no service yet."""
     return sorted(name for name, release in releases.items() if release.startswith(f"{earlier}."))
 
 
 def oldest_among(releases: Mapping[str, str], command_version: int) -> str | None:
     """The oldest earlier release that a node or one of these machines may still run. None after a complete upgrade."""
-    in_use = (each for each, after in EARLIER_RELEASES.items() if command_version < after or outdated(releases, each))
+    in_use = (
+        each
+        for each, after in EARLIER_RELEASES.items()
+        if command_version < after or list_outdated_machines(releases, each)
+    )
     return next(in_use, None)
 
 

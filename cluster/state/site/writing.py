@@ -61,7 +61,9 @@ def with_blank_line(file: bytes) -> bytes:
     return file + (b"\n" if file.endswith(b"\n") else b"\n\n")
 
 
-def spliced(file: bytes, index: ApplicationIndex, start: int, end: int, table: bytes) -> tuple[bytes, ApplicationIndex]:
+def splice_file(
+    file: bytes, index: ApplicationIndex, start: int, end: int, table: bytes
+) -> tuple[bytes, ApplicationIndex]:
     """Replace a part of the file, and move the places of the tables behind it."""
     shift = len(table) - (end - start)
     editable = dict(index.editable)

@@ -38,7 +38,7 @@ def check(before: Reads, after: Transaction, command: Command, context: Context)
     if context.person is None or old.access_without_passkey or _has_passkey(before, context):
         return
     lists = (context.access_rules, revisions.index_of(before, before.read(RULE_LISTS, WAITING)))
-    users = protection.concerned(before, command)
+    users = protection.list_affected_users(before, command)
     if (
         any(getattr(old, name) != getattr(new, name) for name in NEEDING[Needs.PASSKEY])
         or any(table == GROUP_METHODS.name for table, _ in after.writes)
@@ -63,12 +63,12 @@ def _ties(reads: Reads, lists: tuple[RuleIndex, ...], user_id: str) -> list[obje
     the user could be added again without a group that restricts them.
     """
     key = user_id.encode()
-    if reads.packed(USERS, key) is None:
+    if reads.read_packed(USERS, key) is None:
         return []
     details = reads.read(USER_DETAILS, key) or NOBODY
     found = (
         ("groups", memberships.with_sources(reads, key, details)),
-        ("former", reads.packed(FORMER_TIES, key)),
+        ("former", reads.read_packed(FORMER_TIES, key)),
         ("overrides", [each for each in details.overrides if each in _GROUP_FIELDS]),
         *(("rules", named_users.rules_for(reads, index, user_id) & ~index.users.free) for index in lists),
     )

@@ -23,7 +23,7 @@ from cluster.state.users import details as user_details
 from cluster.state.users.records import USERS
 
 
-def unapproved(reads: Reads, key: bytes, rules: Sequence[Rule] = ()) -> list[str]:
+def list_unapproved(reads: Reads, key: bytes, rules: Sequence[Rule] = ()) -> list[str]:
     """The ids of a user's devices that need approval: for the console, which the app never opens, or for a rule.
 
     The id of a phone is its number. Recovery codes are not approved, but replaced.
@@ -45,7 +45,7 @@ def unapproved(reads: Reads, key: bytes, rules: Sequence[Rule] = ()) -> list[str
             or devices.needs_approval(reads, rules, key, token_id)
             or (
                 staff is not None
-                and reads.packed(APP_DEVICES, token_id.encode()) is None
+                and reads.read_packed(APP_DEVICES, token_id.encode()) is None
                 and not device_trust.opens_console(token, staff)
             )
         )
@@ -55,7 +55,7 @@ def unapproved(reads: Reads, key: bytes, rules: Sequence[Rule] = ()) -> list[str
 
 
 def _own_numbers(reads: Reads, key: bytes) -> list[str]:
-    return sorted(provenance.listed(reads, key).keys() - {RECOVERY_CODE})
+    return sorted(provenance.read_proofs(reads, key).keys() - {RECOVERY_CODE})
 
 
 @handles(ApproveDevices)
@@ -63,7 +63,7 @@ def approve_devices(transaction: Transaction, command: ApproveDevices, context: 
     events = []
     for token_id in command.token_ids:
         if token_id in _own_numbers(transaction, command.user_id.encode()):
-            provenance.record(transaction, command.user_id.encode(), token_id, ())
+            provenance.record_proofs(transaction, command.user_id.encode(), token_id, ())
             events.append(context.event("token_approved", command.user_id, PHONE_CALL))
             continue
         token = transaction.read(TOKENS, token_id.encode())
@@ -89,4 +89,4 @@ def decide_change(transaction: Transaction, command: DecideChange, context: Cont
         return user_details.change_approved(transaction, command.user_id, command.change.values, context)
     if command.change.renamed:
         transaction.write(WAITING_CHANGES, key, WaitingChange(renamed=True))
-    return context.done("change_rejected", command.user_id)
+    return context.user_result("change_rejected", command.user_id)

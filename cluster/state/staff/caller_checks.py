@@ -37,10 +37,10 @@ _NOT_A_DEVICE: Final = Result(Code.OK, Reason.METHOD_NOT_ALLOWED)
 
 @handles(BeginCallerCheck)
 def begin(transaction: Transaction, command: BeginCallerCheck, context: Context) -> Result:
-    if transaction.packed(USERS, command.user_id.encode()) is None:
+    if transaction.read_packed(USERS, command.user_id.encode()) is None:
         raise Refused(Code.NOT_FOUND, "user_id")
     _write(transaction, command.user_id, CallerCheck(context.client_short, context.now_ms + CHECK_MS))
-    return Result(Code.OK, events=(context.change("caller_challenged", "word", command.user_id),))
+    return Result(Code.OK, events=(context.change_event("caller_challenged", "word", command.user_id),))
 
 
 @handles(ProveCallerByCode)

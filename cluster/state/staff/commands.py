@@ -4,7 +4,7 @@ from cluster.state.core import answers
 from cluster.state.core.commands import Command, Effect, Passkey, allow
 from cluster.state.core.records import Role
 from cluster.state.sessions.commands import OfSession, OpenByCode, OpenByPasskey, OpenByPin
-from cluster.state.sign_in.commands import VerifyApart, VerifyPasskey, VerifyPinApart
+from cluster.state.sign_in.commands import VerifyPasskey, VerifyPinWithoutPassword, VerifyWithoutPassword
 from cluster.state.staff.records import WaitingChange
 
 
@@ -91,7 +91,7 @@ class FinishCallerCheck(Command, frozen=True):
     word: str
 
 
-class ProveCallerByCode(VerifyApart, frozen=True):
+class ProveCallerByCode(VerifyWithoutPassword, frozen=True):
     """Verifies a code as a portal's sign-in does, but returns the word of the user's check instead of a session."""
 
     KIND = 762
@@ -100,7 +100,7 @@ class ProveCallerByCode(VerifyApart, frozen=True):
     ANSWER = answers.TEXT
 
 
-class ProveCallerByPin(VerifyPinApart, frozen=True):
+class ProveCallerByPin(VerifyPinWithoutPassword, frozen=True):
     KIND = 763
     SINCE = 8
     ACCESS = ProveCallerByCode.ACCESS

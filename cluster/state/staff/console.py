@@ -71,7 +71,9 @@ def open_by_code(transaction: Transaction, command: OpenConsoleByCode, context: 
     if authentication.is_lettered(command.passcode):
         return _NOT_SO
     result = authentication.verify(transaction, command, context)
-    return _opened(transaction, command.user_id, result, context, confirmed=context.rules.own.console_code_alone)
+    return _open_if_accepted(
+        transaction, command.user_id, result, context, confirmed=context.rules.own.console_code_alone
+    )
 
 
 @handles(OpenConsoleByPin)
@@ -79,17 +81,19 @@ def open_by_pin(transaction: Transaction, command: OpenConsoleByPin, context: Co
     if any(split.length == LETTERED for split in command.splits):
         return _NOT_SO
     result = pins.verify_pin(transaction, command, context)
-    return _opened(transaction, command.user_id, result, context, confirmed=True)
+    return _open_if_accepted(transaction, command.user_id, result, context, confirmed=True)
 
 
 @handles(OpenConsoleByPasskey)
 def open_by_passkey(transaction: Transaction, command: OpenConsoleByPasskey, context: Context) -> Result:
     result = passkeys.verify_passkey(transaction, command, context)
     token = transaction.read(TOKENS, command.token_id.encode())
-    return _opened(transaction, "" if token is None else token.user_id, result, context, confirmed=True)
+    return _open_if_accepted(transaction, "" if token is None else token.user_id, result, context, confirmed=True)
 
 
-def _opened(transaction: Transaction, user_id: str, result: Result, context: Context, *, confirmed: bool) -> Result:
+def _open_if_accepted(
+    transaction: Transaction, user_id: str, result: Result, context: Context, *, confirmed: bool
+) -> Result:
     """Open the session, and return the result with its key. An acceptance without a key means the user has no role.
 
     METHOD_NOT_ALLOWED with a token id means that the proof was correct, but the device needs an operator's approval.
@@ -148,12 +152,12 @@ def set_user_role(transaction: Transaction, command: SetUserRole, context: Conte
     key = command.user_id.encode()
     if command.role is not None and command.role not in STAFF_ROLES:
         raise Refused(Code.INVALID_ARGUMENT, "role")
-    if transaction.packed(USERS, key) is None:
+    if transaction.read_packed(USERS, key) is None:
         raise Refused(Code.NOT_FOUND, "user_id")
     before = transaction.read(STAFF, key)
     scope: tuple[str, ...] = ()
     if isinstance(command, SetScopedRole):
-        scope = scopes.checked(transaction, command.scope, [command.role], context.now_ms)
+        scope = scopes.check_new_scope(transaction, command.scope, [command.role], context.now_ms)
     if (command.role, scope) == ((before.role, before.scope) if before else (None, ())):
         return Result(Code.OK)
     if command.role is None:
@@ -167,7 +171,7 @@ def set_user_role(transaction: Transaction, command: SetUserRole, context: Conte
     forgetting.forget_all(transaction, command.user_id, context)
     links.end(transaction, command.user_id, only_shown=True)  # anyone who saw it could otherwise enroll as staff
     subject = scopes.with_scope(command.role or "none", scope)
-    return Result(Code.OK, events=(context.change("role_set", subject, command.user_id),))
+    return Result(Code.OK, events=(context.change_event("role_set", subject, command.user_id),))
 
 
 def role_of(reads: Reads, user_id: str, now_ms: int) -> Role | None:
@@ -247,7 +251,7 @@ def check_others(transaction: Transaction, command: Command, context: Context) -
     scopes.check(transaction, command, context)
     if context.person is None and (Role.HELPDESK not in context.roles or Role.OPERATOR in context.roles):
         return
-    for user_id in staff_protection.concerned(transaction, command):
+    for user_id in staff_protection.list_affected_users(transaction, command):
         is_staff = staff_protection.is_staff(transaction, user_id)
         if user_id == context.person or (is_staff and Role.OPERATOR not in context.roles):
             raise Refused(Code.PERMISSION_DENIED, "user_id")

@@ -28,7 +28,7 @@ PROTECTED_FIELDS: Final = frozenset(name for name, field in FIELDS.items() if fi
 def is_staff(reads: Reads, user_id: str) -> bool:
     """Whether the user has a role in the console, or may be another spelling of a user who has one."""
     return any(
-        reads.packed(STAFF, each.encode()) is not None for each in (user_id, *resolver.namesakes(reads, user_id))
+        reads.read_packed(STAFF, each.encode()) is not None for each in (user_id, *resolver.namesakes(reads, user_id))
     )
 
 
@@ -47,12 +47,12 @@ def check(reads: Reads, command: Command, context: Context) -> None:
     overrules = effect is Effect.ENABLING
     if not (is_of_factors or (overrules and Role.CONNECTOR in context.roles)) or context.is_operator_certificate:
         return
-    for user_id in concerned(reads, command):
+    for user_id in list_affected_users(reads, command):
         if is_protected(reads, user_id) or one_time_codes.is_own_or_operator(reads, user_id, context.client):
             raise Refused(Code.PERMISSION_DENIED, "staff_member" if Role.OPERATOR in context.roles else "user_id")
 
 
-def concerned(reads: Reads, command: Command) -> Iterator[str]:
+def list_affected_users(reads: Reads, command: Command) -> Iterator[str]:
     """Yield the users that a command affects, including the owner of a present or deleted token that it names."""
     for field in ("user_id", "former_user_id"):
         if user_id := getattr(command, field, ""):
@@ -67,7 +67,7 @@ def concerned(reads: Reads, command: Command) -> Iterator[str]:
         yield token.user_id
 
 
-def permitted(
+def select_permitted_values(
     transaction: Transaction, command: PutUser, values: Mapping[str, Any], before: UserDetails, context: Context
 ) -> tuple[dict[str, Any], tuple[Event, ...]]:
     """The values of a PutUser that take effect now, and an event if a directory's other values wait for approval.
@@ -111,4 +111,4 @@ def put_waiting(transaction: Transaction, user_id: str, waiting: WaitingChange, 
         return ()
     transaction.write(WAITING_CHANGES, key, waiting)
     fields = (*(name for name, _ in waiting.values), *(("name",) if waiting.renamed else ()))
-    return (context.change("change_waits", " ".join(fields), user_id),)
+    return (context.change_event("change_waits", " ".join(fields), user_id),)

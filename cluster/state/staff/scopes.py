@@ -32,10 +32,10 @@ def check(reads: Reads, command: Command, context: Context) -> None:
         return
     if isinstance(command, PutUser) and command.lease:
         return  # a synchronization must disable an administrator who has left, and it decides the memberships anyway
-    users = list(protection.concerned(reads, command))
+    users = list(protection.list_affected_users(reads, command))
     for user_id in users:
         _check_unprotected(reads, user_id, context.now_ms)
-    scope = [SourcedGroup.of(each) for each in _scope_of(reads, context)]
+    scope = [SourcedGroup.parse(each) for each in _scope_of(reads, context)]
     # An unassigned token belongs to no scope.
     if scope and not (users and all(_is_within(reads, scope, user_id, context.now_ms) for user_id in users)):
         raise Refused(Code.PERMISSION_DENIED, "outside_scope")
@@ -43,7 +43,7 @@ def check(reads: Reads, command: Command, context: Context) -> None:
 
 def manages(reads: Reads, scope: Sequence[str], user_id: str, now_ms: int) -> bool:
     """Whether groups let a helpdesk with this scope change the user."""
-    if not _is_within(reads, [SourcedGroup.of(each) for each in scope], user_id, now_ms):
+    if not _is_within(reads, [SourcedGroup.parse(each) for each in scope], user_id, now_ms):
         return False
     try:
         _check_unprotected(reads, user_id, now_ms)
@@ -105,7 +105,7 @@ def scope_groups(reads: Reads, now_ms: int) -> set[SourcedGroup]:
             if (api_key := reads.read(API_KEYS, key)) and api_key.is_valid(now_ms):
                 yield from api_key.scope
 
-    return set(map(SourcedGroup.of, set(texts())))
+    return set(map(SourcedGroup.parse, set(texts())))
 
 
 def problem_of(scope: Sequence[str], roles: Collection[Role | None], command_version: int) -> str:
@@ -119,11 +119,13 @@ def problem_of(scope: Sequence[str], roles: Collection[Role | None], command_ver
     return ""
 
 
-def checked(reads: Reads, scope: tuple[str, ...], roles: Collection[Role | None], now_ms: int) -> tuple[str, ...]:
+def check_new_scope(
+    reads: Reads, scope: tuple[str, ...], roles: Collection[Role | None], now_ms: int
+) -> tuple[str, ...]:
     """Return a new scope if it is valid. FAILED_PRECONDITION: `scope_groups_max`."""
     if problem_of(scope, roles, command_version_of(reads)):
         raise Refused(Code.INVALID_ARGUMENT, "scope")
-    if len(scope_groups(reads, now_ms).union(map(SourcedGroup.of, scope))) > SCOPE_GROUPS_MAX:
+    if len(scope_groups(reads, now_ms).union(map(SourcedGroup.parse, scope))) > SCOPE_GROUPS_MAX:
         raise Refused(Code.FAILED_PRECONDITION, "scope_groups_max")
     return scope
 

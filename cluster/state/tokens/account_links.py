@@ -39,10 +39,10 @@ def lacks_link(reads: Reads, passkey: Token) -> bool:
     """Whether a synchronized user's passkey needs a link that it doesn't have."""
     if bound_account(reads, passkey.user_id) in ("", passkey.account):
         return False
-    return standing.is_tightened(reads) or reads.packed(ADOPTED, passkey.user_id.encode()) is not None
+    return standing.is_tightened(reads) or reads.read_packed(ADOPTED, passkey.user_id.encode()) is not None
 
 
-def is_enough(reads: Reads, passkey: Token) -> bool:
+def replaces_password(reads: Reads, passkey: Token) -> bool:
     """Whether a passkey may stand for both factors at an application."""
     is_earned = not lacks_link(reads, passkey) and not standing.needs_mark(reads, passkey.user_id)
     return device_trust.is_trusted(passkey) and is_earned
@@ -62,6 +62,6 @@ def link_passkey(transaction: Transaction, command: LinkPasskey, context: Contex
     if (token := transaction.read(TOKENS, key)) is None:
         raise Refused(Code.NOT_FOUND, "token_id")
     account = bound_account(transaction, token.user_id)
-    if not account or token.type is not TokenType.PASSKEY or transaction.packed(APP_DEVICES, key) is not None:
+    if not account or token.type is not TokenType.PASSKEY or transaction.read_packed(APP_DEVICES, key) is not None:
         raise Refused(Code.FAILED_PRECONDITION, "not_linkable")
     return Result(Code.OK, events=link(transaction, command.token_id, account, context))

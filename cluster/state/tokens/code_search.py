@@ -14,7 +14,7 @@ CLOSED_SEARCHED_MAX: Final = 100  # counters that a restore closed, from the fir
 HIDDEN_KEPT: Final = 8  # past positions in `Token.hidden`
 
 
-def out_of_range(token: Token | AddToken, secret: bytes, counter_max: int = COUNTER_MAX) -> str | None:
+def find_invalid_parameter(token: Token | AddToken, secret: bytes, counter_max: int = COUNTER_MAX) -> str | None:
     """The name of the first parameter that is not allowed, or None."""
     is_time_based = token.type is TokenType.TOTP
     limits = {
@@ -93,7 +93,7 @@ def codes_around(token: Token, now_ms: int, rules: Rules) -> list[str]:
     return [code_at(token.otp, position) for position in sorted(known) if position >= 0]
 
 
-def used(token: Token, position: int, now_ms: int) -> Token:
+def use_code(token: Token, position: int, now_ms: int) -> Token:
     """The token after it accepted the code of `position`, which is a counter or a step. Earlier codes are invalid."""
     if token.type is TokenType.HOTP:
         return replace(token, counter=position + 1, last_used_ms=now_ms, closed=0, claimed=0)
@@ -101,15 +101,15 @@ def used(token: Token, position: int, now_ms: int) -> Token:
     return replace(token, last_step=position, drift_steps=drift, last_used_ms=now_ms, closed=0, claimed=0)
 
 
-def used_hidden(token: Token, position: int, now_ms: int) -> Token:
+def use_hidden_code(token: Token, position: int, now_ms: int) -> Token:
     """Return the token after it accepted a code hashed by MS-CHAPv2. The position is also recorded in `hidden`."""
     earlier = [hidden for hidden in token.hidden if hidden <= position]
     later = [hidden for hidden in token.hidden if hidden > position]
     past = [*earlier, position][-HIDDEN_KEPT:]
-    return replace(used(token, position, now_ms), hidden=(*past, *later))
+    return replace(use_code(token, position, now_ms), hidden=(*past, *later))
 
 
-def resynchronised(token: Token, pair: tuple[str, str], now_ms: int, rules: Rules) -> Token | None:
+def resynchronize_token(token: Token, pair: tuple[str, str], now_ms: int, rules: Rules) -> Token | None:
     """Resynchronize a token with two consecutive codes, which are used up. Returns None if they are not found.
 
     For HOTP, the next `resync_positions` counters are searched. For TOTP, as many steps before and after the current

@@ -203,7 +203,7 @@ class CheckOfflineKey(Command, frozen=True):
     KIND = 1164
     SINCE = 10
     ACCESS = allow(Role.FRONTEND, effect=Effect.OWN_USE)
-    ANSWER = answers.numbered(OfflineKey)
+    ANSWER = answers.integer_of(OfflineKey)
     COST = 3
     token_id: str
     refill: bytes = b""

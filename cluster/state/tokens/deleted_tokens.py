@@ -36,7 +36,7 @@ def remember(transaction: Transaction, token: Token, context: Context) -> None:
 
 def was_deleted(reads: Reads, otp: Otp, command_version: int) -> bool:
     """Whether a token with this secret was ever deleted."""
-    return any(reads.packed(DELETED_TOKENS, key) is not None for key in list_keys(otp, command_version))
+    return any(reads.read_packed(DELETED_TOKENS, key) is not None for key in list_keys(otp, command_version))
 
 
 def date_for(reads: Reads, token: Token, context: Context) -> int:

@@ -15,7 +15,7 @@ from cluster.state.tokens.records import AddedBy, Token
 _TRUSTED: Final = frozenset({AddedBy.OPERATOR, AddedBy.LINK, AddedBy.TWO_PROOFS})
 
 
-def added_by(context: Context, session: Session | None = None) -> AddedBy:
+def origin_of_device(context: Context, session: Session | None = None) -> AddedBy:
     """Return the origin to record for a new device: its user in this session, or otherwise the command's client."""
     if context.command_version < features.DEVICE_TRUST:
         return AddedBy.UNKNOWN

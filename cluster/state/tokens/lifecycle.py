@@ -62,19 +62,19 @@ def check_last_use(command: AddUsedToken, context: Context) -> None:
 def _enroll(transaction: Transaction, command: AddToken, context: Context) -> Result:
     token_id, token = new_token(transaction, command, context)
     restorable_tokens.erase_secret(transaction, token)
-    give(transaction, command.user_id, token_id, token, context)
-    return context.done("token_added", command.user_id, token_id)
+    give_to_user(transaction, command.user_id, token_id, token, context)
+    return context.user_result("token_added", command.user_id, token_id)
 
 
 def new_token(transaction: Transaction, command: AddToken, context: Context) -> tuple[str, Token]:
     """Build the id and the unassigned token that a command describes. Writes nothing."""
     secret = command.secret or context.generated[TOKEN_ID_RANDOM_BYTES:]
-    if wrong := code_search.out_of_range(command, secret):
+    if wrong := code_search.find_invalid_parameter(command, secret):
         raise Refused(Code.INVALID_ARGUMENT, wrong)
     if len(context.generated) < TOKEN_ID_RANDOM_BYTES:
         raise Refused(Code.INVALID_ARGUMENT, "generated")
     token_id = b32encode(context.generated[:TOKEN_ID_RANDOM_BYTES]).decode("ascii").lower()
-    if transaction.packed(TOKENS, token_id.encode()) is not None:
+    if transaction.read_packed(TOKENS, token_id.encode()) is not None:
         raise Refused(Code.ALREADY_EXISTS, "token_id")
     used = command if isinstance(command, AddUsedToken) else None
     token = Token(
@@ -94,7 +94,7 @@ def new_token(transaction: Transaction, command: AddToken, context: Context) -> 
     return token_id, used_codes.refuse_used(transaction, token, context)
 
 
-def give(
+def give_to_user(
     transaction: Transaction,
     user_id: str,
     token_id: str,
@@ -111,12 +111,12 @@ def give(
     if len(user.token_ids) >= context.rules.tokens_per_user_max:
         raise Refused(Code.FAILED_PRECONDITION, "tokens_per_user")
     deleted_users.release_secret(transaction, token, context)
-    added_by = device_trust.added_by(context) if added_by is None else added_by
+    added_by = device_trust.origin_of_device(context) if added_by is None else added_by
     transaction.write(TOKENS, token_id.encode(), replace(token, user_id=user_id, added_by=added_by, approved=False))
     transaction.write(USERS, user_id.encode(), replace(user, token_ids=(*user.token_ids, token_id)))
 
 
-def take(transaction: Transaction, token_id: str, token: Token) -> None:
+def take_from_user(transaction: Transaction, token_id: str, token: Token) -> None:
     """Remove a token from its user's list, if it has a user. The caller writes or deletes the token itself."""
     if token.user_id:
         user = existing_user(transaction, token.user_id)
@@ -144,15 +144,15 @@ def confirm_token(transaction: Transaction, command: ConfirmToken, context: Cont
     token = existing_token(transaction, command.token_id)
     if token.status is not TokenStatus.PENDING:
         raise Refused(Code.FAILED_PRECONDITION, "token_status")
-    code = _normalised(command.code, "code")
+    code = _normalize_code(command.code, "code")
     _check_lock(transaction, token, context)
     outcome = code_search.search(token, code, context.now_ms, context.rules)
     if outcome.verdict is not Verdict.ACCEPTED:
         return _reject_guess(transaction, token, "code", context)
     _accept_guess(transaction, token, context)
-    confirmed = replace(code_search.used(token, outcome.position, context.now_ms), status=TokenStatus.ACTIVE)
+    confirmed = replace(code_search.use_code(token, outcome.position, context.now_ms), status=TokenStatus.ACTIVE)
     transaction.write(TOKENS, command.token_id.encode(), confirmed)
-    return context.done("token_confirmed", token.user_id, command.token_id)
+    return context.user_result("token_confirmed", token.user_id, command.token_id)
 
 
 @handles(ResyncToken)
@@ -161,15 +161,15 @@ def resync_token(transaction: Transaction, command: ResyncToken, context: Contex
     token = existing_token(transaction, command.token_id)
     if token.status is TokenStatus.PENDING or not token.type.has_codes:
         raise Refused(Code.FAILED_PRECONDITION, "token_status")
-    pair = (_normalised(command.first_code, "first_code"), _normalised(command.second_code, "second_code"))
+    pair = (_normalize_code(command.first_code, "first_code"), _normalize_code(command.second_code, "second_code"))
     _check_lock(transaction, token, context)
-    resynchronized = code_search.resynchronised(token, pair, context.now_ms, context.rules)
+    resynchronized = code_search.resynchronize_token(token, pair, context.now_ms, context.rules)
     if resynchronized is None:
         return _reject_guess(transaction, token, "first_code", context)
     _accept_guess(transaction, token, context)
     transaction.write(TOKENS, command.token_id.encode(), resynchronized)
     used_codes.note_resynchronized(transaction, token, resynchronized, context)
-    return context.done("token_resynchronised", token.user_id, command.token_id)
+    return context.user_result("token_resynchronised", token.user_id, command.token_id)
 
 
 def _counts_guesses(token: Token, context: Context) -> bool:
@@ -197,19 +197,19 @@ def _reject_guess(transaction: Transaction, token: Token, field: str, context: C
 def _accept_guess(transaction: Transaction, token: Token, context: Context) -> None:
     if _counts_guesses(token, context):
         transaction.delete(SECOND_PROOF_FAILURES, token.user_id.encode())
-        long_locks.restart(transaction, token.user_id.encode(), SECOND_PROOF_FAILURES)
+        long_locks.restart_streak(transaction, token.user_id.encode(), SECOND_PROOF_FAILURES)
 
 
 @handles(EnableToken)
 def enable_token(transaction: Transaction, command: EnableToken, context: Context) -> Result:
     token = _set_status(transaction, command.token_id, TokenStatus.ACTIVE)
-    return context.done("token_enabled", token.user_id, command.token_id)
+    return context.user_result("token_enabled", token.user_id, command.token_id)
 
 
 @handles(DisableToken)
 def disable_token(transaction: Transaction, command: DisableToken, context: Context) -> Result:
     token = _set_status(transaction, command.token_id, TokenStatus.DISABLED)
-    return context.done("token_disabled", token.user_id, command.token_id)
+    return context.user_result("token_disabled", token.user_id, command.token_id)
 
 
 @handles(DeleteToken)
@@ -222,7 +222,7 @@ def delete_token(transaction: Transaction, command: DeleteToken, context: Contex
     else:
         restorable_tokens.keep(transaction, command.token_id, token, context)
         _delete_records(transaction, command.token_id, token)
-    result = context.done("token_deleted", token.user_id, command.token_id)
+    result = context.user_result("token_deleted", token.user_id, command.token_id)
     alert = () if token.status is TokenStatus.PENDING else deleted_users.count_token(transaction, context)
     return replace(result, events=(*result.events, *alert))
 
@@ -236,7 +236,7 @@ def erase_token(transaction: Transaction, command: EraseToken, context: Context)
     restorable_tokens.erase_secret(transaction, kept.token)
     # The name of a deleted user may belong to somebody else by now.
     user_id = kept.token.user_id if restorable_tokens.has_its_user(transaction, kept) else ""
-    return context.done("token_erased", user_id, command.token_id)
+    return context.user_result("token_erased", user_id, command.token_id)
 
 
 def remove_token(transaction: Transaction, token_id: str, token: Token) -> None:
@@ -246,7 +246,7 @@ def remove_token(transaction: Transaction, token_id: str, token: Token) -> None:
 
 
 def _delete_records(transaction: Transaction, token_id: str, token: Token) -> None:
-    take(transaction, token_id, token)
+    take_from_user(transaction, token_id, token)
     forget_token(transaction, token_id)
     if token.serial:
         transaction.delete(SERIAL_NUMBERS, serial_key(token.serial))
@@ -273,7 +273,7 @@ def existing_token(transaction: Transaction, token_id: str) -> Token:
     return token
 
 
-def _normalised(code: str, field: str) -> str:
+def _normalize_code(code: str, field: str) -> str:
     try:
         return normalise(code)
     except PasscodeTooLong:

@@ -56,10 +56,10 @@ def report_lost(transaction: Transaction, command: ReportLost, context: Context)
 @handles(ReleasePhones)
 def release_phones(transaction: Transaction, command: ReleasePhones, context: Context) -> Result:
     key = command.user_id.encode()
-    if transaction.packed(USERS, key) is None:
+    if transaction.read_packed(USERS, key) is None:
         raise Refused(Code.NOT_FOUND, "user_id")
     details = transaction.read(USER_DETAILS, key) or NOBODY
     if not details.barred:
         return Result(Code.OK)
     transaction.write(USER_DETAILS, key, replace(details, barred=()))
-    return context.done("phone_released", command.user_id)
+    return context.user_result("phone_released", command.user_id)

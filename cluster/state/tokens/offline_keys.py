@@ -55,7 +55,7 @@ def check_offline_key(transaction: Transaction, command: CheckOfflineKey, contex
     if cause := _lasting_cause(transaction, command, token, rule, place.key, context):
         outcome = OfflineKey.DELETE
         kind = "offline_key_deleted"
-    elif cause := _passing_cause(token, rule):
+    elif cause := _temporary_cause(token, rule):
         outcome = OfflineKey.KEEP
         kind = "offline_key_refused"
     else:
@@ -63,7 +63,7 @@ def check_offline_key(transaction: Transaction, command: CheckOfflineKey, contex
         kind = "offline_key_renewed" if command.refill else "offline_key_stored"
     if not _is_proven(transaction, command, user_id, place.key, context):
         return Result(Code.OK, value=command.ANSWER.encode(max(outcome, OfflineKey.KEEP)))
-    event = context.change(kind, cause, user_id, command.token_id)
+    event = context.change_event(kind, cause, user_id, command.token_id)
     event = replace(event, application=command.application, address=command.address)
     return Result(Code.OK, value=command.ANSWER.encode(outcome), events=(event,))
 
@@ -96,7 +96,7 @@ def _lasting_cause(
     return next((cause for cause, holds in causes.items() if holds), "")
 
 
-def _passing_cause(token: Token | None, rule: Rule | None) -> str:
+def _temporary_cause(token: Token | None, rule: Rule | None) -> str:
     """Why an online logon with this passkey would be refused at the moment."""
     if refusal := enforcement.refusal(rule, Proof.PASSKEY):
         return "membership unknown" if refusal is Reason.NOT_PERMITTED else "refused by a rule"

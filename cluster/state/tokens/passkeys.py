@@ -33,7 +33,7 @@ from cluster.state.sign_in.commands import PasskeyFacts, VerifyPasskey
 from cluster.state.sign_in.records import ADDRESS_BYTES_MAX, APPLICATION_BYTES_MAX, Attempt
 from cluster.state.tokens import account_links, device_trust, provenance
 from cluster.state.tokens.commands import TOKEN_ID_RANDOM_BYTES, DeletePasskeys
-from cluster.state.tokens.lifecycle import give, remove_token
+from cluster.state.tokens.lifecycle import give_to_user, remove_token
 from cluster.state.tokens.records import PASSKEYS, TOKENS, AddedBy, Token, TokenStatus, TokenType
 from cluster.state.users import blocks
 from cluster.state.users.records import USERS, User
@@ -81,19 +81,19 @@ def verify_passkey(transaction: Transaction, command: VerifyPasskey, context: Co
     user_id = command.user_id or ("" if token is None else token.user_id)
     if (
         context.command_version >= features.DEVICE_TRUST
-        and transaction.packed(APP_DEVICES, command.token_id.encode()) is not None
+        and transaction.read_packed(APP_DEVICES, command.token_id.encode()) is not None
     ):
         token = None  # an activation code is enough to make this passkey, so it works only in the app
     verdict = enforcement.verdict_for(transaction, command, user_id, context)
     refused = enforcement.refusal(verdict.rule, Proof.PASSKEY)
     if not refused and token is not None and not enforcement.counts_for(verdict.rule, token):
         refused = Reason.RULE_METHOD
-    reason = decide(transaction, token, user_id, command.challenge, facts, context, refused)
+    reason = decide_assertion(transaction, token, user_id, command.challenge, facts, context, refused)
     if reason is Reason.ACCEPTED and token is not None:
         failure_budget.note_address(transaction, user_id.encode(), command.address, context)
         transaction.write(TOKENS, command.token_id.encode(), replace(token, last_used_ms=context.now_ms))
     accepted_by = command.token_id if reason is Reason.ACCEPTED else ""
-    if transaction.packed(USERS, user_id.encode()) is not None:
+    if transaction.read_packed(USERS, user_id.encode()) is not None:
         note = enforcement.note_of(verdict) if reason in enforcement.REFUSALS else ""
         latest = Attempt(
             context.now_ms, reason, accepted_by, context.client_short, command.application, command.address, note
@@ -115,7 +115,7 @@ def verify_passkey(transaction: Transaction, command: VerifyPasskey, context: Co
     return Result(Code.OK, reason, accepted_by, events=enforcement.events_of(event, verdict, Proof.PASSKEY))
 
 
-def decide(
+def decide_assertion(
     transaction: Transaction,
     token: Token | None,
     user_id: str,
@@ -141,7 +141,7 @@ def decide(
         return Reason.BLOCKED
     if refused:
         return refused
-    if expiring.is_over(challenge, context.now_ms):
+    if expiring.is_expired(challenge, context.now_ms):
         return Reason.TOO_OLD
     return Reason.ACCEPTED if sessions.spend(transaction, challenge, context) else Reason.REPLAYED
 
@@ -153,29 +153,31 @@ def add_passkey(transaction: Transaction, command: AddPasskey, context: Context)
     The reason is WRONG if the challenge has expired or was already answered, or the passkey domain has changed.
     """
     session = own_rights.check(transaction, command.session, "devices", context)
-    passkey = Made(command.credential, command.domain, command.synced, own_rights.device_name(command.name))
+    passkey = CreatedPasskey(command.credential, command.domain, command.synced, own_rights.device_name(command.name))
     if len(command.challenge) != expiring.KEY_BYTES:
         raise Refused(Code.INVALID_ARGUMENT, "passkey")
     settings = transaction.read(SETTINGS, SINGLE)
     assert settings is not None, "every state has settings"
-    is_over = expiring.is_over(command.challenge, context.now_ms)
+    is_over = expiring.is_expired(command.challenge, context.now_ms)
     is_valid = not is_over and command.domain == settings.passkey_domain
     if not is_valid or not sessions.spend(transaction, command.challenge, context):
         return Result(Code.OK, Reason.WRONG)
-    added_by = device_trust.added_by(context, session)
+    added_by = device_trust.origin_of_device(context, session)
     is_vouched = device_trust.vouches_for_passkeys(session)
     rules = enforcement.rules_for(transaction, context.access_rules, session.user_id, context.now_ms)
     passkey = passkey._replace(
         unvouched=not is_vouched and any(rule.is_passkeys_only for rule in rules),
-        added_with=provenance.of_session(transaction, session),
+        added_with=provenance.proofs_of_session(transaction, session),
         phishable=context.command_version >= features.PHISHABLE_PASSKEYS and _is_phishable(transaction, session),
     )
-    token_id = add(transaction, session.user_id, passkey, added_by, context)
+    token_id = store_passkey(transaction, session.user_id, passkey, added_by, context)
     user = transaction.read(USERS, session.user_id.encode())
     assert user is not None, "the passkey was given to this user"
     handle = handle_of(transaction, session.user_id, user)
     transaction.write(USERS, session.user_id.encode(), replace(user, handle=handle))
-    result = own_rights.added(transaction, session.user_id, token_id, "token_added", context, command.session)
+    result = own_rights.finish_adding_device(
+        transaction, session.user_id, token_id, "token_added", context, command.session
+    )
     link_events = account_links.link(transaction, token_id, session.account, context)
     return replace(result, events=(*result.events, *link_events))
 
@@ -187,7 +189,7 @@ def _is_phishable(reads: Reads, session: Session) -> bool:
     return session.proof is not Proof.LINK or session.self_enrolled
 
 
-class Made(NamedTuple):
+class CreatedPasskey(NamedTuple):
     """A newly created passkey. `credential` is as in AddPasskey."""
 
     credential: bytes
@@ -199,12 +201,14 @@ class Made(NamedTuple):
     phishable: bool = False
 
 
-def add(transaction: Transaction, user_id: str, passkey: Made, added_by: AddedBy, context: Context) -> str:
+def store_passkey(
+    transaction: Transaction, user_id: str, passkey: CreatedPasskey, added_by: AddedBy, context: Context
+) -> str:
     """Add an active passkey, and return its token id."""
     if not 0 < len(passkey.credential) <= CREDENTIAL_BYTES_MAX:
         raise Refused(Code.INVALID_ARGUMENT, "passkey")
     token_id = token_id_of(credential_id_of(passkey.credential))
-    if transaction.packed(TOKENS, token_id.encode()) is not None:
+    if transaction.read_packed(TOKENS, token_id.encode()) is not None:
         raise Refused(Code.ALREADY_EXISTS, "secret")
     token = Token(
         user_id=user_id,
@@ -223,7 +227,7 @@ def add(transaction: Transaction, user_id: str, passkey: Made, added_by: AddedBy
         phishable=passkey.phishable,
         syncable=_SYNCABLE.get(context.generated) if context.command_version >= features.SYNCABLE_PASSKEYS else None,
     )
-    give(transaction, user_id, token_id, token, context, added_by)
+    give_to_user(transaction, user_id, token_id, token, context, added_by)
     transaction.write(PASSKEYS, token_id.encode(), True)
     return token_id
 
@@ -232,7 +236,7 @@ def add(transaction: Transaction, user_id: str, passkey: Made, added_by: AddedBy
 def delete_passkeys(transaction: Transaction, _command: DeletePasskeys, context: Context) -> Result:
     """Delete up to DELETED_MAX passkeys, since none works for another domain."""
     events = []
-    for key in transaction.before(PASSKEYS)[:DELETED_MAX]:
+    for key in transaction.keys_before(PASSKEYS)[:DELETED_MAX]:
         token = transaction.read(TOKENS, key)
         assert token is not None, "every passkey is a token"
         remove_token(transaction, key.decode(), token)

@@ -51,11 +51,11 @@ def key_of(kept: RestorableToken) -> bytes:
 
 def find(reads: Reads, token_id: str) -> RestorableToken | None:
     """The deleted token with this ID, even if it has expired and awaits its erasure."""
-    found = _with_term(reads, token_id_term(token_id))
+    found = _find_by_term(reads, token_id_term(token_id))
     return found[0] if found else None
 
 
-def until_ms(reads: Reads, kept: RestorableToken) -> int:
+def restorable_until_ms(reads: Reads, kept: RestorableToken) -> int:
     """The time from which the token can no longer be restored."""
     return kept.deleted_ms + kept_ms(_settings(reads))
 
@@ -63,7 +63,7 @@ def until_ms(reads: Reads, kept: RestorableToken) -> int:
 def has_its_user(reads: Reads, kept: RestorableToken) -> bool:
     """Whether the token's user exists. A later user with the same name doesn't count."""
     user_id = kept.token.user_id
-    if reads.packed(USERS, user_id.encode()) is None:
+    if reads.read_packed(USERS, user_id.encode()) is None:
         return False
     return identities.permanent_id(reads, user_id) == kept.permanent_id
 
@@ -93,7 +93,7 @@ def keep(transaction: Transaction, token_id: str, token: Token, context: Context
     if transaction.count(RESTORABLE_TOKENS) >= RESTORABLE_TOKENS_MAX:
         return
     user_id = token.user_id
-    deleted_earlier = _with_user_name(transaction, user_id)
+    deleted_earlier = _find_by_user_name(transaction, user_id)
     if len(deleted_earlier) >= KEPT_PER_USER_MAX:
         transaction.delete(RESTORABLE_TOKENS, key_of(deleted_earlier.pop(0)))
     known_token_ids = confirmed_token_ids(transaction, user_id)
@@ -139,13 +139,13 @@ def follow_lost_phone(transaction: Transaction, user_id: str) -> None:
         if deleted := transaction.read(DELETED_USERS, key):
             names.add(deleted.user_id)
     for name in sorted(names):
-        for kept in _with_user_name(transaction, name):
+        for kept in _find_by_user_name(transaction, name):
             erase_secret(transaction, kept.token)
 
 
 def follow_rename(transaction: Transaction, former: str, user_id: str) -> None:
     """Give the user's deleted tokens the new name. Call it after the user's records have moved."""
-    for kept in _with_user_name(transaction, former):
+    for kept in _find_by_user_name(transaction, former):
         if kept.permanent_id == identities.permanent_id(transaction, user_id):
             token = replace(kept.token, user_id=user_id)
             transaction.write(RESTORABLE_TOKENS, key_of(kept), replace(kept, token=token))
@@ -153,7 +153,7 @@ def follow_rename(transaction: Transaction, former: str, user_id: str) -> None:
 
 def follow_forgotten_user(transaction: Transaction, user_id: str) -> None:
     """Erase the deleted tokens of the deleted users with this name. Those of a present user stay."""
-    for kept in _with_user_name(transaction, user_id):
+    for kept in _find_by_user_name(transaction, user_id):
         if not has_its_user(transaction, kept):
             transaction.delete(RESTORABLE_TOKENS, key_of(kept))
 
@@ -163,15 +163,15 @@ def forget(store: Store, now_ms: int, settings: Settings) -> None:
     if not store.count(RESTORABLE_TOKENS):
         return
     first_unexpired = key_at(max(0, now_ms - kept_ms(settings) + 1))
-    oldest = store.ordered(RESTORABLE_TOKENS)[:FORGOTTEN_MAX]
+    oldest = store.sorted_keys(RESTORABLE_TOKENS)[:FORGOTTEN_MAX]
     store.commit({(RESTORABLE_TOKENS.name, key): None for key in oldest if key < first_unexpired})
 
 
-def _with_user_name(reads: Reads, user_id: str) -> list[RestorableToken]:
-    return _with_term(reads, user_id.encode()) if user_id else []
+def _find_by_user_name(reads: Reads, user_id: str) -> list[RestorableToken]:
+    return _find_by_term(reads, user_id.encode()) if user_id else []
 
 
-def _with_term(reads: Reads, term: bytes) -> list[RestorableToken]:
+def _find_by_term(reads: Reads, term: bytes) -> list[RestorableToken]:
     """The records with this index term, oldest first."""
     records = (reads.read(RESTORABLE_TOKENS, key) for key in reads.find(RESTORABLE_TOKENS, term))
     return [kept for kept in records if kept is not None]

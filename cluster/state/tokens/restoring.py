@@ -40,7 +40,7 @@ def restore_token(transaction: Transaction, command: RestoreToken, context: Cont
     kept = restorable_tokens.find(transaction, command.token_id)
     if kept is None or kept.deleted_ms != command.deleted_ms:
         raise Refused(Code.NOT_FOUND, "deleted_token")
-    if context.now_ms >= restorable_tokens.until_ms(transaction, kept):
+    if context.now_ms >= restorable_tokens.restorable_until_ms(transaction, kept):
         raise Refused(Code.NOT_FOUND, "deleted_token")
     if obstacle_to(transaction, kept, is_chosen_by_id=command.is_chosen_by_id):
         raise Refused(Code.FAILED_PRECONDITION, "not_restorable")
@@ -51,7 +51,7 @@ def restore_token(transaction: Transaction, command: RestoreToken, context: Cont
     withheld: tuple[Event, ...] = ()
     if token.user_id and token.status is TokenStatus.ACTIVE:
         withheld = revocation.end_enrollment(transaction, token.user_id, context)
-    restored = context.change("token_restored", token.serial, token.user_id, kept.token_id)
+    restored = context.change_event("token_restored", token.serial, token.user_id, kept.token_id)
     return Result(Code.OK, value=kept.token_id, events=(restored, *withheld))
 
 
@@ -62,7 +62,7 @@ def obstacle_to(reads: Reads, kept: RestorableToken, *, is_chosen_by_id: bool) -
     assert settings is not None, "every state has settings"
     if exposure.open_break_in(reads) is not None:
         return RestoreObstacle.BREAK_IN
-    if token.serial and reads.packed(SERIAL_NUMBERS, serial_key(token.serial)) is not None:
+    if token.serial and reads.read_packed(SERIAL_NUMBERS, serial_key(token.serial)) is not None:
         return RestoreObstacle.SERIAL_TAKEN
     if not token.user_id:
         return None
@@ -99,7 +99,7 @@ def _put_back(transaction: Transaction, kept: RestorableToken, context: Context)
             raise Refused(Code.FAILED_PRECONDITION, "numbered_tokens_max")
         transaction.write(SERIAL_NUMBERS, serial_key(token.serial), kept.token_id)
     if token.user_id:
-        lifecycle.give(transaction, token.user_id, kept.token_id, token, context, token.added_by)
+        lifecycle.give_to_user(transaction, token.user_id, kept.token_id, token, context, token.added_by)
     else:
         transaction.write(TOKENS, key, token)
     if token.type is TokenType.PASSKEY:

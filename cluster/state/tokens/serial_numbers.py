@@ -18,7 +18,7 @@ from cluster.state.core.vocabulary import handles
 from cluster.state.sign_in import one_time_codes
 from cluster.state.tokens import restorable_tokens, used_codes
 from cluster.state.tokens.commands import AddNumberedToken, AssignToken, ImportToken, PutToken, UnassignToken
-from cluster.state.tokens.lifecycle import check_last_use, give, new_token, put_into_stock, take
+from cluster.state.tokens.lifecycle import check_last_use, give_to_user, new_token, put_into_stock, take_from_user
 from cluster.state.tokens.records import COUNTER_MAX, NUMBERED_TOKENS_MAX, SERIAL_NUMBERS, TOKENS, Token, TokenType
 from cluster.state.users import deleted_users
 from cluster.state.users.records import USERS
@@ -32,7 +32,7 @@ def put_token(transaction: Transaction, command: PutToken, context: Context) -> 
     is_identified = SERIAL_NUMBER.fullmatch(command.serial) if command.serial else command.user_id
     if not is_identified:
         raise Refused(Code.INVALID_ARGUMENT, "serial")
-    stored = _stored(transaction, command)
+    stored = _find_stored_token(transaction, command)
     token_id, token = stored or new_token(transaction, command, context)
     if stored is None:
         restorable_tokens.erase_secret(transaction, token)
@@ -40,7 +40,7 @@ def put_token(transaction: Transaction, command: PutToken, context: Context) -> 
     if stored and _is_ahead(command, token) and context.command_version >= features.ADVANCED_COUNTERS:
         token = used_codes.advance_by_import(transaction, token, command.counter, context)
         transaction.write(TOKENS, token_id.encode(), token)
-        advanced = (context.change("token_resynchronised", token.serial, token.user_id, token_id),)
+        advanced = (context.change_event("token_resynchronised", token.serial, token.user_id, token_id),)
 
     # Whether the token already has what the command asks for. An empty field asks for nothing.
     is_numbered = bool(token.serial) or not command.serial
@@ -65,7 +65,7 @@ def put_token(transaction: Transaction, command: PutToken, context: Context) -> 
         kind = "token_numbered"
     else:
         kind = "token_assigned"
-    event = context.change(kind, command.serial, command.user_id or token.user_id, token_id)
+    event = context.change_event(kind, command.serial, command.user_id or token.user_id, token_id)
     return Result(Code.OK, value=token_id, events=(event, *advanced))
 
 
@@ -77,9 +77,9 @@ def _is_ahead(command: PutToken, token: Token) -> bool:
     return has_same_codes and token.counter < command.counter <= COUNTER_MAX
 
 
-def _stored(transaction: Transaction, command: PutToken) -> tuple[str, Token] | None:
+def _find_stored_token(transaction: Transaction, command: PutToken) -> tuple[str, Token] | None:
     """The token with this serial number, or the user's token with this secret. Raises Refused if they contradict."""
-    if command.serial and (numbered := _find(transaction, command.serial)):
+    if command.serial and (numbered := _find_by_serial(transaction, command.serial)):
         _, token_with_serial = numbered
         if not compare_digest(token_with_serial.secret, command.secret):
             raise Refused(Code.ALREADY_EXISTS, "serial")
@@ -101,40 +101,40 @@ def assign_token(transaction: Transaction, command: AssignToken, context: Contex
     is_operator = Role.OPERATOR in context.roles
     if not is_operator and one_time_codes.is_own_or_operator(transaction, command.user_id, context.client):
         raise Refused(Code.PERMISSION_DENIED, "user_id")
-    token_id, token = _numbered(transaction, command.serial)
+    token_id, token = _require_numbered_token(transaction, command.serial)
     if token.user_id == command.user_id:
         return Result(Code.OK, value=token_id)
     if token.user_id:
         raise Refused(Code.FAILED_PRECONDITION, "token_assigned")
     _assign(transaction, command.user_id, token_id, token, context)
-    event = context.change("token_assigned", token.serial, command.user_id, token_id)
+    event = context.change_event("token_assigned", token.serial, command.user_id, token_id)
     return Result(Code.OK, value=token_id, events=(event,))
 
 
 def _assign(transaction: Transaction, user_id: str, token_id: str, token: Token, context: Context) -> None:
     restorable_tokens.erase_secret(transaction, token)
-    give(transaction, user_id, token_id, used_codes.take_from_stock(transaction, token, context), context)
+    give_to_user(transaction, user_id, token_id, used_codes.take_from_stock(transaction, token, context), context)
 
 
 @handles(UnassignToken)
 def unassign_token(transaction: Transaction, command: UnassignToken, context: Context) -> Result:
-    token_id, token = _numbered(transaction, command.serial)
+    token_id, token = _require_numbered_token(transaction, command.serial)
     if not token.user_id:
         return Result(Code.OK, value=token_id)
-    take(transaction, token_id, token)
+    take_from_user(transaction, token_id, token)
     put_into_stock(transaction, token_id, token, context)
-    event = context.change("token_unassigned", token.serial, token.user_id, token_id)
+    event = context.change_event("token_unassigned", token.serial, token.user_id, token_id)
     return Result(Code.OK, value=token_id, events=(event,))
 
 
-def _numbered(transaction: Transaction, serial: str) -> tuple[str, Token]:
-    numbered = _find(transaction, serial)
+def _require_numbered_token(transaction: Transaction, serial: str) -> tuple[str, Token]:
+    numbered = _find_by_serial(transaction, serial)
     if numbered is None:
         raise Refused(Code.NOT_FOUND, "serial")
     return numbered
 
 
-def _find(transaction: Transaction, serial: str) -> tuple[str, Token] | None:
+def _find_by_serial(transaction: Transaction, serial: str) -> tuple[str, Token] | None:
     token_id = transaction.read(SERIAL_NUMBERS, serial_key(serial))
     if token_id is None:
         return None

@@ -191,7 +191,7 @@ def bring_back(reads: Reads, token: Token, deleted_ms: int, context: Context) ->
 def advance_by_import(transaction: Transaction, token: Token, counter: int, context: Context) -> Token:
     """Return a counter-based token at the higher counter of a newer export, which may be wrong."""
     if context.command_version < features.CODES_BY_SECRET:
-        _note(transaction, token, context, imported=counter - 1)
+        _update_record(transaction, token, context, imported=counter - 1)
         return replace(token, counter=counter, closed=0)
     accepted = progress_of(token, read_record(transaction, token, context.command_version)).accepted
     return with_progress(token, Progress(accepted, counter - 1, counter - 1))
@@ -203,27 +203,27 @@ def advance_by_import(transaction: Transaction, token: Token, counter: int, cont
 def note_resynchronized(transaction: Transaction, before: Token, after: Token, context: Context) -> None:
     """Record the two codes of a resynchronization, which is no sign-in."""
     second = _last_refused(after)
-    _note(transaction, before, context, accepted=(second - 1, second))
+    _update_record(transaction, before, context, accepted=(second - 1, second))
 
 
 def note_if_ahead(transaction: Transaction, token: Token, position: int, context: Context) -> None:
     """Record an accepted step of the future. The token itself keeps only the last one."""
     if token.type is TokenType.TOTP and position > step_at(context.now_ms, token.period_s) + NEAR_STEPS:
-        _note(transaction, token, context, accepted=[position])
+        _update_record(transaction, token, context, accepted=[position])
 
 
 def note_unassigned(transaction: Transaction, token: Token, context: Context) -> None:
     """Record what a token has accepted, since its secret may return under another serial number."""
     if context.command_version >= features.CODES_BY_SECRET:
-        _note(transaction, token, context)
+        _update_record(transaction, token, context)
 
 
 def note_deleted(transaction: Transaction, token: Token, context: Context) -> None:
     """Record what a token has accepted, and give back the codes that were only skipped."""
-    _note(transaction, token, context, keeps_claim=False)
+    _update_record(transaction, token, context, keeps_claim=False)
 
 
-def _note(
+def _update_record(
     transaction: Transaction,
     token: Token,
     context: Context,
@@ -250,7 +250,7 @@ def _note(
 
     keys = list_keys(token, context.command_version)
     for key in keys:
-        if transaction.packed(USED_CODES, key) is not None:
+        if transaction.read_packed(USED_CODES, key) is not None:
             transaction.delete(USED_CODES, key)
     if record.positions or record.claimed != STEP_NONE:
         transaction.write(USED_CODES, keys[0], record)

@@ -11,7 +11,7 @@ from cluster.state.core.context import Context
 from cluster.state.core.names import is_user_id
 from cluster.state.core.records import Role
 from cluster.state.core.results import RESULT_OK, Code, Event, Refused, Result
-from cluster.state.core.store import OF_A_USER, Transaction
+from cluster.state.core.store import USER_TABLES, Transaction
 from cluster.state.core.vocabulary import handles
 from cluster.state.disconnects import signed_in
 from cluster.state.first_factor import allowance
@@ -35,12 +35,12 @@ def add_user(transaction: Transaction, command: AddUser, context: Context) -> Re
     key = command.user_id.encode()
     if not is_user_id(key):
         raise Refused(Code.INVALID_ARGUMENT, "user_id")
-    if transaction.packed(USERS, key) is not None:
+    if transaction.read_packed(USERS, key) is not None:
         raise Refused(Code.ALREADY_EXISTS, "user_id")
     resolver.check_new_name(transaction, command.user_id, context)
     transaction.write(USERS, key, User(enabled=True, created_ms=context.now_ms))
     former_users.follow_new_user(transaction, key)
-    return context.done("user_added", command.user_id)
+    return context.user_result("user_added", command.user_id)
 
 
 @handles(EnableUser)
@@ -57,7 +57,7 @@ def enable_user(transaction: Transaction, command: EnableUser, context: Context)
     if not user.enabled and not watched_accounts.follow_decision(transaction, key, enabled=True, overrides=is_staff):
         return RESULT_OK
     transaction.write(USERS, key, replace(user, enabled=True))
-    return context.done("user_enabled", command.user_id)
+    return context.user_result("user_enabled", command.user_id)
 
 
 def is_disabled_here(details: UserDetails) -> bool:
@@ -77,7 +77,7 @@ def disable_user(transaction: Transaction, command: DisableUser, context: Contex
     if details is not None and is_enabled_after_leaving(user, details):
         transaction.write(USER_DETAILS, command.user_id.encode(), replace(details, left_ms=context.now_ms))
     transaction.write(USERS, command.user_id.encode(), replace(user, enabled=False))
-    return context.done("user_disabled", command.user_id)
+    return context.user_result("user_disabled", command.user_id)
 
 
 def is_enabled_after_leaving(user: User, details: UserDetails) -> bool:
@@ -88,7 +88,7 @@ def is_enabled_after_leaving(user: User, details: UserDetails) -> bool:
 @handles(DeleteUser)
 def delete_user(transaction: Transaction, command: DeleteUser, context: Context) -> Result:
     withheld = remove_user(transaction, command.user_id, existing_user(transaction, command.user_id), context)
-    done = context.done("user_deleted", command.user_id)
+    done = context.user_result("user_deleted", command.user_id)
     return replace(done, events=(*done.events, *withheld, *deleted_users.count(transaction, context)))
 
 
@@ -125,7 +125,7 @@ def erase_records(transaction: Transaction, user_id: str, user: User, context: C
         else:
             deleted_tokens.remember(transaction, token, context)
             forget_token(transaction, token_id)
-    for table in (*OF_A_USER, FORWARDED):
+    for table in (*USER_TABLES, FORWARDED):
         transaction.delete(table, user_id.encode())
     return withheld
 
@@ -139,7 +139,7 @@ def rename_user(transaction: Transaction, former: str, user_id: str, user: User)
     for token_id in user.token_ids:
         token = existing_token(transaction, token_id)
         transaction.write(TOKENS, token_id.encode(), replace(token, user_id=user_id))
-    for table in OF_A_USER:
+    for table in USER_TABLES:
         if (record := transaction.read(table, former.encode())) is not None:
             transaction.write(table, user_id.encode(), record)
             transaction.delete(table, former.encode())
@@ -174,4 +174,4 @@ def unlock_user(transaction: Transaction, command: UnlockUser, context: Context)
         transaction.delete(table, command.user_id.encode())
     rate_limits.end_pause(transaction, command.user_id.encode())
     allowance.forgive(transaction, command.user_id, context)
-    return context.done("user_unlocked", command.user_id)
+    return context.user_result("user_unlocked", command.user_id)

@@ -24,10 +24,10 @@ def put(transaction: Transaction, user_id: str, seconds: int, reason: str, conte
     transaction.write(BLOCKS, user_id.encode(), block)
 
 
-def after_fraud(transaction: Transaction, user_id: str, reason: str, context: Context) -> Event:
+def block_after_fraud(transaction: Transaction, user_id: str, reason: str, context: Context) -> Event:
     """Block a user who reported fraud."""
     put(transaction, user_id, 0, reason, context)
-    return context.change("user_blocked", reason, user_id)
+    return context.change_event("user_blocked", reason, user_id)
 
 
 @handles(BlockUser)
@@ -36,10 +36,10 @@ def block_user(transaction: Transaction, command: BlockUser, context: Context) -
         raise Refused(Code.INVALID_ARGUMENT, "seconds")
     if not 0 < len(command.reason.encode()) <= BYPASS_REASON_BYTES_MAX:
         raise Refused(Code.INVALID_ARGUMENT, "reason")
-    if transaction.packed(USERS, command.user_id.encode()) is None:
+    if transaction.read_packed(USERS, command.user_id.encode()) is None:
         raise Refused(Code.NOT_FOUND, "user_id")
     put(transaction, command.user_id, command.seconds, command.reason, context)
-    return Result(Code.OK, events=(context.change("user_blocked", command.reason, command.user_id),))
+    return Result(Code.OK, events=(context.change_event("user_blocked", command.reason, command.user_id),))
 
 
 @handles(UnblockUser)
@@ -49,7 +49,7 @@ def unblock_user(transaction: Transaction, command: UnblockUser, context: Contex
         transaction, command.user_id, context.client
     ):
         raise Refused(Code.PERMISSION_DENIED, "user_id")
-    if transaction.packed(USERS, command.user_id.encode()) is None:
+    if transaction.read_packed(USERS, command.user_id.encode()) is None:
         raise Refused(Code.NOT_FOUND, "user_id")
     transaction.delete(BLOCKS, command.user_id.encode())
-    return context.done("user_unblocked", command.user_id)
+    return context.user_result("user_unblocked", command.user_id)

@@ -35,4 +35,4 @@ def email_of(reads: Reads, user_id: str) -> str:
 
 def application_groups(reads: Reads) -> list[SourcedGroup]:
     """The groups that the site's applications list."""
-    return [SourcedGroup.of(each) for each in reads.read(APPLICATION_GROUPS, SINGLE) or ()]
+    return [SourcedGroup.parse(each) for each in reads.read(APPLICATION_GROUPS, SINGLE) or ()]

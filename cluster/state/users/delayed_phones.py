@@ -65,4 +65,4 @@ def confirm_phones(transaction: Transaction, command: ConfirmPhones, context: Co
     if not details.delayed_until_ms(context.now_ms):
         return RESULT_OK
     transaction.write(USER_DETAILS, key, without_delay(details))
-    return context.done("phones_confirmed", command.user_id)
+    return context.user_result("phones_confirmed", command.user_id)

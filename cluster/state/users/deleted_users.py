@@ -15,7 +15,7 @@ from cluster.state.core import features
 from cluster.state.core.context import Context, Reads
 from cluster.state.core.expiring import FORGOTTEN_MAX
 from cluster.state.core.results import Event
-from cluster.state.core.store import OF_A_USER, RESTORED, SINGLE, Store, Table, Transaction
+from cluster.state.core.store import RESTORED, SINGLE, USER_TABLES, Store, Table, Transaction
 from cluster.state.rules import named_users
 from cluster.state.rules.records import MEMBERSHIPS
 from cluster.state.settings.records import SETTINGS
@@ -61,7 +61,7 @@ def key_at(at_ms: int, permanent_id: bytes = b"") -> bytes:
     return at_ms.to_bytes(TIME_BYTES, "big") + permanent_id
 
 
-def named(reads: Reads, user_id: str, now_ms: int) -> list[bytes]:
+def find_by_name(reads: Reads, user_id: str, now_ms: int) -> list[bytes]:
     """The keys of the users with this name who can still be restored, oldest first."""
     return [key for key in reads.find(DELETED_USERS, user_id.encode()) if now_ms < deleted_ms(key) + kept_ms(reads)]
 
@@ -76,10 +76,10 @@ def keep(transaction: Transaction, user_id: str, user: User, context: Context, *
     if not kept_ms(transaction) or transaction.count(DELETED_USERS) >= DELETED_USERS_MAX:
         return
     key = user_id.encode()
-    records = ((table.name, transaction.packed(table, key)) for table in OF_A_USER if table.of_user is RESTORED)
+    records = ((table.name, transaction.read_packed(table, key)) for table in USER_TABLES if table.of_user is RESTORED)
     details = transaction.read(USER_DETAILS, key) or NOBODY
     bypass = transaction.read(BYPASSES, key)
-    lost = [Lost.STAFF_ROLE] if transaction.packed(STAFF, key) is not None else []
+    lost = [Lost.STAFF_ROLE] if transaction.read_packed(STAFF, key) is not None else []
     if bypass is not None and context.now_ms < bypass.expires_ms:
         lost.append(Lost.BYPASS)
     memberships = transaction.read(MEMBERSHIPS, key) or ()
@@ -90,7 +90,7 @@ def keep(transaction: Transaction, user_id: str, user: User, context: Context, *
         by_synchronization,
         tuple(sorted((name, packed) for name, packed in records if packed is not None)),
         tuple(_device(transaction, token_id, context) for token_id in user.token_ids),
-        named_users.named_in(transaction, user_id),
+        named_users.list_mentions(transaction, user_id),
         dict(memberships).get(details.source, ()),
         tuple(lost),
     )
@@ -165,7 +165,7 @@ def _count(transaction: Transaction, key: bytes, kind: str, context: Context) ->
     is_due = len(recent) > QUIET_DELETIONS_MAX and not 0 <= now_ms - before.alerted_ms < HOUR_MS
     alerted_ms = now_ms if is_due else before.alerted_ms
     transaction.write(DELETIONS, key, Deletions(recent[-QUIET_DELETIONS_MAX:], alerted_ms))
-    return (context.change(kind, f"more than {QUIET_DELETIONS_MAX} in an hour"),) if is_due else ()
+    return (context.change_event(kind, f"more than {QUIET_DELETIONS_MAX} in an hour"),) if is_due else ()
 
 
 def forget(store: Store, now_ms: int, kept_days: int) -> None:

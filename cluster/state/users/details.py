@@ -77,15 +77,15 @@ def put_user(transaction: Transaction, command: PutUser, context: Context) -> Re
     if command.presence is Presence.REMOVED and _is_successor(transaction, key, command.source_id):
         before = _as_departed(transaction, command, before, context)
     if command.presence in (Presence.LEFT, Presence.REMOVED):
-        return _gone(transaction, command, context, user, before)
+        return _handle_departure(transaction, command, context, user, before)
     if command.former_user_id and (former := _former(transaction, command)) is not None:
         if user is not None:
             raise Refused(Code.ALREADY_EXISTS, "user_id")
-        return _renamed(transaction, command, context, values, former)
+        return _rename_user(transaction, command, context, values, former)
     if user is None:
         if command.presence is Presence.EXISTING:
             raise Refused(Code.NOT_FOUND, "user_id")
-        return _added(transaction, command, context, values)
+        return _add_user(transaction, command, context, values)
     if command.presence is Presence.NEW:
         raise Refused(Code.ALREADY_EXISTS, "user_id")
     events: list[Event] = []
@@ -98,7 +98,7 @@ def put_user(transaction: Transaction, command: PutUser, context: Context) -> Re
         events += former_users.follow_return(transaction, command.user_id, command.source_id, context)
         user = existing_user(transaction, command.user_id)
         before = transaction.read(USER_DETAILS, key) or NOBODY
-    result = _changed(transaction, command, context, values, user, before)
+    result = _change_user(transaction, command, context, values, user, before)
     return replace(result, events=(*events, *result.events))
 
 
@@ -119,7 +119,7 @@ def _is_successor(reads: Reads, key: bytes, account: str) -> bool:
 def _as_departed(transaction: Transaction, command: PutUser, before: UserDetails, context: Context) -> UserDetails:
     """Bind a leaver to the own account before the removal, so that nothing is kept under only the successor's name."""
     key = command.user_id.encode()
-    details = _taken_over(transaction, existing_user(transaction, command.user_id), before, command)
+    details = _details_after_takeover(transaction, existing_user(transaction, command.user_id), before, command)
     account = watched_accounts.disabling_ids(transaction, key)[0]
     details = replace(details, source=command.lease, source_id=account, left_ms=context.now_ms)
     _adopt(transaction, key, context)
@@ -142,7 +142,9 @@ def move_user(transaction: Transaction, command: MoveUser, context: Context) -> 
     result = put_user(transaction, command, context)
     if context.command_version < features.EVENT_DETAILS and result.events:
         return result
-    moved = event_details.user_changed(command.user_id, before, replace(before, source_id=command.source_id), context)
+    moved = event_details.user_changed_event(
+        command.user_id, before, replace(before, source_id=command.source_id), context
+    )
     return replace(result, events=(moved, *result.events))
 
 
@@ -160,10 +162,10 @@ def _values_of(command: PutUser, key: bytes, command_version: int) -> dict[str, 
     return values
 
 
-def _added(transaction: Transaction, command: PutUser, context: Context, values: dict[str, Any]) -> Result:
+def _add_user(transaction: Transaction, command: PutUser, context: Context, values: dict[str, Any]) -> Result:
     key = command.user_id.encode()
     if context.command_version >= features.STAFF_PROTECTION and context.person is not None:
-        staff_protection.permitted(transaction, command, values, NOBODY, context)
+        staff_protection.select_permitted_values(transaction, command, values, NOBODY, context)
     resolver.check_new_name(transaction, command.user_id, context, command.source_id if command.lease else "")
     enabled = values.pop(ENABLED, True)
     details = replace(NOBODY, **values, source=command.lease, source_id=command.source_id)
@@ -214,7 +216,7 @@ def _former(transaction: Transaction, command: PutUser) -> User | None:
     return user
 
 
-def _renamed(
+def _rename_user(
     transaction: Transaction, command: PutUser, context: Context, values: dict[str, Any], former: User
 ) -> Result:
     """Rename a user. There is an event for each id, so that the audit trail of either shows the change."""
@@ -227,14 +229,14 @@ def _renamed(
         memberships.follow_rename(transaction, command.former_user_id, command.user_id)
         resolver.keep_former_name(transaction, command.former_user_id, command.user_id)
     before = transaction.read(USER_DETAILS, key) or NOBODY
-    result = _changed(transaction, command, context, values, former, before)
+    result = _change_user(transaction, command, context, values, former, before)
     renamed = [context.event("user_renamed", name) for name in (command.former_user_id, command.user_id)]
     if context.command_version >= features.STAFF_PROTECTION:
         renamed += staff_protection.note_renamed(transaction, command.former_user_id, command.user_id, context)
     return replace(result, events=(*renamed, *result.events))
 
 
-def _changed(
+def _change_user(
     transaction: Transaction,
     command: PutUser,
     context: Context,
@@ -247,7 +249,7 @@ def _changed(
 ) -> Result:
     """Change an existing user. `own`: the user makes the change in the portal. `is_known`: it needs no notice."""
     key = command.user_id.encode()
-    before = _taken_over(transaction, user, before, command)
+    before = _details_after_takeover(transaction, user, before, command)
     overrides = () if command.follow_source else before.overrides
     if command.lease and user.enabled and values.get(ENABLED) and context.command_version >= features.ENDED_OVERRIDES:
         # The source agrees with the operator now. The override would only keep the user enabled after leaving.
@@ -255,7 +257,7 @@ def _changed(
     values = _not_overridden(values, command, before)
     events: list[Event] = []
     if context.command_version >= features.STAFF_PROTECTION and not own:
-        values, waits = staff_protection.permitted(transaction, command, values, before, context)
+        values, waits = staff_protection.select_permitted_values(transaction, command, values, before, context)
         events.extend(waits)
     if not command.lease and before.source:
         decided = [name for name, value in values.items() if value != _value(user, before, name)]
@@ -314,7 +316,7 @@ def store(
     if after.mail != before.mail:
         links.end(transaction, user_id)  # the previous address may no longer be the user's
     told = outbox.notify_of_change(transaction, user_id, before, after, context, but_at=but_at, always=always)
-    return (event_details.user_changed(user_id, before, after, context), *told)
+    return (event_details.user_changed_event(user_id, before, after, context), *told)
 
 
 def change_approved(
@@ -337,7 +339,7 @@ def change_own(
     before = transaction.read(USER_DETAILS, key) or NOBODY
     assert user is not None, "a session belongs to a user"
     command = PutUser(user_id, Presence.EXISTING)
-    return _changed(transaction, command, context, values, user, before, own=True, is_known=is_known)
+    return _change_user(transaction, command, context, values, user, before, own=True, is_known=is_known)
 
 
 def _late_welcome(
@@ -374,14 +376,14 @@ def changed_fields(source: Reads, command: PutUser) -> list[str]:
     user = source.read(USERS, key)
     before = source.read(USER_DETAILS, key) or NOBODY
     assert user is not None, "the user exists"
-    taken_over = _taken_over(source, user, before, command)
+    taken_over = _details_after_takeover(source, user, before, command)
     values = _not_overridden(_values_of(command, key, COMMAND_VERSION_MAX), command, taken_over)
     if values.get(ENABLED) and watched_accounts.is_held(source, key):
         del values[ENABLED]
     return [name for name, value in values.items() if value != _value(user, before, name)]
 
 
-def _taken_over(reads: Reads, user: User, details: UserDetails, command: PutUser) -> UserDetails:
+def _details_after_takeover(reads: Reads, user: User, details: UserDetails, command: PutUser) -> UserDetails:
     """A user whom an operator has disabled stays disabled when a connector begins to manage the user.
 
     If an operator has enabled a restored user ahead of the connector, the connector decides again from now on.
@@ -415,7 +417,7 @@ def _may_get_pin(source: Reads, key: bytes, user: User, details: UserDetails) ->
     return bool(user.token_ids or details.phone) and source.read(PINS, key) is None
 
 
-def _gone(
+def _handle_departure(
     transaction: Transaction, command: PutUser, context: Context, user: User | None, before: UserDetails
 ) -> Result:
     """Delete or disable a user who left the source. A user whom an operator has enabled is not disabled."""

@@ -11,22 +11,22 @@ from msgspec.structs import replace
 from cluster.state.core.context import Reads
 from cluster.state.core.store import Transaction
 from cluster.state.rules import named_users
-from cluster.state.rules.deciding import folded
+from cluster.state.rules.deciding import fold_name
 from cluster.state.users.records import FORMER_TIES, NOBODY, USER_DETAILS, WITHHELD, FormerTies, UserDetails
 
 
-def of(reads: Reads, key: bytes) -> FormerTies:
+def read_ties(reads: Reads, key: bytes) -> FormerTies:
     return reads.read(FORMER_TIES, key) or FormerTies()
 
 
-def at_deletion(reads: Reads, user_id: str) -> FormerTies:
+def ties_at_deletion(reads: Reads, user_id: str) -> FormerTies:
     """The ties of a user who is being deleted. The groups that a directory gives are left to that directory."""
     key = user_id.encode()
     details = reads.read(USER_DETAILS, key) or NOBODY
-    earlier = of(reads, key)
+    earlier = read_ties(reads, key)
     given = [name for name in ("group", "further_groups") if details.source_id and name not in details.overrides]
     groups = replace(details, **dict.fromkeys(given, "")).groups
-    names = (user_id,) if named_users.named_in(reads, user_id) else ()
+    names = (user_id,) if named_users.list_mentions(reads, user_id) else ()
     withheld = tuple(name for name in details.overrides if _is_restriction(details, name))
     return FormerTies(_distinct((*earlier.groups, *groups)), tuple(dict.fromkeys((*earlier.names, *names))), withheld)
 
@@ -38,17 +38,17 @@ def _is_restriction(details: UserDetails, field: str) -> bool:
 
 def add(transaction: Transaction, key: bytes, ties: FormerTies) -> None:
     """Give a user further ties, except groups of which the user is a member anyway."""
-    own = {*map(folded, (transaction.read(USER_DETAILS, key) or NOBODY).groups)}
-    present = of(transaction, key)
-    groups = _distinct((*present.groups, *(each for each in ties.groups if folded(each) not in own)))
+    own = {*map(fold_name, (transaction.read(USER_DETAILS, key) or NOBODY).groups)}
+    present = read_ties(transaction, key)
+    groups = _distinct((*present.groups, *(each for each in ties.groups if fold_name(each) not in own)))
     names, withheld = ({*getattr(present, name), *getattr(ties, name)} for name in ("names", "withheld"))
     _write(transaction, key, FormerTies(groups, tuple(sorted(names)), tuple(sorted(withheld))))
 
 
 def decide_group(transaction: Transaction, key: bytes, group: str) -> bool:
     """End a possible membership, since an operator adds or removes the user. Returns whether there was one."""
-    before = of(transaction, key)
-    after = replace(before, groups=tuple(each for each in before.groups if folded(each) != folded(group)))
+    before = read_ties(transaction, key)
+    after = replace(before, groups=tuple(each for each in before.groups if fold_name(each) != fold_name(group)))
     _write(transaction, key, after)
     return after != before
 
@@ -61,11 +61,11 @@ def without_withheld(details: UserDetails, ties: FormerTies) -> UserDetails:
 
 def _distinct(groups: Iterable[str]) -> tuple[str, ...]:
     """A text with semicolons only lists groups, which are among `groups` themselves."""
-    return tuple({folded(each): each for each in groups if ";" not in each}.values())
+    return tuple({fold_name(each): each for each in groups if ";" not in each}.values())
 
 
 def _write(transaction: Transaction, key: bytes, ties: FormerTies) -> None:
-    if ties == of(transaction, key):
+    if ties == read_ties(transaction, key):
         return
     if ties == FormerTies():
         transaction.delete(FORMER_TIES, key)

@@ -60,7 +60,7 @@ def _keep_restrictions(transaction: Transaction, user_id: str, context: Context)
     is_disabled = is_by_staff and not existing_user(transaction, user_id).enabled
     former = FormerAccount(user_id, now_ms, had_enrolled, block, details.barred, is_disabled)
     if context.command_version >= features.FORMER_TIES:
-        ties = former_ties.at_deletion(transaction, user_id)
+        ties = former_ties.ties_at_deletion(transaction, user_id)
         locked_until_ms = _locked_until_ms(transaction, key)
         former = replace(
             former,
@@ -119,7 +119,7 @@ def _hold_back(transaction: Transaction, key: bytes, former: FormerAccount) -> N
 
 def follow_new_user(transaction: Transaction, key: bytes) -> None:
     """A user whom an operator adds is a new one. What was kept under only the name must not apply at an adoption."""
-    if transaction.packed(FORMER_ACCOUNTS, key) is not None:
+    if transaction.read_packed(FORMER_ACCOUNTS, key) is not None:
         transaction.delete(FORMER_ACCOUNTS, key)
 
 
@@ -152,18 +152,18 @@ def forget_user(transaction: Transaction, command: ForgetUser, context: Context)
     """Erase all that is kept of the deleted users with a name. NOT_FOUND: `former_user`, if there is nothing."""
     key = command.user_id.encode()
     kept = [(table, each) for table in (DELETED_USERS, FORMER_ACCOUNTS) for each in transaction.find(table, key)]
-    if transaction.packed(FORMER_USERS, key) is None and not kept:
+    if transaction.read_packed(FORMER_USERS, key) is None and not kept:
         raise Refused(Code.NOT_FOUND, "former_user")
     transaction.delete(FORMER_USERS, key)
     for table, record_key in kept:
         transaction.delete(table, record_key)
     restorable_tokens.follow_forgotten_user(transaction, command.user_id)
-    return context.done("user_forgotten", command.user_id)
+    return context.user_result("user_forgotten", command.user_id)
 
 
 def is_named(reads: Reads, key: bytes) -> bool:
     """Whether this is the id of a user, or of one who was deleted and whose name is kept."""
-    return reads.packed(USERS, key) is not None or reads.packed(FORMER_USERS, key) is not None
+    return reads.read_packed(USERS, key) is not None or reads.read_packed(FORMER_USERS, key) is not None
 
 
 def forget(store: Store, before_ms: int, now_ms: int, settings: Settings) -> None:

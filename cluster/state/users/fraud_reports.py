@@ -28,7 +28,7 @@ def report_fraud(transaction: Transaction, command: ReportFraud, context: Contex
     address = command.address
     if len(application.encode()) > APPLICATION_BYTES_MAX or len(address.encode()) > ADDRESS_BYTES_MAX:
         raise Refused(Code.INVALID_ARGUMENT, "client")
-    if transaction.packed(USERS, key) is None:
+    if transaction.read_packed(USERS, key) is None:
         return Result(Code.OK)
     note(transaction, command.user_id, application, address, context)
     disowned = Attempt(context.now_ms, Reason.CANCELLED, "", context.client_short, application, address, REPORTED)
@@ -45,4 +45,4 @@ def review(transaction: Transaction, command: ReviewFraudReport, context: Contex
     if report is None or report.at_ms != command.at_ms:
         return Result(Code.OK)
     transaction.delete(FRAUD_REPORTS, command.user_id.encode())
-    return context.done("fraud_report_reviewed", command.user_id)
+    return context.user_result("fraud_report_reviewed", command.user_id)

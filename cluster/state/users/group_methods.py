@@ -34,4 +34,4 @@ def set_group_methods(transaction: Transaction, command: SetGroupMethods, contex
     if transaction.count(GROUP_METHODS) > GROUPS_MAX:
         raise Refused(Code.INVALID_ARGUMENT, "group")
     allowed = "+".join(method.name.lower().replace("_", "-") for method in sorted(set(command.methods)))
-    return context.changed("group_methods_set", f"{command.group}={allowed or 'none'}")
+    return context.change_result("group_methods_set", f"{command.group}={allowed or 'none'}")

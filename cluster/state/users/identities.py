@@ -44,7 +44,7 @@ def user_of(reads: Reads, account: str, named: str, client_short: str) -> str:
     """
     bound = reads.read(BOUND_USERS, account.encode())
     if bound is None:
-        return named if reads.packed(BINDINGS, named.encode()) is None else ""
+        return named if reads.read_packed(BINDINGS, named.encode()) is None else ""
     binding = reads.read(BINDINGS, bound.encode())
     assert binding is not None, "both tables change together"
     return bound if bound == named or binding.bound_by == client_short else ""
@@ -67,11 +67,11 @@ def bind_account(transaction: Transaction, command: BindAccount, context: Contex
         raise Refused(Code.FAILED_PRECONDITION, "not_bindable")
     transaction.write(BINDINGS, key, Binding(command.account, context.now_ms, context.client_short))
     transaction.write(BOUND_USERS, account, command.user_id)
-    return context.done("account_bound", command.user_id)
+    return context.user_result("account_bound", command.user_id)
 
 
 def _is_taken(reads: Reads, key: bytes, account: bytes) -> bool:
-    return reads.packed(BINDINGS, key) is not None or reads.packed(BOUND_USERS, account) is not None
+    return reads.read_packed(BINDINGS, key) is not None or reads.read_packed(BOUND_USERS, account) is not None
 
 
 def has_just_signed_in(reads: Reads, key: bytes, client_short: str, now_ms: int) -> bool:
@@ -85,10 +85,12 @@ def has_just_signed_in(reads: Reads, key: bytes, client_short: str, now_ms: int)
 @handles(ReleaseAccount)
 def release_account(transaction: Transaction, command: ReleaseAccount, context: Context) -> Result:
     """Remove a user's binding. It also succeeds if there is none. NOT_FOUND: `user_id`."""
-    if transaction.packed(USERS, command.user_id.encode()) is None:
+    if transaction.read_packed(USERS, command.user_id.encode()) is None:
         raise Refused(Code.NOT_FOUND, "user_id")
     return (
-        context.done("account_released", command.user_id) if release(transaction, command.user_id) else Result(Code.OK)
+        context.user_result("account_released", command.user_id)
+        if release(transaction, command.user_id)
+        else Result(Code.OK)
     )
 
 

@@ -12,7 +12,7 @@ from cluster.state.core.context import Context
 from cluster.state.core.results import RESULT_OK, Code, Refused, Result
 from cluster.state.core.store import Transaction
 from cluster.state.core.vocabulary import handles
-from cluster.state.rules.deciding import folded
+from cluster.state.rules.deciding import fold_name
 from cluster.state.users import former_ties
 from cluster.state.users.commands import SetMembership
 from cluster.state.users.details import store
@@ -38,9 +38,9 @@ def set_membership(transaction: Transaction, command: SetMembership, context: Co
         raise Refused(Code.INVALID_ARGUMENT, "group")
     existing_user(transaction, command.user_id)
     before = transaction.read(USER_DETAILS, key) or NOBODY
-    after = _added(before, command.group) if command.member else _removed(before, folded(command.group))
+    after = _add_group(before, command.group) if command.member else _remove_group(before, fold_name(command.group))
     was_possible = former_ties.decide_group(transaction, key, command.group)
-    event = context.change("group_joined" if command.member else "group_left", command.group, command.user_id)
+    event = context.change_event("group_joined" if command.member else "group_left", command.group, command.user_id)
     if after == before and was_possible:
         return Result(Code.OK, events=(event,))
     if after == before and not command.member:  # a misspelled name must not look as if access was taken away
@@ -52,8 +52,8 @@ def set_membership(transaction: Transaction, command: SetMembership, context: Co
     return Result(Code.OK, events=(event, *changed))
 
 
-def _added(details: UserDetails, name: str) -> UserDetails:
-    if folded(name) in map(folded, details.added_groups):
+def _add_group(details: UserDetails, name: str) -> UserDetails:
+    if fold_name(name) in map(fold_name, details.added_groups):
         return details
     groups = (*details.added_groups, name)
     if len("; ".join(groups).encode()) > FURTHER_GROUPS_BYTES_MAX:
@@ -61,13 +61,13 @@ def _added(details: UserDetails, name: str) -> UserDetails:
     return replace(details, added_groups=groups)
 
 
-def _removed(details: UserDetails, name: str) -> UserDetails:
+def _remove_group(details: UserDetails, name: str) -> UserDetails:
     for field in _FIELDS:
         names = getattr(details, field).split(";")
-        others = [each for each in names if folded(each.strip()) != name]
+        others = [each for each in names if fold_name(each.strip()) != name]
         if others == names:
             continue
         if details.source and field not in details.overrides:
             raise Refused(Code.FAILED_PRECONDITION, "group_managed")
         details = replace(details, **{field: ";".join(others).strip()})
-    return replace(details, added_groups=tuple(each for each in details.added_groups if folded(each) != name))
+    return replace(details, added_groups=tuple(each for each in details.added_groups if fold_name(each) != name))

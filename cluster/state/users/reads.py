@@ -7,11 +7,11 @@ from typing import Final
 from cluster.state.apply import State
 from cluster.state.settings.records import Rules
 from cluster.state.sign_in import working_factors
-from cluster.state.sign_in.attempts import locked_apart_until_ms, locked_until_ms
-from cluster.state.sign_in.authentication import is_due
+from cluster.state.sign_in.attempts import locked_until_ms, other_lockouts_end_ms
+from cluster.state.sign_in.authentication import is_pin_due
 from cluster.state.sign_in.records import BYPASSES, MAIN_FAILURES, PINS, RECOVERY_CODES
 from cluster.state.users.records import NOBODY, USER_DETAILS, USERS, User, UserDetails
-from factors.lockout import Lockout, decayed
+from factors.lockout import Lockout, drop_expired
 
 # These keep a page under 3 ms: the number of users returned, and the number compared with the filter.
 USERS_SHOWN_MAX: Final = 25
@@ -114,7 +114,7 @@ def _user_view(state: State, user_id: str, user: User, now_ms: int) -> UserView:
     failures = state.read(MAIN_FAILURES, user_id.encode())
     lockout = Lockout() if failures is None else Lockout(failures.failures_ms, failures.locked_until_ms)
     now_ms = max(now_ms, state.position.stamp_ms)
-    left = decayed(lockout, now_ms, Rules.from_settings(state.settings).lockout)
+    left = drop_expired(lockout, now_ms, Rules.from_settings(state.settings).lockout)
     key = user_id.encode()
     pin = state.read(PINS, key)
     codes = state.read(RECOVERY_CODES, key)
@@ -127,12 +127,12 @@ def _user_view(state: State, user_id: str, user: User, now_ms: int) -> UserView:
         len(left.failures_ms),
         len(user.token_ids),
         None if pin is None else pin.changed_ms,
-        pin is not None and is_due(pin, now_ms, state.settings.pin_max_age_ms),
+        pin is not None and is_pin_due(pin, now_ms, state.settings.pin_max_age_ms),
         0 if codes is None else len(codes.fingerprints),
         bypass.expires_ms if bypass is not None and now_ms < bypass.expires_ms else 0,
         state.read(USER_DETAILS, key) or NOBODY,
         working_factors.has_enrolled(state, key),
-        locked_apart_until_ms(state, key, now_ms),
+        other_lockouts_end_ms(state, key, now_ms),
     )
 
 

@@ -48,7 +48,11 @@ def resolve(reads: Reads, name: str, directory_id: str = "", other_names: Sequen
         return Identity(Match.USER, owners[0])
     if exists:
         return Identity(Match.USER, name, is_reassigned or (bool(owners) and name not in owners))
-    similar = (*namesakes(reads, name), *renamed_from(reads, name), *(e for e in other_names if _exists(reads, e)))
+    similar = (
+        *namesakes(reads, name),
+        *find_renamed_users(reads, name),
+        *(e for e in other_names if _exists(reads, e)),
+    )
     is_ambiguous = owners or any(not _is_other_account(reads, each, directory_id) for each in similar)
     return Identity(Match.AMBIGUOUS if is_ambiguous else Match.NOBODY, name)
 
@@ -61,14 +65,14 @@ def bound_account(reads: Reads, user_id: str) -> str:
 
 def is_local(reads: Reads, key: bytes) -> bool:
     """Whether an operator has marked the user as one without a directory account: see `standing`."""
-    return reads.packed(LOCAL_USERS, key) is not None
+    return reads.read_packed(LOCAL_USERS, key) is not None
 
 
 def spelled_like(reads: Reads, name: str) -> list[str]:
     """The users whose names are this name or may be another spelling of it, in order."""
     key = name.encode()
     short = split_name(key)[0]
-    found = {*reads.find(USERS, short), *([short] if reads.packed(USERS, short) is not None else [])}
+    found = {*reads.find(USERS, short), *([short] if reads.read_packed(USERS, short) is not None else [])}
     return [each.decode() for each in sorted(found) if may_be_same(each, key)]
 
 
@@ -87,7 +91,7 @@ def was_deleted(reads: Reads, name: str, other_names: Sequence[str]) -> bool:
     short = split_name(key)[0]
     if command_version_of(reads) >= features.NAME_RESOLUTION:
         keys += [each for each in (short, *reads.find(FORMER_USERS, short)) if may_be_same(each, key)]
-    return any(reads.packed(FORMER_USERS, each) is not None for each in keys)
+    return any(reads.read_packed(FORMER_USERS, each) is not None for each in keys)
 
 
 def may_be_user(reads: Reads, name: str, directory_id: str = "", other_names: Sequence[str] = ()) -> bool:
@@ -115,7 +119,7 @@ def keep_former_name(transaction: Transaction, former: str, user_id: str) -> Non
     transaction.write(FORMER_NAMES, user_id.encode(), (*earlier, former)[-FORMER_NAMES_MAX:])
 
 
-def renamed_from(reads: Reads, name: str) -> list[str]:
+def find_renamed_users(reads: Reads, name: str) -> list[str]:
     return [
         key.decode()
         for key in reads.find(FORMER_NAMES, split_name(name.encode())[0])
@@ -124,7 +128,7 @@ def renamed_from(reads: Reads, name: str) -> list[str]:
 
 
 def _exists(reads: Reads, name: str) -> bool:
-    return reads.packed(USERS, name.encode()) is not None
+    return reads.read_packed(USERS, name.encode()) is not None
 
 
 def _domain(name: str) -> bytes:

@@ -44,7 +44,7 @@ def restore_user(transaction: Transaction, command: RestoreUser, context: Contex
     """NOT_FOUND: `deleted_user`. FAILED_PRECONDITION: `several_deleted_users`, `user_replaced`, `similar_user`."""
     user_id = command.user_id
     key = command.user_id.encode()
-    namesakes = deleted_users.named(transaction, user_id, context.now_ms)
+    namesakes = deleted_users.find_by_name(transaction, user_id, context.now_ms)
     found = [each for each in namesakes if command.permanent_id in (b"", each[deleted_users.TIME_BYTES :])]
     if len(found) > 1:
         raise Refused(Code.FAILED_PRECONDITION, "several_deleted_users")
@@ -57,7 +57,7 @@ def restore_user(transaction: Transaction, command: RestoreUser, context: Contex
     # The directory may have added the user again. What staff have decided about that user stays in force.
     interim = transaction.read(USERS, key)
     block = transaction.read(BLOCKS, key)
-    ties = former_ties.of(transaction, key)
+    ties = former_ties.read_ties(transaction, key)
     interim_details = former_ties.without_withheld(transaction.read(USER_DETAILS, key) or NOBODY, ties)
     pin = transaction.read(PINS, key)
     report = transaction.read(FRAUD_REPORTS, key)
@@ -84,7 +84,7 @@ def restore_user(transaction: Transaction, command: RestoreUser, context: Contex
     former_users.follow_restore(transaction, user_id, deleted.account)
     transaction.write(REVOKED, key, context.now_ms)  # a page from before the deletion must not finish its sign-in
     words = " ".join(lost)
-    return Result(Code.OK, value=words, events=(context.change("user_restored", words, user_id), *withheld))
+    return Result(Code.OK, value=words, events=(context.change_event("user_restored", words, user_id), *withheld))
 
 
 def is_replaced(reads: Reads, deleted: DeletedUser) -> bool:
@@ -97,12 +97,12 @@ def is_replaced(reads: Reads, deleted: DeletedUser) -> bool:
         return bool(holders)
     tokens = (reads.read(TOKENS, each.encode()) for each in user.token_ids)
     has_device = any(each and each.status is not TokenStatus.PENDING for each in tokens)
-    return holders != [key] or has_device or reads.packed(STAFF, key) is not None
+    return holders != [key] or has_device or reads.read_packed(STAFF, key) is not None
 
 
 def restorable(reads: Reads, user_id: str, now_ms: int) -> tuple[bytes, DeletedUser] | None:
     """The latest deleted user with devices who could take this user's place, and the key of that record."""
-    for key in reversed(deleted_users.named(reads, user_id, now_ms)):
+    for key in reversed(deleted_users.find_by_name(reads, user_id, now_ms)):
         if (deleted := reads.read(DELETED_USERS, key)) and deleted.devices and not is_replaced(reads, deleted):
             return key, deleted
     return None
@@ -124,7 +124,7 @@ def _put_back(transaction: Transaction, deleted: DeletedUser, deleted_ms: int, c
         transaction.write(USERS, key, replace(user, token_ids=token_ids, had_token=True))
         lost.append(Lost.DEVICES)
     if (binding := transaction.read(BINDINGS, key)) is not None:
-        if transaction.packed(BOUND_USERS, binding.account.encode()) is None:
+        if transaction.read_packed(BOUND_USERS, binding.account.encode()) is None:
             transaction.write(BOUND_USERS, binding.account.encode(), deleted.user_id)
         else:
             transaction.delete(BINDINGS, key)

@@ -17,22 +17,22 @@ from cluster.state.users.resolver import bound_account
 
 
 def _is_unmatched(reads: Reads, key: bytes) -> bool:
-    return standing.of(reads, key.decode()) is standing.Standing.UNMATCHED
+    return standing.standing_of(reads, key.decode()) is standing.Standing.UNMATCHED
 
 
 def _is_unmatched_passwordless(reads: Reads, key: bytes) -> bool:
     return _is_unmatched(reads, key) and (
-        reads.packed(PINS, key) is not None or working_factors.has_passkey(reads, key)
+        reads.read_packed(PINS, key) is not None or working_factors.has_passkey(reads, key)
     )
 
 
 def _has_unlinked_passkey(reads: Reads, key: bytes) -> bool:
     account = bound_account(reads, key.decode())
-    return bool(account) and any(each.account != account for each in working_factors.passkeys(reads, key))
+    return bool(account) and any(each.account != account for each in working_factors.active_passkeys(reads, key))
 
 
 def _is_synchronized_with_pin(reads: Reads, key: bytes) -> bool:
-    return reads.packed(PINS, key) is not None and bool(bound_account(reads, key.decode()))
+    return reads.read_packed(PINS, key) is not None and bool(bound_account(reads, key.decode()))
 
 
 def _is_in_foreign_group(reads: Reads, key: bytes) -> bool:

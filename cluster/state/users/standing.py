@@ -30,7 +30,7 @@ class Standing(IntEnum):
     UNMATCHED = 3
 
 
-def of(reads: Reads, user_id: str) -> Standing:
+def standing_of(reads: Reads, user_id: str) -> Standing:
     if bound_account(reads, user_id):
         return Standing.SYNCHRONIZED
     if is_local(reads, user_id.encode()):
@@ -41,7 +41,7 @@ def of(reads: Reads, user_id: str) -> Standing:
 def _has_directory(reads: Reads) -> bool:
     """Whether the site file has a directory, or a connector has reported and was not retired."""
     reports = (reads.read(DIRECTORY_REPORTS, key) for key in reads.keys(DIRECTORY_REPORTS))
-    return reads.packed(NEEDS, b"directory") is not None or any(each and each.at_ms for each in reports)
+    return reads.read_packed(NEEDS, b"directory") is not None or any(each and each.at_ms for each in reports)
 
 
 def is_tightened(reads: Reads) -> bool:
@@ -53,7 +53,7 @@ def is_tightened(reads: Reads) -> bool:
 
 def needs_mark(reads: Reads, user_id: str) -> bool:
     """Whether the user can't sign in without a password until an operator has marked the user as local."""
-    return of(reads, user_id) is Standing.UNMATCHED and is_tightened(reads)
+    return standing_of(reads, user_id) is Standing.UNMATCHED and is_tightened(reads)
 
 
 @handles(SetLocal)
@@ -65,9 +65,9 @@ def set_local(transaction: Transaction, command: SetLocal, context: Context) -> 
         return RESULT_OK
     if not command.local:
         transaction.delete(LOCAL_USERS, key)
-        return context.done("user_unmarked_local", command.user_id)
+        return context.user_result("user_unmarked_local", command.user_id)
     if bound_account(transaction, command.user_id):
         raise Refused(Code.FAILED_PRECONDITION, "synchronized_user")
     transaction.write(LOCAL_USERS, key, True)
-    done = context.done("user_marked_local", command.user_id)
+    done = context.user_result("user_marked_local", command.user_id)
     return replace(done, events=(*done.events, *watched_accounts.end(transaction, command.user_id, context)))

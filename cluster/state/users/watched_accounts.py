@@ -33,7 +33,7 @@ from cluster.state.users.records import (
 )
 
 
-def of(reads: Reads, key: bytes) -> WatchedAccounts:
+def read_record(reads: Reads, key: bytes) -> WatchedAccounts:
     return reads.read(WATCHED_ACCOUNTS, key) or WatchedAccounts()
 
 
@@ -52,19 +52,19 @@ def bars(reads: Reads, watched: WatchedAccounts) -> bool:
 
 def is_held(reads: Reads, key: bytes) -> bool:
     """Whether the user is disabled only because the account is."""
-    return of(reads, key).hold is Hold.DISABLED
+    return read_record(reads, key).hold is Hold.DISABLED
 
 
 def is_ignored(reads: Reads, key: bytes) -> bool:
     """Whether a user is enabled although the account is disabled."""
     user = reads.read(USERS, key)
-    return user is not None and user.enabled and is_disabled(reads, of(reads, key))
+    return user is not None and user.enabled and is_disabled(reads, read_record(reads, key))
 
 
 def is_leaver(reads: Reads, key: bytes) -> bool:
     """Whether the user and the account are both disabled, so that no other account with the name counts."""
     user = reads.read(USERS, key)
-    watched = of(reads, key)
+    watched = read_record(reads, key)
     if watched.hold is Hold.DISABLED:  # a namesake in a directory that was removed and has returned changes nothing
         watched = replace(watched, enabled_in=())
     is_out = user is not None and not user.enabled and bars(reads, watched)
@@ -73,10 +73,10 @@ def is_leaver(reads: Reads, key: bytes) -> bool:
 
 def disabling_ids(reads: Reads, key: bytes) -> list[str]:
     """The accounts that may enable or adopt a leaver. Release 0.6.0 has recorded none."""
-    return [account for _, account in of(reads, key).disabled_ids]
+    return [account for _, account in read_record(reads, key).disabled_ids]
 
 
-def after_report(
+def record_after_report(
     reads: Reads, user_id: str, found: AccountState, report: ReportAccounts, now_ms: int
 ) -> WatchedAccounts | None:
     """The user's record after a report. None if the report changes nothing, as for all users who are not unmatched."""
@@ -85,7 +85,7 @@ def after_report(
     user = reads.read(USERS, key)
     if user is None or resolver.bound_account(reads, user_id) or resolver.is_local(reads, key):
         return None
-    before = of(reads, key)
+    before = read_record(reads, key)
     accounts = []
     same_people = False
     if isinstance(report, ReportAccountIds):
@@ -145,14 +145,14 @@ def report_accounts(transaction: Transaction, command: ReportAccounts, context: 
         raise Refused(Code.INVALID_ARGUMENT, "found")
     events: list[Event] = []
     for user_id, found in command.accounts:
-        if (after := after_report(transaction, user_id, found, command, context.now_ms)) is not None:
+        if (after := record_after_report(transaction, user_id, found, command, context.now_ms)) is not None:
             events += _store(transaction, user_id, after, context)
     return Result(Code.OK, events=tuple(events))
 
 
 def end(transaction: Transaction, user_id: str, context: Context) -> list[Event]:
     """Stop watching for a user who becomes synchronized or local."""
-    is_watched = transaction.packed(WATCHED_ACCOUNTS, user_id.encode()) is not None
+    is_watched = transaction.read_packed(WATCHED_ACCOUNTS, user_id.encode()) is not None
     return _store(transaction, user_id, WatchedAccounts(), context) if is_watched else []
 
 
@@ -178,7 +178,7 @@ def follow_decision(transaction: Transaction, key: bytes, *, enabled: bool, over
 
     Only a decision that `overrides` enables a user against the account. Any other takes effect when that is enabled.
     """
-    watched = of(transaction, key)
+    watched = read_record(transaction, key)
     hold = Hold.NONE
     if enabled and bars(transaction, watched):
         hold = Hold.OVERRIDDEN if overrides else Hold.DISABLED

@@ -53,7 +53,7 @@ class Arrivals:
         return sorted(name for name, (_, since_s) in self._since.items() if now_s - since_s >= self._quiet_s)
 
 
-def shortened(name: str) -> str:
+def shorten_name(name: str) -> str:
     """Remove characters from the middle of a name that is too long."""
     encoded = os.fsencode(name)
     if len(encoded) <= NAME_BYTES_MAX:
@@ -123,13 +123,13 @@ class DropFolder:
         except PermissionError:
             return True
 
-    def claimed(self) -> list[Path]:
+    def list_claimed_files(self) -> list[Path]:
         """Files whose import was begun and not finished."""
         begun = (self._path / IMPORTING).iterdir()
         return sorted(path for path in begun if not path.name.startswith(".") and not path.name.endswith(SUFFIX))
 
     def claim(self, name: str) -> Path:
-        claimed = self._path / IMPORTING / shortened(f"{self._now():%Y%m%dT%H%M%S.%fZ}-{name}")
+        claimed = self._path / IMPORTING / shorten_name(f"{self._now():%Y%m%dT%H%M%S.%fZ}-{name}")
         os.rename(self._path / name, claimed)
         return claimed
 

@@ -22,7 +22,7 @@ from watchword.errors import NotAllowed, WatchwordError
 from watchword.v1.people_pb2 import HeldLease
 
 
-def in_configuration(text: str) -> str:
+def reword_for_configuration(text: str) -> str:
     """Rewrite advice about command-line options as advice about the connector's configuration."""
     text = text.replace(" or use --create-users", "")
     text = text.replace("--value enabled:=no", '"" = "no" under [values.enabled] in the configuration')
@@ -44,13 +44,13 @@ class Report:
     has_warnings: bool = False
 
     def add_problem(self, problem: Problem) -> None:
-        self.lines.append(f"line {problem.line}: {in_configuration(problem.what)}")
+        self.lines.append(f"line {problem.line}: {reword_for_configuration(problem.what)}")
 
     def add_outcome(self, outcome: Outcome, plan: Plan) -> None:
         self.good = outcome.wrong == 0
         self.has_warnings = bool(plan.warnings)
         self.lines.insert(0, f"rows: {outcome.rows}, in the cluster: {outcome.done}, wrong: {outcome.wrong}")
-        self.lines += map(in_configuration, plan.notes + plan.warnings)
+        self.lines += map(reword_for_configuration, plan.notes + plan.warnings)
         if outcome.done and plan.counts:  # a resumed import has no plan
             self.lines.append(plan.summary)
 
@@ -65,7 +65,7 @@ async def import_file(client: Client, configuration: Configuration, path: Path, 
             else:
                 await _import_users(client, configuration, source, lease, report)
     except (FileRefused, Unconfirmed) as refused:
-        report.lines.insert(0, f"nothing was imported: {in_configuration(str(refused))}")
+        report.lines.insert(0, f"nothing was imported: {reword_for_configuration(str(refused))}")
     except NotAllowed:
         report.lines.insert(0, "nothing was imported: for tokens, the connector's certificate needs the role operator")
     except (WatchwordError, OSError):
@@ -82,7 +82,9 @@ async def _import_users(
     work = UserImport(source, users, report.add_problem)
     is_partial = configuration.options.partial
     cluster = str(configuration.profile)  # a folder belongs to one cluster, so this identifies it
-    checkpoint = Checkpoint.beside(source.path, await asyncio.to_thread(work.identity, cluster, partial=is_partial))
+    checkpoint = Checkpoint.load_or_create(
+        source.path, await asyncio.to_thread(work.identity, cluster, partial=is_partial)
+    )
     outcome = await work.run(client, checkpoint, lease, partial=is_partial)
     report.add_outcome(outcome, work.plan)
 

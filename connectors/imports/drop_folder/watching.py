@@ -49,7 +49,7 @@ async def import_from(
     clock = asyncio.get_running_loop().time
     try:
         folder.prepare()
-        begun = folder.claimed()
+        begun = folder.list_claimed_files()
         with _changes(configuration.folder) as changed:
             while True:
                 for path in begun:
@@ -65,7 +65,7 @@ async def import_from(
                 present = folder.present()
                 old = set(patient.complete(present, clock()))
                 names = arrivals.complete(present, clock())
-                begun = _claimed(folder, [name for name in names if folder.is_whole(name, is_old=name in old)], log)
+                begun = _claim_files(folder, [name for name in names if folder.is_whole(name, is_old=name in old)], log)
                 if not begun:
                     await _wait(changed, min(POLL_S, configuration.options.quiet_s) if present else POLL_S)
     except OSError as error:
@@ -82,7 +82,7 @@ def _log_result(report: Report, path: Path, log: FilteringBoundLogger) -> None:
         log.warning("file_has_doubtful_rows", file=path.name)
 
 
-def _claimed(folder: DropFolder, names: Iterable[str], log: FilteringBoundLogger) -> list[Path]:
+def _claim_files(folder: DropFolder, names: Iterable[str], log: FilteringBoundLogger) -> list[Path]:
     """Claim the files that can be claimed. Raises OSError if none can be: another program may have some files open."""
     claimed: list[Path] = []
     failure: OSError | None = None

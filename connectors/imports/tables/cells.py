@@ -119,7 +119,7 @@ class MarkedText(str):
     __slots__ = ()
 
 
-def trimmed(text: str) -> str:
+def trim_cell(text: str) -> str:
     """Strip spaces and invisible characters."""
     return text.strip(_AROUND)
 
@@ -135,20 +135,20 @@ def plain(cell: str) -> str:
         return found.strip()
     if kept := _KEPT.fullmatch(cell):
         return MarkedText(kept[1])
-    cell = trimmed(cell)
+    cell = trim_cell(cell)
     if cell.startswith("'") and _is_markable(cell[1:]):
         return MarkedText(cell[1:])
     quoted = _QUOTED.fullmatch(cell)
     return (quoted[1] or quoted[2] or "").strip() if quoted else cell
 
 
-def marked(text: str) -> str:
+def mark_as_text(text: str) -> str:
     """Return a CSV cell from which `plain` reads this text, even after a spreadsheet has saved it again."""
     is_changed = _is_markable(text[1:]) if text.startswith("'") else _CHANGED.fullmatch(text)
     return f"'{text}" if is_changed or _is_corrected(text) else text
 
 
-def kept(text: str) -> str:
+def protect_from_spreadsheet(text: str) -> str:
     """Return a CSV cell that a spreadsheet shows as this text."""
     return f"'{text}" if _CHANGED.fullmatch(text) else text
 
@@ -184,7 +184,7 @@ def plain_name(name: str) -> str:
     return plain_text(_AS_HYPHEN.sub("-", _SOFT_HYPHEN.sub("", name).translate(_TYPED)))
 
 
-def unformatted(text: str) -> str:
+def undo_formatting(text: str) -> str:
     """Return an identifier as it was before a spreadsheet formatted it.
 
     Raises ValueError if that is uncertain. The operator can then correct the cell, or mark it as text.
@@ -232,7 +232,7 @@ def unformatted(text: str) -> str:
 
 def user_name(text: str) -> str:
     """Return the username in a cell. Raises ValueError if there is more, such as a bullet or a second name."""
-    name = unformatted(plain_name(text))
+    name = undo_formatting(plain_name(text))
     if isinstance(text, MarkedText) or (name.isascii() and name.isalnum()):
         return name
     if name.endswith(("...", "…")):
@@ -259,14 +259,14 @@ def without_label(serial: str) -> str:
 
 
 def serial_number(text: str) -> str:
-    """The same as `unformatted`, for serial numbers.
+    """The same as `undo_formatting`, for serial numbers.
 
     Thousands separators are removed, and a number with an exponent is accepted if it still has all its digits.
     """
     text = text if isinstance(text, MarkedText) else written_out(text)
     grouped = GROUPED.fullmatch(text)
     is_number = grouped and (grouped[1] != "." or (text.count(".") > 1 and not isinstance(text, MarkedText)))
-    return "".join(filter(str.isdecimal, text)) if is_number else unformatted(text)
+    return "".join(filter(str.isdecimal, text)) if is_number else undo_formatting(text)
 
 
 def is_empty(text: str) -> bool:

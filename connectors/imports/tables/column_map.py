@@ -7,8 +7,8 @@ from typing import Final
 
 from connectors.imports.errors import ColumnsNeeded, FileRefused
 from connectors.imports.line_lists import with_more
-from connectors.imports.proposals import Answers, Proposal, accepted
-from connectors.imports.tables.headings import Headings, folded, quoted
+from connectors.imports.proposals import Answers, Proposal, select_accepted
+from connectors.imports.tables.headings import Headings, fold_heading, quote_heading
 from connectors.imports.tables.table import Table
 from connectors.messages import joined, worded
 
@@ -49,7 +49,7 @@ class ColumnMap:
     def places(self, name: str) -> list[int]:
         return [place for place, each in enumerate(self.columns) if each == name]
 
-    def unused(self) -> list[int]:
+    def list_unused_columns(self) -> list[int]:
         """The columns that have a heading and no field."""
         return [place for place in self.places("") if self.headings[place]]
 
@@ -62,7 +62,9 @@ class ColumnMap:
         """Use a column if the operator accepts it."""
         self.use(name, place)
         heading = self.headings[place]
-        reason = worded('the column %(heading)s seems to hold the field "%(name)s"', heading=quoted(heading), name=name)
+        reason = worded(
+            'the column %(heading)s seems to hold the field "%(name)s"', heading=quote_heading(heading), name=name
+        )
         self._proposals[Proposal(reason, "column", f"{name}={heading}", by_setting)] = place
 
     def propose_other(self, proposal: Proposal) -> None:
@@ -77,21 +79,25 @@ class ColumnMap:
         """Refuse the file until the operator either names this column or ignores it. The first one is suggested."""
         self._suggested.setdefault(name, self.headings[place])
         self._unclear.append(
-            worded("the column %(heading)s may be meant for %(name)s", heading=quoted(self.headings[place]), name=name)
+            worded(
+                "the column %(heading)s may be meant for %(name)s",
+                heading=quote_heading(self.headings[place]),
+                name=name,
+            )
         )
 
-    def misspelled(self) -> Iterator[tuple[str, int]]:
+    def find_misspelled_headings(self) -> Iterator[tuple[str, int]]:
         """Yield the missing fields for which an unused column has nearly the right heading."""
         missing = [heading for heading, name in self._known.names.items() if name not in self.columns]
-        for place in self.unused():
-            if len(heading := folded(self.headings[place])) >= SIMILAR_CHARACTERS_MIN:
+        for place in self.list_unused_columns():
+            if len(heading := fold_heading(self.headings[place])) >= SIMILAR_CHARACTERS_MIN:
                 for similar in get_close_matches(heading, missing, 1, SIMILARITY_MIN):
                     yield self._known.names[similar], place
 
     def finish(self, answers: Answers) -> tuple[Table, list[Proposal]]:
         """Return the mapped table, and the accepted proposals. Raises FileRefused and Unconfirmed."""
         self._check()
-        taken = accepted([*self._proposals], answers)
+        taken = select_accepted([*self._proposals], answers)
         for proposal, place in self._proposals.items():
             if proposal not in taken and place is not None:
                 self.columns[place] = ""
@@ -106,56 +112,58 @@ class ColumnMap:
         for name in filter(None, dict.fromkeys(self.columns)):
             same = [self.headings[place] for place in self.places(name)]
             if len(same) > 1:
-                are_distinct = len({*map(folded, same)}) > 1
-                raise self._needed(
+                are_distinct = len({*map(fold_heading, same)}) > 1
+                raise self._make_columns_error(
                     worded(
                         "line %(line)s has %(count)s columns for %(name)s: %(headings)s",
                         line=line,
                         count=len(same),
                         name=name,
-                        headings=_listed(same),
+                        headings=_format_headings(same),
                     ),
                     f"choose one with --column {name}=HEADING" if are_distinct else "rename or remove one of them",
                 )
         for name, heading in self._known.named.items():
             if name not in self.columns:
                 raise FileRefused(
-                    f"the header in line {line} has no column {quoted(heading)}", advice="correct --column"
+                    f"the header in line {line} has no column {quote_heading(heading)}", advice="correct --column"
                 )
         for name in self._known.needed:
             if name not in self.columns:
-                heading = quoted(self._suggested[name]) if name in self._suggested else "HEADING"
+                heading = quote_heading(self._suggested[name]) if name in self._suggested else "HEADING"
                 how = f"name it with --column {name}={heading}"
                 if any(self._table.columns):
-                    raise self._needed(
+                    raise self._make_columns_error(
                         worded(
                             "the header in line %(line)s has no column for %(name)s: %(headings)s",
                             line=line,
                             name=name,
-                            headings=_listed(self.headings),
+                            headings=_format_headings(self.headings),
                         ),
                         how,
                     )
                 # This line may be data rather than a header, so it is not quoted.
-                raise self._needed(
+                raise self._make_columns_error(
                     worded("the header seems to be line %(line)s, but none of its headings is known", line=line), how
                 )
         if self._unclear:
-            raise self._needed(joined(", ", self._unclear), f"add {_options(self._suggested)}, or --ignore-columns")
+            raise self._make_columns_error(
+                joined(", ", self._unclear), f"add {_options(self._suggested)}, or --ignore-columns"
+            )
 
-    def _needed(self, message: str, advice: str) -> ColumnsNeeded:
+    def _make_columns_error(self, message: str, advice: str) -> ColumnsNeeded:
         proposed = dict(each.value.split("=", 1) for each in self._proposals if each.option == "column")
         return ColumnsNeeded(message, advice=advice, columns=self._suggested and self._suggested | proposed)
 
 
-def _listed(headings: Sequence[str]) -> str:
-    filled = [*map(quoted, filter(None, headings))]
+def _format_headings(headings: Sequence[str]) -> str:
+    filled = [*map(quote_heading, filter(None, headings))]
     more = len(filled) - HEADINGS_SHOWN_MAX
     return with_more(", ".join(filled[:HEADINGS_SHOWN_MAX]), more)
 
 
 def _options(columns: Mapping[str, str]) -> str:
-    return " ".join(f"--column {name}={quoted(heading)}" for name, heading in columns.items())
+    return " ".join(f"--column {name}={quote_heading(heading)}" for name, heading in columns.items())
 
 
 def mapping_as_options(table: Table) -> str:

@@ -50,7 +50,7 @@ def as_csv(lines: Iterable[str]) -> Iterator[str]:
         if "|" not in line or (header and _PROMPT.fullmatch(line)):
             is_top = True
             is_below_line = False
-            yield "\n" if header and (_PROMPT.fullmatch(line) or ROW_COUNT.fullmatch(line)) else _quoted([line])
+            yield "\n" if header and (_PROMPT.fullmatch(line) or ROW_COUNT.fullmatch(line)) else _quote_row([line])
             continue
         if is_top and (is_below_line or _LINE.fullmatch(following)):
             is_bordered = line.lstrip().startswith("|")
@@ -70,7 +70,7 @@ def as_csv(lines: Iterable[str]) -> Iterator[str]:
                     advice=EXPORT,
                 )
         is_top = is_below_line = False
-        yield _quoted(cells)
+        yield _quote_row(cells)
 
 
 def _cells(line: str, *, is_bordered: bool) -> list[str]:
@@ -88,6 +88,6 @@ def _has_spaces(cells: Sequence[str], *, is_bordered: bool) -> bool:
     )
 
 
-def _quoted(cells: Iterable[str]) -> str:
+def _quote_row(cells: Iterable[str]) -> str:
     quoted = (cell.strip().replace('"', '""') for cell in cells)
     return "|".join(f'"{cell}"' for cell in quoted) + "\n"

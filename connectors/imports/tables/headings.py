@@ -22,13 +22,13 @@ _GROUP_WORDS_MAX: Final = 3  # a longer text is part of a title
 QUOTED_CHARACTERS_MAX: Final = 60
 
 
-def folded(heading: str) -> str:
+def fold_heading(heading: str) -> str:
     """Return the letters and digits in lower case, so that "Phone number" and phone_number are equal."""
     text = unicodedata.normalize("NFKC", plain(_GARBLED_MARK.sub("", heading))).casefold().replace("ı", "i")
     return "".join(filter(str.isalnum, text)) or text.strip()
 
 
-def quoted(heading: str) -> str:
+def quote_heading(heading: str) -> str:
     """Return a heading in the form in which messages show it."""
     text = "".join(character if character.isprintable() else "?" for character in " ".join(heading.split()))
     return f'"{text[:QUOTED_CHARACTERS_MAX]}"'
@@ -50,18 +50,18 @@ class Headings:
     def names(self) -> Mapping[str, str]:
         """The column name for each folded heading."""
         others = ((name, aliases) for name, aliases in self.known.items() if name not in self.named)
-        found = {folded(alias): name for name, aliases in others for alias in (name, *aliases)}
-        return found | {folded(heading): name for name, heading in self.named.items()}
+        found = {fold_heading(alias): name for name, aliases in others for alias in (name, *aliases)}
+        return found | {fold_heading(heading): name for name, heading in self.named.items()}
 
     def name(self, heading: str) -> str:
         """Return the column name for a heading, or "". "Phone (work)" is a phone, but "Phone (manager)" is not."""
-        if found := self.names.get(folded(heading)):
+        if found := self.names.get(fold_heading(heading)):
             return found
         heading = unicodedata.normalize("NFKC", heading)
         bare = _BRACKETS.sub("", heading)
         if bare == heading or names_other_party(" ".join(_BRACKETS.findall(heading))):
             return ""
-        return self.names.get(folded(bare), "")
+        return self.names.get(fold_heading(bare), "")
 
     def columns(self, cells: Sequence[str]) -> tuple[str, ...]:
         return tuple(map(self.name, cells))

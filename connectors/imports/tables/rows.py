@@ -58,14 +58,14 @@ class RowReader:
             or any(cells[place] for place in self._unnamed)
             or text.count("\n") >= len(cells)
         ):
-            return self._cleaned(line, cells, may_be_truncated=may_be_truncated)
+            return self._clean_row(line, cells, may_be_truncated=may_be_truncated)
         found = [(name, cells[place].strip()) for name, place in self._used]  # the fast path, for most rows
         return Row(line, {name: "" if cell in EMPTY else cell for name, cell in found}, cells)
 
-    def _cleaned(self, line: int, cells: Cells, *, may_be_truncated: bool) -> Row | Problem | None:
+    def _clean_row(self, line: int, cells: Cells, *, may_be_truncated: bool) -> Row | Problem | None:
         width = self._width
         if len(cells) == 1 < width:
-            cells = unwrapped(cells, self._separator)
+            cells = split_single_cell(cells, self._separator)
         text = "".join(cells)
         if RULE.fullmatch(text) or ROW_COUNT.fullmatch(" ".join(cells) if self._separator == " " else text):
             return None
@@ -147,7 +147,7 @@ class RowReader:
         )
 
 
-def unwrapped(cells: Cells, separator: str) -> Cells:
+def split_single_cell(cells: Cells, separator: str) -> Cells:
     """Split a row that a spreadsheet had in a single cell. A sentence stays whole."""
     if len(cells) != 1 or not separator or separator not in cells[0]:
         return cells

@@ -42,7 +42,7 @@ OTHERS: Final = {
 }
 
 
-def _opened(path: Path, data: bytes | None) -> int:
+def _open_descriptor(path: Path, data: bytes | None) -> int:
     if data is None:
         return os.open(path, os.O_RDONLY | os.O_NOFOLLOW | os.O_NONBLOCK | os.O_CLOEXEC)
     descriptor = memfd_create(path.name)
@@ -66,7 +66,7 @@ class SourceFile:
                 f"there is no encoding {encoding}", advice="write utf-8, utf-16 or cp1252, for example"
             )
         try:
-            descriptor = _opened(path, data)
+            descriptor = _open_descriptor(path, data)
         except OSError as error:
             what = "is a symbolic link" if path.is_symlink() else f"can't be read ({error.strerror})"
             raise FileRefused(f"{path.name} {what}", advice="name a regular file") from error

@@ -13,8 +13,8 @@ from connectors.imports.errors import FileRefused, Problem
 from connectors.imports.tables.cells import WITH_DECIMALS, plain
 from connectors.imports.tables.database_output import EXPORT, as_csv, is_database_output
 from connectors.imports.tables.encodings import name_of
-from connectors.imports.tables.headings import Headings, quoted, with_groups
-from connectors.imports.tables.rows import RULE, Cells, Row, RowReader, unwrapped
+from connectors.imports.tables.headings import Headings, quote_heading, with_groups
+from connectors.imports.tables.rows import RULE, Cells, Row, RowReader, split_single_cell
 from connectors.imports.tables.source import SourceFile
 from connectors.imports.tables.workbooks import Workbook
 from connectors.messages import worded
@@ -116,8 +116,8 @@ class Table:
             )
         if self.above:
             found.append(worded("the lines above the header in line %(header)s are skipped", header=self.header_line))
-        sheets = [quoted(name) for name in self.source.other_sheets if name != known_sheet]
-        sheets += [f"{quoted(name)} (hidden)" for name in self.source.hidden_sheets]
+        sheets = [quote_heading(name) for name in self.source.other_sheets if name != known_sheet]
+        sheets += [f"{quote_heading(name)} (hidden)" for name in self.source.hidden_sheets]
         return found + (
             [worded("sheets that are not imported: %(sheets)s", sheets=", ".join(sheets))] if sheets else []
         )
@@ -146,7 +146,7 @@ class Table:
         for place, (name, heading) in enumerate(zip(self.columns, self.headings, strict=True)):
             if name and self.header_line and place in self.source.hidden_columns:
                 raise FileRefused(
-                    worded("the column %(heading)s is hidden", heading=quoted(heading)),
+                    worded("the column %(heading)s is hidden", heading=quote_heading(heading)),
                     advice=worded("unhide it, or delete it"),
                 )
         for line, cells in () if self.is_header_given else self.above:
@@ -243,7 +243,7 @@ def table_in_lines(
     elif not layout.separator and head and "," in head[0] and all(map(_PADDED.fullmatch, filter(str.strip, head))):
         lines = partial(_read_without_padding, lines)
         head = list(islice(lines(), HEAD_LINES))
-    source = _separated(name_of(encoding), lines, head, headings, layout)
+    source = _make_csv_source(name_of(encoding), lines, head, headings, layout)
     code_page = "" if encoding.startswith("utf") else name_of(encoding)
     return _table_of(
         replace(source, is_unfinished=is_unfinished, code_page=code_page), headings, layout, without_header
@@ -258,13 +258,13 @@ def _read_without_padding(lines: Callable[[], Iterable[str]]) -> Iterable[str]:
     return (line.rstrip("; \r\n") + "\n" for line in lines())
 
 
-def _separated(
+def _make_csv_source(
     form: str, lines: Callable[[], Iterable[str]], head: Sequence[str], headings: Headings, layout: Layout
 ) -> Source:
     separator = _separator_of(head, headings, layout)
     word = next((word for word, character in SEPARATORS.items() if character == separator), separator)
-    rows = _filled(_parsed(head, separator, strict=False), separator)
-    return Source(f"{form}, separator {word}", lambda skipped: _parsed(lines(), separator, skipped), rows, separator)
+    rows = _take_first_filled_rows(_parse_csv(head, separator, strict=False), separator)
+    return Source(f"{form}, separator {word}", lambda skipped: _parse_csv(lines(), separator, skipped), rows, separator)
 
 
 def _source_of(workbook: Workbook, name: str, headings: Headings, layout: Layout) -> Source:
@@ -273,10 +273,10 @@ def _source_of(workbook: Workbook, name: str, headings: Headings, layout: Layout
     def lines() -> Iterator[str]:
         return ("".join(cells).replace("\n", " ") + "\n" for _, cells in workbook.rows(name))
 
-    source = Source(f"Excel, sheet {name}", partial(workbook.rows, name), _filled(workbook.rows(name)))
+    source = Source(f"Excel, sheet {name}", partial(workbook.rows, name), _take_first_filled_rows(workbook.rows(name)))
     has_columns = any(len([*filter(str.strip, row)]) > 1 for _, row in source.head)
     if not has_columns and _header_in(source.head, headings)[0] == NO_LIKENESS:
-        split = _separated(source.form, lines, list(islice(lines(), HEAD_LINES)), headings, layout)
+        split = _make_csv_source(source.form, lines, list(islice(lines(), HEAD_LINES)), headings, layout)
         source = source if _header_in(split.head, headings)[0] == NO_LIKENESS else split
     return replace(
         source, sheet=name, hidden_rows=workbook.hidden_rows(name), hidden_columns=workbook.hidden_columns(name)
@@ -308,7 +308,7 @@ def _sheet(workbook: Workbook, headings: Headings, layout: Layout, without_heade
         raise FileRefused(worded("the file is empty"), advice=worded("name another file"))
     chosen = (found or filled)[0]
     others = {name: partial(workbook.rows, name) for name in workbook.names if name != chosen}
-    others = {name: rows for name, rows in others.items() if _filled(rows())}
+    others = {name: rows for name, rows in others.items() if _take_first_filled_rows(rows())}
     return replace(sources[chosen], other_sheets=others, hidden_sheets=workbook.hidden_names)
 
 
@@ -413,19 +413,19 @@ def _separator_of(head: Sequence[str], headings: Headings, layout: Layout) -> st
     lines = [_GROUPING_COMMAS.sub("0", line) if "\t" in line or ";" in line else line for line in head]
 
     def fit(separator: str) -> tuple[tuple[int, int], int, int]:
-        rows = _filled(_parsed(lines, separator, strict=False), separator)
+        rows = _take_first_filled_rows(_parse_csv(lines, separator, strict=False), separator)
         widths = [len(cells) for _, cells in rows]
         return _header_in(rows, headings)[0], sum(width > 1 for width in widths), max(widths, default=0)
 
     return given or max(DETECTED_SEPARATORS, key=fit)
 
 
-def _filled(rows: Iterable[tuple[int, Cells]], separator: str = "") -> Head:
+def _take_first_filled_rows(rows: Iterable[tuple[int, Cells]], separator: str = "") -> Head:
     filled = islice((each for each in rows if any(map(str.strip, each[1]))), HEADER_ROWS)
-    return [(line, unwrapped(cells, separator)) for line, cells in filled]
+    return [(line, split_single_cell(cells, separator)) for line, cells in filled]
 
 
-def _parsed(
+def _parse_csv(
     lines: Iterable[str], separator: str, skipped: int = 0, *, strict: bool = True
 ) -> Iterator[tuple[int, Cells]]:
     """Yield each CSV row with the line where it begins. Raises FileRefused for unbalanced quotation marks."""

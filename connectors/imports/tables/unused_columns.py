@@ -6,7 +6,7 @@ from collections.abc import Collection
 from typing import Final
 
 from connectors.imports.line_lists import lines_in_words
-from connectors.imports.tables.headings import names_other_party, quoted
+from connectors.imports.tables.headings import names_other_party, quote_heading
 from connectors.imports.tables.rows import Row
 from connectors.imports.tables.table import Table
 from connectors.imports.vocabulary import user_words
@@ -48,7 +48,7 @@ class UnusedColumns:
     def notes(self) -> list[str]:
         """Return a note such as `columns that are not imported: "Status" (A: 80; X: line 12), "Name"`, or none."""
         described = joined(
-            ", ", (joined("", (quoted(each), self._values(place))) for place, each in self._headings.items())
+            ", ", (joined("", (quote_heading(each), self._values(place))) for place, each in self._headings.items())
         )
         return [worded("columns that are not imported: %(described)s", described=described)] if described else []
 
@@ -58,7 +58,7 @@ class UnusedColumns:
             return ""
         values = (
             labeled(
-                quoted(value[:CHARACTERS_MAX])[1:-1],
+                quote_heading(value[:CHARACTERS_MAX])[1:-1],
                 lines_in_words(self._lines[place, value]) if count <= LINES_MAX else f"{count:,}",
             )
             for value, count in counts.most_common()

@@ -35,10 +35,10 @@ def text_of(cell: Any, *, may_be_struck: bool) -> str:
     digits = str(int(value))
     if len(digits) > DIGITS_MAX:
         return f"{value:.14E}"  # as Excel displays it; the field's validator refuses it
-    return digits if value < 0 else _formatted(digits, str(cell.number_format))
+    return digits if value < 0 else _apply_number_format(digits, str(cell.number_format))
 
 
-def _formatted(digits: str, form: str) -> str:
+def _apply_number_format(digits: str, form: str) -> str:
     """Apply a number format, which may turn 45 into P-00045. Thousands separators are omitted."""
     form = _section(int(digits), form)
     if not _FORMAT.fullmatch(form):

@@ -72,7 +72,7 @@ class Workbook:
         self._file = file
         self._merged_cells: dict[str, dict[int, list[tuple[int, int]]]] = {}  # by sheet
         self._last_rows: dict[str, int | None] = {}
-        with _refusing(file.name), ZipFile(file.view()) as archive:
+        with _refuse_if_damaged(file.name), ZipFile(file.view()) as archive:
             parts = archive.infolist()
             names = {part.filename for part in parts}
             if WORKBOOK not in names or _has(archive, [WORKBOOK], STRICT):
@@ -129,12 +129,12 @@ class Workbook:
 
     @cached_property
     def _values(self) -> "Opened":
-        return self._opened(data_only=True)
+        return self._open_workbook(data_only=True)
 
     @cached_property
     def _parts(self) -> dict[str, str]:
         """The archive path of each sheet. In read-only mode, openpyxl does not report what is hidden or merged."""
-        with _refusing(self._file.name), ZipFile(self._file.view()) as archive:
+        with _refuse_if_damaged(self._file.name), ZipFile(self._file.view()) as archive:
             book, links = (fromstring(archive.read(part)) for part in (WORKBOOK, LINKS))  # noqa: S314 - as openpyxl does
             paths = {link.get("Id"): posixpath.join("/xl", link.attrib["Target"]) for link in links}
             return {
@@ -143,11 +143,11 @@ class Workbook:
                 if sheet.get(LINK_ID)
             }
 
-    def _opened(self, *, data_only: bool) -> "Opened":
+    def _open_workbook(self, *, data_only: bool) -> "Opened":
         from openpyxl import load_workbook  # noqa: PLC0415 - slow to load
 
         warnings.filterwarnings("ignore", module="openpyxl")  # about formats that don't matter here
-        with _refusing(self._file.name):
+        with _refuse_if_damaged(self._file.name):
             return load_workbook(self._file.view(), read_only=True, data_only=data_only, keep_links=False)
 
     @property
@@ -167,7 +167,7 @@ class Workbook:
         ends = [sorted(map(int, ENDS.findall(found[1]))) for found in self._marks(name, HIDDEN_COLUMNS)]
         return frozenset(column - 1 for first, last in ends for column in range(first, min(last, COLUMNS_MAX) + 1))
 
-    def _merged(self, name: str) -> dict[int, list[tuple[int, int]]]:
+    def _find_merged_cells(self, name: str) -> dict[int, list[tuple[int, int]]]:
         """Return the cells that span several rows, as (column, last row) by first row."""
         from openpyxl.utils import column_index_from_string  # noqa: PLC0415 - slow to load
 
@@ -186,25 +186,27 @@ class Workbook:
         A sheet that is formatted down to its end has a million empty rows, for which openpyxl would need minutes.
         """
         if name not in self._last_rows:
-            with _refusing(self._file.name), ZipFile(self._file.view()) as archive:
+            with _refuse_if_damaged(self._file.name), ZipFile(self._file.view()) as archive:
                 self._last_rows[name] = _last_filled_row(archive, self._parts[name])
         if (filled := self._last_rows[name]) is None:
             return None
-        return max([filled, *(last for cells in self._merged(name).values() for _, last in cells)])
+        return max([filled, *(last for cells in self._find_merged_cells(name).values() for _, last in cells)])
 
     def _marks(self, name: str, pattern: re.Pattern[bytes]) -> list[re.Match[bytes]]:
-        with _refusing(self._file.name), ZipFile(self._file.view()) as archive:
-            return list(_found(archive, self._parts[name], pattern))
+        with _refuse_if_damaged(self._file.name), ZipFile(self._file.view()) as archive:
+            return list(_find_matches(archive, self._parts[name], pattern))
 
     def rows(self, name: str, skipped: int = 0) -> Iterator[tuple[int, list[str]]]:
         """Yield the number of each row, and its cells as Excel displays them."""
         from connectors.imports.tables.workbook_cells import text_of  # noqa: PLC0415 - openpyxl is slow to load
 
-        merged = self._merged(name)
+        merged = self._find_merged_cells(name)
         characters = 0
         shared: dict[int, tuple[int, str]] = {}  # by column: the last row, and the text of the merged cell
-        with _refusing(self._file.name):
-            formulas = self._cells(self._opened(data_only=False), name, skipped) if self._lacks_values else repeat(())
+        with _refuse_if_damaged(self._file.name):
+            formulas = (
+                self._cells(self._open_workbook(data_only=False), name, skipped) if self._lacks_values else repeat(())
+            )
             for number, (row, as_typed) in enumerate(
                 zip(self._cells(self._values, name, skipped), formulas, strict=False), skipped + 1
             ):
@@ -230,7 +232,7 @@ class Workbook:
 
 
 @contextmanager
-def _refusing(name: str) -> Generator[None]:
+def _refuse_if_damaged(name: str) -> Generator[None]:
     try:
         yield
     except DAMAGED as error:
@@ -241,7 +243,7 @@ def _refusing(name: str) -> Generator[None]:
 
 
 def _has(archive: ZipFile, parts: Iterable[str], pattern: re.Pattern[bytes]) -> bool:
-    return any(next(_found(archive, part, pattern), None) for part in parts)
+    return any(next(_find_matches(archive, part, pattern), None) for part in parts)
 
 
 def _last_filled_row(archive: ZipFile, part: str) -> int | None:
@@ -255,7 +257,7 @@ def _last_filled_row(archive: ZipFile, part: str) -> int | None:
     return max(1, int(number[1]) - 1) if number else None
 
 
-def _found(archive: ZipFile, part: str, pattern: re.Pattern[bytes]) -> Iterator[re.Match[bytes]]:
+def _find_matches(archive: ZipFile, part: str, pattern: re.Pattern[bytes]) -> Iterator[re.Match[bytes]]:
     """Yield the matches in a part. Those in the overlap of two pieces are yielded twice."""
     for piece in _pieces(archive, part):
         yield from pattern.finditer(piece)

@@ -11,10 +11,10 @@ from typing import Final
 from connectors.exponents import ROUNDED
 from connectors.imports.errors import FileRefused, Problem
 from connectors.imports.line_lists import LineList
-from connectors.imports.proposals import NO_ANSWERS, Answers, Proposal, accepted
-from connectors.imports.tables.cells import plain_name, serial_number, unformatted, without_label
+from connectors.imports.proposals import NO_ANSWERS, Answers, Proposal, select_accepted
+from connectors.imports.tables.cells import plain_name, serial_number, undo_formatting, without_label
 from connectors.imports.tables.column_map import ColumnMap
-from connectors.imports.tables.headings import Headings, quoted
+from connectors.imports.tables.headings import Headings, quote_heading
 from connectors.imports.tables.rows import Row
 from connectors.imports.tables.source import SourceFile
 from connectors.imports.tables.table import DETECTED, UNFINISHED, Layout, Table, read_table
@@ -104,7 +104,9 @@ def assignments_in(
     """
     if not file.is_zip:
         file.find_encoding_by(KNOWN.name)
-    table = _mapped(file, _table_in(file, _sheet_of_users(file) if has_tokens and file.is_zip else layout), answers)
+    table = _map_columns(
+        file, _table_in(file, _sheet_of_users(file) if has_tokens and file.is_zip else layout), answers
+    )
     if has_tokens:  # its other sheets are examined with the tokens
         table = replace(table, source=replace(table.source, other_sheets={}, hidden_sheets=()))
     log = _Log()
@@ -158,7 +160,9 @@ class _Log:
     def add(self, row: Row, status: Status | None) -> None:
         try:
             serial = normalised_name(serial_number(without_label(plain_name(row.cells["serial"]))))
-            user = plain_name(row.cells["user"]).strip("-") if status else unformatted(plain_name(row.cells["user"]))
+            user = (
+                plain_name(row.cells["user"]).strip("-") if status else undo_formatting(plain_name(row.cells["user"]))
+            )
         except ValueError as error:
             self.problems.append(Problem(row.line, str(error)))
             return
@@ -227,7 +231,7 @@ def _table_in(file: SourceFile, layout: Layout) -> Table:
         raise FileRefused(where + refused.message, advice=advice) from None
 
 
-def _mapped(file: SourceFile, table: Table, answers: Answers) -> Table:
+def _map_columns(file: SourceFile, table: Table, answers: Answers) -> Table:
     """In a table of two columns, one known heading is enough. In a wider one, the other column is proposed."""
     missing = sorted(HEADINGS.known.keys() - {*table.columns})
     if not missing:
@@ -240,8 +244,10 @@ def _mapped(file: SourceFile, table: Table, answers: Answers) -> Table:
         places = fitting_columns(found, name)
         places = [place for place in places if has_hint(found, name, place)] or places
         if len(places) == len(missing) == 1:
-            reason = f'the column {quoted(found.headings[places[0]])} of {file.name} seems to hold the field "{name}"'
-            places *= len(accepted([Proposal(reason)], answers))
+            reason = (
+                f'the column {quote_heading(found.headings[places[0]])} of {file.name} seems to hold the field "{name}"'
+            )
+            places *= len(select_accepted([Proposal(reason)], answers))
     if len(places) != 1 or len(missing) != 1:
         raise FileRefused(f"{file.name} has no column for {name}", advice=SAVE_ALONE)
     found.use(name, places[0])

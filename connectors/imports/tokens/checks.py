@@ -47,7 +47,7 @@ def check_file(file: TokenFile, mapping: TokenMapping) -> TokenFile:
     notes = LineList()
     defaults = mapping.defaults
     rows = _without_contradictions([*_without_repetitions(_with_periods(file.found, defaults, notes), notes)])
-    file.found = rows if mapping.ignore_remarks else [*map(_unless_lost, rows)]
+    file.found = rows if mapping.ignore_remarks else [*map(_refuse_if_lost, rows)]
     tokens = valid(file.found)
     options = {name: value.casefold() for name, value in asdict(defaults).items() if value}
     for token in tokens if options else ():
@@ -148,10 +148,10 @@ def _without_contradictions(rows: Rows) -> Rows:
     # Spreadsheets keep 15 digits of a number, and replace the rest with zeros.
     ends = [token.serial[EXACT_DIGITS_MAX:] for token in tokens if token.serial.isdecimal()]
     are_rounded = sum(map(bool, ends)) > 1 and not "".join(ends).strip("0")
-    same_serial = _shared(
+    same_serial = _find_conflicting_lines(
         tokens, lambda each: each.serial.upper(), lambda each: (each.secret, normalised_name(each.user))
     )
-    same_secret = _shared(tokens, lambda each: each.secret, lambda each: each.serial.upper())
+    same_secret = _find_conflicting_lines(tokens, lambda each: each.secret, lambda each: each.serial.upper())
 
     def check_row(row: FoundToken | Problem) -> FoundToken | Problem:
         if isinstance(row, Problem) or not row.serial:
@@ -178,7 +178,7 @@ def _without_contradictions(rows: Rows) -> Rows:
     return [*map(check_row, rows)]
 
 
-def _shared(
+def _find_conflicting_lines(
     tokens: Iterable[FoundToken], key: Callable[[FoundToken], object], contents: Callable[[FoundToken], object]
 ) -> dict[object, list[int]]:
     """Return the lines of tokens that have the same key and different contents, by key."""
@@ -192,7 +192,7 @@ def _shared(
     }
 
 
-def _unless_lost(row: FoundToken | Problem) -> FoundToken | Problem:
+def _refuse_if_lost(row: FoundToken | Problem) -> FoundToken | Problem:
     status = next(filter(None, map(status_in, row.remarks)), None) if isinstance(row, FoundToken) else None
     return Verdict(status, worded("a remark")).refusal(row.line) if status else row
 
@@ -209,7 +209,9 @@ def _warnings(tokens: Sequence[FoundToken]) -> list[str]:
         if token.serial.isdecimal() and len(token.serial) < digits:
             found.add(token.line, worded("these serial numbers may have lost leading zeros"))
     unnumbered = (token for token in tokens if not token.serial)
-    for lines in _shared(unnumbered, lambda each: each.secret, lambda each: normalised_name(each.user)).values():
+    for lines in _find_conflicting_lines(
+        unnumbered, lambda each: each.secret, lambda each: normalised_name(each.user)
+    ).values():
         for line in lines:
             found.add(line, worded("several users get the same token; check that they are one person"))
     return found.texts()

@@ -70,18 +70,20 @@ class TokenImport:
         create_users: bool = False,
     ) -> None:
         self._file = file
-        self._report: Report = lambda problem: report(_labeled(problem, file.labels))
+        self._report: Report = lambda problem: report(_label_problem(problem, file.labels))
         self._domain = domain
         self._version = 0
         self._progress = progress
         assigner = Assigner(assignments)
-        self.rows = [each if isinstance(each, Problem) else _completed(each, assigner, domain) for each in file.found]
+        self.rows = [
+            each if isinstance(each, Problem) else _assign_and_check(each, assigner, domain) for each in file.found
+        ]
         self._accepted: list[FoundToken] = []
         self.plan = Plan()
         self.plan.mapping = file.mapping
         self.plan.notes = [*file.notes, *assignments.notes]
         self.plan.warn_of_file(*file.warnings, *assigner.warnings())
-        self.plan.notes += _left_behind(file)
+        self.plan.notes += _describe_skipped_entries(file)
         phones = [replace(each, user=_without_domain(each.user, domain)) for each in file.phones]
         self._owners = Owners(phones, self.plan, self._report, create=create_users)
 
@@ -195,11 +197,11 @@ class TokenImport:
             await pace.pause(begun_s)
 
 
-def _labeled(problem: Problem, labels: Mapping[int, str]) -> Problem:
+def _label_problem(problem: Problem, labels: Mapping[int, str]) -> Problem:
     return replace(problem, what=labeled(labels[problem.line], problem.what)) if problem.line in labels else problem
 
 
-def _left_behind(file: TokenFile) -> list[str]:
+def _describe_skipped_entries(file: TokenFile) -> list[str]:
     """Return one note for each reason why entries are not imported."""
     lines: dict[str, list[int]] = {}
     for entry in file.left_behind:
@@ -215,7 +217,7 @@ def _entries(lines: Sequence[int], labels: Mapping[int, str]) -> str:
     return with_more(joined(", ", names), len(lines) - WARNING_LINES_MAX)
 
 
-def _completed(token: FoundToken, assigner: Assigner, domain: str) -> FoundToken | Problem:
+def _assign_and_check(token: FoundToken, assigner: Assigner, domain: str) -> FoundToken | Problem:
     """Return the token with its final user, or a Problem."""
     try:
         token = assigner.assign(token)

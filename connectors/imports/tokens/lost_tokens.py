@@ -15,7 +15,7 @@ from typing import Final, NamedTuple
 from connectors.imports.errors import Problem
 from connectors.imports.line_lists import LineList
 from connectors.imports.tables.cells import EMPTY
-from connectors.imports.tables.headings import folded, quoted
+from connectors.imports.tables.headings import fold_heading, quote_heading
 from connectors.imports.tables.rows import Row
 from connectors.imports.tables.table import Table
 from connectors.imports.tokens.mentions import titles_of
@@ -72,8 +72,8 @@ _PLURAL: Final = re.compile(r"tokens|fobs|keys|jetons|(?:ene|te) token|:\s*$", r
 _SERIAL: Final = re.compile(r"(?=[\w-]*\d)(?![\w-]*T00)[A-Za-z0-9][\w-]{3,63}")  # but not a date of Excel
 _DATE: Final = re.compile(r"(\d{1,4})[-./](\d\d?)[-./](\d{1,4})")
 _NO: Final = frozenset(word for word, value in FLAGS.items() if not value)
-_ENABLED: Final = frozenset(map(folded, ("enabled", *USER_HEADINGS["columns"]["enabled"])))
-_DISABLED: Final = tuple(map(folded, (*USER_HEADINGS["columns"]["disabled"], *_UNUSABLE_STATES - {"hs", "dead"})))
+_ENABLED: Final = frozenset(map(fold_heading, ("enabled", *USER_HEADINGS["columns"]["enabled"])))
+_DISABLED: Final = tuple(map(fold_heading, (*USER_HEADINGS["columns"]["disabled"], *_UNUSABLE_STATES - {"hs", "dead"})))
 _is_planned: Final = token_words("planned")
 
 
@@ -127,7 +127,7 @@ class LostTokens:
         self._today = datetime.now(UTC).date()
         self._returned = LineList()
         self._user = table.columns.index("user") if "user" in table.columns else None
-        self._unused = {place: folded(table.headings[place]).removeprefix("is") for place in table.unused}
+        self._unused = {place: fold_heading(table.headings[place]).removeprefix("is") for place in table.unused}
         # In a server's export, "confirmed" means that the first code was entered. In a list of users, it is a receipt.
         self._enabled = _ENABLED | {"confirmed"} if "secret" in table.columns else _ENABLED
         self._marks = {place: _status_in_heading(table.headings[place], word) for place, word in self._unused.items()}
@@ -141,7 +141,7 @@ class LostTokens:
         self._of_section: Verdict | None = None
         self._follows_title = False
         self.in_sheets = {
-            comparable(serial[0]): Verdict(Status.UNUSABLE, worded("the sheet %(name)s", name=quoted(name)))
+            comparable(serial[0]): Verdict(Status.UNUSABLE, worded("the sheet %(name)s", name=quote_heading(name)))
             for name, rows in table.source.other_sheets.items()
             if name != known_sheet and status_in_title(name) is Status.UNUSABLE
             for _, cells in islice(rows(), SHEET_ROWS_MAX)
@@ -159,7 +159,7 @@ class LostTokens:
         """Return a token's status if its user no longer has it."""
         self._follows_title = False
         around = self.in_sheets.get(comparable(row.cells.get("serial", ""))) or self._of_section or self._of_all
-        own = self._in_cells(row.all_cells)
+        own = self._find_status_in_cells(row.all_cells)
         verdict = own if own and (own.status is Status.UNUSABLE or not around) else around
         if verdict and verdict.status is Status.RETURNED:
             self._returned.add(
@@ -171,12 +171,12 @@ class LostTokens:
     def notes(self) -> list[str]:
         return self._returned.texts()
 
-    def _in_cells(self, cells: Sequence[str]) -> Verdict | None:
+    def _find_status_in_cells(self, cells: Sequence[str]) -> Verdict | None:
         named = None if self._user is None else _IN_USER_CELL.search(cells[self._user].strip())
         if named and (status := status_in(named[1] or named[2])):
             return Verdict(status, worded("the user's cell"))
         found = {
-            status: Verdict(status, worded("the column %(heading)s", heading=quoted(self._headings[place])))
+            status: Verdict(status, worded("the column %(heading)s", heading=quote_heading(self._headings[place])))
             for place in reversed(self._unused)
             if (status := self._status(place, cells))
         }

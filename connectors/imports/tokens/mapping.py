@@ -10,7 +10,7 @@ from typing import Final
 
 from connectors.imports.errors import FileRefused
 from connectors.imports.tables.column_map import ColumnMap
-from connectors.imports.tables.headings import Headings, names_other_party, quoted
+from connectors.imports.tables.headings import Headings, names_other_party, quote_heading
 from connectors.imports.tables.table import Table
 from connectors.imports.tokens.lost_tokens import EMPTY_CELLS
 from connectors.imports.tokens.mentions import proposed_settings, with_accepted
@@ -79,7 +79,7 @@ def _find_secrets(found: ColumnMap) -> None:
     """Propose the only column of secrets, if no heading is known. Some vendors write each secret in two encodings."""
     known = found.places("secret")
     distinct: dict[tuple[bytes | None, ...], int] = {}
-    for place in (known or found.unused()) if len(known) != 1 else ():
+    for place in (known or found.list_unused_columns()) if len(known) != 1 else ():
         values = [re.sub("[ :-]", "", value) for value in found.values[place]]
         if len({*values}) == len(values) > 0 and all(map(SEED.fullmatch, values)):
             distinct.setdefault(tuple(FORMS["hex"](value) or base32(value) for value in values), place)
@@ -89,8 +89,8 @@ def _find_secrets(found: ColumnMap) -> None:
     for heading in (found.headings[place] for place in found.places("secret")):
         if _says_encrypted(heading) and not _says_plain(heading):
             raise FileRefused(
-                worded("the secrets below %(heading)s seem to be encrypted", heading=quoted(heading)),
-                advice=f"ask the vendor for PSKC; if they are plain, add --column secret={quoted(heading)}",
+                worded("the secrets below %(heading)s seem to be encrypted", heading=quote_heading(heading)),
+                advice=f"ask the vendor for PSKC; if they are plain, add --column secret={quote_heading(heading)}",
             )
 
 
@@ -100,7 +100,9 @@ def _find(found: ColumnMap, name: str, *, has_header: bool) -> None:
         return
     fitting = fitting_columns(found, name)
     misspelled = [
-        place for field, place in found.misspelled() if field == name and not _is_excluded(found, name, place)
+        place
+        for field, place in found.find_misspelled_headings()
+        if field == name and not _is_excluded(found, name, place)
     ]
     clear = [place for place in fitting if place in misspelled or has_hint(found, name, place)]
     if len(clear) == 1:
@@ -128,7 +130,7 @@ def fitting_columns(found: ColumnMap, name: str) -> list[int]:
         is_repeated = name in ("user", "serial") and 3 * len({*values}) < 2 * len(values)
         return bool(values) and not is_repeated and all(map(_VALUES[name].fullmatch, values))
 
-    return [place for place in found.unused() if fits(place) and not _is_excluded(found, name, place)]
+    return [place for place in found.list_unused_columns() if fits(place) and not _is_excluded(found, name, place)]
 
 
 def _is_excluded(found: ColumnMap, name: str, place: int) -> bool:

@@ -13,7 +13,7 @@ from typing import Final
 from unicodedata import normalize
 
 from connectors.imports.proposals import Proposal
-from connectors.imports.tables.headings import quoted
+from connectors.imports.tables.headings import quote_heading
 from connectors.imports.tables.table import Table
 from connectors.imports.tokens.model import PERIOD_S, TokenDefaults
 from connectors.messages import worded
@@ -50,7 +50,7 @@ _NAME_WORDS_MAX: Final = 5
 
 
 @lru_cache(maxsize=1_000)
-def mentioned_in(text: str) -> Mapping[str, str]:
+def find_mentioned_settings(text: str) -> Mapping[str, str]:
     """Return settings such as {"interval": "60"}. A setting that is mentioned with several values is omitted."""
     words = (word for word in normalize("NFKC", text[:CHARACTERS_MAX]).split(" ") if not _SECRET.search(word))
     text = _CHOICE.sub("", " ".join(words))
@@ -81,7 +81,7 @@ def proposed_settings(table: Table, columns: Sequence[str], file_name: str, give
     """Propose the settings that texts about the whole table mention, unless a column or an option provides them."""
     texts = [(worded("line %(line)s", line=line), text) for line, text in titles_of(table)]
     texts += [
-        (worded("the heading %(heading)s", heading=quoted(text)), text)
+        (worded("the heading %(heading)s", heading=quote_heading(text)), text)
         for text, name in zip(table.headings, columns, strict=True)
         if name == "secret" or (not name and text.isalnum())  # such as a column "sha256" with yes or no
     ]
@@ -89,13 +89,13 @@ def proposed_settings(table: Table, columns: Sequence[str], file_name: str, give
     for sheet, rows in table.source.other_sheets.items():
         lines = [" ".join(cells) for _, cells in islice(rows(), SHEET_ROWS_MAX + 1)]
         if len(lines) <= SHEET_ROWS_MAX and not any(map(_SECRET.search, lines)):
-            texts += [(worded("the sheet %(name)s", name=quoted(sheet)), line) for line in lines]
+            texts += [(worded("the sheet %(name)s", name=quote_heading(sheet)), line) for line in lines]
     by_name = worded("the file's name")
     texts.append((by_name, file_name.rpartition(".")[0] or file_name))
     provided = {*columns, *(["type"] if "interval" in columns else [])}
     places: dict[str, dict[str, str]] = {}
     for where, text in texts:
-        for name, value in mentioned_in(text).items():
+        for name, value in find_mentioned_settings(text).items():
             if name not in provided and not getattr(given, name):
                 places.setdefault(name, {}).setdefault(value, where)
     return [

@@ -97,12 +97,14 @@ class Owners:
             return (await with_retries(partial(cluster.get_user, owner.name))).user
 
         wrong = 0
-        async for owner, user in _each(cluster, concerned, look_up):
+        async for owner, user in _call_for_each(cluster, concerned, look_up):
             if isinstance(user, User) or (self.create and isinstance(user, NotFound)):
                 self._plan_user(owner, user if isinstance(user, User) else None)
                 continue
             for phone in owner.phones:
-                self._report(Problem(phone.line, NO_SUCH_USER if isinstance(user, NotFound) else _refused(user)))
+                self._report(
+                    Problem(phone.line, NO_SUCH_USER if isinstance(user, NotFound) else _describe_refusal(user))
+                )
                 wrong += 1
         if any(isinstance(pin, PinHash) for _, _, pin in self._pins):
             self._plan.notes.append(PINS_UNSEEN)
@@ -152,29 +154,29 @@ class Owners:
     async def put_pins(self, cluster: OwnerCalls, run: str) -> None:
         async def put(entry: tuple[int, str, PinHash | str]) -> None:
             line, user, pin = entry
-            hashed = await asyncio.to_thread(_hashed, pin) if isinstance(pin, str) else pin
+            hashed = await asyncio.to_thread(_hash_pin, pin) if isinstance(pin, str) else pin
             await with_retries(partial(cluster.import_pin, user, hashed, request_id=f"{run}.p{line}"))
 
         wanted = [entry for entry in self._pins if entry[0] not in self.failed]
-        async for (line, _, _), error in _each(cluster, wanted, put):
+        async for (line, _, _), error in _call_for_each(cluster, wanted, put):
             if error is not None:
                 self._fail(line, error)
 
     def _fail(self, line: int, error: WatchwordError) -> None:
-        self._report(Problem(line, _refused(error)))
+        self._report(Problem(line, _describe_refusal(error)))
         self.failed.add(line)
 
 
-def _refused(error: WatchwordError) -> str:
+def _describe_refusal(error: WatchwordError) -> str:
     return f"the cluster refuses its user, phone number or PIN: {error}"
 
 
-def _hashed(pin: str) -> PinHash:
+def _hash_pin(pin: str) -> PinHash:
     salt = secrets.token_bytes(pins.SALT_BYTES)
     return PinHash(salt=salt, hash=pins.hash_pin(pin, salt), **pins.COST._asdict())
 
 
-async def _each(
+async def _call_for_each(
     cluster: Status, items: Sequence[Item], call: Callable[[Item], Awaitable[T]]
 ) -> AsyncIterator[tuple[Item, T | WatchwordError]]:
     """Make one call for each item, in batches, and yield its result or the error that concerns only this item."""

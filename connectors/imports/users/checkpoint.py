@@ -35,7 +35,7 @@ class Checkpoint:
     refused: int = 0  # rows before that line that the cluster refused
 
     @classmethod
-    def beside(cls, file: Path, of: str) -> Self:
+    def load_or_create(cls, file: Path, of: str) -> Self:
         """Return the checkpoint of an earlier import of the same file with the same options, or a new one."""
         path = file.with_name(file.name + SUFFIX)
         try:

@@ -28,20 +28,20 @@ class Decisions:
     disabled: Lines = ()
 
     @classmethod
-    def of(cls, values: Iterable[str], skipped: Iterable[str], disabled: Iterable[str]) -> Self:
+    def from_options(cls, values: Iterable[str], skipped: Iterable[str], disabled: Iterable[str]) -> Self:
         """Parse the command's options. Raises InvalidArgument."""
         return cls(_values_in(values), _lines_in(skipped, "--skip-lines"), _lines_in(disabled, "--disable-lines"))
 
-    def applied(self, rows: Iterable[Row | Problem]) -> Iterator[Row | Problem | Skipped]:
+    def apply_to_rows(self, rows: Iterable[Row | Problem]) -> Iterator[Row | Problem | Skipped]:
         """Translate words and skip rows. Raises FileRefused at the end if a named line has no row."""
         unmet = {*self.skipped, *self.disabled}
         for row in rows:
             if unmet:
-                unmet -= {_around(row.line, self.skipped), _around(row.line, self.disabled)}
-            if _around(row.line, self.skipped):
+                unmet -= {_find_range(row.line, self.skipped), _find_range(row.line, self.disabled)}
+            if _find_range(row.line, self.skipped):
                 yield Skipped(row.line, SKIPPED)
             elif self.values and isinstance(row, Row):
-                yield row._replace(cells={name: self._meant(name, cell) for name, cell in row.cells.items()})
+                yield row._replace(cells={name: self._translate_cell(name, cell) for name, cell in row.cells.items()})
             else:
                 yield row
         if unmet:
@@ -49,13 +49,13 @@ class Decisions:
             raise FileRefused(f"no row begins in line {first}", advice="correct --skip-lines or --disable-lines")
 
     def disables(self, line: int) -> bool:
-        return bool(_around(line, self.disabled))
+        return bool(_find_range(line, self.disabled))
 
-    def _meant(self, name: str, cell: str) -> str:
+    def _translate_cell(self, name: str, cell: str) -> str:
         return self.values[name].get(word_of(cell), cell) if name in self.values else cell
 
 
-def _around(line: int, lines: Lines) -> range | None:
+def _find_range(line: int, lines: Lines) -> range | None:
     place = bisect(lines, line, key=attrgetter("start")) if lines else 0
     return lines[place - 1] if place and line in lines[place - 1] else None
 

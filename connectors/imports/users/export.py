@@ -4,7 +4,7 @@ import csv
 import io
 from collections.abc import Iterable
 
-from connectors.imports.tables.cells import marked
+from connectors.imports.tables.cells import mark_as_text
 from connectors.imports.users.fields import FIELDS, LOCAL_GROUPS, METHOD_NAMES, language_cell
 from watchword.v1.administration_pb2 import USER_STATE_ENABLED, User
 
@@ -31,7 +31,9 @@ def _cells(user: User) -> tuple[str, ...]:
         "enabled": _flag(user.state == USER_STATE_ENABLED),
         LOCAL_GROUPS: "; ".join(name for name in user.local_groups if ";" not in name),  # `group` may list several
     }
-    return tuple((language_cell if name == "language" else marked)(found[name]) for name in (*FIELDS, LOCAL_GROUPS))
+    return tuple(
+        (language_cell if name == "language" else mark_as_text)(found[name]) for name in (*FIELDS, LOCAL_GROUPS)
+    )
 
 
 def _flag(value: bool) -> str:

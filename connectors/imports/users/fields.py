@@ -14,13 +14,13 @@ from connectors.imports.tables.cells import (
     CORRECT,
     MARK,
     MarkedText,
-    marked,
+    mark_as_text,
     plain_name,
     plain_text,
-    unformatted,
+    undo_formatting,
     user_name,
 )
-from connectors.imports.tables.headings import folded
+from connectors.imports.tables.headings import fold_heading
 from connectors.imports.vocabulary import CELL_WORDS, FLAGS
 from connectors.language_names import COUNTRIES_OF_LANGUAGES, COUNTRIES_WITH_SEVERAL, is_unknown, tag_of
 from connectors.mail_addresses import mail_address
@@ -56,7 +56,9 @@ METHOD_NAMES: Final = {
 }
 STATUSES: Final = {word: name == "enabled" for name, words in CELL_WORDS["statuses"].items() for word in words}
 _METHOD_WORDS: Final = {
-    word: value for name, value in _METHODS.items() for word in (folded(name), *CELL_WORDS["methods"].get(name, ()))
+    word: value
+    for name, value in _METHODS.items()
+    for word in (fold_heading(name), *CELL_WORDS["methods"].get(name, ()))
 }
 _PIN_MODES: Final = {"standard": False, "otp": False, "pin": True, "otppin": True}  # of Azure MFA Server
 
@@ -140,13 +142,13 @@ def language_cell(tag: str) -> str:
     """Return a cell from which the same tag is read. It is marked as text if it would be corrected or refused."""
     with suppress(ValueError):
         if not tag or _language(tag) == tag:
-            return marked(tag)
+            return mark_as_text(tag)
     return f"'{tag}"
 
 
 @lru_cache(typed=True)  # a cell that is marked as text has another type
 def _group(cell: str) -> str:
-    name = unformatted(plain_text(cell))
+    name = undo_formatting(plain_text(cell))
     if not is_visible(name):
         raise ValueError(worded("the name has a line break or invisible characters"))
     if len(name.encode()) > GROUP_BYTES_MAX:
@@ -166,20 +168,20 @@ def _status(cell: str) -> bool:
 
 def _is_disabled_account(cell: str) -> bool:
     """Read the ACCOUNTDISABLE bit of Active Directory's userAccountControl."""
-    cell = unformatted(cell)
+    cell = undo_formatting(cell)
     if not (cell.isascii() and cell.isdecimal()):
         raise ValueError(worded("this is not a userAccountControl number"))
     return bool(int(cell) & 2)
 
 
 def _method(cell: str) -> people.Method.ValueType:
-    if (method := _METHOD_WORDS.get(folded(cell))) is None:
+    if (method := _METHOD_WORDS.get(fold_heading(cell))) is None:
         raise UnknownWord
     return method
 
 
 def _pin_mode(cell: str) -> bool:
-    return _flag(cell) if (value := _PIN_MODES.get(folded(cell))) is None else value
+    return _flag(cell) if (value := _PIN_MODES.get(fold_heading(cell))) is None else value
 
 
 # Each raises ValueError. Phone numbers may span several columns: see `phones`.

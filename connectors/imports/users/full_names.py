@@ -4,7 +4,7 @@ from typing import Final
 
 from connectors.display_names import display_name
 from connectors.imports.tables.cells import cell_error, is_empty, plain, plain_text
-from connectors.imports.tables.headings import Headings, quoted
+from connectors.imports.tables.headings import Headings, quote_heading
 from connectors.imports.tables.rows import Row
 from connectors.imports.tables.table import Table
 from connectors.imports.users.fields import DASHES
@@ -22,7 +22,7 @@ class NameColumns:
         found = [[place for place in visible if _PARTS.name(table.headings[place]) == part] for part in _PARTS.known]
         is_clear = not ignore_columns and "display_name" not in table.columns and all(len(each) == 1 for each in found)
         self.also_used = [place for (place,) in found] if is_clear else []
-        self._headings = [quoted(table.headings[place]) for place in self.also_used]
+        self._headings = [quote_heading(table.headings[place]) for place in self.also_used]
 
     def full_name(self, row: Row) -> str:
         cells = (plain(row.all_cells[place]) for place in self.also_used if not cell_error(row.all_cells[place]))

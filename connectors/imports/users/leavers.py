@@ -6,7 +6,7 @@ from datetime import UTC, datetime
 from typing import Final
 
 from connectors.imports.errors import FileRefused
-from connectors.imports.tables.headings import quoted
+from connectors.imports.tables.headings import quote_heading
 from connectors.imports.tables.rows import Row
 from connectors.imports.tables.table import Table
 from connectors.imports.vocabulary import CELL_WORDS, any_of, user_words
@@ -48,7 +48,7 @@ def check_title(what: str, title: str) -> None:
     """Raise FileRefused if a title is about leavers. Ignoring it would leave those users enabled."""
     if says_left(title):
         raise FileRefused(
-            f"{what} {quoted(title)} is about leavers, but --disable-leavers looks only at each user's own row",
+            f"{what} {quote_heading(title)} is about leavers, but --disable-leavers looks only at each user's own row",
             advice="mark those users in a status column and remove it, or use --disable-lines instead",
         )
 
@@ -75,7 +75,7 @@ class Leavers:
 
     @property
     def note(self) -> str:
-        columns = ", ".join(quoted(self._headings[place]) for place in sorted({*self._texts, *self._dates}))
+        columns = ", ".join(quote_heading(self._headings[place]) for place in sorted({*self._texts, *self._dates}))
         return (
             f"--disable-leavers looks only at status, remark and exit date columns: {columns or 'this file has none'}"
         )

@@ -13,7 +13,7 @@ from connectors.imports.errors import FileRefused
 from connectors.imports.proposals import NO_ANSWERS, Answers, Proposal
 from connectors.imports.tables.code_pages import country_in
 from connectors.imports.tables.column_map import ColumnMap
-from connectors.imports.tables.headings import Headings, folded, names_other_party, quoted
+from connectors.imports.tables.headings import Headings, fold_heading, names_other_party, quote_heading
 from connectors.imports.tables.source import SourceFile
 from connectors.imports.tables.table import DETECTED, Layout, Table, read_table
 from connectors.imports.users.decisions import Decisions
@@ -65,7 +65,9 @@ class UserMapping:
     @property
     def mail_is_user(self) -> bool:
         """Whether the operator has named one column for both fields."""
-        return "mail" in self.columns and folded(self.columns["mail"]) == folded(self.columns.get("user", ""))
+        return "mail" in self.columns and fold_heading(self.columns["mail"]) == fold_heading(
+            self.columns.get("user", "")
+        )
 
 
 @dataclass(frozen=True, slots=True)
@@ -102,7 +104,7 @@ def map_users(table: Table, mapping: UserMapping, answers: Answers = NO_ANSWERS)
     heading = "" if user is None else found.headings[user]
     by_heading = mapping.mail_is_user or _names_field["mail"](heading) or _KNOWN.name(heading) == "mail"
     as_mail = Proposal(
-        worded("the usernames below %(heading)s seem to be email addresses", heading=quoted(heading)),
+        worded("the usernames below %(heading)s seem to be email addresses", heading=quote_heading(heading)),
         "column",
         f"mail={heading}",
     )
@@ -110,11 +112,11 @@ def map_users(table: Table, mapping: UserMapping, answers: Answers = NO_ANSWERS)
         country = mapping.country or likely_country(table)
         _find_contact(found, "phone", lambda place: _holds_phones(found, place, mapping.country, country))
         if found.places("mail") or not by_heading:
-            _find_contact(found, "mail", lambda place: _most(_ADDRESS.fullmatch, found.values[place]))
+            _find_contact(found, "mail", lambda place: _holds_for_most(_ADDRESS.fullmatch, found.values[place]))
         _find_status(found)
         _find_language(found)
         _find_display_name(found)
-        for name, place in found.misspelled():
+        for name, place in found.find_misspelled_headings():
             values = found.values[place]
             if (
                 values
@@ -124,7 +126,7 @@ def map_users(table: Table, mapping: UserMapping, answers: Answers = NO_ANSWERS)
                 found.require_decision(name, place)
         # Names below a known heading, such as user principal names, may only look like email addresses.
         is_unknown = user is not None and not (by_heading or _KNOWN.name(heading) or found.places("mail"))
-        if user is not None and is_unknown and _most(_ADDRESS.fullmatch, found.values[user]):
+        if user is not None and is_unknown and _holds_for_most(_ADDRESS.fullmatch, found.values[user]):
             found.propose_other(as_mail)
     table, accepted = found.finish(answers)
     return UserTable(table, mapping, "mail" not in table.columns and (by_heading or as_mail in accepted))
@@ -135,7 +137,7 @@ def likely_country(table: Table) -> str:
     return country_in("\n".join(cell for _, cells in table.source.head for cell in cells).encode())
 
 
-def _most(test: Callable[[str], object], values: Sequence[str]) -> bool:
+def _holds_for_most(test: Callable[[str], object], values: Sequence[str]) -> bool:
     return 2 * sum(bool(test(value)) for value in values) > len(values)
 
 
@@ -150,7 +152,10 @@ def _check_shape(table: Table, found: ColumnMap) -> None:
     last, semicolon, _ = table.headings[-1].partition(";")
     if semicolon and table.source.separator == "," and not table.columns[-1] and _KNOWN.name(last):
         raise FileRefused(
-            worded("a semicolon follows the heading %(heading)s, and commas separate the others", heading=quoted(last)),
+            worded(
+                "a semicolon follows the heading %(heading)s, and commas separate the others",
+                heading=quote_heading(last),
+            ),
             advice=worded("a spreadsheet had the table in one column; delete the column that was added beside it"),
         )
 
@@ -166,14 +171,14 @@ def _find_user(found: ColumnMap, mapping: UserMapping) -> None:
 
     def holds_ids(place: int) -> bool:
         """Whether the column has the numbers of records, as "User ID" often does."""
-        is_id = folded(found.headings[place]).endswith(("userid", "uid"))
-        return is_id and _most(re.compile(r"\d").search, found.values[place])
+        is_id = fold_heading(found.headings[place]).endswith(("userid", "uid"))
+        return is_id and _holds_for_most(re.compile(r"\d").search, found.values[place])
 
     if "user" in mapping.columns:
         return
     rows = max(map(len, found.values))
     known = found.places("user")
-    others = [place for place in found.unused() if _FALLBACKS.name(found.headings[place]) == "user"]
+    others = [place for place in found.list_unused_columns() if _FALLBACKS.name(found.headings[place]) == "user"]
     if not mapping.ignore_columns and not known and len(others) == 1:
         if holds_usernames(others[0]) and not holds_ids(others[0]):
             found.use("user", others[0])
@@ -185,7 +190,7 @@ def _find_user(found: ColumnMap, mapping: UserMapping) -> None:
         place for place in candidates if found.headings[place] and not names_other_party(found.headings[place])
     ]
     logins = [place for place in candidates if found.columns[place] == "user" or _names_login(found.headings[place])]
-    addresses = [place for place in candidates if _most(_ADDRESS.fullmatch, found.values[place])]
+    addresses = [place for place in candidates if _holds_for_most(_ADDRESS.fullmatch, found.values[place])]
     likely = [place for place in logins if place not in addresses] or logins or addresses
     if likely and len(found.places("user")) != 1:
         found.suggest("user", likely[0])
@@ -196,13 +201,15 @@ def _find_contact(found: ColumnMap, name: str, fits: Callable[[int], bool]) -> N
     heading = found.headings.__getitem__
     places = found.places(name)
     if not places:
-        fitting = [place for place in found.unused() if not names_other_party(heading(place)) and fits(place)]
+        fitting = [
+            place for place in found.list_unused_columns() if not names_other_party(heading(place)) and fits(place)
+        ]
         fitting = [place for place in fitting if not _KNOWN.name(heading(place))]
         places = [place for place in fitting if not _names_private(heading(place))]
         places = [place for place in places if _names_field[name](heading(place))] or places
         if fitting and not places and name == "phone":
             found.require_decision(name, fitting[0])
-    relatives = [place for place in found.unused() if _names_relative(heading(place))]
+    relatives = [place for place in found.list_unused_columns() if _names_relative(heading(place))]
     preferences: tuple[Callable[[int], bool], ...] = (
         lambda place: not any(0 < place - relative <= _RELATIVE_COLUMNS for relative in relatives),
         lambda place: name == "phone" and _names_mobile(heading(place)),
@@ -224,13 +231,15 @@ def _holds_phones(found: ColumnMap, place: int, country: str, likely: str) -> bo
     values = [*map(without_label, found.values[place])]
     if 3 * len({*values}) < len(values):
         return False  # one number for many users, such as a switchboard's
-    if (_names_field["phone"](heading) or _names_contact(heading)) and _most(_DIGITS.fullmatch, values):
+    if (_names_field["phone"](heading) or _names_contact(heading)) and _holds_for_most(_DIGITS.fullmatch, values):
         return True
-    if folded(heading) in ("number", "nummer", "numero", "numéro", "número") and _most(_NATIONAL.fullmatch, values):
+    if fold_heading(heading) in ("number", "nummer", "numero", "numéro", "número") and _holds_for_most(
+        _NATIONAL.fullmatch, values
+    ):
         return True
-    if likely != country and _most(lambda value: is_mobile(e164(value, likely)), values):
+    if likely != country and _holds_for_most(lambda value: is_mobile(e164(value, likely)), values):
         return True
-    return _most(lambda value: _is_number(value, country), values)
+    return _holds_for_most(lambda value: _is_number(value, country), values)
 
 
 def _is_number(value: str, country: str) -> bool:
@@ -244,7 +253,7 @@ def _find_status(found: ColumnMap) -> None:
     """Only a heading that is known as a whole decides who may sign in. For any other, the operator must say so."""
     if any(map(found.places, STATUS_COLUMNS)):
         return
-    unused = [place for place in found.unused() if not _names_other_status(found.headings[place])]
+    unused = [place for place in found.list_unused_columns() if not _names_other_status(found.headings[place])]
     statuses = [place for place in unused if any(value.lower() in STATUSES for value in found.values[place])]
     if known := [place for place in statuses if _FALLBACKS.name(found.headings[place]) == "enabled"]:
         for place in known:
@@ -264,7 +273,7 @@ def _find_status(found: ColumnMap) -> None:
 
 
 def _find_language(found: ColumnMap) -> None:
-    for place in found.unused():
+    for place in found.list_unused_columns():
         values = found.values[place]
         is_known = _FALLBACKS.name(found.headings[place]) == "language"
         if is_known and values and all(map(_TAG.fullmatch, values)) and not found.places("language"):
@@ -273,7 +282,7 @@ def _find_language(found: ColumnMap) -> None:
 
 def _find_display_name(found: ColumnMap) -> None:
     """Entra ID's template has the attribute's name in brackets. "Name" alone may be the last name."""
-    for place in found.unused():
+    for place in found.list_unused_columns():
         heading = found.headings[place]
         is_marked = "[displayname]" in heading.casefold() and not names_other_party(heading)
         if (is_marked or _FALLBACKS.name(heading) == "display_name") and not found.places("display_name"):

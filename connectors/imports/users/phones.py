@@ -8,8 +8,8 @@ import phonenumbers
 
 from connectors.countries import country_code
 from connectors.exponents import ROUNDED
-from connectors.imports.tables.cells import WITH_DECIMALS, unformatted
-from connectors.imports.tables.headings import folded
+from connectors.imports.tables.cells import WITH_DECIMALS, undo_formatting
+from connectors.imports.tables.headings import fold_heading
 from connectors.imports.tables.rows import Row
 from connectors.imports.tables.table import Table
 from connectors.imports.users.fields import PHONES
@@ -18,7 +18,7 @@ from connectors.messages import worded
 from connectors.phones import e164, phone_number
 
 PARTS: Final = ("country_code", "extension", "direct_dial")  # those of the backup phone begin with backup_
-_COUNTRY_HEADINGS: Final = frozenset(map(folded, USER_HEADINGS["fallbacks"]["country"]))
+_COUNTRY_HEADINGS: Final = frozenset(map(fold_heading, USER_HEADINGS["fallbacks"]["country"]))
 _ISO_COUNTRY_HEADING: Final = "countryCode"  # in Active Directory, 40 is Austria (ISO 3166), not Romania's +40
 _names_area_code, _names_country_code, _names_mobile = map(user_words, ("area_code", "country_code", "mobile"))
 _has_no_extension: Final = user_words("mobile", "private")
@@ -88,7 +88,7 @@ class PhoneColumns:
         unused = {place: table.headings[place] for place in table.unused}
         areas = [place for place, heading in unused.items() if _names_area_code(heading)]
         self._area = areas[0] if len(areas) == len(phones) == 1 else None
-        self._countries = [place for place, heading in unused.items() if folded(heading) in _COUNTRY_HEADINGS]
+        self._countries = [place for place, heading in unused.items() if fold_heading(heading) in _COUNTRY_HEADINGS]
         has_countries = self._countries or any(map(_names_country_code, unused.values()))
         if headings.get("country_code") == _ISO_COUNTRY_HEADING and any(map(str.isdecimal, sample["country_code"])):
             self._parts = set()
@@ -153,7 +153,7 @@ class PhoneColumns:
         ):
             return f"{plain}x{extension}"
         if not direct_dial:
-            return phone_number(f"{number} x{unformatted(_BEFORE_EXTENSION.sub('', extension))}", country)
+            return phone_number(f"{number} x{undo_formatting(_BEFORE_EXTENSION.sub('', extension))}", country)
         if is_mobile(e164(number, country)) or number.endswith(f"-{direct_dial.removeprefix('-')}"):
             return phone_number(number, country)
         raise ValueError(

@@ -10,7 +10,7 @@ from connectors.imports.pace import Pace, Status, with_retries
 from connectors.imports.plan import Plan
 from connectors.imports.tables.cells import plain
 from connectors.imports.tables.column_map import mapping_as_options
-from connectors.imports.tables.headings import quoted
+from connectors.imports.tables.headings import quote_heading
 from connectors.imports.tables.table import UNFINISHED
 from connectors.imports.tables.unused_columns import UnusedColumns
 from connectors.imports.users.decisions import word_of
@@ -129,7 +129,7 @@ class Review:
             )
         plan.mapping = mapping_as_options(table)
         if self._users.mail_is_user:
-            plan.mapping += f" --column mail={quoted(table.heading_of('user'))}"
+            plan.mapping += f" --column mail={quote_heading(table.heading_of('user'))}"
         plan.notes += [*table.notes(), *self._names.notes(), *self._unused.notes()]
         plan.notes += [self._leavers.note] if self._leavers else []
         plan.notes += self._lines.texts()
@@ -141,7 +141,9 @@ class Review:
                     f"no column is used for {name}, so its values are unused; add --column {name}=HEADING"
                 )
             elif words:
-                plan.warn_of_file(f"{name}: no row has {' or '.join(map(quoted, sorted(words)))}; check the spelling")
+                plan.warn_of_file(
+                    f"{name}: no row has {' or '.join(map(quote_heading, sorted(words)))}; check the spelling"
+                )
 
 
 def _contacts(person: Person) -> Iterator[str]:

@@ -9,7 +9,7 @@ from typing import Any, Final
 from connectors.countries import country_code
 from connectors.imports.errors import Problem, Skipped, another_header
 from connectors.imports.tables.cells import CORRECT, GROUPED, MARK, WITH_DECIMALS, MarkedText, is_empty, is_total
-from connectors.imports.tables.headings import folded, quoted
+from connectors.imports.tables.headings import fold_heading, quote_heading
 from connectors.imports.tables.rows import Row
 from connectors.imports.users.fields import (
     DASHES,
@@ -61,11 +61,13 @@ class UserRows:
         self.leavers = Leavers(table) if mapping.disable_leavers else None
         self._names = _Usernames(users)
         named = [(name, heading) for name, heading in zip(table.columns, table.headings, strict=True) if name]
-        self._labels = {name: f"{name} ({quoted(text)})" for name, text in named if folded(text) != folded(name)}
+        self._labels = {
+            name: f"{name} ({quote_heading(text)})" for name, text in named if fold_heading(text) != fold_heading(name)
+        }
         self._ambiguous_letters = _ambiguous_letters(users)
 
     def __iter__(self) -> Iterator[UserRow | Problem | Skipped]:
-        rows = self._users.mapping.decisions.applied(self._users.table.rows())
+        rows = self._users.mapping.decisions.apply_to_rows(self._users.table.rows())
         for count, (row, following) in enumerate(pairwise(chain(rows, (None,)))):
             if isinstance(row, Row):
                 yield self._read(row, count, is_last=following is None)
@@ -93,7 +95,7 @@ class UserRows:
             )
         if what := self._names.why_wrong(row.cells["user"]):
             return Problem(row.line, labeled("user", joined("; ", (what, CORRECT))))
-        found = self._validated(row)
+        found = self._validate_row(row)
         if isinstance(found, Problem) and self._headings.likeness([*row.cells.values()])[1] > 1:
             raise another_header(row.line)
         return found
@@ -102,7 +104,7 @@ class UserRows:
         cells = [*filter(str.strip, row.all_cells)]
         return len(cells) > 1 and all(self._headings.columns(cells))
 
-    def _validated(self, row: Row) -> UserRow | Problem:
+    def _validate_row(self, row: Row) -> UserRow | Problem:
         cells = {**row.cells, "mail": row.cells["user"]} if self._users.mail_is_user else row.cells
         values: dict[str, Any] = {}
         errors = []
@@ -121,7 +123,7 @@ class UserRows:
         if errors:
             return Problem(row.line, joined("; ", errors))
         try:
-            disabled_by = self._disabled_by(row, values.get("enabled"))
+            disabled_by = self._explain_disabling(row, values.get("enabled"))
         except ValueError as error:
             return Problem(row.line, str(error))
         if disabled_by:
@@ -145,7 +147,7 @@ class UserRows:
             raise UnknownWord
         return VALIDATORS[name](cell) if name in VALIDATORS else None
 
-    def _disabled_by(self, row: Row, enabled: bool | None) -> str:
+    def _explain_disabling(self, row: Row, enabled: bool | None) -> str:
         if self._users.mapping.decisions.disables(row.line):
             return "--disable-lines"
         if enabled is False:
@@ -156,8 +158,8 @@ class UserRows:
 def _ambiguous_letters(users: UserTable) -> frozenset[str]:
     """Return the letters for yes that a status column may use otherwise, such as T for "terminated"."""
     table = users.table
-    if "enabled" not in table.columns or folded(table.heading_of("enabled")) in map(
-        folded, ("enabled", *COLUMNS["enabled"])
+    if "enabled" not in table.columns or fold_heading(table.heading_of("enabled")) in map(
+        fold_heading, ("enabled", *COLUMNS["enabled"])
     ):
         return frozenset()
     cells = {row.cells["enabled"].lower() for row in table.first_rows()}
@@ -167,7 +169,7 @@ def _ambiguous_letters(users: UserTable) -> frozenset[str]:
 def _repeats_headings(row: Row, headings: Sequence[str]) -> bool:
     """Whether most cells repeat their heading. SuccessFactors writes technical headings, and then readable ones."""
     cells = [(cell, heading) for cell, heading in zip(row.all_cells, headings, strict=True) if cell.strip()]
-    return 2 * sum(folded(cell) == folded(heading) for cell, heading in cells) > len(cells) > 1
+    return 2 * sum(fold_heading(cell) == fold_heading(heading) for cell, heading in cells) > len(cells) > 1
 
 
 class _Usernames:
@@ -177,7 +179,7 @@ class _Usernames:
         table = users.table
         first = users.table.first_rows()
         names = [row.cells["user"] for row in first]
-        rows = [row for row in first if _filled(row) > 1]
+        rows = [row for row in first if _count_filled_cells(row) > 1]
         long = [name for name in names if not (name.isdecimal() and len(name) <= _GROUP_DIGITS)]
         padded = {len(name) for name in names if name[:1] == "0" and name.isdecimal() and type(name) is str}
         # All names are numbers, and a spreadsheet has added thousands separators, as in 983 and 1.056.
@@ -214,7 +216,7 @@ class _Usernames:
         is_title = (
             _REMARK.fullmatch(name)
             or (" " in name and not self._have_spaces)
-            or (self._have_other_cells and _filled(row) == 1)
+            or (self._have_other_cells and _count_filled_cells(row) == 1)
             or (name.isdecimal() and any(map(is_total, " ".join(row.all_cells).split())))
             or (not self._have_capitals and name != name.lower() and (says_left(name) or _is_country(name)))
         )
@@ -231,7 +233,8 @@ def _is_total(row: Row) -> bool:
     counts = [cell for cell in row.all_cells if cell.strip() and cell != name] if " " in name else []
     if len(counts) == 1 and len(counts[0]) <= _GROUP_DIGITS and is_total(f"{name} {counts[0]}"):  # "Subtotal Madrid", 2
         return True
-    if name[-1:].isalpha() and (not is_total(name) or (name in _ALSO_NAMES and _filled(row) == 1)):  # most names
+    # Most names.
+    if name[-1:].isalpha() and (not is_total(name) or (name in _ALSO_NAMES and _count_filled_cells(row) == 1)):
         return False
     first, *others = [name] if name else [cell for cell in row.all_cells if cell.strip()] or [""]
     if others and is_total(f"{first} {others[0]}"):  # "Total staff", with the number in the next cell
@@ -240,5 +243,5 @@ def _is_total(row: Row) -> bool:
     return is_total(first) and all(map(_NUMBER.fullmatch, others))
 
 
-def _filled(row: Row) -> int:
+def _count_filled_cells(row: Row) -> int:
     return sum(map(bool, map(str.strip, row.all_cells)))

@@ -16,9 +16,9 @@ from connectors.directory.run_state import (
     due_ms,
     is_full,
     options_digest,
-    packed,
+    pack_memory,
     some_of,
-    unpacked,
+    unpack_memory,
 )
 from connectors.directory.users import Problem, Trouble
 from watchword.people_calls import CHANGES_MAX
@@ -69,9 +69,9 @@ def test_the_largest_state_fits() -> None:
     memory = Memory(waiting=waiting, leaving=leaving, mark="m" * 100, error="ä" * ERROR_MAX)
     memory = memory.with_problems(problems, anew=True)
     assert (memory.problems, len(memory.told)) == (CHANGES_MAX, PROBLEMS_MAX)
-    assert len(packed(memory)) <= MEMORY_BYTES_MAX
-    assert unpacked(packed(memory)) == memory
-    assert unpacked(b"\xc1") == unpacked(b"") == Memory()
+    assert len(pack_memory(memory)) <= MEMORY_BYTES_MAX
+    assert unpack_memory(pack_memory(memory)) == memory
+    assert unpack_memory(b"\xc1") == unpack_memory(b"") == Memory()
 
 
 def test_problems_stay_until_the_next_full_comparison() -> None:
@@ -83,10 +83,10 @@ def test_problems_stay_until_the_next_full_comparison() -> None:
 
 def test_troubles_that_release_0_3_0_cannot_show_are_stored_apart() -> None:
     memory = Memory().with_problems(tuple(Problem("anna", each, "") for each in Trouble), anew=True)
-    seen_by_release = {each["trouble"] for each in msgpack.decode(packed(memory))["told"]}
+    seen_by_release = {each["trouble"] for each in msgpack.decode(pack_memory(memory))["told"]}
     later = {"hidden_state", "hidden_members", "missing_group", "unwatched", "well_known"}
     assert set(memory.troubles) - seen_by_release == later
-    assert set(unpacked(packed(memory)).told) == set(memory.told)
+    assert set(unpack_memory(pack_memory(memory)).told) == set(memory.told)
 
 
 def test_when_a_full_comparison_is_due() -> None:

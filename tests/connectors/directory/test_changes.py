@@ -23,7 +23,7 @@ from connectors.directory.options import AttributeOptions, ItemOptions
 from connectors.directory.plan import KnownUser, plan, still_enabled
 from connectors.directory.rule_groups import follow_groups
 from connectors.directory.users import Entry, UserDetails
-from connectors.lease import under_lease
+from connectors.lease import run_under_lease
 from demo.directory.server import LdapServer
 from tests.support.directory.hidden import Connector
 from tests.support.rules import directory
@@ -199,7 +199,7 @@ async def test_changes_and_then_a_full_run_end_like_a_full_run_alone(tmp_path, m
             accounts.grow_old()
             early = await groups_of_accounts(both, accounts)
             client = both.org.role("connector")
-            await under_lease(client, "directory", partial(follow_groups, client, load_configuration(both.file)))
+            await run_under_lease(client, "directory", partial(follow_groups, client, load_configuration(both.file)))
             assert early == await groups_of_accounts(both, accounts), "reading all members has found other groups"
             left, _ = await both.sync(), await full.sync()
             assert not left.changes or before - accounts.accounts.keys(), "a change has waited for the full run"
@@ -282,7 +282,7 @@ async def test_the_list_of_all_groups_from_an_earlier_node_is_asked_for_once(mon
 
 async def test_a_nodes_answers_follow_the_changes(tmp_path, monkeypatch):
     """The tables grow so much that records move to other pieces."""
-    monkeypatch.setattr(copy_on_write, "PIECE", 1)
+    monkeypatch.setattr(copy_on_write, "RECORDS_PER_PIECE", 1)
     monkeypatch.setattr(copy_on_write, "PIECES_MIN", 2)
     monkeypatch.setattr(cluster, "ACCOUNTS_A_CALL", 1)
     random, unmatched, bound, stored = Random(0), set(), set(), {}

@@ -10,7 +10,7 @@ from connectors.directory.configuration import Access
 from connectors.directory.connection import Connection, read_from_any
 from connectors.errors import DirectoryRefused, DirectoryUnavailable
 from connectors.ldap import Scope
-from connectors.ldap_entries import canonical_name, domain_of, escaped, standard_filter
+from connectors.ldap_entries import canonical_name, domain_of, escape_for_filter, standard_filter
 from connectors.outgoing import Failover
 from tests.support.directory.scripted_ldap import answering, scripted_server
 
@@ -92,4 +92,4 @@ def test_filters_may_be_written_as_for_ldapsearch() -> None:
     assert standard_filter("(&(!a:1.2.3:=2)( ! cn=a!)(! (sn=*)))") == "(&(!(a:1.2.3:=2))(!(cn=a!))(!(sn=*)))"
     assert standard_filter("(&\n  (cn=a b \\(c\\))\t(!(sn=*))\n)") == r"(&(cn=a b \28c\29)(!(sn=*)))"
     value = "a\\ (*) & \\(b "
-    assert sansldap.LDAPFilter.from_string(standard_filter(f"(cn={escaped(value)})")).value == value.encode()
+    assert sansldap.LDAPFilter.from_string(standard_filter(f"(cn={escape_for_filter(value)})")).value == value.encode()

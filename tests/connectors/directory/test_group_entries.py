@@ -148,12 +148,12 @@ async def test_a_deleted_group_that_selects_users_is_gone_and_they_stay(tmp_path
 async def test_all_names_are_listed_and_only_changed_parts_are_stored(tmp_path, capsys):
     async with with_openldap(tmp_path) as (org, slapd, connector):
         slapd.change(group("Sales", "berta") + group("Ärzte", "anna") + group("sales", "anna", below=LISTS))
-        unchanged = {key: org.node.state.packed(GROUP_NAMES, key) for key in org.node.state.keys(GROUP_NAMES)}
+        unchanged = {key: org.node.state.read_packed(GROUP_NAMES, key) for key in org.node.state.keys(GROUP_NAMES)}
         await connector.sync(full=False)
         assert await listed(org) == [f"cn=Sales,{GROUPS}", f"cn=sales,{LISTS}", "Kiosks", "Ärzte"]
         assert await listed(org, "äRZ") == ["Ärzte"]
         assert await connector.members() == {"anna"}, "the members of an unused group are stored"
-        assert all(org.node.state.packed(GROUP_NAMES, key) is each for key, each in unchanged.items())
+        assert all(org.node.state.read_packed(GROUP_NAMES, key) is each for key, each in unchanged.items())
 
         found = await org.operator.check_groups(["Acounting", "directory:ärzte", "Sales"])
         assert [(each.group, len(each.spellings)) for each in found] == [("acounting", 0), ("sales", 2)]

@@ -199,7 +199,7 @@ async def test_a_user_who_arrives_while_a_group_is_unreadable_may_be_a_member(tm
         kinds = [(await org.assess(name, application)).kind for application in ("wiki", "vpn")]
         state = org.node.state
         return membership(
-            state, SourcedGroup.of("directory:staff"), name, state.position.stamp_ms, Purpose.HELPDESK
+            state, SourcedGroup.parse("directory:staff"), name, state.position.stamp_ms, Purpose.HELPDESK
         ).name, *kinds
 
     staff = f"cn=staff,{GROUPS}"

@@ -13,9 +13,9 @@ from connectors.directory.active_directory import SID, sid_text
 from connectors.directory.configuration import load_configuration
 from connectors.directory.connection import read_from_any
 from connectors.directory.reading import reader_of
-from connectors.directory.run_state import unpacked
+from connectors.directory.run_state import unpack_memory
 from connectors.ldap import Scope, Session
-from connectors.ldap_entries import LdapEntry, escaped
+from connectors.ldap_entries import LdapEntry, escape_for_filter
 from tests.support.directory import examples, samba
 from tests.support.directory.examples import INNER, STAFF, VPN, person
 from tests.support.directory.hidden import Connector, domain
@@ -50,7 +50,7 @@ async def test_the_members_are_those_that_the_controller_finds_itself(tmp_path, 
     async def compare(connection):
         reader, sizes = reader_of(connection, configuration.options), set()
         for group in GROUPS:
-            condition = f"(&(objectClass=user)(memberOf:{IN_CHAIN}:={escaped(group)}))"
+            condition = f"(&(objectClass=user)(memberOf:{IN_CHAIN}:={escape_for_filter(group)}))"
             expected = sorted(each.name for each in await connection.search(STAFF, Scope.SUBTREE, condition, ["cn"]))
             found = await reader.members(group)
             assert (sorted(each.name for each in found.entries), found.problems) == (expected, ()), f"{group} differs"
@@ -88,7 +88,7 @@ class Forest:
 async def test_groups_are_followed_through_another_domain(is_catalog, through):
     chain = ["CN=A,DC=one", *through, "CN=D,DC=one"]
     forest = Forest({name: chain[at + 1 : at + 2] for at, name in enumerate(chain)}, is_catalog=is_catalog)
-    nesting = await domain_groups.nesting_of(forest, "DC=one", chain[:1], {"one"})
+    nesting = await domain_groups.read_nesting(forest, "DC=one", chain[:1], {"one"})
     assert list(nesting.parents) == chain
     assert {each.trouble for each in nesting.problems} == {"other_domain"}
 
@@ -120,7 +120,7 @@ async def test_a_group_that_times_out_keeps_its_members_and_others_change(domain
         await connector.sync(full=False)
         assert await members() == {"early": ["bert"], "slow": ["anna"], "tardy": ["bert"]}, "a group was not updated"
         assert re.findall(r'group "(\w+)": the search .*? \(no answer within', connector.status()) == ["slow"]
-        assert unpacked((await org.operator.get_connector("directory")).memory).failed_servers == ()
+        assert unpack_memory((await org.operator.get_connector("directory")).memory).failed_servers == ()
 
         timeouts += ["at one server"]
         await connector.sync(full=False)

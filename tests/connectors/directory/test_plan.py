@@ -94,7 +94,7 @@ def test_an_interrupted_run_leads_to_the_same_result(
             assert not wanted.active, "an enabled person is missing"
             continue
         assert (there.id, there.left_ms) == (key, 0)
-        assert wanted.person.differing(there.person) == UserDetails()
+        assert wanted.person.find_differences(there.person) == UserDetails()
     for there in cluster.users.values():
         assert there.id in after or (there.left_ms and not there.person.enabled)
 

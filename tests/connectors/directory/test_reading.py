@@ -25,7 +25,7 @@ class WithoutIds:
     async def search(self, *_: object) -> list[LdapEntry]:
         return [LdapEntry(f"uid={name}", {"uid": (name.encode(),)}) for name in ("anna", "berta")]
 
-    async def converted(self, *arguments: Any) -> Any:
+    async def search_and_convert(self, *arguments: Any) -> Any:
         return arguments[-1](await self.search())
 
 

@@ -101,6 +101,6 @@ async def test_the_groups_of_earlier_reviews_make_room(org, monkeypatch):
         await org.operator.review_change(ProposedChange(rule(f"groups = [{names}]").encode()), reading_s=1e-9)
         wanted = (await org.role("connector").get_wanted_groups("directory")).names
         assert sum(each[0] == letter for each in wanted) > 90
-        assert len(org.node.state.packed(REVIEWED_GROUPS, b"")) < 18_000
+        assert len(org.node.state.read_packed(REVIEWED_GROUPS, b"")) < 18_000
     monkeypatch.setattr(reviewed_groups, "_REPORT_BYTES_MAX", 1_000)
     assert len((await org.role("connector").get_wanted_groups("directory")).names) < 10, "a report could be too large"

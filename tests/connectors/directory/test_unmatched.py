@@ -9,7 +9,7 @@ import pytest
 from cluster.state.staff.records import STAFF as STAFF_ROLES
 from connectors.directory.unmatched import entries_by_name, state_of
 from connectors.directory.users import Entry
-from connectors.lease import under_lease
+from connectors.lease import run_under_lease
 from tests.support.directory import examples, openldap, samba
 from tests.support.directory.examples import PEOPLE, STAFF
 from tests.support.directory.hidden import Connector, domain
@@ -123,7 +123,7 @@ async def test_an_account_is_learned_for_a_user_whom_the_last_release_has_disabl
         await org.operator.set_settings(Settings(follow_disabled_accounts=True))
         client, found = org.role("connector"), dict.fromkeys(("lena", "otto"), AccountState.ACCOUNT_STATE_DISABLED)
         org.node.now_ms += 1000
-        await under_lease(client, "directory", lambda lease: client.report_accounts(lease.name, lease.epoch, found))
+        await run_under_lease(client, "directory", lambda lease: client.report_accounts(lease.name, lease.epoch, found))
         slapd.change(passed_on("otto"))
         (problem,) = (each for each in (await connector.sync()).problems if each.who == "otto")
         assert "a disabled user has this name" in problem.where
@@ -159,7 +159,7 @@ async def test_active_directory_finds_disabled_and_expired_accounts_under_each_s
 
         await org.add("example.test\\carl", token=False)  # as release 0.6.0 disables a user, without an ID
         client, found = org.role("connector"), {"example.test\\carl": AccountState.ACCOUNT_STATE_DISABLED}
-        await under_lease(client, "directory", lambda lease: client.report_accounts(lease.name, lease.epoch, found))
+        await run_under_lease(client, "directory", lambda lease: client.report_accounts(lease.name, lease.epoch, found))
         await connector.sync()
         leavers = await client.list_unmatched_leavers()
         assert leavers["example.test\\carl"] == leavers["carl"] != set()

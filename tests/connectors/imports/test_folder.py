@@ -49,11 +49,11 @@ def test_files_are_found_claimed_and_moved_with_a_report(tmp_path: Path) -> None
     (tmp_path / "link.csv").symlink_to("/etc/passwd")
     assert sorted(folder.present()) == ["a.csv", "link.csv"]
     claimed = folder.claim("a.csv")
-    assert (folder.claimed(), sorted(folder.present())) == ([claimed], ["link.csv"])
+    assert (folder.list_claimed_files(), sorted(folder.present())) == ([claimed], ["link.csv"])
     with pytest.raises(FileNotFoundError):
         folder.claim("a.csv")  # as if another machine had claimed it
     folder.finish(claimed, ["line 7: no"], good=False, imported=state_of(claimed))
-    assert folder.claimed() == []
+    assert folder.list_claimed_files() == []
     name = "20261217T080000.000000Z-a.csv"
     assert sorted(path.name for path in (tmp_path / "failed").glob("*")) == [name, f"{name}.report.txt"]
     assert (tmp_path / "failed" / f"{name}.report.txt").read_text() == "line 7: no\n"
@@ -103,12 +103,12 @@ def test_long_names_are_shortened(tmp_path: Path, name: str) -> None:
     for each in (name, "яяя.csv"):
         (tmp_path / each).write_text(each)
         claimed = folder.claim(each)
-        Checkpoint.beside(claimed, "").store()
+        Checkpoint.load_or_create(claimed, "").store()
         folder.finish(claimed, [], good=True, imported=state_of(claimed))
         done = tmp_path / "done" / claimed.name
         assert (done.read_text(), done.suffix) == (each, ".csv")
         assert done.name.partition("-")[2][:100] == each[:100]
-    assert folder.claimed() == []
+    assert folder.list_claimed_files() == []
 
 
 async def test_a_missing_folder_is_used_once_it_is_mounted(tmp_path: Path) -> None:

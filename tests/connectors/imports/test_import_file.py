@@ -9,7 +9,7 @@ import pytest
 
 from connectors.errors import ConfigurationError
 from connectors.imports.drop_folder.configuration import load_configuration
-from connectors.imports.drop_folder.import_file import import_file, in_configuration
+from connectors.imports.drop_folder.import_file import import_file, reword_for_configuration
 from connectors.imports.users.fields import advice_on_words
 from tests.connectors.imports.fake_tokens import BASE32, SECRET, Cluster, container
 from tests.connectors.imports.fake_users import Cluster as UserCluster
@@ -49,10 +49,10 @@ async def test_tokens_are_decrypted_and_assigned_by_serial_number(tmp_path: Path
 
 
 def test_a_report_advises_what_the_configuration_has() -> None:
-    assert in_configuration("name it with --column user=HEADING, or --ignore-columns") == (
+    assert reword_for_configuration("name it with --column user=HEADING, or --ignore-columns") == (
         'name it with user = "HEADING" under [columns] in the configuration, or the option ignore_columns'
     )
-    assert in_configuration('say --column mail="A" --column phone="B"') == (
+    assert reword_for_configuration('say --column mail="A" --column phone="B"') == (
         'say mail = "A" and phone = "B" under [columns] in the configuration'
     )
 
@@ -72,7 +72,7 @@ def test_options_that_no_file_could_be_read_with_are_refused_at_the_start(tmp_pa
 
 
 def test_the_configuration_says_what_words_mean(tmp_path: Path) -> None:
-    advice = in_configuration(advice_on_words("enabled"))
+    advice = reword_for_configuration(advice_on_words("enabled"))
     assert advice.endswith('WORD = "no" under [values.enabled] in the configuration')
     path = configured(tmp_path, KEY.hex())
     text = path.read_text()

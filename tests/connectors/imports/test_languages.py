@@ -40,5 +40,5 @@ def test_a_stored_language_comes_back_from_our_export_as_it_is(tag: str) -> None
 
 
 def test_the_option_that_the_note_names_makes_a_country_of_a_code() -> None:
-    reading = UserMapping(decisions=Decisions.of(["language:uk=en"], [], []))
+    reading = UserMapping(decisions=Decisions.from_options(["language:uk=en"], [], []))
     assert only("user,language\nben,uk\n", reading).person.language == "en"

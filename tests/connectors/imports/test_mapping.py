@@ -9,7 +9,7 @@ from connectors.imports.errors import ColumnsNeeded, FileRefused, Problem
 from connectors.imports.proposals import Unconfirmed
 from connectors.imports.tables.source import SourceFile
 from connectors.imports.tokens.assignments import assignments_in
-from connectors.imports.tokens.mentions import mentioned_in
+from connectors.imports.tokens.mentions import find_mentioned_settings
 from connectors.imports.tokens.model import TokenDefaults, TokenFile, TokenMapping, settings_of
 from connectors.imports.tokens.reading import read_tokens
 from connectors.imports.users.mapping import UserMapping, read_users
@@ -196,7 +196,7 @@ def test_a_remark_never_sets_an_interval(tmp_path: Path) -> None:
     ],
 )
 def test_what_a_text_mentions(text: str, settings: dict[str, str]) -> None:
-    assert mentioned_in(text) == settings
+    assert find_mentioned_settings(text) == settings
 
 
 def test_unclear_token_columns_are_asked_for_at_once(tmp_path: Path) -> None:

@@ -29,7 +29,7 @@ async def run(path: Path, cluster: Cluster, *, partial: bool = False) -> tuple[O
 
     with SourceFile(path) as source:
         work = UserImport(source, read_users(source, UserMapping()), problems.append, sleep=sleep)
-        checkpoint = Checkpoint.beside(path, work.identity("", partial=partial))
+        checkpoint = Checkpoint.load_or_create(path, work.identity("", partial=partial))
         outcome = await work.run(cluster, checkpoint, None, partial=partial)
         checkpoint.remove()
         return outcome, problems
@@ -128,7 +128,9 @@ async def test_other_tasks_run_while_done_rows_are_skipped(tmp_path: Path) -> No
         work = UserImport(
             source, read_users(source, UserMapping()), print, lambda what, *_: shown.add(what), sleep=sleep
         )
-        await work.run(Cluster(), Checkpoint.beside(path, work.identity("", partial=False)), None, partial=False)
+        await work.run(
+            Cluster(), Checkpoint.load_or_create(path, work.identity("", partial=False)), None, partial=False
+        )
     assert len(turns) == 5, "one for each batch, including those that were done before"
     assert shown == {"importing"}, "the rows were checked again"
 
@@ -157,13 +159,13 @@ async def test_progress_is_stored_once_a_second_for_the_case_of_a_crash(tmp_path
     stored = []
 
     async def sleep(_seconds: float) -> None:
-        stored.append((Checkpoint.beside(path, "of").line - 3) / CHANGED_MAX)
+        stored.append((Checkpoint.load_or_create(path, "of").line - 3) / CHANGED_MAX)
 
     with SourceFile(path) as source:
         work = UserImport(
             source, read_users(source, UserMapping()), print, monotonic=lambda: len(stored) / 2, sleep=sleep
         )
-        await work.change(Cluster(), Checkpoint.beside(path, "of"), None)
+        await work.change(Cluster(), Checkpoint.load_or_create(path, "of"), None)
     assert stored == [0, 0, 2, 2, 4, 4]
 
 
@@ -177,7 +179,7 @@ async def test_the_pause_after_an_outage_is_short(tmp_path: Path) -> None:
 
     with SourceFile(path) as source:
         work = UserImport(source, read_users(source, UserMapping()), print, monotonic=lambda: next(times), sleep=sleep)
-        await work.change(Cluster(), Checkpoint.beside(path, work.identity("", partial=False)), None)
+        await work.change(Cluster(), Checkpoint.load_or_create(path, work.identity("", partial=False)), None)
     assert pauses == [PAUSE_S_MAX]
 
 

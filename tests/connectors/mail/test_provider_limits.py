@@ -8,7 +8,7 @@ import structlog
 from connectors.mail.configuration import load_configuration
 from connectors.mail.delivery import Delivery, Fate, greeting
 from connectors.mail.outbox import LIMIT_RETRY_S, Outbox
-from connectors.mail.refusals import judged
+from connectors.mail.refusals import interpret_refusal
 from tests.support.mail.outbox import LEASE, Cluster, Server, outbox
 from watchword.v1.people_pb2 import MAIL_KIND_LOCKED_OUT, MAIL_KIND_NEW_USER, Mail
 
@@ -71,7 +71,7 @@ async def test_a_rollout_leaves_part_of_the_daily_limit_for_urgent_email():
     ],
 )
 def test_daily_limits_are_recognized(text):
-    assert (judged(550, text).at_daily_limit, judged(550, text).final) == (True, False)
+    assert (interpret_refusal(550, text).at_daily_limit, interpret_refusal(550, text).final) == (True, False)
 
 
 def test_the_greeting_is_a_full_name_or_an_address_literal():

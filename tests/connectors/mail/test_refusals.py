@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from connectors.mail.refusals import judged, login_advice, without_private
+from connectors.mail.refusals import interpret_refusal, login_advice, without_private
 
 
 @pytest.mark.parametrize(
@@ -25,7 +25,7 @@ from connectors.mail.refusals import judged, login_advice, without_private
     ],
 )
 def test_an_address_that_does_not_exist_is_final(code: int, text: str) -> None:
-    refusal = judged(code, text)
+    refusal = interpret_refusal(code, text)
     assert refusal.final
     assert "anna" not in refusal.why
 
@@ -71,7 +71,7 @@ def test_an_address_that_does_not_exist_is_final(code: int, text: str) -> None:
     ],
 )
 def test_a_servers_trouble_is_no_mails_failure(code: int, text: str, why: str) -> None:
-    refusal = judged(code, text)
+    refusal = interpret_refusal(code, text)
     assert not refusal.final
     assert refusal.why.startswith(why)
 
@@ -96,13 +96,13 @@ def test_the_advice_after_a_refused_login() -> None:
 
 
 def test_a_server_that_takes_the_password_and_then_no_mail() -> None:
-    refusal = judged(550, "5.7.30 Basic authentication is not supported for Client Submission.")
+    refusal = interpret_refusal(550, "5.7.30 Basic authentication is not supported for Client Submission.")
     assert (refusal.final, "server.oauth instead" in refusal.why) == (False, True)
 
 
 @pytest.mark.parametrize("text", ["5.1.1 <it@x.test> is not a valid mailbox", "5.1.1 Absender unbekannt"])
 def test_an_unknown_sender_is_no_unknown_recipient(text: str) -> None:
-    refusal = judged(550, text, "it@x.test")
+    refusal = interpret_refusal(550, text, "it@x.test")
     assert (refusal.final, refusal.why) == (False, "550 5.1.1: it refuses the sender")
 
 

@@ -59,7 +59,7 @@ async def account_of(directory: Path, text: str) -> AsyncIterator[Account]:
     accounts = load_configuration(configuration_file(directory, text, "secret")).accounts()
     accounts.open()
     try:
-        yield accounts.of("DE")
+        yield accounts.choose_for_country("DE")
     finally:
         await accounts.close()
 

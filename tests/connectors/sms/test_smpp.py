@@ -38,7 +38,7 @@ class Connector:
     def __init__(self, file: Path) -> None:
         configuration = load_configuration(file)
         self.accounts = configuration.accounts()
-        self.account = self.accounts.of("DE")
+        self.account = self.accounts.choose_for_country("DE")
         self.texts = Texts(configuration.options, self.accounts, structlog.get_logger())
         self.reports: list[tuple[int, str]] = []
         self.jobs: list[asyncio.Task[None]] = []

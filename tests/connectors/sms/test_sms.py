@@ -49,7 +49,7 @@ async def sent(path: Path, to: str = "+493023125001") -> Sending:
     accounts = load_configuration(path).accounts()
     try:
         accounts.open()
-        account = accounts.of("DE")
+        account = accounts.choose_for_country("DE")
         return await account.send(Text("r", to, TEXT, account.sender))
     finally:
         await accounts.close()
@@ -217,7 +217,9 @@ async def test_another_implementation_reads_the_parts_of_a_long_text(centre: tup
 async def test_a_message_center_that_refuses_the_password(centre: tuple[int, Any], tmp_path: Path) -> None:
     accounts = load_configuration(smpp_file(tmp_path, centre[0], "wrong")).accounts()
     accounts.open()
-    assert (await accounts.of("DE").send(Text("a", "+4930231250", "482913", "Watchword"))).fate is Fate.REFUSED
+    assert (
+        await accounts.choose_for_country("DE").send(Text("a", "+4930231250", "482913", "Watchword"))
+    ).fate is Fate.REFUSED
     assert "refuses this connector (ESME_RBINDFAIL)" in accounts.routes()[0].error
     await accounts.close()
 
@@ -273,6 +275,6 @@ countries = ["FR"]
 sender = "38015"
 """
     accounts = load_configuration(configured(tmp_path, http, more)).accounts()
-    american, french, german = (accounts.of(country) for country in ("CA", "FR", "DE"))
+    american, french, german = (accounts.choose_for_country(country) for country in ("CA", "FR", "DE"))
     assert [each.sender for each in (american, french, german)] == ["+12025550123", "38015", "Watchword"]
     assert french.provider is german.provider is not american.provider

@@ -13,7 +13,7 @@ from hypothesis import strategies as st
 from connectors.errors import ConfigurationError
 from connectors.syslog import trail as trail_module
 from connectors.syslog.configuration import load_configuration
-from connectors.syslog.message import event_message, framed
+from connectors.syslog.message import event_message, frame_message
 from connectors.syslog.trail import Place, Trail
 from watchword.v1.events_pb2 import AuditEvent, EventGap, ReadEventsRequest, ReadEventsResponse
 
@@ -37,7 +37,7 @@ def event(at_ms: int, index: int, number: int = 1) -> AuditEvent:
 
 
 async def places(node: Node, after: Place, now_ms: int = 1_000) -> list[Place]:
-    return [Place.of(each) async for each in Trail(node, after).events(now_ms) if isinstance(each, AuditEvent)]
+    return [Place.from_event(each) async for each in Trail(node, after).events(now_ms) if isinstance(each, AuditEvent)]
 
 
 async def test_more_events_than_a_node_returns_at_once_all_come_in_order(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -71,8 +71,8 @@ async def test_a_gap_is_told_once() -> None:
 @given(text=st.text(max_size=50))
 def test_no_text_ends_a_message_or_passes_for_another(text: str) -> None:
     made = event_message(AuditEvent(kind="verify", application=text, at_ms=1), "host", names=True)
-    length, _, message = framed(made, "octet-counting").partition(b" ")
-    assert framed(made, "newline") == message + b"\n"
+    length, _, message = frame_message(made, "octet-counting").partition(b" ")
+    assert frame_message(made, "newline") == message + b"\n"
     assert int(length) == len(message)
     assert b"\n" not in message
     assert json.loads(message.partition(b" - verify - ")[2]).get("application", "") == text

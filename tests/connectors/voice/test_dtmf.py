@@ -7,7 +7,7 @@ import struct
 
 import pytest
 
-from connectors.languages import built_in
+from connectors.languages import list_built_in_files
 from connectors.voice.dtmf import Keys, tones_of
 from connectors.voice.sip import sound_of
 from connectors.voice.tones import RATE_HZ, SAMPLE_BYTES
@@ -46,7 +46,9 @@ def test_a_lost_packet_does_not_double_a_key() -> None:
 
 
 def test_speech_and_signal_tones_are_no_keys() -> None:
-    speech = b"".join(sound_of(str(file)) for folder in built_in("calls").values() for file in folder.glob("*.wav"))
+    speech = b"".join(
+        sound_of(str(file)) for folder in list_built_in_files("calls").values() for file in folder.glob("*.wav")
+    )
     assert len(speech) > 100 * RATE_HZ * SAMPLE_BYTES
     assert Keys().feed(speech + linear(RINGING_TONE + TRITONE + VOICEMAIL)) == ""
 

@@ -19,7 +19,7 @@ from connectors.voice.prompts import Prompts
 from connectors.voice.trunks import Trunk
 from demo.telephones import telephone
 from demo.telephones.behavior import Behavior
-from demo.telephones.sound import HEAD_BYTES, Sound, offered
+from demo.telephones.sound import HEAD_BYTES, Sound, parse_offer
 from demo.telephones.telephone import Request, Telephones
 from factors.challenge import Effect, Outcome, State, event_of, step
 from tests.support.peers import faulty_peer
@@ -98,7 +98,7 @@ async def test_an_extension_is_dialed_in_tones_and_their_echo_accepts_nobody(
     def echo(sound: Sound, data: bytes, _address: object) -> None:
         if data[1] & 0x7F == 0:
             heard.extend(data[HEAD_BYTES:])
-            to, _ = offered(invitations[0].body)
+            to, _ = parse_offer(invitations[0].body)
             asyncio.get_running_loop().call_later(0.4, lambda: sound._transport and sound._transport.sendto(data, to))
 
     monkeypatch.setattr(Sound, "datagram_received", echo)
@@ -121,7 +121,7 @@ async def test_the_invitation_has_what_the_network_and_the_server_need(
         configuration = load_configuration(tmp_path / "voice.toml")
         async with sip_process(begin=configuration.begin) as process:
             assert await Line(process, configuration.prompts).through(*configuration.trunks) == ("BUSY", "")
-    (host, rtp_port), _ = offered(invitations[0].body)
+    (host, rtp_port), _ = parse_offer(invitations[0].body)
     assert (host, 20_000 <= rtp_port <= 20_099) == ("203.0.113.7", True)
     assert f"127.0.0.1:{port};" in invitations[0].get("via")
     supported = ",".join(value for name, value in invitations[0].headers if name == "supported")

@@ -9,13 +9,13 @@ from pathlib import Path
 import pytest
 
 from connectors.errors import ConfigurationError
-from connectors.languages import LANGUAGES, built_in
+from connectors.languages import LANGUAGES, list_built_in_files
 from connectors.voice import configuration
 from connectors.voice.configuration import Configuration, load_configuration
 from connectors.voice.messages import Closed
 from connectors.voice.options import AnswerOptions, Options, TrunkOptions
 from connectors.voice.prompts import PARTS, Prompts
-from connectors.voice.trunks import Trunk, caller_id_of, dialled, outcome_of, trunks_for
+from connectors.voice.trunks import Trunk, caller_id_of, format_for_trunk, outcome_of, trunks_for
 from watchword.v1 import errands_pb2 as errands
 from watchword.v1.challenges_pb2 import OUTCOME_BUSY, OUTCOME_NO_ANSWER
 
@@ -58,7 +58,7 @@ def test_a_registered_extension_calls_under_its_own_name() -> None:
 
 
 def test_numbers_and_answers_are_as_the_trunk_has_them() -> None:
-    assert dialled("+493012345x12,3", "00") == ("00493012345", "12,3")
+    assert format_for_trunk("+493012345x12,3", "00") == ("00493012345", "12,3")
     assert outcome_of(Closed(1, 486), AnswerOptions(), has_rung=False) == OUTCOME_BUSY
     assert outcome_of(Closed(1, 486), AnswerOptions(busy=(600,)), has_rung=False) is None
 
@@ -166,7 +166,7 @@ def test_the_manuals_example_is_valid(tmp_path: Path) -> None:
 
 def test_each_language_has_all_parts_and_a_known_voice() -> None:
     origins = (LANGUAGES / "README.md").read_text(encoding="utf-8")
-    for tag, folder in built_in("calls").items():
+    for tag, folder in list_built_in_files("calls").items():
         words = tomllib.loads((folder / "words.toml").read_text(encoding="utf-8"))
         assert set(words) == {file.stem for file in folder.glob("*.wav")} == PARTS
         assert f"| `{tag}` |" in origins
@@ -190,7 +190,7 @@ def test_sounds_of_your_own_are_checked(tmp_path: Path) -> None:
 
 
 def test_a_greeting_names_the_digit_and_may_be_the_applications_own(tmp_path: Path) -> None:
-    sounds = built_in("calls")
+    sounds = list_built_in_files("calls")
     own = tmp_path / "applications" / "VPN" / "de" / "hello.wav"
     own.parent.mkdir(parents=True)
     shutil.copy(sounds["de"] / "hello.wav", own)

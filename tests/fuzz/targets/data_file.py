@@ -11,7 +11,7 @@ import msgpack
 from cluster.node.errors import NodeError
 from cluster.node.storage.state_file import load_data_file
 from cluster.state.apply import State
-from cluster.state.invariants import violations
+from cluster.state.invariants import find_violations
 from datastore.datafile import verify_data_file
 from datastore.errors import DatastoreError
 from datastore.header import UNPACK_LIMITS
@@ -37,7 +37,7 @@ def fuzz_one(data: bytes) -> None:
     except (DatastoreError, NodeError) as error:
         one_line(error)
         return
-    found = [str(violation) for violation in violations(state)]
+    found = [str(violation) for violation in find_violations(state)]
     assert all(line.isprintable() for line in found), "a violation must be one printable line"
     records = list(state.records())
     assert list(State.load(state.position, records).records()) == records, (

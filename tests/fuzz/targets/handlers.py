@@ -261,7 +261,7 @@ async def _call(gate: Gate, handlers: dict[str, Any], method: str, client: str, 
     for done in context.done:
         done(context)
     assert context.code not in (grpc.StatusCode.INTERNAL, grpc.StatusCode.UNKNOWN), f"{method}: {context.code}"
-    assert gate.in_flight(method[1:].partition("/")[0]) == 0, "a finished call still counts as in flight"
+    assert gate.count_in_flight(method[1:].partition("/")[0]) == 0, "a finished call still counts as in flight"
 
 
 async def _behaved(guarded: Any, request: Any, context: Any) -> None:

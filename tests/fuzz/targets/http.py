@@ -3,7 +3,7 @@
 import asyncio
 from http import HTTPStatus
 
-from cluster.node.metrics.responder import HEAD_BYTES_MAX, HttpResponder, Page, _packed, parse_head
+from cluster.node.metrics.responder import HEAD_BYTES_MAX, HttpResponder, Page, _encode_response, parse_head
 
 _PAGES = {path: lambda: Page(HTTPStatus.OK, b"page") for path in ("/metrics", "/healthz")}
 _LOOP = asyncio.new_event_loop()
@@ -16,7 +16,7 @@ def fuzz_one(data: bytes) -> None:
         assert not data, "a request got no answer"
         return
     assert (page.status is HTTPStatus.OK) != bool(refused), "every answer but 200 counts as refused"
-    head, _, body = _packed(page).partition(b"\r\n\r\n")
+    head, _, body = _encode_response(page).partition(b"\r\n\r\n")
     assert head.startswith(b"HTTP/1.1 ")
     assert body == page.body
     if page.status is HTTPStatus.OK:

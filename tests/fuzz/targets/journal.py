@@ -11,7 +11,7 @@ from datastore.segment import (
     DEFAULT_LIMITS,
     HardState,
     JournalEntry,
-    Place,
+    SegmentPlace,
     SegmentSealer,
     pack_entry,
     pack_hard_state,
@@ -69,7 +69,7 @@ def _segments(data: bytes) -> list[bytes]:
 
 
 def _begin(sequence: int, reset: bool, index: int, term: int) -> tuple[StoredHeader, SegmentSealer]:
-    stored = segment_header(IDENTITY, Place(MEMBER, sequence, reset, index, term), KEYS, fixed_random)
+    stored = segment_header(IDENTITY, SegmentPlace(MEMBER, sequence, reset, index, term), KEYS, fixed_random)
     return stored, SegmentSealer(stored, KEYS.active)
 
 

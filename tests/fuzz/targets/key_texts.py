@@ -18,7 +18,7 @@ from tests.fuzz.targets.sealing import KEYS, PATH, disk, fixed_random, one_line
 from tools.install import kit_file
 from watchword.errors import InvalidArgument
 
-_RECOVERY = RecoveryKey.of(bytes(range(32)))
+_RECOVERY = RecoveryKey.from_key(bytes(range(32)))
 _KIT = kit_file.Kit("kit", {kit_file.KEK: b"key"})
 
 
@@ -44,7 +44,7 @@ def fuzz_one(data: bytes) -> None:
     _refused_or(lambda: load_recipient(disk(), "recipient:" + data.decode("latin-1")))
     read_record(disk(data, record_path(PATH)), PATH)
     with suppress(InvalidArgument):
-        assert kit_file.opened("it", kit_file.body_of("it", data), "passphrase") == _KIT
+        assert kit_file.open_kit("it", kit_file.body_of("it", data), "passphrase") == _KIT
 
 
 def _refused_or(read: object) -> None:
@@ -65,6 +65,6 @@ def seeds() -> dict[str, bytes]:
         "costly": passphrase.replace("8192", str(ARGON2_MEMORY_KIB)).encode(),
         "recovery": recovery_text(_RECOVERY).encode(),
         "recipient": recipient_text(_RECOVERY.recipient).encode(),
-        "kit": kit_file.sealed(_KIT, "passphrase", fixed_random),
+        "kit": kit_file.seal_kit(_KIT, "passphrase", fixed_random),
         "record": files.contents(record_path(PATH)),
     }

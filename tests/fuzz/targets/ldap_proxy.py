@@ -27,7 +27,7 @@ def handle(frame: bytes) -> None:
     request = frames.message_of(frame)
     assert frames.message_of(request.encode()) == request
     with suppress(Malformed):
-        responses.filtered(frame, referrals=False)
+        responses.filter_frames(frame, referrals=False)
         responses.bind_result(replace(request, tag=Operation.BIND), frame)  # as the directory's response
     match requests.decide(request, is_private=True, is_bound=False):
         case Bind(name, password):

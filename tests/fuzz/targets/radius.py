@@ -20,7 +20,7 @@ _SEALER = StateSealer(SECRET, 120, lambda: 0.0)
 def fuzz_one(data: bytes) -> None:
     how, rest = (data[0] % 2, data[1:]) if data else (DATAGRAM, b"")
     try:
-        packet = packets.framed(rest if how == DATAGRAM else proven(rest))
+        packet = packets.extract_packet(rest if how == DATAGRAM else proven(rest))
     except Discarded:
         return
     for required in (True, False):
@@ -45,9 +45,11 @@ def answered(request: packets.Request) -> None:
         message_of(request)
     state = request.value(Type.STATE)
     assert state is None or _SEALER.open(state, "vpn", "alice") is Unusable.UNRECOGNIZED, "a forged State is accepted"
-    merging.replaced(request.attributes, merging.merged(merging.added_up([request.attributes]), request.attributes))
+    merging.find_replaced_labels(
+        request.attributes, merging.merge_attributes(merging.added_up([request.attributes]), request.attributes)
+    )
     answer = packets.reply(request, Code.ACCESS_REJECT)
-    assert packets.framed(answer) == answer
+    assert packets.extract_packet(answer) == answer
     assert answer[20] == Type.MESSAGE_AUTHENTICATOR
 
 

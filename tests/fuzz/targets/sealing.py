@@ -9,7 +9,7 @@ from tests.support.datastore.memory_files import MemoryFiles
 
 IDENTITY = Identity("c0" * 16, 1, "1c" * 16)
 MEMBER = "3e" * 16
-KEYS = KeyRing(KeyEncryptionKey.of(bytes(range(KEY_BYTES))), DataKey("0d" * 8, bytes(range(1, KEY_BYTES + 1))))
+KEYS = KeyRing(KeyEncryptionKey.from_key(bytes(range(KEY_BYTES))), DataKey("0d" * 8, bytes(range(1, KEY_BYTES + 1))))
 DIRECTORY = "/node"
 PATH = f"{DIRECTORY}/file"
 

@@ -10,7 +10,7 @@ import hmac
 from pyrad.packet import AuthPacket
 
 from frontends.radius import dictionary, packets
-from frontends.radius.attribute_encryption import ASCEND, Encryption, decrypted, encrypted
+from frontends.radius.attribute_encryption import ASCEND, Encryption, decrypt_attributes, encrypt_attributes
 from frontends.radius.errors import Discarded
 from frontends.radius.packets import Attribute, Code, Hop, Type
 from frontends.radius.upstream import is_reply_to
@@ -32,7 +32,7 @@ def fuzz_one(data: bytes) -> None:
         answer = _LOOP.run_until_complete(_taken(datagram, required))
         if answer is not None:
             code, attributes = answer
-            whole = packets.framed(datagram)
+            whole = packets.extract_packet(datagram)
             assert whole[4:20] == _proof(whole[:4], whole[20:]), "a forged answer is accepted"
             assert (code, packets.attribute_bytes(attributes)) == (whole[0], whole[20:])
             _passed_on(attributes)
@@ -48,14 +48,14 @@ async def _taken(datagram: bytes, required: bool) -> tuple[int, tuple[Attribute,
 
 
 def _passed_on(attributes: tuple[Attribute, ...]) -> None:
-    readable = tuple(decrypted(attributes, _ENCRYPTIONS, _HOP))
-    assert tuple(encrypted(readable, _ENCRYPTIONS, _HOP)) == attributes, "the values have changed"
+    readable = tuple(decrypt_attributes(attributes, _ENCRYPTIONS, _HOP))
+    assert tuple(encrypt_attributes(readable, _ENCRYPTIONS, _HOP)) == attributes, "the values have changed"
 
 
 def _may_stand(attributes: bytes) -> bool:
     """Whether an answer may have these attributes: valid lengths, and no Proxy-State, since the request had none."""
     try:
-        whole = packets.framed(proven(attributes))
+        whole = packets.extract_packet(proven(attributes))
     except Discarded:
         return False
     return all(kind != Type.PROXY_STATE for kind, _ in packets.attributes_of(whole[packets.HEADER_BYTES :]))

@@ -2,7 +2,7 @@
 
 from contextlib import suppress
 
-from frontends.entra.asked import EntraRequest, NotAsked, asked, claims_of, key_id, user_of
+from frontends.entra.asked import EntraRequest, NotAsked, claims_of, key_id, user_of, validate_request
 from frontends.entra.clouds import cloud_of
 from frontends.entra.options import EntraOptions
 from frontends.web.forms import FormError, FormSealer, fields_of
@@ -20,7 +20,7 @@ def fuzz_one(data: bytes) -> None:
         return
     assert SEALER.open("entra", form.get("page", ""), EntraRequest) is None, "a forged form is accepted"
     with suppress(NotAsked):
-        wanted, _ = asked(form, OPTIONS, CLOUD)
+        wanted, _ = validate_request(form, OPTIONS, CLOUD)
         assert wanted.nonce
     hint = form.get("id_token_hint", "")
     key_id(hint)

@@ -10,7 +10,7 @@ import httpx
 import pytest
 
 from demo.telephones.passkey import Browser
-from frontends.site.reading import parsed
+from frontends.site.reading import parse_site_file
 from tests.support.console.fake import MARKUP
 from tests.support.portal.visitor import title
 from tests.support.rules.organization import PHONE, Organization, organization
@@ -69,7 +69,7 @@ class Desk:
         return await self.browser.post("/console/people/import", files=files)
 
     async def applications(self) -> dict:
-        return parsed((await self.operator.get_site()).file)["applications"]
+        return parse_site_file((await self.operator.get_site()).file)["applications"]
 
 
 def fields_in(page: httpx.Response, path: str) -> dict[str, str]:

@@ -9,7 +9,7 @@ from dataclasses import dataclass, field
 from typing import Any
 
 from connectors.directory.approval import new_waiting
-from connectors.directory.run_state import Memory, packed
+from connectors.directory.run_state import Memory, pack_memory
 from connectors.directory.users import Problem, Trouble
 from tests.support.web.in_process import FakeCluster
 from watchword import errors
@@ -319,4 +319,4 @@ def a_memory() -> bytes:
     """What the directory connector stores while a run waits."""
     waiting = new_waiting([str(number) for number in range(130)], NOW_MS)
     memory = Memory(people=812, ended_ms=NOW_MS, waiting=waiting, leaving=("carl", "dora"))
-    return packed(memory.with_problems((Problem("CN=Zoe", Trouble.NO_ADDRESS, "mail"),), anew=True))
+    return pack_memory(memory.with_problems((Problem("CN=Zoe", Trouble.NO_ADDRESS, "mail"),), anew=True))

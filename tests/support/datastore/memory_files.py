@@ -20,7 +20,7 @@ from collections.abc import Callable
 from dataclasses import dataclass, field
 
 from datastore.errors import AlreadyExists, InUse, NotFound, StorageFailed
-from datastore.files import Stamp
+from datastore.files import FileVersion
 
 SECTOR_BYTES = 512
 
@@ -33,8 +33,8 @@ class _Inode:
     stable_size: int = 0
     stable_tail: bytes = b""
 
-    def stamp(self) -> Stamp:
-        return Stamp(0, id(self), 0o600, len(self.data), zlib.crc32(self.data))
+    def stamp(self) -> FileVersion:
+        return FileVersion(0, id(self), 0o600, len(self.data), zlib.crc32(self.data))
 
     def lose_unsynced(self, chance: random.Random) -> None:
         if self.stable_tail and chance.random() < 0.5:
@@ -115,7 +115,7 @@ class MemoryFile:
     def size(self) -> int:
         return len(self._inode.data)
 
-    def stamp(self) -> Stamp:
+    def read_version(self) -> FileVersion:
         return self._inode.stamp()
 
     def truncate(self, size: int) -> None:
@@ -202,7 +202,7 @@ class MemoryFiles:
         parent, name = os.path.split(path)
         return parent in self._directories and name in self._directories[parent].entries
 
-    def stamp(self, path: str) -> Stamp | None:
+    def read_version(self, path: str) -> FileVersion | None:
         directory, name = os.path.split(path)
         inode = self._directories[directory].entries.get(name) if directory in self._directories else None
         return None if inode is None else inode.stamp()

@@ -13,7 +13,7 @@ import tomli_w
 from cluster.node.logs import make_logger
 from frontends.ldap_proxy import frames
 from frontends.ldap_proxy.configuration import load_configuration
-from frontends.ldap_proxy.running import serving
+from frontends.ldap_proxy.running import serve_in_background
 from frontends.ldap_proxy.streams import Stream
 from tests.support.directory.servers import certified
 from tests.support.end_to_end.running import WAIT_S, free_ports
@@ -101,7 +101,7 @@ async def running(directory, slapd, cluster, now_s, **options):
     port = free_ports()
     file, ca_file = write_configuration(directory, slapd, port, **options)
     proxy = Proxy(port, ca_file, io.StringIO(), [])
-    async with serving(load_configuration(file), cluster, make_logger(proxy.log, "info"), now_s):
+    async with serve_in_background(load_configuration(file), cluster, make_logger(proxy.log, "info"), now_s):
         try:
             yield proxy
         finally:

@@ -11,7 +11,7 @@ from typing import TypeVar
 
 from cluster.node.backup.archiver import Archiver
 from cluster.node.backup.folder import BackupDirectory
-from cluster.node.backup.log_positions import Point, points_of
+from cluster.node.backup.log_positions import LogPoint, points_of
 from cluster.node.backup.problems import WorkProblems
 from cluster.node.backup.schedule import BackupSchedule
 from cluster.node.logs import make_logger
@@ -77,7 +77,7 @@ class Clock:
     def wall_ms(self) -> int:
         return START_MS + int(self.seconds * 1000)
 
-    def trusted(self) -> bool:
+    def is_trusted(self) -> bool:
         return True
 
 
@@ -136,7 +136,7 @@ class Stage:
 
     def tip(self) -> int:
         """The last archived entry. Checks that there is a backup, that there is no gap, and that overlaps agree."""
-        holding = list_directory(self.files, PATH).of(IDENTITY)
+        holding = list_directory(self.files, PATH).files_of(IDENTITY)
         oldest = holding.backups[0].index
         after = min(oldest, holding.archives[0].first_index - 1) if holding.archives else oldest
         archived = list(read_entries(self.files, holding.archives, KEYS, IDENTITY, after))
@@ -145,7 +145,7 @@ class Stage:
 
     def restored(self) -> State:
         """Restores the newest backup and the archived entries after it, and compares the digests."""
-        holding = list_directory(self.files, PATH).of(IDENTITY)
+        holding = list_directory(self.files, PATH).files_of(IDENTITY)
         newest = holding.backups[-1]
         with read_data_file(self.files, newest.path, KEYS, IDENTITY) as reader:
             state = State.load(reader.position, reader.records())
@@ -198,7 +198,7 @@ class Node:
             monotonic=clock.monotonic,
             wall_ms=clock.wall_ms,
             is_own_since=self.archiver.is_own_since,
-            done=self.archiver.backup_ended,
+            done=self.archiver.on_backup_ended,
             log=self.log,
         )
 
@@ -212,17 +212,17 @@ class Node:
     def running_digest(self) -> bytes:
         return self.state.running_digest
 
-    def applied_after(self, index: int) -> Sequence[JournalEntry]:
+    def list_entries_after(self, index: int) -> Sequence[JournalEntry]:
         assert index >= self.base_index, "only held entries are read"
         return self.stage.entries[index : self.applied_index]
 
     def stamp_after(self, index: int) -> int | None:
-        return next((stamp_of(entry.data) for entry in self.applied_after(max(index, self.base_index))), None)
+        return next((stamp_of(entry.data) for entry in self.list_entries_after(max(index, self.base_index))), None)
 
-    def point_from(self, index: int) -> Point:
+    def point_from(self, index: int) -> LogPoint:
         at, index = self.state.position, max(index, self.base_index + 1, self.stage.first.position.index + 1)
         if index >= at.index:
-            return Point(at.index, at.term, at.stamp_ms, at.running_digest)
+            return LogPoint(at.index, at.term, at.stamp_ms, at.running_digest)
         return points_of(self.stage.entries[index - 1 : index])[0]
 
     def propose(self, command: Command, applied: Callable[[], None]) -> None:

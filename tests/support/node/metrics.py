@@ -18,8 +18,8 @@ from watchword.v1.site_pb2 import Drill, ListMachinesResponse, OffsiteCopy
 def page() -> bytes:
     """A page with a value for each metric. A MagicMock counts as 1."""
     measures = Measures()
-    measures.called("/watchword.v1.Authentication/Verify", "OK", 0.01)
-    measures.called("/watchword.v1.Authentication/VerifyStream", "OK", None)
+    measures.record_call("/watchword.v1.Authentication/Verify", "OK", 0.01)
+    measures.record_call("/watchword.v1.Authentication/VerifyStream", "OK", None)
     measures.challenges["phone-call", "ACCEPTED"] += 1
     measures.read_back_ms = 1
     peer = PeerStatus("d2" * 16, connected=True, match_index=6, clock_offset_ms=-4)

@@ -5,14 +5,14 @@ from __future__ import annotations
 from pathlib import Path
 
 from cluster.node.restore.source import recover_source
-from cluster.node.restore.state_copy import Recovered
+from cluster.node.restore.state_copy import RecoveredState
 from cluster.node.storage.replay import Until
 from cluster.state.apply import State
 from datastore.backups.files import BackupFiles
 from tests.support.node.stopped import KEYS
 
 
-def recover(source: Path, until: Until | None = None) -> Recovered:
+def recover(source: Path, until: Until | None = None) -> RecoveredState:
     return recover_source(BackupFiles(), source, KEYS, until or Until())
 
 

@@ -71,7 +71,7 @@ def writer(
     return EventWriter(
         lambda at: open_trail(files, directory, at, limits=limits, wall_ms=wall_ms),
         index,
-        pseudonym=PSEUDONYMS.of,
+        pseudonym=PSEUDONYMS.pseudonym_of,
         prefix=PREFIX,
         log=log or quiet_log(),
         on_defect=defect,

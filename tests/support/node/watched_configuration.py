@@ -70,4 +70,4 @@ class Stage:
 
     @property
     def texts(self) -> dict[str, str]:
-        return {problem.name: problem.text for problem in self.problems.all()}
+        return {problem.name: problem.text for problem in self.problems.list_all()}

@@ -10,7 +10,7 @@ from random import Random
 
 from agent.offsite.access import Stored
 from agent.offsite.copying import Copier, incarnation_of
-from cluster.node.restore.histories import Choice
+from cluster.node.restore.histories import HistorySelector
 from cluster.raft.entries import pack_groups
 from datastore.archive import archive_name, write_archive
 from datastore.backups.files import BackupFiles
@@ -20,7 +20,7 @@ from datastore.header import Identity
 from datastore.keys import KeyRing, new_kek
 from datastore.recipients import OpeningKeys, new_recovery_key
 from datastore.segment import JournalEntry
-from tools.restore.fetching import Fetching, Wanted
+from tools.restore.fetching import OffsiteFetcher, RecoveryTarget
 
 IDENTITY = Identity("c1" * 16, 1, "a1" * 16)
 START_MS = 1_700_000_000_000
@@ -94,7 +94,7 @@ class LocalStore:
 def fetch(store, parent: Path, incarnation="", **wanted):
     """The files that a restore would get, by name, and the result."""
     incoming, target = (Path(tempfile.mkdtemp(dir=parent)) for _ in range(2))
-    result = Fetching(store, KIT_KEYS, Wanted(choice=Choice(incarnation), **wanted), incoming, target).fetch(
-        IDENTITY.cluster_id
-    )
+    result = OffsiteFetcher(
+        store, KIT_KEYS, RecoveryTarget(choice=HistorySelector(incarnation), **wanted), incoming, target
+    ).fetch(IDENTITY.cluster_id)
     return contents_of(target), result

@@ -161,7 +161,7 @@ class FakeCluster:
         owner, contents = self.requests.get(request_id, ("", None))
         return contents if owner == user_id else None
 
-    async def standing(self, user: str) -> EnrollmentStatus:
+    async def get_enrollment_status(self, user: str) -> EnrollmentStatus:
         await self._answers()
         if user in self.newcomers:
             return EnrollmentStatus.NEVER_HAD_A_TOKEN

@@ -108,7 +108,7 @@ class DirectNode:
         if self.answer is not None:
             return self.answer
         results = self.state.apply(self.state.position.index + 1, 1, self.now_ms, [pack_group([command])])
-        self.room.applied(results[0][0].events)
+        self.room.on_events_applied(results[0][0].events)
         return results[0][0]
 
     def submit(
@@ -129,7 +129,7 @@ class DirectNode:
         payload = pack_group([command for command, _ in submitted])
         results = self.state.apply(self.state.position.index + 1, 1, self.now_ms, [payload])[0]
         for (_, answer), result in zip(submitted, results, strict=True):
-            self.room.applied(result.events)
+            self.room.on_events_applied(result.events)
             answer(result)
 
     def answer_held(self) -> None:

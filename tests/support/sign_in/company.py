@@ -147,7 +147,7 @@ class Company:
     async def rename(self, person: Person, name: str) -> None:
         former, person.user = person.user, name
         await self._synchronize(person, people.Person(), former)
-        assert self.org.node.state.packed(USERS, former.encode()) is None
+        assert self.org.node.state.read_packed(USERS, former.encode()) is None
 
     async def _synchronize(self, person: Person, details: people.Person, former: str = "") -> None:
         change = people.PersonChange(

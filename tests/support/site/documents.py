@@ -20,7 +20,7 @@ from cluster.state.site.records import SERVICE_ROLES
 from connectors.configuration import load_options
 from frontends.site import schema, services
 from frontends.site.machine_options import MachineOptions
-from frontends.site.reading import SiteError, parsed
+from frontends.site.reading import SiteError, parse_site_file
 from frontends.web.signing import new_key_file
 from watchword.v1.site_pb2 import Delivery
 
@@ -50,7 +50,7 @@ password = "ldap"
 """
 
 # It has every table, every kind of application, and every option that names a secret, a file or a folder.
-WHOLE = parsed(b"""
+WHOLE = parse_site_file(b"""
 organization = {name = "Example Ltd", contact = "Helpdesk", logo = "secret:logo.svg", accent_color = "#7a1f5c"}
 proxy = {address = "http://proxy.example:3128"}
 nodes = {certificate_names = ["watchword.example.org", "192.0.2.40"]}
@@ -159,14 +159,14 @@ def file_of(tables):
 def refusal(site):
     """The error's message and advice."""
     try:
-        services.validated(site if isinstance(site, bytes) else file_of(site))
+        services.validate_site_file(site if isinstance(site, bytes) else file_of(site))
     except SiteError as error:
         return f"{error.message}; {error.advice}"
     pytest.fail("the site file was accepted")
 
 
 def needs(tables):
-    return services.needs_of(services.validated(file_of(tables)))
+    return services.needs_of(services.validate_site_file(file_of(tables)))
 
 
 @cache
@@ -192,7 +192,7 @@ def _value_of(name):
 def delivery(site, allowed=SERVICE_ROLES, **values):
     """What the cluster delivers, except that it has the secrets of all services."""
     file = site if isinstance(site, bytes) else file_of(site)
-    names = services.needs_of(services.validated(file))["uses"]
+    names = services.needs_of(services.validate_site_file(file))["uses"]
     secrets = [{"name": each, "value": values.get(each) or _value_of(each)} for each in names]
     return Delivery(revision=1, file=file, services=allowed, secrets=secrets)
 

@@ -15,10 +15,10 @@ from cluster.state.site.records import SERVICE_ROLES
 from frontends.radius import dictionary
 from frontends.site import services
 from frontends.site.machine_options import MachineOptions
-from frontends.site.reading import parsed
+from frontends.site.reading import parse_site_file
 from frontends.web.signing import new_key_file
 from tests.support.radius import manual
-from tools.site.conversion import Imported, converted
+from tools.site.conversion import Imported, convert_to_site_file
 from tools.site.hand_written import read_source
 from watchword.v1.site_pb2 import Delivery
 
@@ -55,7 +55,7 @@ def write(folder: Path, files: dict[str, str]) -> list[Path]:
 
 
 def imported(folder: Path, present: str = "", stored: tuple[str, ...] = (), **files: str) -> Imported:
-    return converted(present, stored, [read_source(each, folder) for each in write(folder, files)])
+    return convert_to_site_file(present, stored, [read_source(each, folder) for each in write(folder, files)])
 
 
 def effective(file: Path, command: str) -> Any:
@@ -74,7 +74,7 @@ def effective(file: Path, command: str) -> Any:
         is_path = isinstance(value, str) and value and (file.parent / value.removeprefix("file:")).is_file()
         return (file.parent / value.removeprefix("file:")).read_bytes() if is_path and key != "name" else value
 
-    options = json.loads(file.read_bytes()) if file.name == OPTIONS_FILE else parsed(file.read_bytes())
+    options = json.loads(file.read_bytes()) if file.name == OPTIONS_FILE else parse_site_file(file.read_bytes())
     for table in (options, options.get("portal", {}), options.get("console", {})):
         if isinstance(table.get("ldap"), dict):
             table["ldap"] = [table["ldap"]]

@@ -6,7 +6,7 @@ from cluster.services.site.file_facts import facts_of
 from cluster.state.core.records import Role
 from cluster.state.core.results import Code
 from cluster.state.core.store import SINGLE
-from cluster.state.invariants import violations
+from cluster.state.invariants import find_violations
 from cluster.state.site import applications, revisions
 from cluster.state.site.commands import ChangeApplication, ChangeDetailedApplication
 from cluster.state.site.contents import content_of
@@ -61,7 +61,7 @@ class Desk(Accounts, Site):
         self.passkeys = {
             name: self._staff(name, role) for name, role in (("olga", Role.OPERATOR), ("hans", Role.HELPDESK))
         }
-        tables = services.validated(file)
+        tables = services.validate_site_file(file)
         needs = services.needs_of(tables)
         for name in (*needs["uses"], "directory", "spare"):
             self.set_secret(name, f"the value of {name}".encode())
@@ -99,7 +99,7 @@ class Desk(Accounts, Site):
 
     def check(self):
         """The cluster has the same needs and index as if an operator had applied the present file."""
-        tables = services.validated(self.file)
+        tables = services.validate_site_file(self.file)
         needs = services.needs_of(tables)
         stored = {key.decode(): self.state.read(NEEDS, key) for key in self.state.keys(NEEDS)}
         assert {name: list(each.secrets) for name, each in stored.items()} == needs["secrets"]
@@ -116,4 +116,4 @@ class Desk(Accounts, Site):
         assert (self.state.read(APPLICATION_GROUPS, SINGLE) or ()) == facts_of(b"", self.file).groups
         fresh = index.editable
         assert places == {name: (each.application, each.start, each.end) for name, each in fresh.items()}
-        assert list(violations(reloaded(self.state))) == []
+        assert list(find_violations(reloaded(self.state))) == []

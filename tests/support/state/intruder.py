@@ -33,11 +33,11 @@ from cluster.state.sessions.records import SESSIONS, Proof
 from cluster.state.sign_in.commands import (
     IssueRecoveryCodes,
     PasskeyFacts,
+    PinCommand,
     PinSplit,
     TypedGenerated,
     Verify,
     VerifyPasskey,
-    WithPin,
 )
 from cluster.state.sign_in.records import PinHash
 from cluster.state.staff.commands import OpenConsoleByPasskey, SetUserRole
@@ -166,7 +166,7 @@ class Intrusion(Accounts):
 
     def _is_harmful(self, command):
         """Whether the command would only set the intruder back, by a lockout or the end of what was gained."""
-        is_guess = isinstance(command, WithPin) or getattr(command, "pin_given", False)
+        is_guess = isinstance(command, PinCommand) or getattr(command, "pin_given", False)
         is_guess = (is_guess and not self._knows_pin(self.name)) or getattr(command, "passcode", "") == "000000"
         return is_guess or command.KIND in SETBACKS or getattr(command, "presence", 0) >= Presence.LEFT
 
@@ -187,7 +187,7 @@ class Intrusion(Accounts):
             latest = self.state.read(CHALLENGES, self._recent(self.challenges, b""))
             lease = LEASE_OF[latest.method] if latest else "voice"
         held = self.state.read(LEASES, lease.encode())
-        is_open = field.name == "token_id" and issubclass(CURRENT.rows[kind].command, WithPin)
+        is_open = field.name == "token_id" and issubclass(CURRENT.rows[kind].command, PinCommand)
         if is_open or (field.name == "token_id" and "passcode" in CURRENT.rows[kind].command.__struct_fields__):
             return ""
         makers = {
@@ -272,7 +272,7 @@ class Intrusion(Accounts):
         version, knows = self.pin_version(user_id), self._knows_pin(user_id)
         self.new_pin = PinHash(self.draw(16), bytes(32), 8, 1, 1)
         (self.new_code,) = draw(self.draw(4), 1)
-        if isinstance(command, WithPin):
+        if isinstance(command, PinCommand):
             return encode(TypedGenerated(version, self.new_pin, False, self.draw(8)))
         if isinstance(command, VerifyPasskey | AnswerQuestion) or kind in (Kind.OPEN_VISIT, Kind.ANSWER_BY_KEY):
             return self.signed(command.token_id) if command.token_id in self.devices else encode(PasskeyFacts(False))

@@ -4,7 +4,7 @@ from dataclasses import dataclass, field
 
 from cluster.state.apply import State
 from cluster.state.members.records import Member
-from cluster.state.restored_state import Closed, Options, Successor, reincarnate
+from cluster.state.restored_state import InvalidationReport, Options, Successor, reincarnate
 from tests.support.state.fixtures import Driver, reloaded
 
 MEMBER_ID = "ee" * 16
@@ -15,7 +15,7 @@ MEMBER = Member("restored", "127.0.0.1:9001", "127.0.0.1:9000")
 @dataclass
 class Restored:
     driver: Driver
-    closed: Closed = field(default_factory=Closed)
+    closed: InvalidationReport = field(default_factory=InvalidationReport)
 
 
 def successor(now_ms: int, counter: int = 2) -> Successor:

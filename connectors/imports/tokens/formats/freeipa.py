@@ -92,7 +92,7 @@ def _entries(lines: Iterable[str]) -> Iterator[tuple[int, _Entry]]:
     """Yield the first line of each entry, and its values by lowercase attribute name."""
     first = 0
     entry = _Entry()
-    for number, text in _unfolded(lines):
+    for number, text in _unfold_lines(lines):
         name, _, value = text.partition(":")
         if not text or name.lower() == "dn":
             if entry:
@@ -100,12 +100,12 @@ def _entries(lines: Iterable[str]) -> Iterator[tuple[int, _Entry]]:
             first = number
             entry = _Entry()
         if text and not text.startswith("#"):
-            entry.setdefault(name.lower(), []).append(_decoded(name, value))
+            entry.setdefault(name.lower(), []).append(_decode_value(name, value))
     if entry:
         yield first, entry
 
 
-def _decoded(name: str, value: str) -> str:
+def _decode_value(name: str, value: str) -> str:
     """Decode a value that follows two colons. The secret is binary, so it stays in base64."""
     if not value.startswith(":"):
         return b64encode(value.strip().encode()).decode() if name.lower() == _KEY else value.strip()
@@ -118,7 +118,7 @@ def _decoded(name: str, value: str) -> str:
         return ""
 
 
-def _unfolded(lines: Iterable[str]) -> Iterator[tuple[int, str]]:
+def _unfold_lines(lines: Iterable[str]) -> Iterator[tuple[int, str]]:
     """Yield lines with their numbers. A line that begins with a space continues the one before."""
     first = 0
     text = ""

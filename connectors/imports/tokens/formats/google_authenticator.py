@@ -44,11 +44,11 @@ class Exports:
         known[2].add(about.get(_INDEX, 0))
         for token_fields in found:
             try:
-                yield _exported(line, token_fields, user_in)
+                yield _read_exported_token(line, token_fields, user_in)
             except (KeyError, UnicodeDecodeError):
                 yield Problem(line, worded("its codes are of an unsupported kind"))
 
-    def missing(self) -> Iterator[Problem]:
+    def report_missing_codes(self) -> Iterator[Problem]:
         for line, codes, found in self._codes.values():
             if len(found) < codes:
                 yield Problem(
@@ -61,7 +61,7 @@ class Exports:
                 )
 
 
-def _exported(line: int, fields: dict[int, int | bytes], user_in: UserIn) -> FoundToken:
+def _read_exported_token(line: int, fields: dict[int, int | bytes], user_in: UserIn) -> FoundToken:
     secret = fields[_SECRET]
     name = fields[_NAME]
     issuer = fields.get(_ISSUER)

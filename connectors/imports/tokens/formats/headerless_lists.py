@@ -105,7 +105,7 @@ def columns_without_header(rows: Sequence[Sequence[str]]) -> Sequence[str]:
     for columns, least in _LISTS:
         if 2 * sum(_fits(cells, columns, least) for cells in filled) >= max(1, len(filled)):
             # A list with unrestricted columns may fit by chance.
-            reordered = _reordered(filled) if _OTHER in columns else ()
+            reordered = _guess_column_order(filled) if _OTHER in columns else ()
             return reordered if reordered and _OTHER[0] not in reordered else [name for name, _ in columns]
     if filled and all(_fits(cells, _YUBICO_OTP, len(_YUBICO_OTP)) for cells in filled):
         raise not_oath()
@@ -119,12 +119,12 @@ def columns_without_header(rows: Sequence[Sequence[str]]) -> Sequence[str]:
     first = ["".join(cells[:1]) for cells in filled]
     if _says_nothing(first) and (others := _with_texts([cells[1:] for cells in filled])):
         return (_OTHER[0], *others)
-    reordered = _reordered(filled)
+    reordered = _guess_column_order(filled)
     # An email address after the columns of a known list may be the purchaser's.
     return reordered if reordered and "user" not in reordered else _with_texts(filled) or reordered
 
 
-def _reordered(rows: Sequence[list[str]]) -> Sequence[str]:
+def _guess_column_order(rows: Sequence[list[str]]) -> Sequence[str]:
     """Return the columns of a rearranged list, if all rows fit exactly one order."""
     everything = [*zip_longest(*rows, fillvalue="")]
     columns = [cells for cells in everything if not _says_nothing(cells)]

@@ -19,7 +19,7 @@ from connectors.imports.tokens.formats.otpauth_uris import SCHEME, notes_on, tok
 from connectors.imports.tokens.formats.token_table import identifier, integer, type_of
 from connectors.imports.tokens.lost_tokens import is_nobody
 from connectors.imports.tokens.mapping import COLUMNS
-from connectors.imports.tokens.mentions import mentioned_in
+from connectors.imports.tokens.mentions import find_mentioned_settings
 from connectors.imports.tokens.model import SETTINGS, FoundToken, TokenDefaults, TokenFile, TokenMapping, settings_of
 from connectors.imports.tokens.secrets import FORMS, base32
 from connectors.messages import worded
@@ -67,7 +67,7 @@ def _token(row: Row, defaults: TokenDefaults, issuers: set[str]) -> FoundToken:
     cells = row.cells
     stated = {name: str(integer(name, cell)) for name in ("interval", "digits") if (cell := cells.get(name))}
     if cell := cells.get("algorithm"):
-        stated["algorithm"] = mentioned_in(cell).get("algorithm", cell)
+        stated["algorithm"] = find_mentioned_settings(cell).get("algorithm", cell)
     if kind := type_of(cells.get("type", "")):
         stated["type"] = "totp" if kind == TOKEN_TYPE_TOTP else "hotp"
     uri = cells["secret"]

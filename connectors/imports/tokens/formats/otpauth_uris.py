@@ -129,7 +129,7 @@ def _tokens(lines: Iterable[str], defaults: TokenDefaults, issuers: set[str]) ->
             except ValueError as error:
                 yield Problem(number, message_of(error))
             above = above if is_section_comment(above) else ""
-    yield from exports.missing()
+    yield from exports.report_missing_codes()
 
 
 def token_in_cell(line: int, uri: str, defaults: TokenDefaults, issuers: set[str]) -> FoundToken:

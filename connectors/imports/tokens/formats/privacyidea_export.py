@@ -87,16 +87,20 @@ def recognizes(file: SourceFile) -> bool:
 def read(file: SourceFile, mapping: TokenMapping, /) -> TokenFile:
     data = file.contents(FILE_BYTES_MAX)
     try:
-        plain = _from_yaml(data) if _YAML.match(data) else msgspec.json.decode(_decrypted(file.name, data, mapping.key))
+        plain = (
+            _from_yaml(data)
+            if _YAML.match(data)
+            else msgspec.json.decode(_decrypt_export(file.name, data, mapping.key))
+        )
         entries = msgspec.convert(plain, list[_Entry])
     except (msgspec.MsgspecError, yaml.YAMLError, ValueError, RecursionError):  # their messages may quote a secret
         raise FileRefused(
             worded("%(name)s is not a complete export of privacyIDEA", name=file.name), advice=AGAIN
         ) from None
-    return _converted(entries, mapping)
+    return _convert_entries(entries, mapping)
 
 
-def _decrypted(name: str, data: bytes, key: bytes | None) -> bytes:
+def _decrypt_export(name: str, data: bytes, key: bytes | None) -> bytes:
     if key is None:
         raise FileRefused(
             worded("%(name)s is an encrypted export of privacyIDEA", name=name),
@@ -128,7 +132,7 @@ def _from_yaml(data: bytes) -> object:
     return loader(data).get_single_data()
 
 
-def _converted(entries: Sequence[_Entry], mapping: TokenMapping) -> TokenFile:
+def _convert_entries(entries: Sequence[_Entry], mapping: TokenMapping) -> TokenFile:
     file = TokenFile("export of privacyIDEA", [])
     realms = {realm for login, realm in (each.login_and_realm for each in entries) if login}
     if len(realms) > 1:
@@ -159,7 +163,7 @@ def _add(file: TokenFile, line: int, entry: _Entry, user: str, form: str) -> Non
             LeftBehind(line, worded("since the type %(type)s is not supported", type=printable(kind, 20)))
         )
     elif why:
-        file.left_behind.append(LeftBehind(line, why, _retired(line, entry, user, form)))
+        file.left_behind.append(LeftBehind(line, why, _read_retired_token(line, entry, user, form)))
     elif kind == "sms" and not (user and e164(entry.info("phone"), "")):
         file.left_behind.append(
             LeftBehind(line, worded("since there is no owner, or no phone number with a country code"))
@@ -199,7 +203,7 @@ def _time_s(text: str, default_s: float) -> float:
         raise ValueError(worded("one of its dates can't be read; correct it in privacyIDEA")) from None
 
 
-def _retired(line: int, entry: _Entry, user: str, form: str) -> FoundToken | None:
+def _read_retired_token(line: int, entry: _Entry, user: str, form: str) -> FoundToken | None:
     try:
         return _token(line, entry, user, form) if entry.type.lower() in TYPES else None
     except ValueError:

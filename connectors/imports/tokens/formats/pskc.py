@@ -96,9 +96,9 @@ def tokens_in_container(
 
     `key` is a pre-shared key, and `password` is one to derive the key from. If both are given, the file decides.
     """
-    data, elements = xml_text.checked(data)
+    data, elements = xml_text.check_xml(data)
     if elements.root == privacyidea.ROOT:
-        data, elements = xml_text.checked(privacyidea.as_pskc(data))
+        data, elements = xml_text.check_xml(privacyidea.as_pskc(data))
     if elements.root in OTHER_ROOTS:
         what, advice = OTHER_ROOTS[elements.root]
         raise FileRefused(what, advice=advice)
@@ -187,14 +187,14 @@ def _forbidden(key: Key, now: datetime) -> str:
     if policy.pin_usage not in (None, "Local"):
         return worded("its codes need the token's own PIN, which is not supported")
     for start, expiry in ((policy.start_date, policy.expiry_date), (key.start_date, key.expiry_date)):
-        if start is not None and now < _in_utc(start):
+        if start is not None and now < _assume_utc(start):
             return worded("the token is not valid until %(start)s", start=format(start, "%Y-%m-%d"))
-        if expiry is not None and _in_utc(expiry) < now:
+        if expiry is not None and _assume_utc(expiry) < now:
             return worded("the token expired on %(expiry)s", expiry=format(expiry, "%Y-%m-%d"))
     return ""
 
 
-def _in_utc(moment: datetime) -> datetime:
+def _assume_utc(moment: datetime) -> datetime:
     return moment if moment.tzinfo else moment.replace(tzinfo=UTC)
 
 
@@ -275,7 +275,7 @@ class EncryptedCounters:
         keys = ET.fromstring(data).findall(".//{*}Key")  # noqa: S314 - `xml_text` refuses document types
         values = {number: key.find(".//{*}Counter/{*}EncryptedValue") for number, key in enumerate(keys, 1)}
         try:
-            plain = {number: _decrypted(value, container) for number, value in values.items() if value is not None}
+            plain = {number: _decrypt_value(value, container) for number, value in values.items() if value is not None}
         except (PSKCError, ValueError, TypeError):
             plain = {}  # each token is refused then
         digits = {number: value for number, value in plain.items() if value.isdigit()}
@@ -288,7 +288,7 @@ class EncryptedCounters:
         self.unclear = [] if are_bytes else [number for number, value in digits.items() if value.strip(b"0")]
 
 
-def _decrypted(value: ET.Element, container: PSKC) -> bytes:
+def _decrypt_value(value: ET.Element, container: PSKC) -> bytes:
     method = value.find("{*}EncryptionMethod")
     algorithm = None if method is None else method.get("Algorithm")
     return bytes(container.encryption.decrypt_value(b64decode(value.findtext(".//{*}CipherValue", "")), algorithm))

@@ -7,7 +7,7 @@ from xml.etree import ElementTree as ET
 from connectors.imports.errors import Problem
 from connectors.imports.tables.source import SourceFile
 from connectors.imports.tokens.formats import xml_text
-from connectors.imports.tokens.mentions import mentioned_in
+from connectors.imports.tokens.mentions import find_mentioned_settings
 from connectors.imports.tokens.model import (
     ALGORITHMS,
     TYPES,
@@ -28,7 +28,7 @@ def recognizes(file: SourceFile) -> bool:
 
 
 def read(file: SourceFile, mapping: TokenMapping) -> TokenFile:
-    data, _ = xml_text.checked(file.contents(xml_text.FILE_BYTES_MAX))
+    data, _ = xml_text.check_xml(file.contents(xml_text.FILE_BYTES_MAX))
     return TokenFile("XML", [*_tokens(ET.fromstring(data), mapping.defaults)])  # noqa: S314 - it has no document type
 
 
@@ -44,7 +44,7 @@ def _tokens(root: ET.Element, defaults: TokenDefaults) -> Iterator[FoundToken | 
             yield Problem(number, worded("the token must have exactly one hexadecimal seed, and a numeric counter"))
             continue
         algorithm = ALGORITHMS[defaults.algorithm.lower() or ("sha256" if len(secret) == SHA256_BYTES else "sha1")]
-        kind = TYPES[mentioned_in(dict(found).get("ProductName", "")).get("type") or defaults.type or "hotp"]
+        kind = TYPES[find_mentioned_settings(dict(found).get("ProductName", "")).get("type") or defaults.type or "hotp"]
         period, counter = (0, counter) if kind == TOKEN_TYPE_HOTP else (UNKNOWN, 0)
         digits = int(defaults.digits or 6)
         yield FoundToken(number, secret, "", token.get("serial", ""), kind, algorithm, digits, period, counter)

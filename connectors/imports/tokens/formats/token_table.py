@@ -9,9 +9,9 @@ from typing import Final
 
 from connectors.imports.errors import FileRefused, Problem, another_header
 from connectors.imports.line_lists import LineList
-from connectors.imports.tables.cells import is_total, plain_name, serial_number, unformatted
+from connectors.imports.tables.cells import is_total, plain_name, serial_number, undo_formatting
 from connectors.imports.tables.column_map import mapping_as_options
-from connectors.imports.tables.headings import folded, quoted
+from connectors.imports.tables.headings import fold_heading, quote_heading
 from connectors.imports.tables.rows import Row
 from connectors.imports.tables.source import SourceFile
 from connectors.imports.tables.table import UNFINISHED, Table
@@ -22,7 +22,7 @@ from connectors.imports.tokens.formats.headerless_lists import COMMENT, find_tab
 from connectors.imports.tokens.formats.privacyidea import WITHOUT_STATES
 from connectors.imports.tokens.lost_tokens import LostTokens, Status, is_nobody
 from connectors.imports.tokens.mapping import KNOWN, headings_of, map_tokens
-from connectors.imports.tokens.mentions import USUAL, is_sentence, mentioned_in, titles_of
+from connectors.imports.tokens.mentions import USUAL, find_mentioned_settings, is_sentence, titles_of
 from connectors.imports.tokens.model import (
     ALGORITHMS,
     SETTINGS,
@@ -145,7 +145,7 @@ def read_rows(table: Table, mapping: TokenMapping, token_in: Callable[[Row], Fou
             skipped.add(row.line, worded("skipped, since there is no token"))
             if row.line not in titles and not row.all_cells[0].startswith(yubico.LOG_START):
                 lost.add_title(row)
-                mentioned = mentioned_in(" ".join(row.all_cells))
+                mentioned = find_mentioned_settings(" ".join(row.all_cells))
                 section |= {
                     name: (value, worded("the title in line %(line)s", line=row.line))
                     for name, value in mentioned.items()
@@ -171,8 +171,8 @@ def read_rows(table: Table, mapping: TokenMapping, token_in: Callable[[Row], Fou
 
 def _mentions_in(table: Table, row: Row) -> Iterator[tuple[str, tuple[str, str]]]:
     for place in table.unused:
-        for name, value in mentioned_in(row.all_cells[place]).items():
-            yield name, (value, worded("the column %(heading)s", heading=quoted(table.headings[place])))
+        for name, value in find_mentioned_settings(row.all_cells[place]).items():
+            yield name, (value, worded("the column %(heading)s", heading=quote_heading(table.headings[place])))
 
 
 def _check_mentions(
@@ -222,7 +222,7 @@ class _TokenCells:
         rows = [row.cells for row in islice(table.rows(), SAMPLE_ROWS) if isinstance(row, Row)]
         secrets = [cells["secret"] for cells in rows if cells["secret"]]
         implied = next(
-            (form for word, form in _FORM_BY_HEADING.items() if word in folded(self._headings["secret"])), ""
+            (form for word, form in _FORM_BY_HEADING.items() if word in fold_heading(self._headings["secret"])), ""
         )
         self._form = form_of(secrets, defaults.secrets, in_doubt=implied) if secrets else "base32"
         # If other rows state a setting, a row without it is incomplete.
@@ -238,7 +238,7 @@ class _TokenCells:
         """Return the token in a row, whose period is UNKNOWN if nothing states it. Raises ValueError."""
         secret = self._secret(row.cells["secret"])
         is_yubikey = yubico.is_log(row.cells)
-        cells = self._in_our_units(yubico.cells_of(row.cells) if is_yubikey else row.cells)
+        cells = self._convert_units(yubico.cells_of(row.cells) if is_yubikey else row.cells)
         defaults = self._for_short_secrets if len(secret) == SHA1_SECRET_BYTES else self._defaults
         is_counted = cells.get("counter", "").strip("0")
         default_type = "hotp" if is_yubikey else "totp" if cells.get("interval") and not is_counted else defaults.type
@@ -315,12 +315,12 @@ class _TokenCells:
             )
         return self._last_period_s
 
-    def _in_our_units(self, cells: Mapping[str, str]) -> Mapping[str, str]:
+    def _convert_units(self, cells: Mapping[str, str]) -> Mapping[str, str]:
         """Convert the interval to seconds, and the counter to the decimal counter of the next code."""
         converted = {
             name: value
             for column in ("type", "algorithm")
-            for name, value in mentioned_in(cells.get(column, "")).items()
+            for name, value in find_mentioned_settings(cells.get(column, "")).items()
             if name in ("interval", "digits") and not cells.get(name)
         }
         if interval := cells.get("interval"):
@@ -352,7 +352,9 @@ def _is_usual_period(text: str) -> bool:
 
 
 def type_of(text: str) -> "TokenType.ValueType | None":
-    return _TYPE_WORDS.get(folded(text).removeprefix("oath")) or TYPES.get(mentioned_in(text).get("type", ""))
+    return _TYPE_WORDS.get(fold_heading(text).removeprefix("oath")) or TYPES.get(
+        find_mentioned_settings(text).get("type", "")
+    )
 
 
 @lru_cache  # the rows of a table have the same words
@@ -361,20 +363,20 @@ def _type_and_algorithm(
 ) -> "tuple[TokenType.ValueType | None, Algorithm.ValueType]":
     """The type is None if nothing states it. Either cell may state both, as in TOTP-SHA256. Raises ValueError."""
     kind, algorithm = (name.rpartition(":")[2] for name in (kind, algorithm))  # PSKC's names are URNs
-    stated = mentioned_in(algorithm)
+    stated = find_mentioned_settings(algorithm)
     found = type_of(kind) or type_of(stated.get("type", ""))
     if other := None if found else _NOT_OATH.search(f"{kind} {algorithm}".strip()):
         raise ValueError(worded("its type is %(type)s, not TOTP or HOTP; remove its row", type=other[0].upper()))
     found = found or type_of(default_type)
     if kind and found is None:
         raise ValueError(worded("its type is not TOTP or HOTP; remove its row or, if it is one of these, use --type"))
-    name = stated.get("algorithm") or ("" if stated else algorithm) or mentioned_in(kind).get("algorithm")
+    name = stated.get("algorithm") or ("" if stated else algorithm) or find_mentioned_settings(kind).get("algorithm")
     if (function := algorithm_of(name or default_algorithm or "sha1")) is None:
         raise ValueError(worded("its algorithm is not one of %(algorithms)s", algorithms=", ".join(ALGORITHMS)))
     return found, function
 
 
-def identifier(name: str, cell: str, read_cell: Callable[[str], str] = unformatted) -> str:
+def identifier(name: str, cell: str, read_cell: Callable[[str], str] = undo_formatting) -> str:
     """Return a username or a serial number. Raises ValueError if a spreadsheet has changed it."""
     try:
         return read_cell(plain_name(cell))
@@ -385,7 +387,7 @@ def identifier(name: str, cell: str, read_cell: Callable[[str], str] = unformatt
 @lru_cache
 def integer(name: str, cell: str) -> int:
     """Return the number in a cell, which may have a unit. Raises ValueError."""
-    found = _NUMBER.fullmatch(mentioned_in(cell).get(name, cell))
+    found = _NUMBER.fullmatch(find_mentioned_settings(cell).get(name, cell))
     if found is None:
         raise ValueError(
             worded(

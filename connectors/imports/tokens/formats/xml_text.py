@@ -64,7 +64,7 @@ def root_of(file: SourceFile) -> str:
     return next(filter(None, _FIRST_ELEMENT.findall(_head(file))), b"").decode() if is_xml(file) else ""
 
 
-def _in_utf_8(data: bytes) -> bytes:
+def _convert_to_utf_8(data: bytes) -> bytes:
     """Convert XML to UTF-8 without a declaration, keeping its line numbers.
 
     Programs do not update the declaration when they save a file in another encoding, so the bytes take precedence.
@@ -89,9 +89,9 @@ def _no_document_type(*_: Any) -> None:
     )
 
 
-def checked(data: bytes) -> tuple[bytes, Elements]:
+def check_xml(data: bytes) -> tuple[bytes, Elements]:
     """Return XML that is safe to parse, in UTF-8, and its elements. Raises FileRefused."""
-    data = _in_utf_8(data)
+    data = _convert_to_utf_8(data)
     elements = Elements()
     parser = expat.ParserCreate("utf-8")
     parser.StartDoctypeDeclHandler = _no_document_type

@@ -4,7 +4,7 @@ from collections.abc import Mapping
 from typing import Final
 
 from connectors.imports.errors import FileRefused
-from connectors.imports.tables.headings import folded
+from connectors.imports.tables.headings import fold_heading
 from connectors.imports.tables.table import Table
 from connectors.messages import worded
 
@@ -22,7 +22,7 @@ def not_oath() -> FileRefused:
 
 def check_headings(table: Table) -> None:
     """Raise FileRefused if a table has the private identities that only Yubico OTP uses."""
-    if any("privateid" in folded(heading) for heading in table.headings):
+    if any("privateid" in fold_heading(heading) for heading in table.headings):
         raise not_oath()
 
 
