@@ -41,7 +41,7 @@ PROGRAMS = (
     "tools.cluster.services_view",
     "tools.cluster.view",
     "tools.nodes.joining",
-    "tools.restore.drill_run",
+    "tools.drill.run",
     "anyio._backends._asyncio",
     "httpcore",
     "uvicorn.protocols.http.httptools_impl",

@@ -8,7 +8,7 @@ from pathlib import Path
 
 from prometheus_client.parser import text_string_to_metric_families
 
-from cluster.node.instruments import Histogram
+from cluster.node.measures import Histogram
 from tests.support.debian_packages import program
 from tests.support.node.metrics import page
 

@@ -93,7 +93,7 @@ MODULES: Final = {
     "authority.commands": {"authority"},
     "backup.commands": {"backup"},
     "backup.archives": {"archive"},
-    "restore.drill": {"drill"},
+    "drill.commands": {"drill"},
     "radius": {"radius"},
     "ldap": {"ldap"},
     "web.commands": {"web"},

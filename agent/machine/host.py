@@ -276,7 +276,7 @@ def _systemctl(*words: str) -> "subprocess.CompletedProcess[bytes]":
 class ContainerHost(Host):
     """A container in the place of an installed machine. `watchword container` takes the place of systemd.
 
-    A command marks a unit as `stopped_mark`, and waits until it is no longer marked as `running_mark`. The first mark
+    A command creates a unit's `stopped_mark`, and waits until its `running_mark` is gone. The first mark
     ends with the command, so a dropped `kubectl exec` leaves no node stopped.
     """
 

@@ -26,7 +26,7 @@ from agent.offsite.access import Access, StoreFailed
 from agent.offsite.pauses import UploadPauses
 from agent.offsite.progress import Progress
 from agent.offsite.store import LONG_S, SECRET_BYTES_MAX, Store, rclone_path, secret_in
-from cluster.node.backup.folder import CLOCK_DIFFERENCE_MS_MAX
+from cluster.node.backup.backup_directory import CLOCK_DIFFERENCE_MS_MAX
 from cluster.node.backup.log_positions import UNREADABLE
 from cluster.node.logs import make_logger
 from cluster.node.service_manager import ServiceManager

@@ -19,6 +19,7 @@ from grpc import aio
 from structlog.typing import FilteringBoundLogger
 
 from cluster.node import fencing, interpreter
+from cluster.node.authority_replacement import follow_authority
 from cluster.node.backup.automatic_backups import AutomaticBackups
 from cluster.node.backup.on_demand_backups import free_bytes, make_on_demand_backups
 from cluster.node.backup.recipients import permitted_recipients, recipients_in
@@ -31,6 +32,7 @@ from cluster.node.certificates.tls_files import peer_contexts
 from cluster.node.certificates.x509 import days_left
 from cluster.node.client_connections import ConnectionWatch
 from cluster.node.clock import log_ahead_ms, log_ahead_text
+from cluster.node.cluster_views import ClusterViews, Leadership
 from cluster.node.configuration.options import BackupOptions
 from cluster.node.consensus.consensus import Consensus
 from cluster.node.consensus.local_state import LocalReplicatedState
@@ -42,16 +44,15 @@ from cluster.node.events.reader import TrailReader
 from cluster.node.events.trail import DIRECTORY, TrailLimits
 from cluster.node.fence_files import read_fence, read_lifted_fences, write_fence
 from cluster.node.fence_rules import RIVALS_KEPT, Fence, fence_for, notice_of
-from cluster.node.instruments import Measures
+from cluster.node.file_reloader import FileReloader
 from cluster.node.known_addresses import DnsWatch, keep_addresses
 from cluster.node.logs import Threshold
+from cluster.node.measures import Measures
 from cluster.node.metrics.exposition import Sources
 from cluster.node.metrics.port import metrics_responder
-from cluster.node.next_authority import follow_authority
 from cluster.node.open_files import connections_max, raise_limit
 from cluster.node.problems import Problems
 from cluster.node.recovery_advice import advise_on_changed_address
-from cluster.node.reload import FileReloader
 from cluster.node.scrub.scrub import Scrub
 from cluster.node.service_manager import ServiceManager
 from cluster.node.services_wait import ServicesWait
@@ -60,7 +61,6 @@ from cluster.node.site_names import follow_site_names
 from cluster.node.startup import PreparedNode
 from cluster.node.storage.disk_forecast import DiskForecast
 from cluster.node.storage.snapshot_policy import SnapshotPolicy, disk_space_problem
-from cluster.node.view import ClusterViews, Leadership
 from cluster.raft.errors import RaftError
 from cluster.raft.fence_notice import Notice
 from cluster.services.administration import AdministrationService

@@ -18,6 +18,7 @@ from cluster.raft.elections import Elections
 from cluster.raft.entry_builder import EntryBuilder
 from cluster.raft.errors import SafetyViolation
 from cluster.raft.follower import Follower
+from cluster.raft.leadership_transfer import LeadershipTransfer
 from cluster.raft.log import EngineLog, read_membership
 from cluster.raft.membership import Configuration
 from cluster.raft.membership_change import MembershipChanges
@@ -29,7 +30,6 @@ from cluster.raft.settings import RaftSettings
 from cluster.raft.snapshot_transfer import SnapshotMeta, SnapshotReceiver, Snapshots, SnapshotSender
 from cluster.raft.status import EngineStatus, PeerStatus, StatusReader
 from cluster.raft.timestamps import ClockReading
-from cluster.raft.transfer import LeadershipTransfer
 from cluster.raft.wire import Clock, Outbound, Sender, Wire
 from datastore.journal import Journal
 

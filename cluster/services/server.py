@@ -178,7 +178,7 @@ def build_server(
     """Build a server without a port. Add one with `server_credentials`, then start the server in the running loop.
 
     It may share its port with another server of this process (`ClientPort`). The server closes connections in excess of
-    `connections_max`, even before the TLS handshake. Set `wide_intake` only if `intake.failure` finds none.
+    `connections_max`, even before the TLS handshake. Set `wide_intake` only if `intake.find_failure` finds none.
     """
     options = (*OPTIONS, ("grpc.max_allowed_incoming_connections", connections_max))
     interceptors = OpenCalls(), gate

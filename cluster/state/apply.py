@@ -27,6 +27,7 @@ from cluster.state.challenges import challenge_ends, rate_limits
 from cluster.state.clients.records import CONNECTORS, LEASES, ROLES
 from cluster.state.core import codec, digest, event_details, features
 from cluster.state.core.codec import Envelope
+from cluster.state.core.command_registry import CommandRegistry
 from cluster.state.core.commands import Barrier, Command, Passkey
 from cluster.state.core.context import Context
 from cluster.state.core.copy_on_write import FrozenPieces, no_pause, sorted_items
@@ -35,7 +36,7 @@ from cluster.state.core.names import KEY, MACHINE, SERVICE, STAFF_USER, client_p
 from cluster.state.core.overlay import Overlay
 from cluster.state.core.pseudonyms import Pseudonyms
 from cluster.state.core.records import REQUEST_ID_CHARACTERS_MAX, ClusterIdentity, PageAccess, Role
-from cluster.state.core.requests import CLIENTS, REQUESTS, Generation, RequestMemory, records_of
+from cluster.state.core.request_memory import CLIENTS, REQUESTS, Generation, RequestMemory, records_of
 from cluster.state.core.results import (
     RESULT_CORRUPT,
     RESULT_INTERNAL,
@@ -49,7 +50,6 @@ from cluster.state.core.results import (
     Result,
 )
 from cluster.state.core.store import IDENTITY, REQUEST_KEY, Store, Table, Transaction
-from cluster.state.core.vocabulary import CommandRegistry
 from cluster.state.disconnects import triggers as disconnects
 from cluster.state.first_factor.records import LOCKOUT_POLICIES
 from cluster.state.handlers import CURRENT

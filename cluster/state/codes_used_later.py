@@ -27,11 +27,11 @@ from msgspec.structs import replace
 
 from cluster.state.apply import State
 from cluster.state.core import features
+from cluster.state.core.command_registry import Handler
 from cluster.state.core.commands import VERSION, Command
 from cluster.state.core.context import Context, Reads
 from cluster.state.core.results import Result
 from cluster.state.core.store import Transaction
-from cluster.state.core.vocabulary import Handler
 from cluster.state.tokens import used_codes
 from cluster.state.tokens.deleted_tokens import REMEMBERED_MAX
 from cluster.state.tokens.records import DELETED_TOKENS, TOKENS, USED_CODES, Token, TokenType, UsedCodes

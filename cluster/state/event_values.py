@@ -1,7 +1,8 @@
 """Adds to a command's events what it has replaced, and marks the changes that users made themselves.
 
 Events are part of the running digest, so whatever is added here can never be reworded. Hence the events carry the old
-and the new data as they are stored. `cluster.node.events.values` compares them, and decides what the trail may show.
+and the new data as they are stored. `cluster.node.events.event_changes` compares them, and decides what the trail may
+show.
 """
 
 from collections.abc import Callable, Mapping

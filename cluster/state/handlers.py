@@ -31,8 +31,8 @@ from pkgutil import iter_modules
 from typing import Final
 
 from cluster.state.core import codec
+from cluster.state.core.command_registry import COMMAND_HANDLERS, CommandRegistry
 from cluster.state.core.commands import VERSION
-from cluster.state.core.vocabulary import COMMAND_HANDLERS, CommandRegistry
 
 FEATURES: Final = (
     "api_keys",

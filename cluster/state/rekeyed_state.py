@@ -24,7 +24,7 @@ from cluster.state.clients.records import CONNECTORS, ISSUING_KEY, ROLES, Issuin
 from cluster.state.codes_used_later import LaterTokenUse
 from cluster.state.core.commands import VERSION
 from cluster.state.core.records import RequestKey
-from cluster.state.core.requests import CLIENTS, REQUESTS
+from cluster.state.core.request_memory import CLIENTS, REQUESTS
 from cluster.state.core.store import REQUEST_KEY, SINGLE, TABLES, Table, Transaction
 from cluster.state.members.records import MEMBERS
 from cluster.state.sign_in import working_factors

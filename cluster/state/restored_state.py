@@ -22,7 +22,7 @@ from cluster.state.clients.records import CERTIFICATES_KEPT, LEASES, REPLACEMENT
 from cluster.state.codes_used_later import SKIPPED_CODES_MAX, LaterTokenUse, TokenAdvancer, merge_later_records
 from cluster.state.core import digest, features
 from cluster.state.core.commands import VERSION
-from cluster.state.core.requests import CLIENTS, GENERATION_MS, REQUESTS
+from cluster.state.core.request_memory import CLIENTS, GENERATION_MS, REQUESTS
 from cluster.state.core.store import IDENTITY, SINGLE, TABLES, Table
 from cluster.state.disconnects.records import DISCONNECTS, SWEEPS
 from cluster.state.first_factor.records import TRIES

@@ -1,4 +1,7 @@
-"""Reads a site file into checked tables. It is pure: commands and agents both use it, through `services.validated`."""
+"""Reads a site file into checked tables.
+
+It is pure: commands and agents both use it, through `services.validate_site_file`.
+"""
 
 import re
 from collections.abc import Iterator, Mapping

@@ -48,7 +48,7 @@ class ConnectionLimit:
         self._total = 0
 
     def count_opened(self, address: str) -> bool:
-        """Count a new connection until it is `count_closed`, and return whether it may stay open."""
+        """Count a new connection until `count_closed`, and return whether it may stay open."""
         self._open[_network_of(address)] += 1
         self._total += 1
         return self._total <= CROWDED or self._is_within(address, SHARE)

@@ -19,7 +19,7 @@ from tests.support.datastore.folder_reader import FolderReader
 from tests.support.end_to_end.running import wait_for
 from tests.support.setup.gateway import with_gateway
 from tools.install import kit_file
-from tools.restore.keys import keys_from_kit
+from tools.restore.restore_keys import keys_from_kit
 
 
 class Operator:

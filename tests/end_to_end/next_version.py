@@ -11,7 +11,7 @@ from typing import Any
 
 sys.path.insert(0, str(Path(__file__).resolve().parents[2]))
 
-from cluster.node import startup, view
+from cluster.node import cluster_views, startup
 from cluster.node.consensus import file_keys
 from cluster.node.storage import opened_node
 from cluster.services.administration import AdministrationService
@@ -32,7 +32,7 @@ async def enable_or_greet(self: Any, request: messages.EnableUserRequest, contex
 
 
 if __name__ == "__main__":
-    file_keys.__version__ = view.__version__ = f"{__version__}.next"
+    file_keys.__version__ = cluster_views.__version__ = f"{__version__}.next"
     AdministrationService.EnableUser = enable_or_greet  # type: ignore[method-assign]
     startup.open_node = partial(opened_node.open_node, vocabulary=NEXT)  # type: ignore[assignment]
     main()

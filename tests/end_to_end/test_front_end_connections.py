@@ -6,7 +6,7 @@ import grpc
 import pytest
 from grpc_health.v1 import health_pb2, health_pb2_grpc
 
-from cluster.node.certificates import presented, x509
+from cluster.node.certificates import presented_certificates, x509
 from cluster.node.clock import system_wall_ms
 from cluster.node.configuration.options import load_configuration
 from cluster.node.key_ring import load_keks
@@ -43,12 +43,14 @@ async def test_a_renewed_certificate_is_a_problem_while_the_old_one_is_presented
     cluster.stop()
     state = read_node(RealFiles(), node.directory, OpeningKeys(load_keks(node, RealFiles()))).state
     for shown, after_ms, is_reported in (
-        ((old.chain_pem,), presented.KEPT_MS - 1, True),
-        ((old.chain_pem,), presented.KEPT_MS, False),
-        ((old.chain_pem, new), presented.SUCCEEDED_MS, False),
-        ((old.chain_pem, new, old.chain_pem), presented.SUCCEEDED_MS, True),
+        ((old.chain_pem,), presented_certificates.KEPT_MS - 1, True),
+        ((old.chain_pem,), presented_certificates.KEPT_MS, False),
+        ((old.chain_pem, new), presented_certificates.SUCCEEDED_MS, False),
+        ((old.chain_pem, new, old.chain_pem), presented_certificates.SUCCEEDED_MS, True),
     ):
-        memory = presented.PresentedCertificates(iter([*[now_ms] * len(shown), now_ms + after_ms]).__next__)
+        memory = presented_certificates.PresentedCertificates(
+            iter([*[now_ms] * len(shown), now_ms + after_ms]).__next__
+        )
         for each in shown:
             memory.note(identity.uri, each)
         assert len([*memory.list_outdated(state)]) == is_reported

@@ -3,7 +3,7 @@
 from cluster.services.problems import calls, listing
 from cluster.services.site import agents
 from cluster.state.clients import leases
-from cluster.state.core import vocabulary
+from cluster.state.core import command_registry
 from cluster.state.rules import known_groups
 from cluster.state.rules.known_groups import KnownGroups
 from cluster.state.site import machines
@@ -36,7 +36,7 @@ _TURN = f"{_AGENT}a_machine_without_services_delays_no_restart", "DID NOT RAISE"
 MUTANTS = tuple(
     Mutant(f"access-{name}", GUARDS, editing(function, old, new), Test(test), complaint)
     for name, function, old, new, (test, complaint) in (
-        ("undeclared", vocabulary.check_declaration, "if names_users or", "if", _DECLARED),
+        ("undeclared", command_registry.check_declaration, "if names_users or", "if", _DECLARED),
         ("unprotected", scopes._check_unprotected, "Membership.YES in found", "False", _EVERY),
         ("unscoped", scopes.check, "if scope and", "if False and", _EVERY),
         ("unread-protection", scopes._check_unprotected, "Membership.POSSIBLY in found", "False", _UNREAD),

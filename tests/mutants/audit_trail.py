@@ -8,7 +8,7 @@ import pytest
 import typer
 
 from cluster.node.consensus import observation
-from cluster.node.events import addresses, earlier, pages, verification
+from cluster.node.events import addresses, earlier_trails, pages, verification
 from cluster.node.restore import period_replay
 from cluster.state.core import event_details, features
 from cluster.state.staff import console
@@ -56,7 +56,7 @@ AUDIT_TRAIL: tuple[Mutant, ...] = (
     ),
     _row(
         "forget_the_old_side",
-        replacing(earlier.TrailHistory, "_old_sides", lambda *_: ()),
+        replacing(earlier_trails.TrailHistory, "_old_sides", lambda *_: ()),
         "node/test_earlier_trails.py::test_the_time_in_which_the_old_side_may_have_run_is_named",
         "the old side is not named",
     ),

@@ -1,9 +1,9 @@
 """Mutants for the histories in a backup folder."""
 
 from cluster.node.backup.archiver import Archiver
-from cluster.node.backup.continuity import OwnHistoryCheck
-from cluster.node.backup.folder import BackupDirectory
+from cluster.node.backup.backup_directory import BackupDirectory
 from cluster.node.backup.log_positions import LogPoint
+from cluster.node.backup.own_history_check import OwnHistoryCheck
 from cluster.node.restore import histories
 from tests.mutants.credentials import editing
 from tests.mutants.mutant import Mutant, Test

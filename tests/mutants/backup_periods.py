@@ -7,7 +7,7 @@ from cluster.node.restore import damage
 from datastore.backups import listing, retention
 from tests.mutants.credentials import editing
 from tests.mutants.mutant import Mutant, Test
-from tools.restore import drill_stored
+from tools.drill import stored_copies
 
 TRUE = "what is said about backups, a restore delivers"
 _MONTHS = "months.py::test_months[2]"
@@ -41,7 +41,7 @@ _ROWS = (
     ),
     (
         "drill_ignores_the_root",
-        drill_stored.read_for_drill,
+        stored_copies.read_for_drill,
         "prepare(request,",
         "prepare(RestoreRequest(request.source, type(request.keys)(request.keys.opening), request.wanted),",
         "months.py::test_a_kit_from_before_a_new_authority_passes_no_drill",

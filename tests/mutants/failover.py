@@ -3,7 +3,7 @@
 from dataclasses import dataclass
 
 from cluster.node import fence_files, fence_rules
-from cluster.node.events import earlier
+from cluster.node.events import earlier_trails
 from cluster.raft import fence_notice
 from cluster.state import restored_state
 from cluster.state.members import failovers
@@ -48,7 +48,7 @@ MUTANTS = (
     Mutant(
         "hide_earlier_trails",
         "searches reach across a failover",
-        replacing(earlier, "_is_readable", lambda _: False),
+        replacing(earlier_trails, "_is_readable", lambda _: False),
         Test("tests/node/test_earlier_trails.py::test_each_event_is_found_once_and_the_outage_is_named"),
         "old . NEW",
     ),

@@ -8,8 +8,8 @@ from cluster.services.site.offsite import OffsiteCopies
 from frontends.site.offsite import OffsiteOptions
 from tests.mutants.credentials import editing
 from tests.mutants.mutant import Mutant, Test
-from tools.restore import fetching
-from tools.restore.fetching import OffsiteFetcher
+from tools.restore import offsite_fetcher
+from tools.restore.offsite_fetcher import OffsiteFetcher
 
 TRUST = "a restore uses only what the cluster has written"
 AGE = "an off-site copy never counts as newer than it is"
@@ -22,7 +22,7 @@ _RAISES = "DID NOT RAISE"
 # The name, the promise, the function with the text to replace, and the test's file, name and complaint.
 _ROWS = (
     (
-        ("offsite_trust_the_recovery_key", TRUST, fetching.trusted_keys, "OpeningKeys(keys.keks)", "keys"),
+        ("offsite_trust_the_recovery_key", TRUST, offsite_fetcher.trusted_keys, "OpeningKeys(keys.keks)", "keys"),
         ("copies", "files_that_only_the_recovery_key_opens_need_a_decision", _RAISES),
     ),
     (("offsite_trust_a_name", TRUST, OffsiteFetcher._download_backup, "== copy.said", ""), _RENAMED),

@@ -6,9 +6,9 @@ from cluster.node.backup.idle_entries import IdleEntries
 from cluster.node.backup.mounts import Mounts
 from cluster.node.backup.sharing import has_mark
 from cluster.node.clock_wait import plan_wait_for_time_service
+from cluster.node.cluster_views import surviving_point_ms
 from cluster.node.storage.disk_forecast import daily_growth
 from cluster.node.time_service import confirms
-from cluster.node.view import surviving_point_ms
 from cluster.services.problems import calls
 from cluster.services.problems.front_ends import FrontEnds
 from cluster.state import apply
@@ -16,7 +16,7 @@ from cluster.state.site.acknowledgments import list_in_effect
 from connectors.outgoing import Failover
 from tests.mutants.credentials import editing
 from tests.mutants.mutant import Mutant, Test
-from tools.restore.drill_stored import find_stored_copies, read_for_drill
+from tools.drill.stored_copies import find_stored_copies, read_for_drill
 from tools.restore.memory import check_fits
 from watchword.causes import mark_consequences
 from watchword.problems import listed, outage_of_nodes

@@ -21,8 +21,8 @@ from cluster.services.core.admission import Admission
 from cluster.services.core.gate import Gate
 from cluster.state.app import app_devices, approvals
 from cluster.state.challenges import challenge_ends, challenges, rate_limits
-from cluster.state.core import requests
-from cluster.state.core.requests import RequestMemory
+from cluster.state.core import request_memory
+from cluster.state.core.request_memory import RequestMemory
 from cluster.state.core.results import Code, Reason, Result
 from cluster.state.members import key_rotation
 from cluster.state.sessions import sessions
@@ -46,7 +46,7 @@ def answer_whatever_is_asked_under_a_known_id(patch: pytest.MonkeyPatch) -> None
     def find(self: RequestMemory, key: bytes, *contents: bytes) -> Any:
         for generation in reversed(self._generations.values()):
             if key in generation.requests:
-                return requests._decode_result(generation.requests[key])
+                return request_memory._decode_result(generation.requests[key])
         return None
 
     patch.setattr(RequestMemory, "find", find)

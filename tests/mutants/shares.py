@@ -4,7 +4,7 @@ from cluster.node.consensus.proposer import Proposer
 from cluster.services.core.open_calls import OpenCalls
 from cluster.services.sign_in.streams import VerifyStreams
 from cluster.state.core import shares
-from cluster.state.sign_in import faultless
+from cluster.state.sign_in import excused_failures
 from tests.mutants.credentials import editing
 from tests.mutants.mutant import Mutant, Test
 
@@ -43,14 +43,14 @@ MUTANTS = (
     Mutant(
         "a_late_code_is_a_failure",
         "overload locks nobody out",
-        editing(faultless.is_late, "return reason is Reason.TOO_OLD", "return False"),
+        editing(excused_failures.is_late, "return reason is Reason.TOO_OLD", "return False"),
         Test("tests/state/test_authentication.py::test_codes_and_answers_that_are_delayed_lock_nobody_out"),
         "a late code has counted",
     ),
     Mutant(
         "a_used_code_is_never_a_failure",
         "guesses are limited",
-        editing(faultless.is_late, "context.now_ms < token.last_used_ms + RETYPED_MS", "True"),
+        editing(excused_failures.is_late, "context.now_ms < token.last_used_ms + RETYPED_MS", "True"),
         Test("tests/state/test_authentication.py::test_a_replay_counts_as_a_failure"),
         "LOCKED",
     ),

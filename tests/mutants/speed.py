@@ -1,10 +1,10 @@
 """Mutants for unanswered commit notices, background work, recovery, and the room for sign-ins in progress."""
 
-from cluster.node.backup.folder import BackupDirectory
+from cluster.node.backup.backup_directory import BackupDirectory
+from cluster.node.cluster_views import ClusterViews
 from cluster.node.pace import Pace
 from cluster.node.progress import ProgressDeadline
 from cluster.node.storage.data_files import DataFiles
-from cluster.node.view import ClusterViews
 from cluster.raft.follower import Follower
 from cluster.state.core.term_index import TermIndex
 from cluster.state.sign_in.continuations import limits_at

@@ -9,14 +9,14 @@ from random import SystemRandom
 from cluster.node.bootstrap import CA_FILE, CERTIFICATE_FILE, KEY_FILE
 from cluster.node.certificates.tls_files import peer_contexts
 from cluster.node.clock import NodeClock
+from cluster.node.cluster_views import ClusterViews
 from cluster.node.configuration.options import NodeConfiguration
 from cluster.node.consensus.consensus import Consensus
 from cluster.node.consensus.local_state import LocalReplicatedState
 from cluster.node.consensus.observation import Observation
-from cluster.node.instruments import Measures
 from cluster.node.logs import make_logger
+from cluster.node.measures import Measures
 from cluster.node.problems import Problems
-from cluster.node.view import ClusterViews
 from cluster.state.core import codec
 from cluster.state.core.commands import Barrier
 from datastore.files import RealFiles

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from cluster.node.backup.archiver import FAILING, HANGING, TAKE_OVER_S
-from cluster.node.backup.folder_contents import DirectoryContents, find_archive_start, seconds_behind
+from cluster.node.backup.directory_contents import DirectoryContents, find_archive_start, seconds_behind
 from datastore.archive import archive_name
 from datastore.backups.listing import find_gaps, list_archives, list_directory
 from tests.support.node.archive_stage import IDENTITY, INTERVAL_S, PATH, Node, Stage, run_nodes

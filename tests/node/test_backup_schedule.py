@@ -6,8 +6,8 @@ import random
 
 import pytest
 
-from cluster.node.backup import folder as folder_module
-from cluster.node.backup.folder import BackupDirectory, MergeResult
+from cluster.node.backup import backup_directory as folder_module
+from cluster.node.backup.backup_directory import BackupDirectory, MergeResult
 from cluster.node.backup.problems import describe_backup_error
 from cluster.node.backup.pruning import NodeFacts
 from cluster.node.backup.schedule import AFTER_THE_LEADER_S, DAMAGED, FAILING, HANGING, NOT_PRUNED, OVERDUE

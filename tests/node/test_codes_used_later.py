@@ -27,10 +27,10 @@ from factors.otp import Algorithm, Otp, code_at, step_at
 from tests.support.node.new_member import MEMBER
 from tests.support.node.stopped import KEYS, NOW, SECOND, Stopped, flip, stopped_node, write_copy
 from tools.output import Output
-from tools.restore.fetching import RecoveryTarget
-from tools.restore.keys import RestoreKeys
+from tools.restore.offsite_fetcher import RecoveryTarget
 from tools.restore.preparation import Purpose, prepare
 from tools.restore.request import RestoreRequest
+from tools.restore.restore_keys import RestoreKeys
 
 SECRET = b"12345678901234567890"
 OTHER_SECRET = SECRET[::-1]

@@ -11,7 +11,7 @@ from pathlib import Path
 
 import pytest
 
-from cluster.services.core.ports import Unavailable, UnavailableCause
+from cluster.services.core.node_interfaces import Unavailable, UnavailableCause
 from cluster.state.core.results import Code
 from datastore.errors import StorageFailed
 from tests.node.endpoints import until

@@ -4,7 +4,7 @@ import shutil
 
 import pytest
 
-from cluster.node.events.earlier import kept_name
+from cluster.node.events.earlier_trails import kept_name
 from cluster.node.events.lines import lines_of
 from cluster.node.events.reader import TrailReader
 from cluster.node.events.trail import Owner, Trail, TrailLimits

@@ -12,7 +12,7 @@ from cryptography.hazmat.primitives.ciphers.aead import AESSIV
 from cluster.node.consensus.observation import Observation
 from cluster.node.events.addresses import AddressKey
 from cluster.node.events.reader import TrailReader
-from cluster.node.instruments import Measures
+from cluster.node.measures import Measures
 from cluster.node.problems import Problems
 from cluster.services.audit.event_source import EventRecord, Wanted
 from cluster.state.apply import State

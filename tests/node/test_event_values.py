@@ -8,7 +8,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 from msgspec import inspect
 
-from cluster.node.events import values
+from cluster.node.events import event_changes
 from cluster.node.events.lines import CHAIN_START, Line, chain_line, lines_of, verify_line
 from cluster.services.audit.event_source import Change
 from cluster.state.core.results import ValuesEvent
@@ -47,7 +47,7 @@ def test_no_option_that_the_schema_declares_as_secret_is_recorded() -> None:
         for each in reading.choices_of(getattr(kind, "item_type", kind))
         if isinstance(each, inspect.StrType) and reading.is_secret(each)
     }
-    assert secret == values.SECRET_OPTIONS
+    assert secret == event_changes.SECRET_OPTIONS
     new = dict.fromkeys(secret, "hunter2") | {
         "groups": {"admins": {"Tunnel-Password": "hunter2"}},
         "tables": [{"password": "hunter2"}],
@@ -59,7 +59,7 @@ def test_no_option_that_the_schema_declares_as_secret_is_recorded() -> None:
 
 def test_data_that_cannot_be_read_stops_no_node() -> None:
     (line,) = lines_of(1, 0, [ValuesEvent("rule_added", "c", "r", after=b"\xc1")], str, "")
-    assert line.changes == (Change(values.MORE, omitted=1),)
+    assert line.changes == (Change(event_changes.MORE, omitted=1),)
 
 
 _TEXTS = st.tuples(st.text('a"\\\n😀', min_size=1, max_size=3), st.sampled_from((1, 400))).map(lambda p: p[0] * p[1])

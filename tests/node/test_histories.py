@@ -12,7 +12,7 @@ from dataclasses import dataclass
 import pytest
 
 from cluster.node.backup.archiver import AHEAD, SECOND_COPY
-from cluster.node.backup.folder import OTHER_WRITER_MS
+from cluster.node.backup.backup_directory import OTHER_WRITER_MS
 from cluster.node.errors import DirectoryError
 from cluster.node.restore.archive_source import recover_from_archive
 from cluster.node.restore.histories import HistorySelector

@@ -6,7 +6,7 @@ from random import Random
 import pytest
 
 from cluster.node.events import blocks
-from cluster.node.events.imported import file_parts, list_imported_trails
+from cluster.node.events.imported_trails import file_parts, list_imported_trails
 from cluster.node.events.lines import lines_of
 from cluster.node.events.reader import TrailReader
 from cluster.node.events.trail import Owner

@@ -7,7 +7,7 @@ import pytest
 
 from cluster.node.backup.mounts import Mounts, parse_mount_table
 from cluster.node.backup.sharing import RECENT_MS, FolderKind, check_folder
-from cluster.node.view import surviving_point_ms
+from cluster.node.cluster_views import surviving_point_ms
 from cluster.state.clients.commands import AcquireLease, RenewLease
 from cluster.state.clients.records import LEASES
 from tests.support.node.archive_stage import INTERVAL_S, OPERATOR, Node, Stage, run_nodes

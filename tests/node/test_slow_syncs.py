@@ -4,7 +4,7 @@ from unittest.mock import Mock
 
 import pytest
 
-from cluster.node.consensus.journal_syncs import JournalSyncer
+from cluster.node.consensus.journal_syncer import JournalSyncer
 
 
 @pytest.mark.parametrize(

@@ -10,7 +10,7 @@ import pytest
 
 from agent.offsite.copying import Copier, incarnation_of
 from cluster.node.backup import problems
-from cluster.node.backup.folder import BackupDirectory
+from cluster.node.backup.backup_directory import BackupDirectory
 from cluster.node.backup.inventory import Inventory
 from cluster.node.backup.pruning import plan_folder
 from cluster.node.restore.folder_check import check_directory

@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from cluster.node.view import ROLES
+from cluster.node.cluster_views import ROLES
 from tests.node.endpoints import until
 from tests.node.lone import Lone
 from tests.support.node.directories import make_cluster

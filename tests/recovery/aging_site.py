@@ -12,7 +12,7 @@ from types import SimpleNamespace
 
 from msgspec import structs
 
-from cluster.node import bootstrap, view
+from cluster.node import bootstrap, cluster_views
 from cluster.node.backup import automatic_backups
 from cluster.node.backup.on_demand_backups import OnDemandBackups
 from cluster.node.backup.sharing import FolderKind
@@ -46,10 +46,10 @@ from datastore.keys import KeyRing, new_kek
 from datastore.recipients import OpeningKeys, new_recovery_key, recipient_text
 from datastore.segment import JournalEntry
 from tests.support.node.archive_stage import Clock, Worker
-from tools.backup.receiving import PART_BYTES_MAX, IncomingBackup, target_of
+from tools.backup.incoming_backup import PART_BYTES_MAX, IncomingBackup, target_of
 from tools.backup.verification import note_verification
 from tools.restore.break_in import make_new_keys
-from tools.restore.keys import RestoreKeys
+from tools.restore.restore_keys import RestoreKeys
 from watchword.health import recovery_of
 from watchword.v1.backup_pb2 import BackupEnd, CreateBackupResponse
 from watchword.v1.cluster_pb2 import GetStatusResponse, NodeStatus
@@ -193,7 +193,7 @@ class AgingSite:
 
     @property
     def period(self):
-        archives = (view._make_archive_status(each, None, self.state) for each in self.nodes)
+        archives = (cluster_views._make_archive_status(each, None, self.state) for each in self.nodes)
         statuses = [GetStatusResponse(node=NodeStatus(archive=each)) for each in archives]
         return recovery_of(statuses, ListMachinesResponse()).period
 

@@ -59,10 +59,10 @@ from tests.support.state.site import needs_of
 from tools.output import Output
 from tools.restore.addresses import site_file_of
 from tools.restore.break_in import make_new_keys
-from tools.restore.fetching import RecoveryTarget
-from tools.restore.keys import RestoreKeys
+from tools.restore.offsite_fetcher import RecoveryTarget
 from tools.restore.preparation import Purpose, prepare
 from tools.restore.request import RestoreRequest
+from tools.restore.restore_keys import RestoreKeys
 
 OPERATOR, SERVICES, SALT = "client/op", "client/services", b"salt of 16 bytes"
 ENROLLED, NEWCOMERS = ("admin", "anna", "ben", "leaver", "suspect"), ("new-1", "new-2")

@@ -28,8 +28,8 @@ from tests.recovery.aging_site import DAY
 from tests.recovery.restored_site import JUMP, RestoredSite
 from tools.output import Output
 from tools.restore import memory, timed_files
-from tools.restore.fetching import RecoveryTarget
 from tools.restore.later_histories import UNREAD_JUMPS_MAX
+from tools.restore.offsite_fetcher import RecoveryTarget
 from tools.restore.preparation import Purpose, prepare
 from tools.restore.request import RestoreRequest
 from tools.times import moment

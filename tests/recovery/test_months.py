@@ -18,9 +18,9 @@ from datastore.files import RealFiles
 from datastore.recipients import OpeningKeys
 from tests.recovery.aging_site import DAY, HOUR, NODES, AgingSite
 from tests.recovery.token_site import TokenSite
+from tools.drill.stored_copies import read_for_drill
 from tools.output import Output
-from tools.restore.drill_stored import read_for_drill
-from tools.restore.fetching import RecoveryTarget
+from tools.restore.offsite_fetcher import RecoveryTarget
 from tools.restore.preparation import Purpose, prepare
 from tools.restore.request import RestoreRequest
 from watchword.errors import WatchwordError

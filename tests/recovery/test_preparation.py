@@ -18,7 +18,7 @@ from tests.recovery.aging_site import HOUR, AgingSite
 from tools.main import run
 from tools.output import Output
 from tools.restore import memory, restore_run, site_folder
-from tools.restore.fetching import RecoveryTarget
+from tools.restore.offsite_fetcher import RecoveryTarget
 from tools.restore.preparation import Purpose, prepare
 from tools.restore.request import RestoreRequest
 

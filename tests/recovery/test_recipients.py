@@ -18,9 +18,9 @@ from tests.recovery.aging_site import HOUR, AgingSite
 from tests.support.datastore.folder_reader import FolderReader
 from tests.support.setup.hosts import Terminal
 from tools.audit import from_backups
+from tools.drill.stored_copies import read_for_drill
 from tools.output import Output
-from tools.restore.drill_stored import read_for_drill
-from tools.restore.fetching import RecoveryTarget
+from tools.restore.offsite_fetcher import RecoveryTarget
 from tools.restore.preparation import Purpose, prepare
 from tools.restore.request import RestoreRequest
 from watchword.v1.events_pb2 import ReadEventsRequest

@@ -12,7 +12,7 @@ from datastore.keys import parse_kek
 from datastore.recipients import OpeningKeys
 from tests.released.releases import COMMAND_VERSIONS, HERE, extract
 from tests.support.offsite.folders import LocalStore
-from tools.restore.fetching import OffsiteFetcher, RecoveryTarget
+from tools.restore.offsite_fetcher import OffsiteFetcher, RecoveryTarget
 
 COPY = """
 import importlib, inspect, pathlib, shutil, sys

@@ -46,9 +46,9 @@ from tools.audit import from_backups
 from tools.cluster.history import key_of as identity_of
 from tools.output import Output
 from tools.restore.break_in import make_new_keys
-from tools.restore.fetching import OffsiteFetcher, RecoveryTarget
-from tools.restore.keys import RestoreKeys
+from tools.restore.offsite_fetcher import OffsiteFetcher, RecoveryTarget
 from tools.restore.request import RestoreRequest
+from tools.restore.restore_keys import RestoreKeys
 from watchword.errors import InvalidArgument, NotFound
 from watchword.v1.events_pb2 import ReadEventsRequest
 

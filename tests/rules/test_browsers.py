@@ -7,7 +7,7 @@ from dataclasses import replace
 
 import pytest
 
-from cluster.services.core.ports import Unavailable, UnavailableCause
+from cluster.services.core.node_interfaces import Unavailable, UnavailableCause
 from cluster.state.browsers.records import BROWSERS, BROWSERS_MAX, REMEMBER_WITHIN_MS
 from cluster.state.sign_in.records import MAIN_FAILURES
 from tests.rules.revocations import block, delete_another_device, disable

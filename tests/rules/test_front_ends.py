@@ -7,7 +7,7 @@ from unittest.mock import AsyncMock
 
 import pytest
 
-from cluster.services.core.ports import Unavailable, UnavailableCause
+from cluster.services.core.node_interfaces import Unavailable, UnavailableCause
 from frontends.plugins.transactions import REFUSED
 from frontends.radius.first_factor import Authenticated
 from frontends.radius.relay import Relay

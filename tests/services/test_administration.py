@@ -6,9 +6,9 @@ from urllib.parse import parse_qs, unquote, urlsplit
 import grpc
 import pytest
 
-from cluster.services.core.ports import Unavailable, UnavailableCause
+from cluster.services.core.node_interfaces import Unavailable, UnavailableCause
 from cluster.state.core.records import Role
-from cluster.state.sign_in.faultless import RETYPED_MS
+from cluster.state.sign_in.excused_failures import RETYPED_MS
 from cluster.state.tokens.records import TokenStatus, TokenType
 from cluster.state.users import reads as user_reads
 from factors.otp import Algorithm, Otp, code_at, step_at

@@ -7,7 +7,7 @@ import grpc
 import pytest
 
 from cluster.services import limits
-from cluster.services.core.ports import QueueFull, Unavailable, UnavailableCause
+from cluster.services.core.node_interfaces import QueueFull, Unavailable, UnavailableCause
 from cluster.services.core.refusals import error_of_result
 from cluster.services.sign_in.authentication import verify_response
 from cluster.state.core.results import Code, Decision, Reason, Result

@@ -215,7 +215,7 @@ async def test_no_backup_is_sent_before_its_event_is_recorded(server: RunningSer
         nonlocal proposed
         proposed += 1
         if proposed == 2:
-            from cluster.services.core.ports import Unavailable, UnavailableCause
+            from cluster.services.core.node_interfaces import Unavailable, UnavailableCause
 
             raise Unavailable(UnavailableCause.NO_QUORUM)
 

@@ -1,7 +1,7 @@
 """Cluster.GetStatus: the answer, and what each role sees of it."""
 
-from cluster.services.core.ports import Unavailable
-from cluster.services.core.ports import UnavailableCause as NoAnswer
+from cluster.services.core.node_interfaces import Unavailable
+from cluster.services.core.node_interfaces import UnavailableCause as NoAnswer
 from cluster.services.members.cluster import filter_status
 from cluster.services.roles import LEASES, READERS
 from cluster.state.core.records import Role

@@ -12,7 +12,7 @@ from grpc import aio
 from grpc_health.v1 import health_pb2, health_pb2_grpc
 
 from cluster.services import limits
-from cluster.services.core.ports import Unavailable, UnavailableCause
+from cluster.services.core.node_interfaces import Unavailable, UnavailableCause
 from cluster.state.clients import reads as client_reads
 from cluster.state.core.codec import pack, pack_group
 from cluster.state.core.commands import VERSION

@@ -5,7 +5,7 @@ from msgspec.structs import replace
 from cluster.state.core.results import Reason
 from cluster.state.settings.records import Rules, Settings
 from cluster.state.sign_in.authentication import NO_TOKEN
-from cluster.state.sign_in.faultless import RETYPED_MS
+from cluster.state.sign_in.excused_failures import RETYPED_MS
 from cluster.state.sign_in.records import ATTEMPTS
 from cluster.state.tokens.code_search import HIDDEN_KEPT, codes_around, use_hidden_code
 from cluster.state.tokens.records import TokenType

@@ -17,7 +17,7 @@ from cluster.state.core.results import Code, Reason, Result
 from cluster.state.sign_in import attempts, long_locks
 from cluster.state.sign_in import reads as sign_in_reads
 from cluster.state.sign_in.commands import Verify, VerifyWithoutPassword
-from cluster.state.sign_in.faultless import RETYPED_MS
+from cluster.state.sign_in.excused_failures import RETYPED_MS
 from cluster.state.sign_in.records import PinHash
 from cluster.state.users import reads as user_reads
 from factors.passcode import Split

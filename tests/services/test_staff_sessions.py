@@ -6,7 +6,7 @@ from typing import Any
 import grpc
 import pytest
 
-from cluster.services.core.ports import SESSION_KEY, UNATTENDED_KEY
+from cluster.services.core.node_interfaces import SESSION_KEY, UNATTENDED_KEY
 from cluster.state.sessions.records import SESSIONS
 from cluster.state.settings.records import Settings
 from cluster.state.staff.records import IDLE_MS, USE_NOTED_MS

@@ -7,7 +7,7 @@ import grpc
 import pytest
 
 from cluster.services import limits
-from cluster.services.core.ports import QueueFull, Unavailable, UnavailableCause
+from cluster.services.core.node_interfaces import QueueFull, Unavailable, UnavailableCause
 from factors.otp import Algorithm, Otp, code_at, step_at
 from tests.services.stream_client import RawHttp2, Stream, requests
 from tests.services.stream_node import NodeWithStreams, until

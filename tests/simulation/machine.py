@@ -13,8 +13,8 @@ from cluster.node.directory import DATA_FILE
 from cluster.node.errors import DataRefusedError
 from cluster.raft.errors import RemovedFromCluster, RolledBack
 from cluster.state.apply import State
+from cluster.state.core.command_registry import CommandRegistry
 from cluster.state.core.results import Result
-from cluster.state.core.vocabulary import CommandRegistry
 from cluster.state.handlers import CURRENT
 from datastore.errors import Damaged, ForeignFile, StorageFailed
 from datastore.keys import KeyEncryptionKey

@@ -29,7 +29,7 @@ from cluster.state.clients import leases
 from cluster.state.clients.records import Lease
 from cluster.state.core.codec import pack
 from cluster.state.core.commands import Barrier
-from cluster.state.core.requests import RequestMemory
+from cluster.state.core.request_memory import RequestMemory
 from cluster.state.core.results import Code, Result
 from cluster.state.members import joining
 from cluster.state.sign_in import one_time_codes, pins

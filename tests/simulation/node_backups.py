@@ -8,7 +8,7 @@ from structlog.typing import FilteringBoundLogger
 
 from cluster.node.backup.archiver import Archiver
 from cluster.node.backup.automatic_backups import TICK_S, NodeLog
-from cluster.node.backup.folder import BackupDirectory
+from cluster.node.backup.backup_directory import BackupDirectory
 from cluster.node.backup.on_demand_backups import OnDemandBackups
 from cluster.node.backup.problems import WorkProblems
 from cluster.node.backup.schedule import BackupSchedule

@@ -10,7 +10,7 @@ from structlog.typing import FilteringBoundLogger
 from cluster.node.clock import NodeClock
 from cluster.node.consensus.compaction import compaction_index
 from cluster.node.consensus.file_keys import FileKeys
-from cluster.node.consensus.journal_syncs import JournalSyncer
+from cluster.node.consensus.journal_syncer import JournalSyncer
 from cluster.node.consensus.members import CHECK_S, Members
 from cluster.node.consensus.node_commands import NodeCommands
 from cluster.node.consensus.proposer import Proposer, ProposerLimits, Unavailable, UnavailableCause

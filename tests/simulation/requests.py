@@ -212,7 +212,7 @@ def is_pin(pin: str, kept: PinHash | None) -> bool:
 
 
 def whole(passcode: str, kept: PinHash | None) -> bytes:
-    """As `cluster.services.sign_in.hashing.Checked` has it."""
+    """As `cluster.services.sign_in.hashing.SplitFindings` has it."""
     return quick_hash(passcode, kept.salt).hash if kept else b""
 
 

@@ -9,7 +9,7 @@ from typing import Any
 
 import pytest
 
-from cluster.state.core.requests import RequestMemory
+from cluster.state.core.request_memory import RequestMemory
 from cluster.state.sign_in import one_time_codes
 from cluster.state.sign_in.records import Bypass
 from tests.mutants.mutant import Patch

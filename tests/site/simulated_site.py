@@ -19,7 +19,7 @@ from types import SimpleNamespace
 import structlog
 
 from agent.browser_certificates import report_of
-from cluster.node import view
+from cluster.node import cluster_views
 from cluster.node.backup import automatic_backups
 from cluster.node.configuration.options import BackupOptions
 from cluster.node.problems import Problems
@@ -126,7 +126,7 @@ class Node(DirectNode):
 
     def cluster_status(self):
         status = super().cluster_status()
-        status.node.archive.CopyFrom(view._make_archive_status(self.backups, None, self.state))
+        status.node.archive.CopyFrom(cluster_views._make_archive_status(self.backups, None, self.state))
         for each in self.problems.list_all():
             status.node.problems.add(name=each.name, text=each.text)
         return status

@@ -10,7 +10,7 @@ from msgspec import inspect
 from cluster.services import roles
 from cluster.state import handlers
 from cluster.state.clients.commands import AcquireLease, RenewLease, RevokeClient
-from cluster.state.core import vocabulary
+from cluster.state.core import command_registry
 from cluster.state.core.commands import USER_FIELDS, Command, Effect, allow
 from cluster.state.core.event_kinds import EVENT_KINDS
 from cluster.state.core.records import Role
@@ -89,7 +89,7 @@ def test_a_command_without_a_declaration_cannot_be_registered():
     ):
         command = msgspec.defstruct("New", [(field, str)], bases=(Command,), namespace={"KIND": 9999, **declared})
         with pytest.raises(TypeError, match="New must"):
-            vocabulary.handles(command)(print)
+            command_registry.handles(command)(print)
 
 
 def test_the_methods_for_api_keys_agree_with_the_declarations():

@@ -5,7 +5,7 @@ import pytest
 from cluster.state.apply import State
 from cluster.state.core.errors import DamagedState
 from cluster.state.core.records import Role
-from cluster.state.core.requests import CLIENTS, GENERATION_MS, REQUESTS, RequestMemory
+from cluster.state.core.request_memory import CLIENTS, GENERATION_MS, REQUESTS, RequestMemory
 from cluster.state.core.results import Code, Decision, Reason, Result
 from cluster.state.settings.records import Settings
 from cluster.state.sign_in.commands import Verify

@@ -13,7 +13,7 @@ from tests.support.datastore.memory_files import MemoryFiles
 from tests.support.node.backups import CREATED_MS, PATH, new_files, new_ring, write_backup
 from tests.support.state.fixtures import Driver
 from tests.support.state.populated import busy
-from tools.backup.receiving import BackupTarget, IncomingBackup, target_of
+from tools.backup.incoming_backup import BackupTarget, IncomingBackup, target_of
 from watchword.errors import AlreadyExists, InvalidArgument, Unexpected, WatchwordError
 from watchword.v1.backup_pb2 import BackupDescription, BackupEnd, BackupProgress, CreateBackupResponse
 

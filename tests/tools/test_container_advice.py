@@ -12,7 +12,7 @@ from cluster.services.problems.site import find_site_problems
 from datastore.errors import InsecurePermissions, StorageFailed
 from frontends.site.published_ports import PublishedPort, find_published_port
 from tools.backup import creation
-from tools.backup.receiving import NotStored, target_of
+from tools.backup.incoming_backup import NotStored, target_of
 from tools.install.commands import Topic
 from tools.install.container_advice import INSTEAD_OF_TOPIC
 from tools.main import run

@@ -26,10 +26,12 @@ from datastore.files import RealFiles
 from datastore.keys import key_text, new_kek, write_kek_file
 from tests.support.node.stopped import KEYS, Stopped, flip
 from tests.tools.drills import Run, node, place, reached, watchword
+from tools.drill import canary, cleanup, isolated_node
+from tools.drill import run as drill_run
+from tools.drill.isolated_node import IsolatedNode
+from tools.drill.steps import RestoreDiffers, StepFailed, Steps
 from tools.main import run
-from tools.restore import drill_canary, drill_node, drill_place, drill_run, preparation
-from tools.restore.drill_node import IsolatedNode
-from tools.restore.drill_steps import RestoreDiffers, StepFailed, Steps
+from tools.restore import preparation
 from watchword.errors import NoQuorum
 
 __all__ = ["node", "place", "watchword"]  # fixtures
@@ -69,11 +71,11 @@ def test_the_first_failure_ends_the_steps_and_is_reported() -> None:
 
 
 def test_the_directory_is_private_and_removed_at_the_end(place: Path) -> None:
-    with drill_place.temporary_drill_directory() as made:
+    with cleanup.temporary_drill_directory() as made:
         assert made.parent == place
         assert made.stat().st_mode & 0o777 == 0o700
         (made / "deep").mkdir()
-    with pytest.raises(KeyboardInterrupt), drill_place.temporary_drill_directory() as made:
+    with pytest.raises(KeyboardInterrupt), cleanup.temporary_drill_directory() as made:
         raise KeyboardInterrupt
     assert not list(place.iterdir())
 
@@ -81,31 +83,31 @@ def test_the_directory_is_private_and_removed_at_the_end(place: Path) -> None:
 def test_the_next_drill_removes_only_what_a_killed_drill_left(place: Path, tmp_path: Path) -> None:
     (tmp_path / "elsewhere").mkdir()
     for name in ("old", "young", "held"):
-        (place / f"{drill_place.PREFIX}{name}" / "node").mkdir(parents=True)
-    (place / f"{drill_place.PREFIX}link").symlink_to(tmp_path / "elsewhere")
+        (place / f"{cleanup.PREFIX}{name}" / "node").mkdir(parents=True)
+    (place / f"{cleanup.PREFIX}link").symlink_to(tmp_path / "elsewhere")
     (place / "other").mkdir()
-    held = RealFiles().lock(str(place / f"{drill_place.PREFIX}held"))
+    held = RealFiles().lock(str(place / f"{cleanup.PREFIX}held"))
     for name in ("old", "held"):
-        os.utime(place / f"{drill_place.PREFIX}{name}", (0, 0))
+        os.utime(place / f"{cleanup.PREFIX}{name}", (0, 0))
     os.utime(tmp_path / "elsewhere", (0, 0))
-    with drill_place.temporary_drill_directory():
+    with cleanup.temporary_drill_directory():
         pass
     held.release()
-    left = {path.name.removeprefix(drill_place.PREFIX) for path in place.iterdir()}
+    left = {path.name.removeprefix(cleanup.PREFIX) for path in place.iterdir()}
     assert left == {"young", "held", "link", "other"}
     assert (tmp_path / "elsewhere").is_dir()
 
 
 def test_a_signal_ends_the_drill_but_not_its_removal() -> None:
-    with drill_place.interrupt_on_signals(), drill_place.ignore_signals():
+    with cleanup.interrupt_on_signals(), cleanup.ignore_signals():
         os.kill(os.getpid(), signal.SIGTERM)
         os.kill(os.getpid(), signal.SIGINT)
-    with pytest.raises(KeyboardInterrupt), drill_place.interrupt_on_signals():
+    with pytest.raises(KeyboardInterrupt), cleanup.interrupt_on_signals():
         os.kill(os.getpid(), signal.SIGTERM)
     assert signal.getsignal(signal.SIGTERM) is signal.SIG_DFL
 
 
-@pytest.mark.parametrize("number", drill_place.STOP_SIGNALS)
+@pytest.mark.parametrize("number", cleanup.STOP_SIGNALS)
 def test_a_signal_cancels_a_coroutine_only_where_it_waits(number: int) -> None:
     """gRPC crashes if it is interrupted while it opens a channel."""
     passed = []
@@ -119,8 +121,8 @@ def test_a_signal_cancels_a_coroutine_only_where_it_waits(number: int) -> None:
             await asyncio.sleep(0)
             passed.append("closed")
 
-    with pytest.raises(KeyboardInterrupt), drill_place.interrupt_on_signals():
-        drill_place.run_interruptibly(work())
+    with pytest.raises(KeyboardInterrupt), cleanup.interrupt_on_signals():
+        cleanup.run_interruptibly(work())
     assert passed == ["opened", "closed"]
 
 
@@ -130,13 +132,13 @@ def test_a_second_signal_does_not_wait() -> None:
             signal.raise_signal(signal.SIGINT)
         pytest.fail("it went on")
 
-    with pytest.raises(KeyboardInterrupt), drill_place.interrupt_on_signals():
-        drill_place.run_interruptibly(work())
+    with pytest.raises(KeyboardInterrupt), cleanup.interrupt_on_signals():
+        cleanup.run_interruptibly(work())
 
 
 def test_a_signal_during_a_destructor_ends_the_drill_too() -> None:
     def drill() -> None:
-        with drill_place.interrupt_on_signals(), contextlib.suppress(KeyboardInterrupt):  # as Python does
+        with cleanup.interrupt_on_signals(), contextlib.suppress(KeyboardInterrupt):  # as Python does
             os.kill(os.getpid(), signal.SIGINT)
 
     with pytest.raises(KeyboardInterrupt):
@@ -302,12 +304,12 @@ def test_a_code_works_once(
     async def frontend(*_: object) -> None:
         pass
 
-    monkeypatch.setattr(drill_canary, "_add_frontend", frontend)
+    monkeypatch.setattr(canary, "_add_frontend", frontend)
     answers = Answers(*accepted)
     monkeypatch.setattr(IsolatedNode, "client", lambda *_: answers)
-    isolated = IsolatedNode(Path(), drill_node.make_loopback_node(), Path())
-    operator = drill_canary.issue_node_credentials(node.state_at(2), 1_790_000_000_000)
-    attempt = drill_canary.sign_in(isolated, operator, node.state_at(2))
+    isolated = IsolatedNode(Path(), isolated_node.make_loopback_node(), Path())
+    operator = canary.issue_node_credentials(node.state_at(2), 1_790_000_000_000)
+    attempt = canary.sign_in(isolated, operator, node.state_at(2))
     if what:
         with pytest.raises(RestoreDiffers, match=what):
             asyncio.run(attempt)
@@ -317,7 +319,7 @@ def test_a_code_works_once(
 
 
 def test_the_restored_node_has_its_own_loopback_address() -> None:
-    nodes = [drill_node.make_loopback_node() for _ in range(20)]
+    nodes = [isolated_node.make_loopback_node() for _ in range(20)]
     assert all(node.client.host.startswith("127.") and node.client != node.peer for node in nodes)
     assert len({node.client for node in nodes}) == 20
 
@@ -332,16 +334,16 @@ def test_a_signal_during_the_start_leaves_no_process_behind(
         return sleeper
 
     monkeypatch.setattr(subprocess, "Popen", started)
-    isolated = IsolatedNode(tmp_path, drill_node.make_loopback_node(), tmp_path / "words")
-    with pytest.raises(KeyboardInterrupt), drill_place.interrupt_on_signals():
-        isolated.start(drill_canary.issue_node_credentials(node.state_at(2), 1_790_000_000_000))
+    isolated = IsolatedNode(tmp_path, isolated_node.make_loopback_node(), tmp_path / "words")
+    with pytest.raises(KeyboardInterrupt), cleanup.interrupt_on_signals():
+        isolated.start(canary.issue_node_credentials(node.state_at(2), 1_790_000_000_000))
     isolated.stop()
     assert sleeper.poll() == -signal.SIGTERM
 
 
 def test_a_node_does_not_start_after_its_drill_has_ended() -> None:
     done = subprocess.run(
-        [sys.executable, "-P", "-m", "tools.restore.drill_node", "1", "nothing.toml"],
+        [sys.executable, "-P", "-m", "tools.drill.isolated_node", "1", "nothing.toml"],
         capture_output=True,
         timeout=60,
         check=False,

@@ -20,7 +20,7 @@ from frontends.site import services
 from frontends.site.reading import SiteError
 from tests.support.node.stopped import NOW, Stopped, write_copy
 from tests.tools.drills import Run, node, place, reached, watchword
-from tools.restore.drill_site import check_site
+from tools.drill.site_check import check_site
 
 __all__ = ["node", "place", "watchword"]
 

@@ -10,18 +10,18 @@ from cluster.node.backup.sharing import check_folder
 from cluster.node.restore.state_copy import RecoveredState
 from cluster.state.apply import Position
 from tests.support.node.stopped import KEYS, stopped_node
-from tools.output import Output
-from tools.restore.drill_steps import RestoreDiffers
-from tools.restore.drill_stored import (
+from tools.drill.steps import RestoreDiffers
+from tools.drill.stored_copies import (
     StoredCopies,
     check_not_stopped,
     choose_running_history,
     find_stored_copies,
     read_for_drill,
 )
-from tools.restore.fetching import RecoveryTarget
-from tools.restore.keys import RestoreKeys
+from tools.output import Output
+from tools.restore.offsite_fetcher import RecoveryTarget
 from tools.restore.request import RestoreRequest
+from tools.restore.restore_keys import RestoreKeys
 from watchword.errors import FailedPrecondition
 from watchword.v1.cluster_pb2 import ArchiveStatus, GetStatusResponse, Incarnation, NodeStatus
 

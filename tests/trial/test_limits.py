@@ -27,7 +27,7 @@ from frontends.web.pages import templates
 from tests.support.ldap_proxy import messages
 from tests.support.radius.asking import SECRET, access_request
 from tests.support.site.documents import changed, delivery, loaded, options_of
-from tools.restore.trial import parse_allowed_networks
+from tools.restore.rehearsal import parse_allowed_networks
 from watchword.errors import InvalidArgument
 
 MACHINE = MachineOptions(haproxy=True)

@@ -22,7 +22,7 @@ from watchword.errors import FailedPrecondition, InvalidArgument, NotFound, one_
 
 if TYPE_CHECKING:
     from tools.cluster.history import Found, Read
-    from tools.restore.keys import RestoreKeys
+    from tools.restore.restore_keys import RestoreKeys
     from watchword.client import Client
     from watchword.v1 import events_pb2
 
@@ -230,12 +230,12 @@ class _Copies(NamedTuple):
 
     def keys(self, session: Session) -> "RestoreKeys":
         from tools.install import kits
-        from tools.restore import keys
+        from tools.restore import restore_keys
 
         return (
-            keys.keys_from_kit(kits.read(self.kit, session.output))
+            restore_keys.keys_from_kit(kits.read(self.kit, session.output))
             if self.kit
-            else keys.keys_for_command(session, self.keks)
+            else restore_keys.keys_for_command(session, self.keks)
         )
 
 
@@ -247,7 +247,7 @@ def _search_in_backups(
     from datastore.errors import DatastoreError
     from tools.audit import from_backups
     from tools.nodes.errors import print_node_error
-    from tools.restore.fetching import RecoveryTarget
+    from tools.restore.offsite_fetcher import RecoveryTarget
     from tools.restore.request import RestoreRequest
 
     wanted = RecoveryTarget(

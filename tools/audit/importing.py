@@ -11,7 +11,7 @@ from functools import partial
 from pathlib import Path
 from typing import Final
 
-from cluster.node.events.imported import IMPORTED, file_parts, imported_name
+from cluster.node.events.imported_trails import IMPORTED, file_parts, imported_name
 from cluster.node.events.lines import LINE_BYTES_MAX, Line, peek
 from cluster.node.events.scan import scan
 from cluster.node.events.trail import DIRECTORY, file_name, number_of

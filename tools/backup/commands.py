@@ -73,7 +73,7 @@ async def create(
     For example: watchword backup create /mnt/backups/ --recipient recovery.pub
     """
     from tools.backup import creation, default_folder
-    from tools.backup.receiving import target_of
+    from tools.backup.incoming_backup import target_of
     from tools.kek_source import found_keys
 
     if without_key and kek:
@@ -268,7 +268,7 @@ def prune(
     from datastore.backups.retention import KeepNumbers
     from datastore.errors import DatastoreError
     from tools.backup import listing
-    from tools.backup.receiving import NotStored
+    from tools.backup.incoming_backup import NotStored
     from tools.kek_source import required_keys
     from tools.long_work import exit_if_stalled
     from tools.times import now_ms

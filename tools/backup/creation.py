@@ -16,7 +16,7 @@ from datastore.backups.files import BackupFiles
 from datastore.errors import DatastoreError, NotFound, StorageFailed
 from datastore.recipients import OpeningKeys, load_recipient, recipient_text
 from datastore.wrapping import KeyUnwrapper
-from tools.backup.receiving import BackupTarget, IncomingBackup, NotStored
+from tools.backup.incoming_backup import BackupTarget, IncomingBackup, NotStored
 from tools.backup.verification import note_verification
 from tools.long_work import exit_if_stalled, note_progress
 from tools.output import ExitCode, Output

@@ -24,7 +24,7 @@ from datastore.generations import data_file_place
 from datastore.header import Identity
 from datastore.recipients import OpeningKeys
 from datastore.wrapping import KeyUnwrapper
-from tools.backup.receiving import TEMPORARY_PREFIX, TEMPORARY_SUFFIX
+from tools.backup.incoming_backup import TEMPORARY_PREFIX, TEMPORARY_SUFFIX
 
 NODE_FILE_PREFIX = "mfa.data"  # a node's data files, which are never listed or removed
 LEFT_OVER_MS = 24 * 3600 * 1000

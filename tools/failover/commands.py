@@ -12,7 +12,7 @@ from tools.session import Session, command
 from watchword.errors import InvalidArgument
 
 if TYPE_CHECKING:
-    from tools.failover.place import LocalNode
+    from tools.failover.local_node import LocalNode
 
 DirectoryOption = Annotated[
     Path | None,
@@ -35,7 +35,7 @@ async def _run_on_node(
 ) -> ExitCode:
     from cluster.node.errors import NodeError
     from datastore.errors import DatastoreError
-    from tools.failover.place import open_local_node
+    from tools.failover.local_node import open_local_node
     from tools.nodes.errors import print_files_error
 
     try:

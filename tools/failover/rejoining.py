@@ -28,10 +28,10 @@ from datastore.keys import key_text, parse_kek
 from datastore.private_files import replace_file
 from datastore.recipients import OpeningKeys, new_recovery_key, recipient_text
 from tools.backup import creation
-from tools.backup.receiving import target_of
+from tools.backup.incoming_backup import target_of
 from tools.failover import repeating
-from tools.failover.folder_side import read_folder_history
-from tools.failover.place import LocalNode
+from tools.failover.folder_history import read_folder_history
+from tools.failover.local_node import LocalNode
 from tools.install import starting
 from tools.nodes import joining
 from tools.nodes.join_codes import redeem

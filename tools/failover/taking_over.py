@@ -25,17 +25,17 @@ from datastore.errors import DatastoreError
 from datastore.files import RealFiles
 from datastore.recipients import OpeningKeys
 from tools.failover import rejoining
-from tools.failover.folder_side import describe_later_data
-from tools.failover.place import LocalNode
+from tools.failover.folder_history import describe_later_data
+from tools.failover.local_node import LocalNode
 from tools.output import ExitCode, Output, command_line
 from tools.prompt import ask_to_confirm, is_interactive
 from tools.restore import statements
-from tools.restore.keys import RestoreKeys
 from tools.restore.preparation import PreparedRestore, prepare_failover
-from tools.restore.report import document_of
 from tools.restore.report_form import Task, print_result, print_tasks
 from tools.restore.request import RestoreRequest
+from tools.restore.restore_keys import RestoreKeys
 from tools.restore.restore_run import newest_incarnation_seen_by_clients
+from tools.restore.result_document import document_of
 from tools.restore.steps import check_result
 from tools.session import Session
 from tools.times import duration, moment

@@ -41,7 +41,7 @@ _IRRELEVANT_BECAUSE: Final = {
         backup_folders backup_request watched_accounts""",
     "they follow from users, devices and rules": """bound_names bound_users deleted_tokens passkeys rule_entries
         serial_numbers used_codes""",
-    "`revocations` compares the site file itself, and who may enter": """access_changed application_index
+    "`revocations.py` compares the site file itself, and who may enter": """access_changed application_index
         permitted_groups revision_bindings site_head site_kept_secrets site_parts site_programs site_revisions
         site_uploads""",
 }
@@ -50,7 +50,7 @@ IRRELEVANT_TABLES: Final = frozenset(" ".join(_IRRELEVANT_BECAUSE.values()).spli
 IRRELEVANT_FIELDS: Final[Mapping[str, str]] = {
     "api_keys": "revoked_by",
     "app_devices": "visit seen_ms signatures push_address push_p256dh push_auth",
-    "blocks": "since_ms until_ms by",  # `revocations` finds a block that lasts longer
+    "blocks": "since_ms until_ms by",  # `revocations.py` finds a block that lasts longer
     "deleted_users": "records lost",  # they change only by a restore, or together with the devices
     "former_accounts": "deleted_ms",
     "former_users": "deleted_ms by",

@@ -15,7 +15,7 @@ from datastore.recipients import OpeningKeys
 from tools.install import kit_offsite
 from tools.install.kit_file import Kit
 from tools.output import Output
-from tools.restore.fetching import FetchResult, OffsiteFetcher, RecoveryTarget
+from tools.restore.offsite_fetcher import FetchResult, OffsiteFetcher, RecoveryTarget
 from watchword.errors import InvalidArgument
 
 

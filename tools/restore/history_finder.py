@@ -16,7 +16,7 @@ from typing import Final
 from cluster.node.bootstrap import CONFIGURATION_FILE
 from cluster.node.configuration.options import load_configuration
 from cluster.node.errors import DataRefusedError, NodeError
-from cluster.node.events.earlier import KEPT_PREFIX
+from cluster.node.events.earlier_trails import KEPT_PREFIX
 from cluster.node.restore.archive_source import ARCHIVE, UNREAD_INCARNATIONS_MAX
 from cluster.node.restore.history_replay import HistoryFiles, list_folder_histories, list_node_history
 from cluster.node.restore.source import BACKUP, NODE

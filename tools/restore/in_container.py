@@ -14,8 +14,8 @@ from datastore.keys import KeyEncryptionKey, load_kek
 from tools.container.layout import node_options
 from tools.kek_source import KEK_VARIABLE
 from tools.restore.arguments import RestoreArguments
-from tools.restore.keys import RestoreKeys
 from tools.restore.preparation import PreparedRestore
+from tools.restore.restore_keys import RestoreKeys
 from watchword.errors import FailedPrecondition, InvalidArgument
 
 NEW_KEY_STEPS: Final = (

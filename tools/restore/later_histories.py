@@ -25,7 +25,7 @@ from functools import cached_property
 from pathlib import Path
 from typing import Final, NamedTuple
 
-from cluster.node.backup.folder import CLOCK_DIFFERENCE_MS_MAX
+from cluster.node.backup.backup_directory import CLOCK_DIFFERENCE_MS_MAX
 from cluster.node.backup.log_positions import LogPoint
 from cluster.node.progress import OnProgress
 from cluster.node.restore.archive_source import ARCHIVE

@@ -30,8 +30,8 @@ from datastore.errors import DatastoreError
 from datastore.header import header_of
 from tools.install import kit_offsite, kits
 from tools.restore.addresses import site_file_of
-from tools.restore.keys import RestoreKeys
 from tools.restore.preparation import PreparedRestore
+from tools.restore.restore_keys import RestoreKeys
 from tools.restore.site_folder import backup_folder_of, backups_table
 from tools.times import moment
 from watchword.client import Client

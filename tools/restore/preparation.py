@@ -33,11 +33,11 @@ from tools.output import Output
 from tools.progress import Progress
 from tools.restore import from_offsite, memory, recovery_key_files, site_folder
 from tools.restore.addresses import site_file_of
-from tools.restore.fetching import FetchResult, RecoveryTarget, trusted_keys
-from tools.restore.keys import RestoreKeys
 from tools.restore.later_histories import LaterFindings, gather_later_findings
-from tools.restore.report import LISTED_MAX
+from tools.restore.offsite_fetcher import FetchResult, RecoveryTarget, trusted_keys
 from tools.restore.request import OpenedSource, RestoreRequest
+from tools.restore.restore_keys import RestoreKeys
+from tools.restore.result_document import LISTED_MAX
 from tools.times import duration
 
 SCHEDULES_MAX: Final = 2  # a recovery point that is older than so many backup intervals is outdated

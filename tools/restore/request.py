@@ -7,8 +7,8 @@ from cluster.node.restore.histories import HistorySelector
 from cluster.node.storage.replay import EVERYTHING, Until
 from datastore.backups.files import BackupFiles
 from datastore.recipients import OpeningKeys
-from tools.restore.fetching import FetchResult, RecoveryTarget
-from tools.restore.keys import RestoreKeys
+from tools.restore.offsite_fetcher import FetchResult, RecoveryTarget
+from tools.restore.restore_keys import RestoreKeys
 
 
 @dataclass(frozen=True, slots=True)
@@ -16,7 +16,7 @@ class RestoreRequest:
     """All that selects the data: the source, the keys and the target.
 
     A test vouches for a restore only if both read the same data in the same way. So no command reads a source by
-    itself. It makes a request, such as `Request(Path("/mnt/backups"), keys.of_kit(kit))`, and calls `prepare`.
+    itself. It makes a request, such as `RestoreRequest(folder, keys_from_kit(kit))`, and calls `prepare`.
     Without a source, the request is for the kit's off-site copies. `node_directory` is that of the new node, beside
     which this machine's former ones are kept. `node_folder` is the backup folder of the node that fails over.
     """

@@ -30,8 +30,8 @@ from tools.nodes.errors import print_node_error
 from tools.nodes.joining import check_kek_place, checked_hosts, checked_location, options_of
 from tools.restore import addresses, in_container, steps
 from tools.restore.arguments import RestoreArguments, RestoreExit
-from tools.restore.keys import RestoreKeys
 from tools.restore.report_form import print_report
+from tools.restore.restore_keys import RestoreKeys
 from tools.restore.restore_report import build_node_report, write_details
 from tools.restore.trails import copy_audit_trails
 from tools.session import Session
@@ -75,7 +75,7 @@ def restore_command(session: Session, asked: RestoreArguments) -> int:
     checked_location(asked.location)
     try:
         if asked.trial:
-            from tools.restore.trial import rehearse
+            from tools.restore.rehearsal import rehearse
 
             return rehearse(session, asked)
         if asked.is_packaged:

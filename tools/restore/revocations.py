@@ -42,8 +42,8 @@ class Revocation:
     """A change on the old side that the new cluster lacks.
 
     `repeat` makes the same change, and is None if an administrator must merge it. `file` is a file's name with the old
-    side's contents. `gains` says that somebody gets more access by the change; for a `Repetition`, only the review can
-    tell.
+    side's contents. `gains` says that somebody gets more access by the change; for a `AccessRepetition`, only the
+    review can tell.
     """
 
     kind: str

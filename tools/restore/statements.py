@@ -7,8 +7,8 @@ from collections import defaultdict
 from collections.abc import Iterable, Iterator, Sequence
 from typing import Any, Final, TypeAlias
 
-from tools.restore.report import LISTED_MAX, format_counts
 from tools.restore.report_form import Task
+from tools.restore.result_document import LISTED_MAX, format_counts
 from tools.times import duration, moment
 from watchword import plurals
 from watchword.errors import one_line

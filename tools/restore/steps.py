@@ -15,13 +15,13 @@ from datastore.files import RealFiles
 from tools.long_work import exit_if_stalled
 from tools.output import Output
 from tools.progress import Progress
-from tools.restore import report
+from tools.restore import result_document
 from tools.restore.arguments import RestoreArguments, RestoreExit
-from tools.restore.fetching import RecoveryTarget
-from tools.restore.keys import RestoreKeys
+from tools.restore.offsite_fetcher import RecoveryTarget
 from tools.restore.preparation import PreparedRestore, Purpose, prepare
 from tools.restore.report_form import print_report
 from tools.restore.request import RestoreRequest
+from tools.restore.restore_keys import RestoreKeys
 from tools.restore.restore_report import build_dry_run_report
 from tools.restore.site_folder import backup_folder_of
 
@@ -57,7 +57,7 @@ def build_incarnation(
     """Build the new incarnation in memory, and the report for --json. Raises NodeError."""
     output.note("Preparing the new incarnation.")
     restoration = restore_in_memory(prepared.recovered, plan, os.urandom, now_ms)
-    document = report.document_of(prepared.recovered, plan, restoration, now_ms, prepared.later.ends)
+    document = result_document.document_of(prepared.recovered, plan, restoration, now_ms, prepared.later.ends)
     warnings = [*prepared.warnings, *check_result(prepared, plan, restoration)]
     return restoration, document | {"warnings": warnings, "dry_run": False}
 

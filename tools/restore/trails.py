@@ -7,8 +7,8 @@ import stat
 from collections.abc import Iterator
 from pathlib import Path
 
-from cluster.node.events.earlier import KEPT_PREFIX, kept_name, list_earlier_trails
-from cluster.node.events.imported import list_imported_trails
+from cluster.node.events.earlier_trails import KEPT_PREFIX, kept_name, list_earlier_trails
+from cluster.node.events.imported_trails import list_imported_trails
 from cluster.node.events.lines import LINE_BYTES_MAX, peek
 from cluster.node.events.trail import DIRECTORY, number_of
 from cluster.state.apply import State

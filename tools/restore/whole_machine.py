@@ -24,9 +24,9 @@ from tools.output import Output
 from tools.restore import addresses, break_in, in_container, old_site, steps
 from tools.restore.arguments import RestoreArguments, RestoreExit
 from tools.restore.break_in_report import LAST_TASK
-from tools.restore.keys import RestoreKeys, keys_for_restore
 from tools.restore.preparation import PreparedRestore
 from tools.restore.report_form import Report, Task, print_report
+from tools.restore.restore_keys import RestoreKeys, keys_for_restore
 from tools.restore.restore_report import (
     DETAILS_FILE,
     KEEP_FORMER_NODES_OFF,

@@ -2,8 +2,8 @@
 
 The leader writes. Every other node also lists the directory, and takes over if nothing new arrives for a while: the
 leader's mount may be gone, or each node may have its own directory. Nodes write only entries that they have applied, so
-the files of two nodes agree and a change of leader needs no handover. Nothing is written before `continuity` has found
-that the files are this cluster's own.
+the files of two nodes agree and a change of leader needs no handover. Nothing is written before `own_history_check` has
+found that the files are this cluster's own.
 
 Archiving never delays a sign-in and never stops the node. Entries that cannot be archived stay in the journal's memory,
 up to a limit (`consensus.compaction`).
@@ -17,11 +17,11 @@ from typing import Final, Protocol
 
 from structlog.typing import FilteringBoundLogger
 
-from cluster.node.backup.continuity import OwnHistoryCheck, OwnLog
-from cluster.node.backup.folder import BackupDirectory
-from cluster.node.backup.folder_contents import DirectoryContents, find_archive_start, seconds_behind
+from cluster.node.backup.backup_directory import BackupDirectory
+from cluster.node.backup.directory_contents import DirectoryContents, find_archive_start, seconds_behind
 from cluster.node.backup.idle_entries import IdleEntries
 from cluster.node.backup.log_positions import LogPoint
+from cluster.node.backup.own_history_check import OwnHistoryCheck, OwnLog
 from cluster.node.backup.problems import (
     WorkProblems,
     as_defect,

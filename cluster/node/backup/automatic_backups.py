@@ -12,8 +12,8 @@ from typing import TYPE_CHECKING, Final
 from structlog.typing import FilteringBoundLogger
 
 from cluster.node.backup.archiver import SECOND_COPY, Archiver
-from cluster.node.backup.folder import BackupDirectory
-from cluster.node.backup.folder_contents import seconds_behind
+from cluster.node.backup.backup_directory import BackupDirectory
+from cluster.node.backup.directory_contents import seconds_behind
 from cluster.node.backup.log_positions import LogPoint, points_of
 from cluster.node.backup.period_watch import PeriodWatch, RestorableTimes
 from cluster.node.backup.problems import WorkProblems

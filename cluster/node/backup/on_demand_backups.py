@@ -19,7 +19,7 @@ from typing import Final, TypeVar
 
 from structlog.typing import FilteringBoundLogger
 
-from cluster.node.backup.folder import CLOCK_DIFFERENCE_MS_MAX
+from cluster.node.backup.backup_directory import CLOCK_DIFFERENCE_MS_MAX
 from cluster.node.backup.token_export import KIND, SCHEMA, TokenExport
 from cluster.node.consensus.consensus import Consensus
 from cluster.node.offload import WorkerThread, run_in
@@ -221,7 +221,7 @@ def _parse_recipients(recipients: Sequence[str]) -> tuple[Recipient, ...]:
 
 
 class BackupJob:
-    """One backup, in a thread of its own. Implements `cluster.services.backup.source.Making`."""
+    """One backup, in a thread of its own. Implements `cluster.services.backup.source.BackupInProgress`."""
 
     def __init__(
         self,

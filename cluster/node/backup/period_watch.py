@@ -17,7 +17,7 @@ from structlog.typing import FilteringBoundLogger
 
 from cluster.node.backup import periods
 from cluster.node.backup.archiver import AppliedLog
-from cluster.node.backup.folder import CLOCK_DIFFERENCE_MS_MAX, BackupDirectory
+from cluster.node.backup.backup_directory import CLOCK_DIFFERENCE_MS_MAX, BackupDirectory
 from cluster.node.backup.inventory import NAME_PRECISION_MS, CheckedFiles, Inventory, list_lineage
 from cluster.node.backup.problems import as_defect, describe_backup_error
 from cluster.node.backup.sharing import FolderKind

@@ -35,8 +35,8 @@ from typing import Final, Protocol
 
 from structlog.typing import FilteringBoundLogger
 
-from cluster.node.backup.folder import BackupDirectory, MergeResult, PruningResult
-from cluster.node.backup.folder_contents import DirectoryContents
+from cluster.node.backup.backup_directory import BackupDirectory, MergeResult, PruningResult
+from cluster.node.backup.directory_contents import DirectoryContents
 from cluster.node.backup.inventory import list_lineage
 from cluster.node.backup.problems import (
     WorkProblems,

@@ -27,7 +27,7 @@ from cluster.node.configuration.options import NodeConfiguration
 from cluster.node.consensus.compaction import compact_one_step
 from cluster.node.consensus.comparisons import Comparisons
 from cluster.node.consensus.file_keys import FileKeys
-from cluster.node.consensus.journal_syncs import JournalSyncer
+from cluster.node.consensus.journal_syncer import JournalSyncer
 from cluster.node.consensus.members import Members
 from cluster.node.consensus.node_commands import NodeCommands
 from cluster.node.consensus.observation import Observation

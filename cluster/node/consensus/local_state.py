@@ -6,14 +6,14 @@ import asyncio
 from collections.abc import Callable
 
 from cluster.node.consensus.consensus import Consensus
-from cluster.services.core.ports import Unavailable, UnavailableCause
+from cluster.services.core.node_interfaces import Unavailable, UnavailableCause
 from cluster.state import handlers
 from cluster.state.apply import State
 from cluster.state.core.results import Result
 
 
 class LocalReplicatedState:
-    """Implements `cluster.services.core.ports.ReplicatedState`: reads from this node's state, and proposes commands.
+    """Implements `node_interfaces.ReplicatedState`: reads from this node's state, and proposes commands.
 
     If a command gets no answer in time, `Unavailable` says why.
     """

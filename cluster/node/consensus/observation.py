@@ -12,7 +12,7 @@ from cluster.node.events.addresses import key_for_writing
 from cluster.node.events.lines import methods_of
 from cluster.node.events.trail import DIRECTORY, Owner, Trail, TrailLimits
 from cluster.node.events.writer import EventWriter
-from cluster.node.instruments import Measures
+from cluster.node.measures import Measures
 from cluster.node.problems import Problems
 from cluster.node.storage.opened_node import OpenedNode
 from cluster.services.challenges.waiting_room import WaitingRoom

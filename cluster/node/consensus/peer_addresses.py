@@ -13,8 +13,8 @@ from cluster.raft import entries as envelopes
 from cluster.raft.links import PeerAddress
 from cluster.state.apply import State
 from cluster.state.core import codec
+from cluster.state.core.command_registry import CommandRegistry
 from cluster.state.core.names import parse_address
-from cluster.state.core.vocabulary import CommandRegistry
 from cluster.state.members import reads as member_reads
 from cluster.state.members.commands import AddMember, Join
 from datastore.segment import JournalEntry

@@ -20,7 +20,7 @@ from typing import Generic, NamedTuple, TypeVar
 
 from cluster.raft.messages import Group
 from cluster.raft.settings import RaftSettings
-from cluster.services.core.ports import QueueFull, Unavailable, UnavailableCause
+from cluster.services.core.node_interfaces import QueueFull, Unavailable, UnavailableCause
 from cluster.state.core.shares import is_within_share
 from watchword.batching import NODE_SHARE, Batching
 

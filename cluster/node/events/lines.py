@@ -15,7 +15,7 @@ from typing import Final, NamedTuple
 import msgspec
 
 from cluster.node.events.addresses import AddressKey
-from cluster.node.events.values import WITHHELD, with_changes
+from cluster.node.events.event_changes import WITHHELD, with_changes
 from cluster.services.audit.event_source import EventRecord
 from cluster.state.apply import State
 from cluster.state.core import features

@@ -21,8 +21,8 @@ from typing import Final
 
 from cluster.node.events.addresses import AddressKey, key_of
 from cluster.node.events.blocks import TrailIndex
-from cluster.node.events.earlier import TrailHistory
-from cluster.node.events.imported import file_parts
+from cluster.node.events.earlier_trails import TrailHistory
+from cluster.node.events.imported_trails import file_parts
 from cluster.node.events.lines import LINE_BYTES_MAX, Line, Note, peek
 from cluster.node.events.pages import ReadContext, Search, match_line
 from cluster.node.events.scan import raw_lines

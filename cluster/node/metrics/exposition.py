@@ -17,9 +17,9 @@ from prometheus_client.registry import Collector
 from cluster.node.backup.automatic_backups import BackupStatus
 from cluster.node.certificates.x509 import days_left
 from cluster.node.client_connections import ConnectionWatch
+from cluster.node.cluster_views import ROLES, ClusterViews
 from cluster.node.consensus.consensus import Consensus
-from cluster.node.instruments import Histogram, Measures
-from cluster.node.view import ROLES, ClusterViews
+from cluster.node.measures import Histogram, Measures
 from cluster.raft.status import EngineStatus
 from cluster.services.challenges.phone_operations import routes_of
 from cluster.services.core.gate import Gate

@@ -9,7 +9,7 @@ from dataclasses import replace
 
 from cluster.node.errors import DataRefusedError, DirectoryError, NodeError
 from cluster.node.progress import OnProgress, no_progress
-from cluster.node.restore import renamed
+from cluster.node.restore import renamed_files
 from cluster.node.restore.histories import (
     NO_CHOICE,
     History,
@@ -121,11 +121,13 @@ def _recover_from_chosen_history(
             recovered = _build_recovered(holdings, holding, backup, copy, problems)
             if origin is not None and origin.index == copy.state.position.index:
                 recovered = replace(recovered, resumed_ms=origin.at_ms, has_next_entry=False)
-            # `renamed.find_files_with_missing_changes` looks among the unrecognized files.
+            # `renamed_files.find_files_with_missing_changes` looks among the unrecognized files.
             recovered = replace(
-                recovered, unrecognized=tuple(renamed.list_unrecognized_files(files, directory, listing))
+                recovered, unrecognized=tuple(renamed_files.list_unrecognized_files(files, directory, listing))
             )
-            hiding = tuple(renamed.find_files_with_missing_changes(files, directory, holding, recovered, until, choice))
+            hiding = tuple(
+                renamed_files.find_files_with_missing_changes(files, directory, holding, recovered, until, choice)
+            )
             return replace(recovered, hiding=hiding)
     if wrong_key is not None:
         raise wrong_key

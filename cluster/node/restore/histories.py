@@ -13,7 +13,7 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from typing import Final
 
-from cluster.node.backup.folder import CLOCK_DIFFERENCE_MS_MAX
+from cluster.node.backup.backup_directory import CLOCK_DIFFERENCE_MS_MAX
 from cluster.node.backup.log_positions import ConsistentPoints, LogFile, LogPoint
 from cluster.node.storage.replay import EVERYTHING, Until
 from cluster.state.core.digest import hash_to_show

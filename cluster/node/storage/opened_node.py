@@ -17,7 +17,7 @@ from cluster.node.storage.state_file import DataFile, load_data_file
 from cluster.raft.entries import stamp_of
 from cluster.raft.errors import FrameRefused
 from cluster.state.apply import Position, State
-from cluster.state.core.vocabulary import CommandRegistry
+from cluster.state.core.command_registry import CommandRegistry
 from cluster.state.handlers import CURRENT
 from cluster.state.members import reads as member_reads
 from cluster.state.members.key_rotation import rotation

@@ -12,8 +12,8 @@ from cluster.node.errors import DataRefusedError, NewerDataError
 from cluster.node.interpreter import without_collections
 from cluster.node.progress import OnProgress, no_progress
 from cluster.state.apply import DamagedState, NewerState, Position, Record, Snapshot, State
+from cluster.state.core.command_registry import CommandRegistry
 from cluster.state.core.records import SCHEMA_VERSION
-from cluster.state.core.vocabulary import CommandRegistry
 from cluster.state.handlers import CURRENT
 from cluster.state.migrations import migrate_records
 from datastore import datafile

@@ -27,7 +27,10 @@ Context: TypeAlias = aio.ServicerContext[Any, Any]
 
 
 class ApiKeysService(api_keys_pb2_grpc.ApiKeysServicer):
-    """Implements ApiKeys, and `ports.ApiKeys` for the gate. It needs `wall_ms`: log time stops in an idle cluster."""
+    """Implements ApiKeys, and `node_interfaces.ApiKeys` for the gate.
+
+    It needs `wall_ms`: log time stops in an idle cluster.
+    """
 
     def __init__(self, gateway: StateGateway, wall_ms: Callable[[], int]) -> None:
         self._gateway = gateway

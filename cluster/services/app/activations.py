@@ -21,7 +21,7 @@ _GROUP: Final = 4  # characters between two hyphens
 
 
 def make_generated(state: State, request_id: str, whose: str) -> bytes:
-    """Return the `make_generated` part of the command that issues a code. `whose` is the command's user or session."""
+    """Return the `generated` part of the command that issues a code. `whose` is the command's user or session."""
     return app_devices.digest_of(state, _code(state, request_id, whose))
 
 

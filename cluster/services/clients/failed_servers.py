@@ -7,7 +7,7 @@ from collections.abc import Callable
 from typing import Final, NamedTuple
 
 from cluster.services.core import fields
-from cluster.services.core.ports import StatusSource
+from cluster.services.core.node_interfaces import StatusSource
 from cluster.services.errors import invalid
 from watchword.v1.cluster_pb2 import FailedServer, FrontEndLoad, GetStatusResponse, ReportFailedServersRequest
 

@@ -23,7 +23,7 @@ from cluster.services import limits
 from cluster.services.core import fields
 from cluster.services.core.admission import SIGN_IN, Admission, CallShares
 from cluster.services.core.identity import certificate_identity
-from cluster.services.core.ports import SESSION_KEY, UNATTENDED_KEY, ApiKeys, Sessions
+from cluster.services.core.node_interfaces import SESSION_KEY, UNATTENDED_KEY, ApiKeys, Sessions
 from cluster.services.errors import CallError, ErrorKind, abort
 from cluster.services.roles import (
     ALLOWED,

@@ -5,7 +5,7 @@ from typing import Final
 
 from google.rpc.status_pb2 import Status
 
-from cluster.services.core.ports import Unavailable, UnavailableCause
+from cluster.services.core.node_interfaces import Unavailable, UnavailableCause
 from cluster.services.errors import CallError, ErrorKind, invalid
 from cluster.state.core.commands import Command
 from cluster.state.core.results import Code, Result

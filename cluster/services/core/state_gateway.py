@@ -8,7 +8,7 @@ from grpc import aio
 from cluster.services.core import fields
 from cluster.services.core.deadline import budget_s
 from cluster.services.core.gate import current_caller
-from cluster.services.core.ports import QueueFull, ReplicatedState, Unavailable
+from cluster.services.core.node_interfaces import QueueFull, ReplicatedState, Unavailable
 from cluster.services.core.refusals import error_of_result, error_of_unavailable, raise_if_refused, subject_of
 from cluster.services.core.versions import refuse_newer
 from cluster.services.errors import CallError, ErrorKind

@@ -13,7 +13,7 @@ from cluster.services.clients.authority import Authority, Terms, check_may_issue
 from cluster.services.core import fields
 from cluster.services.core.deadline import budget_s
 from cluster.services.core.gate import current_caller
-from cluster.services.core.ports import Membership
+from cluster.services.core.node_interfaces import Membership
 from cluster.services.core.refusals import raise_if_refused, subject_of
 from cluster.services.core.state_gateway import StateGateway
 from cluster.services.core.versions import refuse_older

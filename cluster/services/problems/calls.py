@@ -8,7 +8,7 @@ from typing import Final
 from cluster.services.break_in.calls import SiteWithBreakIn
 from cluster.services.clients.authority import Authority
 from cluster.services.core import fields
-from cluster.services.core.ports import StatusSource
+from cluster.services.core.node_interfaces import StatusSource
 from cluster.services.core.slices import run_in_slices
 from cluster.services.core.state_gateway import StateGateway
 from cluster.services.errors import invalid

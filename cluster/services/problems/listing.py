@@ -19,7 +19,7 @@ from watchword.v1.cluster_pb2 import GetStatusResponse
 from watchword.v1.problems_pb2 import Acknowledgment, ListProblemsResponse, SiteProblem
 from watchword.v1.site_pb2 import ListMachinesResponse
 
-Listing = Generator[None, None, ListProblemsResponse]  # work for `in_slices`
+Listing = Generator[None, None, ListProblemsResponse]  # work for `run_in_slices`
 
 
 def all_problems(

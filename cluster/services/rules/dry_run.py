@@ -79,7 +79,7 @@ def compare_states(before: State, after: State, now_ms: int) -> AccessReview:
 def try_change(
     sides: Sides, samples: traits.Samples, now_ms: int, *, waits: bool = True
 ) -> Generator[None, None, DryRun]:
-    """Work for `in_slices`. Only new rules get warnings. `waits`: they wait until their groups have been read."""
+    """Work for `run_in_slices`. Only new rules get warnings. `waits`: they wait until their groups have been read."""
     before, after = sides
     state = after.state
     index = after.index

@@ -29,7 +29,7 @@ _SITE_PARTS_MAX: Final = 2
 
 
 class Reviews:
-    """`samples` gives the traits of all users, except for those who are `find_special_users`."""
+    """`samples` gives the traits of all users, except for those of `find_special_users`."""
 
     def __init__(
         self, gateway: StateGateway, pool: HashPool, samples: Callable[[set[bytes]], Awaitable[traits.Samples]]

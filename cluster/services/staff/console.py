@@ -12,8 +12,8 @@ from cluster.services.audit.event_source import EventPage, PagedEvents, Wanted
 from cluster.services.audit.events import client_shown
 from cluster.services.clients.clients import ROLES
 from cluster.services.core import fields
+from cluster.services.core.node_interfaces import StatusSource
 from cluster.services.core.paging import decode_page_token, encode_page_token
-from cluster.services.core.ports import StatusSource
 from cluster.services.core.slices import run_in_slices
 from cluster.services.core.state_gateway import StateGateway
 from cluster.services.core.versions import refuse_newer

@@ -8,7 +8,7 @@ from collections.abc import Callable
 from contextlib import suppress
 from typing import Final
 
-from cluster.services.core.ports import StaffSession
+from cluster.services.core.node_interfaces import StaffSession
 from cluster.services.core.refusals import error_of_result
 from cluster.services.core.slices import run_in_slices
 from cluster.services.core.state_gateway import StateGateway

@@ -12,12 +12,12 @@ from msgspec.structs import replace
 from cluster.state.api_keys import records
 from cluster.state.api_keys.commands import AddApiKey, AddProgramApiKey, AddScopedApiKey, RevokeApiKey
 from cluster.state.api_keys.records import API_KEYS, ApiKey, path_of
+from cluster.state.core.command_registry import handles
 from cluster.state.core.commands import NOT_ADMINISTRATIVE, Command
 from cluster.state.core.context import Context, Reads
 from cluster.state.core.records import Role
 from cluster.state.core.results import Code, Refused, Result
 from cluster.state.core.store import Transaction
-from cluster.state.core.vocabulary import handles
 from cluster.state.site import programs
 from cluster.state.staff import protection, scopes
 

@@ -30,11 +30,11 @@ from cluster.state.app.records import (
 from cluster.state.challenges.records import CHALLENGES, LEASE_OF
 from cluster.state.clients.leases import check_lease
 from cluster.state.core import expiring, features
+from cluster.state.core.command_registry import handles
 from cluster.state.core.context import Context, Reads
 from cluster.state.core.records import Role
 from cluster.state.core.results import ChangeEvent, Code, Event, Reason, Refused, Result
 from cluster.state.core.store import REQUEST_KEY, SINGLE, Transaction
-from cluster.state.core.vocabulary import handles
 from cluster.state.sessions import own_rights, sessions
 from cluster.state.sessions.records import HANDLE_BYTES, Proofs
 from cluster.state.settings.records import SETTINGS, Settings

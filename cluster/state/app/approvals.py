@@ -15,10 +15,10 @@ from cluster.state.app.commands import AnswerQuestion
 from cluster.state.app.records import APP_DEVICES, NUMBER_CHARACTERS_MAX, Answer, Answered
 from cluster.state.challenges import challenge_ends, challenges, jobs, rate_limits
 from cluster.state.challenges.records import CHALLENGES, USER_CHALLENGES, Challenge, Expected, Tried, UserChallenges
+from cluster.state.core.command_registry import handles
 from cluster.state.core.context import Context
 from cluster.state.core.results import Code, Event, Reason, Refused, Result
 from cluster.state.core.store import Transaction
-from cluster.state.core.vocabulary import handles
 from cluster.state.tokens.passkeys import digest_of
 from cluster.state.tokens.records import TOKENS, Token
 from cluster.state.users import blocks, fraud_reports

@@ -21,10 +21,10 @@ from cluster.state.app.records import (
     Answered,
     AppDevice,
 )
+from cluster.state.core.command_registry import handles
 from cluster.state.core.context import Context
 from cluster.state.core.results import Code, Reason, Refused, Result
 from cluster.state.core.store import SINGLE, Transaction
-from cluster.state.core.vocabulary import handles
 from cluster.state.sessions import own_rights
 from cluster.state.tokens.commands import TOKEN_ID_RANDOM_BYTES
 from cluster.state.tokens.lifecycle import give_to_user

@@ -18,11 +18,11 @@ from cluster.state.challenges.records import USER_CHALLENGES
 from cluster.state.clients import authority
 from cluster.state.clients.records import HOLDERS, ISSUING_KEY, Step
 from cluster.state.core import features
+from cluster.state.core.command_registry import handles
 from cluster.state.core.commands import Command
 from cluster.state.core.context import Context, Reads, command_version_of
 from cluster.state.core.results import RESULT_OK, Code, Refused, Result
 from cluster.state.core.store import SINGLE, Transaction
-from cluster.state.core.vocabulary import handles
 from cluster.state.members import key_rotation
 from cluster.state.members.commands import FinishKeyExchange, Join
 from cluster.state.members.membership import own_member

@@ -12,10 +12,10 @@ from cluster.state.break_in.fates import tables_of
 from cluster.state.break_in.records import BREAK_IN, REVIEWED_AS_A_WHOLE, REVIEWED_BY_USER, BreakIn, Kind
 from cluster.state.clients import connectors
 from cluster.state.core import features
+from cluster.state.core.command_registry import handles
 from cluster.state.core.context import Context, Reads
 from cluster.state.core.results import Code, Refused, Result
 from cluster.state.core.store import SINGLE, TABLES, Table, Transaction
-from cluster.state.core.vocabulary import handles
 from cluster.state.rules.records import DIRECTORY_REPORTS
 from cluster.state.sessions import links, sessions
 from cluster.state.sessions.records import LINKS, SESSIONS

@@ -17,10 +17,10 @@ from cluster.state.browsers.records import (
     WebSession,
 )
 from cluster.state.core import features
+from cluster.state.core.command_registry import handles
 from cluster.state.core.context import Context, Reads
 from cluster.state.core.results import ACCEPTANCES, REMEMBERED_BROWSER, Code, Event, Reason, Refused, Result
 from cluster.state.core.store import Transaction
-from cluster.state.core.vocabulary import handles
 from cluster.state.rules import enforcement, requirements
 from cluster.state.rules.deciding import Verdict
 from cluster.state.rules.known_groups import Membership, Purpose, membership

@@ -6,10 +6,10 @@ A browser can hold back a page, or send an accepted form again. So a web server 
 from cluster.state.browsers import callers
 from cluster.state.browsers.commands import RecheckSignIn
 from cluster.state.browsers.records import RECHECK_WITHIN_MS, REVOKED
+from cluster.state.core.command_registry import handles
 from cluster.state.core.context import Context, Reads
 from cluster.state.core.results import ACCEPTANCES, BYPASS, RECOVERY_CODE, Code, Reason, Result
 from cluster.state.core.store import Transaction
-from cluster.state.core.vocabulary import handles
 from cluster.state.rules import devices, enforcement, requirements
 from cluster.state.rules.records import Rule
 from cluster.state.sessions.records import Proof

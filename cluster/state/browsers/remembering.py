@@ -21,10 +21,10 @@ from cluster.state.browsers.records import (
     Browser,
     Browsers,
 )
+from cluster.state.core.command_registry import handles
 from cluster.state.core.context import Context, Reads
 from cluster.state.core.results import REMEMBERED_BROWSER, RESULT_OK, Code, Reason, Refused, Result
 from cluster.state.core.store import Transaction
-from cluster.state.core.vocabulary import handles
 from cluster.state.rules import enforcement, requirements
 from cluster.state.rules.deciding import Verdict
 from cluster.state.rules.requirements import Requirement

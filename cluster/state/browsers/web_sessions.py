@@ -24,10 +24,10 @@ from cluster.state.browsers.records import (
     WebSessions,
 )
 from cluster.state.core import features
+from cluster.state.core.command_registry import handles
 from cluster.state.core.context import Context, Reads
 from cluster.state.core.results import RESULT_OK, Code, Result
 from cluster.state.core.store import Transaction
-from cluster.state.core.vocabulary import handles
 from cluster.state.disconnects import signed_in
 from cluster.state.rules import devices, enforcement
 from cluster.state.rules.records import Rule

@@ -64,12 +64,12 @@ from cluster.state.challenges.records import (
 )
 from cluster.state.clients.records import LEASES
 from cluster.state.core import features
+from cluster.state.core.command_registry import handles
 from cluster.state.core.context import Context, Reads
 from cluster.state.core.names import is_user_id
 from cluster.state.core.records import NO_ACCESS, AccessContext, PageAccess, Role, without_page
 from cluster.state.core.results import Code, Event, Reason, Refused, Result
 from cluster.state.core.store import Table, Transaction
-from cluster.state.core.vocabulary import handles
 from cluster.state.rules import devices, enforcement
 from cluster.state.rules.deciding import Verdict
 from cluster.state.sessions import links, sessions

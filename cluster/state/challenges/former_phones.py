@@ -5,10 +5,10 @@ from msgspec.structs import replace
 from cluster.state.challenges import challenge_ends, challenges
 from cluster.state.challenges.commands import TellFormerPhone, TryPhone
 from cluster.state.challenges.records import CHALLENGES
+from cluster.state.core.command_registry import handles
 from cluster.state.core.context import Context
 from cluster.state.core.results import Code, Result
 from cluster.state.core.store import Transaction
-from cluster.state.core.vocabulary import handles
 from cluster.state.users.records import NOBODY, USER_DETAILS, Method
 
 

@@ -21,10 +21,10 @@ from cluster.state.challenges.records import (
 from cluster.state.clients.leases import check_lease
 from cluster.state.clients.records import LEASES
 from cluster.state.core import features
+from cluster.state.core.command_registry import handles
 from cluster.state.core.context import Context
 from cluster.state.core.results import Code, Event, Next, Reason, Refused, Result
 from cluster.state.core.store import Table, Transaction
-from cluster.state.core.vocabulary import handles
 from cluster.state.sign_in import attempts, failure_budget, long_locks, working_factors
 from cluster.state.sign_in.failures import count_failure
 from cluster.state.sign_in.records import FAILURES_WITHOUT_PASSWORD, MAIN_FAILURES, PINS, Attempt, Failures

@@ -28,10 +28,10 @@ from cluster.state.challenges.records import (
     Reached,
     UserChallenges,
 )
+from cluster.state.core.command_registry import handles
 from cluster.state.core.context import Context, Reads
 from cluster.state.core.results import Code, Event, Reason, Refused, Result
 from cluster.state.core.store import Store, Transaction
-from cluster.state.core.vocabulary import handles
 from cluster.state.settings.records import PhoneRules
 from cluster.state.users.records import Method
 from factors.challenge import Outcome

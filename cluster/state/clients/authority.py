@@ -26,11 +26,11 @@ from cluster.state.clients.records import (
     Replacement,
     Step,
 )
+from cluster.state.core.command_registry import handles
 from cluster.state.core.context import Context, Reads
 from cluster.state.core.names import MACHINE, client_name, client_prefix
 from cluster.state.core.results import RESULT_OK, Code, Refused, Result
 from cluster.state.core.store import IDENTITY, SINGLE, Transaction
-from cluster.state.core.vocabulary import handles
 from cluster.state.members.records import INVITATIONS, JOIN_CODES, MEMBERS
 from cluster.state.site import machines
 from cluster.state.site.records import KIT, MACHINES

@@ -22,12 +22,12 @@ from cluster.state.clients.records import (
     IssuedCertificate,
     Roles,
 )
+from cluster.state.core.command_registry import handles
 from cluster.state.core.context import Context
 from cluster.state.core.names import CLIENT_NAME, CertificateIdentity
 from cluster.state.core.records import Role
 from cluster.state.core.results import Code, Refused, Result
 from cluster.state.core.store import IDENTITY, SINGLE, Transaction
-from cluster.state.core.vocabulary import handles
 from cluster.state.site import programs
 from cluster.state.staff import scopes
 

@@ -5,10 +5,10 @@ from msgspec.structs import replace
 from cluster.state.clients.commands import ApproveConnector, PutConnector, RequestSync
 from cluster.state.clients.leases import check_lease
 from cluster.state.clients.records import CONNECTOR_MEMORY_BYTES_MAX, CONNECTORS, RUN_CHARACTERS_MAX, Connector
+from cluster.state.core.command_registry import handles
 from cluster.state.core.context import Context
 from cluster.state.core.results import Code, Refused, Result
 from cluster.state.core.store import Transaction
-from cluster.state.core.vocabulary import handles
 from cluster.state.disconnects import departures
 
 

@@ -14,12 +14,12 @@ from cluster.state.challenges.records import LEASE_OF
 from cluster.state.clients.commands import AcquireLease, HoldNodeLease, ReleaseLease, RenewLease
 from cluster.state.clients.records import LEASE_TTL_MS_MAX, LEASE_TTL_MS_MIN, LEASES, LEASES_MAX, Lease
 from cluster.state.core import features
+from cluster.state.core.command_registry import handles
 from cluster.state.core.context import Context, Reads
 from cluster.state.core.names import LEASE_NAME
 from cluster.state.core.records import Role
 from cluster.state.core.results import Code, Refused, Result
 from cluster.state.core.store import IDENTITY, SINGLE, Transaction
-from cluster.state.core.vocabulary import handles
 from cluster.state.site import machines
 from cluster.state.site.records import ISSUED, MAINTENANCE, RENEWAL, TURN
 

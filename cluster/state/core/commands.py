@@ -47,7 +47,7 @@ class Access(NamedTuple):
     proposer: str  # if not empty, any identity whose path in the cluster has this prefix is also allowed
     passkey: Passkey | None = None  # every command of the console declares it
     key: bool = False  # whether an API key with one of these roles may propose the command
-    effect: Effect | None = None  # `vocabulary.check_declaration` says which commands need it
+    effect: Effect | None = None  # `command_registry.check_declaration` says which commands need it
 
 
 def allow(

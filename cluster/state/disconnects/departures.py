@@ -14,11 +14,11 @@ from msgspec.structs import replace
 
 from cluster.state.clients.leases import check_lease
 from cluster.state.core import features
+from cluster.state.core.command_registry import handles
 from cluster.state.core.commands import Command
 from cluster.state.core.context import Context, Reads
 from cluster.state.core.results import Code, Event, Result
 from cluster.state.core.store import SINGLE, Transaction
-from cluster.state.core.vocabulary import handles
 from cluster.state.disconnects import queue, signed_in
 from cluster.state.disconnects.commands import ApproveRevision, SettleDisconnects
 from cluster.state.disconnects.records import (

@@ -5,11 +5,11 @@ from collections.abc import Iterable
 from msgspec.structs import replace
 
 from cluster.state.core import features
+from cluster.state.core.command_registry import handles
 from cluster.state.core.context import Context, Reads
 from cluster.state.core.names import services_of
 from cluster.state.core.results import Code, Refused, Result
 from cluster.state.core.store import Transaction
-from cluster.state.core.vocabulary import handles
 from cluster.state.disconnects.commands import RecordSignedIn, RecordWithoutSession
 from cluster.state.disconnects.records import (
     DISCONNECTS,

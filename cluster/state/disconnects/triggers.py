@@ -7,12 +7,12 @@ from typing import Final
 
 from msgspec.structs import replace
 
+from cluster.state.core.command_registry import handles
 from cluster.state.core.commands import Command
 from cluster.state.core.context import Context, Reads
 from cluster.state.core.records import Role
 from cluster.state.core.results import Code, Event, Refused, Result
 from cluster.state.core.store import Transaction
-from cluster.state.core.vocabulary import handles
 from cluster.state.disconnects import departures, queue, signed_in
 from cluster.state.disconnects.commands import TakeDisconnects
 from cluster.state.disconnects.records import (

@@ -3,10 +3,10 @@
 import msgspec
 from msgspec.structs import replace
 
+from cluster.state.core.command_registry import handles
 from cluster.state.core.context import Context, Reads
 from cluster.state.core.results import RESULT_OK, Code, Reason, Result
 from cluster.state.core.store import SINGLE, Transaction
-from cluster.state.core.vocabulary import handles
 from cluster.state.first_factor import allowance
 from cluster.state.first_factor.commands import (
     IdentifyByPasskey,

@@ -11,11 +11,11 @@ from msgspec.structs import replace
 from cluster.state.browsers import rechecking
 from cluster.state.browsers.commands import RecheckSignIn
 from cluster.state.browsers.records import BROWSERS, Browsers
+from cluster.state.core.command_registry import handles
 from cluster.state.core.context import Context, Reads
 from cluster.state.core.records import Role
 from cluster.state.core.results import ACCEPTANCES, RESULT_OK, Code, Reason, Refused, Result
 from cluster.state.core.store import Transaction
-from cluster.state.core.vocabulary import handles
 from cluster.state.first_factor import allowance
 from cluster.state.first_factor.commands import BeginPasswordChange, FinishPasswordChange
 from cluster.state.first_factor.records import (

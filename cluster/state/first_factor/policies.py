@@ -3,11 +3,11 @@
 from typing import Final, NamedTuple
 
 from cluster.state.clients.leases import check_lease
+from cluster.state.core.command_registry import handles
 from cluster.state.core.context import Context, Reads
 from cluster.state.core.expiring import MINUTE_MS
 from cluster.state.core.results import RESULT_OK, Code, Refused, Result
 from cluster.state.core.store import SINGLE, Transaction
-from cluster.state.core.vocabulary import handles
 from cluster.state.first_factor.commands import ReportLockoutPolicy
 from cluster.state.first_factor.records import EXCEPTIONS_MAX, LOCKOUT_POLICIES, WINDOW_MS_MAX, LockoutPolicy
 from cluster.state.settings.records import SETTINGS

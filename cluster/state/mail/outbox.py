@@ -18,10 +18,10 @@ from cluster.state.break_in import exposure
 from cluster.state.clients.leases import MAIL, check_lease
 from cluster.state.clients.records import LEASES
 from cluster.state.core import features
+from cluster.state.core.command_registry import handles
 from cluster.state.core.context import Context, Reads
 from cluster.state.core.results import Code, Event, Refused, Result
 from cluster.state.core.store import Table, Transaction
-from cluster.state.core.vocabulary import handles
 from cluster.state.mail.commands import FinishMail, Outcome, RetryMail, TakeMail, TakeUrgentMail
 from cluster.state.mail.records import (
     AWAITED_MAILS,

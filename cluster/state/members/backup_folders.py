@@ -7,10 +7,10 @@ from typing import Final
 
 from msgspec.structs import astuple, replace
 
+from cluster.state.core.command_registry import handles
 from cluster.state.core.context import Context, Reads
 from cluster.state.core.results import RESULT_OK, Code, Refused, Result
 from cluster.state.core.store import Transaction
-from cluster.state.core.vocabulary import handles
 from cluster.state.members.commands import ReportBackupFolder
 from cluster.state.members.membership import members_of, own_member
 from cluster.state.members.records import BACKUP_FOLDERS, BackupFolder

@@ -4,11 +4,11 @@ from typing import Final
 
 import msgspec
 
+from cluster.state.core.command_registry import handles
 from cluster.state.core.context import Context
 from cluster.state.core.records import Role
 from cluster.state.core.results import RESULT_OK, Code, Refused, Result
 from cluster.state.core.store import SINGLE, Transaction
-from cluster.state.core.vocabulary import handles
 from cluster.state.members.commands import (
     AnnounceBackup,
     BackupMade,

@@ -12,11 +12,11 @@ from typing import Any, Final
 import msgspec
 from msgspec.structs import replace
 
+from cluster.state.core.command_registry import handles
 from cluster.state.core.context import Context, Reads
 from cluster.state.core.digest import DIGEST_BYTES
 from cluster.state.core.results import RESULT_OK, Code, Refused, Result
 from cluster.state.core.store import IDENTITY, SINGLE, Table, Transaction
-from cluster.state.core.vocabulary import handles
 from cluster.state.members.commands import BeginComparison, ReportRecords
 from cluster.state.members.membership import own_member
 from cluster.state.members.records import COMPARED, COMPARISON, MEMBERS, Compared

@@ -6,12 +6,12 @@ only for its own incarnation, so a restore or a failover ends the problem.
 
 from typing import Final
 
+from cluster.state.core.command_registry import handles
 from cluster.state.core.context import Context, Reads
 from cluster.state.core.digest import DIGEST_BYTES
 from cluster.state.core.records import Record
 from cluster.state.core.results import RESULT_OK, Code, Refused, Result
 from cluster.state.core.store import IDENTITY, SINGLE, Table, Transaction
-from cluster.state.core.vocabulary import handles
 from cluster.state.members.commands import RecordForeignEntry
 from cluster.state.members.membership import members_of, own_member
 from cluster.state.members.origins import key_of

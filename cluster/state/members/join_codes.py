@@ -8,11 +8,11 @@ from typing import Final
 
 from msgspec.structs import replace
 
+from cluster.state.core.command_registry import handles
 from cluster.state.core.context import Context, Reads
 from cluster.state.core.names import NODE_NAME
 from cluster.state.core.results import Code, Refused, Result
 from cluster.state.core.store import Transaction
-from cluster.state.core.vocabulary import handles
 from cluster.state.members import failovers
 from cluster.state.members.commands import CreateJoinCode, RedeemJoinCode, RevokeJoinCode
 from cluster.state.members.joining import SECRET_DIGEST_BYTES, add_invitation

@@ -7,10 +7,10 @@ from typing import Final
 from msgspec.structs import replace
 
 from cluster.state.clients.records import KEY_DIGEST_BYTES
+from cluster.state.core.command_registry import handles
 from cluster.state.core.context import Context, Reads
 from cluster.state.core.results import Code, Refused, Result
 from cluster.state.core.store import REQUEST_KEY, SINGLE, Transaction
-from cluster.state.core.vocabulary import handles
 from cluster.state.members import failovers, membership
 from cluster.state.members.commands import Invite, Join
 from cluster.state.members.records import (

@@ -13,11 +13,11 @@ from typing import Final
 
 from msgspec.structs import replace
 
+from cluster.state.core.command_registry import handles
 from cluster.state.core.context import Context, Reads
 from cluster.state.core.names import KEK_ID
 from cluster.state.core.results import Code, Refused, Result
 from cluster.state.core.store import SINGLE, Transaction
-from cluster.state.core.vocabulary import handles
 from cluster.state.members.commands import FinishKeyExchange, RotateKeys
 from cluster.state.members.membership import own_member
 from cluster.state.members.records import KEY_ROTATIONS, MEMBER_REPORTS, MEMBERS, KeyRotation, MemberReport

@@ -8,12 +8,12 @@ from collections import Counter
 from collections.abc import Collection
 from typing import Final, NamedTuple
 
+from cluster.state.core.command_registry import handles
 from cluster.state.core.context import Context, Reads
 from cluster.state.core.names import LOCATION
 from cluster.state.core.records import Role
 from cluster.state.core.results import Code, Refused, Result
 from cluster.state.core.store import SINGLE, Transaction
-from cluster.state.core.vocabulary import handles
 from cluster.state.members.commands import SetLocation
 from cluster.state.members.membership import members_of, own_member
 from cluster.state.members.records import LOCATIONS, LOCATIONS_KEPT, Location

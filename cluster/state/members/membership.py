@@ -15,11 +15,11 @@ from msgspec.structs import replace
 
 from cluster.state.clients import certificates
 from cluster.state.clients.commands import AddClient
+from cluster.state.core.command_registry import handles
 from cluster.state.core.context import Context, Reads
 from cluster.state.core.records import Role
 from cluster.state.core.results import Code, Refused, Result
 from cluster.state.core.store import SINGLE, Transaction
-from cluster.state.core.vocabulary import handles
 from cluster.state.members.commands import (
     AcceptClock,
     AddMember,

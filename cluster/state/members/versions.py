@@ -10,12 +10,12 @@ from msgspec.structs import replace
 
 from cluster.state.clients.commands import AddClient
 from cluster.state.core import features
+from cluster.state.core.command_registry import handles
 from cluster.state.core.commands import Command
 from cluster.state.core.context import Context, Reads
 from cluster.state.core.records import COMMAND_VERSION_MAX, Role
 from cluster.state.core.results import Code, Refused, Result
 from cluster.state.core.store import IDENTITY, SINGLE, Transaction
-from cluster.state.core.vocabulary import handles
 from cluster.state.members import key_rotation, origins
 from cluster.state.members.commands import RaiseVersion, RaiseWithNewKeys, ReportMember
 from cluster.state.members.membership import members_of, own_member, reports_of

@@ -4,10 +4,10 @@ from msgspec.structs import replace
 
 from cluster.state.clients.leases import check_lease
 from cluster.state.core import features
+from cluster.state.core.command_registry import handles
 from cluster.state.core.context import Context
 from cluster.state.core.results import RESULT_OK, Code, Refused, Result
 from cluster.state.core.store import Transaction
-from cluster.state.core.vocabulary import handles
 from cluster.state.rules import bindings, memberships
 from cluster.state.rules.commands import BindGroups, PutGroupNames, RebindGroup
 from cluster.state.rules.group_lists import LIST_PART_BYTES_MAX, LIST_PARTS, LISTS_MAX, key_of

@@ -5,11 +5,11 @@ Memberships are stored apart from users. So they add no user, and change no RADI
 
 from cluster.state.clients.leases import check_lease
 from cluster.state.core import features
+from cluster.state.core.command_registry import handles
 from cluster.state.core.context import Context, Reads
 from cluster.state.core.names import is_user_id
 from cluster.state.core.results import RESULT_OK, Code, Refused, Result
 from cluster.state.core.store import Transaction
-from cluster.state.core.vocabulary import handles
 from cluster.state.rules.commands import PutMemberships
 from cluster.state.rules.deciding import fold_name
 from cluster.state.rules.known_groups import account_of

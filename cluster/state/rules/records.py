@@ -60,8 +60,8 @@ class Unenrolled(IntEnum):
 class Rule(Record, frozen=True):
     """One access rule. An empty condition holds for every sign-in, and empty `methods` allow all.
 
-    Applications and groups are in the form that `deciding.folded` returns, and `named_users` says whom `users` means.
-    A rule that `continues` leaves REMEMBER and UNENROLLED to later rules, unless they are `stated`.
+    Applications and groups are in the form that `deciding.fold_name` returns, and `named_users` says whom `users`
+    means. A rule that `continues` leaves REMEMBER and UNENROLLED to later rules, unless they are `stated`.
     """
 
     name: str

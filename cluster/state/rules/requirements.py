@@ -13,12 +13,12 @@ from cluster.state.break_in import exposure
 from cluster.state.browsers.commands import RecheckSignIn, RememberBrowser, UseBrowser
 from cluster.state.challenges.records import LEASE_OF, PROOF_OF
 from cluster.state.clients.records import LEASES
+from cluster.state.core.command_registry import handles
 from cluster.state.core.context import Context, Reads
 from cluster.state.core.names import SERVICE, is_user_id
 from cluster.state.core.records import AccessContext
 from cluster.state.core.results import RESULT_OK, Code, Event, Reason, Refused, Result
 from cluster.state.core.store import SINGLE, Transaction
-from cluster.state.core.vocabulary import handles
 from cluster.state.rules import devices, enforcement
 from cluster.state.rules.commands import Assess, AssessAccount
 from cluster.state.rules.deciding import Verdict

@@ -7,10 +7,10 @@ from collections.abc import Collection
 from itertools import accumulate
 from typing import Final
 
+from cluster.state.core.command_registry import handles
 from cluster.state.core.context import Context, Reads
 from cluster.state.core.results import RESULT_OK, Code, Refused, Result
 from cluster.state.core.store import SINGLE, Transaction
-from cluster.state.core.vocabulary import handles
 from cluster.state.rules import memberships
 from cluster.state.rules.commands import ReadGroups
 from cluster.state.rules.records import DIRECTORY_REPORTS, REVIEWED_GROUPS, ReviewedGroup

@@ -14,12 +14,12 @@ from msgspec.structs import replace
 from cluster.state.app.records import APP_DEVICES
 from cluster.state.clients.leases import check_lease
 from cluster.state.core import features
+from cluster.state.core.command_registry import handles
 from cluster.state.core.context import Context, Reads, command_version_of
 from cluster.state.core.names import is_user_id
 from cluster.state.core.records import Role
 from cluster.state.core.results import Code, Refused, Result
 from cluster.state.core.store import Transaction
-from cluster.state.core.vocabulary import handles
 from cluster.state.rules import differences, enforcement, known_groups, memberships, named_users, permitted
 from cluster.state.rules.commands import PutRulesPart, ReplaceRules, ReportGroups
 from cluster.state.rules.deciding import NO_RULES, RuleIndex, decide

@@ -23,7 +23,7 @@ class SourcedGroup(NamedTuple):
 
     @classmethod
     def parse(cls, text: str) -> "SourcedGroup":
-        """Parse a group as it was typed. For the groups of a rule, call `KnownGroups.in_rule`."""
+        """Parse a group as it was typed. For the groups of a rule, call `KnownGroups.parse_rule_group`."""
         source, colon, name = text.strip(" ").partition(":")
         if colon and LEASE_NAME.fullmatch(source):
             return cls(source, fold_name(name.strip(" ")))

@@ -2,11 +2,11 @@
 
 from cluster.state.break_in import exposure
 from cluster.state.core import expiring
+from cluster.state.core.command_registry import handles
 from cluster.state.core.context import Context
 from cluster.state.core.records import Role
 from cluster.state.core.results import Code, Refused, Result
 from cluster.state.core.store import Transaction
-from cluster.state.core.vocabulary import handles
 from cluster.state.mail import outbox
 from cluster.state.mail.records import MailKind
 from cluster.state.sessions import links, self_enrollment

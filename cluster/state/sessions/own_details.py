@@ -12,10 +12,10 @@ from cluster.state.challenges.commands import TryPhone
 from cluster.state.challenges.records import CHALLENGES, LEASE_OF, Challenge
 from cluster.state.clients.records import LEASES
 from cluster.state.core import features
+from cluster.state.core.command_registry import handles
 from cluster.state.core.context import Context, Reads
 from cluster.state.core.results import ChangeEvent, Code, Reason, Refused, Result
 from cluster.state.core.store import Transaction
-from cluster.state.core.vocabulary import handles
 from cluster.state.sessions import own_rights, second_proof, sessions
 from cluster.state.sessions.commands import (
     ConfirmOwnPhone,

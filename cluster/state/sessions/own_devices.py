@@ -2,10 +2,10 @@
 
 from msgspec.structs import replace
 
+from cluster.state.core.command_registry import handles
 from cluster.state.core.context import Context
 from cluster.state.core.results import RECOVERY_CODE, Code, Reason, Refused, Result
 from cluster.state.core.store import Transaction
-from cluster.state.core.vocabulary import handles
 from cluster.state.sessions import own_rights, sessions
 from cluster.state.sessions.commands import AddOwnApp, ConfirmOwnApp, IssueOwnRecoveryCodes, RemoveDevice, RenameDevice
 from cluster.state.sign_in import working_factors

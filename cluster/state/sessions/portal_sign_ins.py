@@ -19,11 +19,11 @@ from cluster.state.challenges.records import (
     Challenge,
 )
 from cluster.state.core import expiring, features
+from cluster.state.core.command_registry import handles
 from cluster.state.core.context import Context
 from cluster.state.core.records import Role
 from cluster.state.core.results import Code, Decision, Reason, Refused, Result
 from cluster.state.core.store import SINGLE, Transaction
-from cluster.state.core.vocabulary import handles
 from cluster.state.first_factor import allowance
 from cluster.state.first_factor.records import Source
 from cluster.state.rules import enforcement
@@ -153,7 +153,7 @@ def open_by_link(transaction: Transaction, command: OpenByLink, context: Context
     if link is None or link.for_pin or not context.rules.own.enrolment:
         return _REFUSED
     verdict = enforcement.verdict_for(transaction, command, link.user_id, context)
-    # A link is for users without a method, so `working_methods` don't apply.
+    # A link is for users without a method, so the rule's `methods` don't apply.
     if reason := enforcement.refusal(verdict.rule):
         event = replace(context.event("verify", link.user_id), reason=reason, application=PORTAL_APPLICATION)
         return Result(Code.OK, reason, events=enforcement.events_of(replace(event, address=command.address), verdict))

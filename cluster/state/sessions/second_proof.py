@@ -15,11 +15,11 @@ from typing import Final
 import msgspec
 
 from cluster.state.break_in import exposure
+from cluster.state.core.command_registry import handles
 from cluster.state.core.context import Context, Reads
 from cluster.state.core.records import PinFinding
 from cluster.state.core.results import Code, Reason, Refused, Result
 from cluster.state.core.store import Transaction
-from cluster.state.core.vocabulary import handles
 from cluster.state.mail import outbox
 from cluster.state.mail.records import MailKind
 from cluster.state.sessions import sessions

@@ -8,10 +8,10 @@ staff removes the mark, once nothing is left that the password alone has created
 from msgspec.structs import replace
 
 from cluster.state.core import expiring
+from cluster.state.core.command_registry import handles
 from cluster.state.core.context import Context
 from cluster.state.core.results import RESULT_OK, Code, Result
 from cluster.state.core.store import Transaction
-from cluster.state.core.vocabulary import handles
 from cluster.state.mail import outbox
 from cluster.state.mail.records import MailKind
 from cluster.state.rules import enforcement, requirements

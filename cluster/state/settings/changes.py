@@ -4,10 +4,10 @@ from typing import Final
 
 from msgspec.structs import replace
 
+from cluster.state.core.command_registry import handles
 from cluster.state.core.context import Context
 from cluster.state.core.results import Code, Refused, Result
 from cluster.state.core.store import SINGLE, Transaction
-from cluster.state.core.vocabulary import handles
 from cluster.state.rules.sourced_groups import is_spelling
 from cluster.state.settings.commands import SetSettings
 from cluster.state.settings.declarations import NEEDING, SETTINGS_RANGES, SETTINGS_TEXTS, Needs, settings_out_of_range

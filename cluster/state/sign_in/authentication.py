@@ -11,6 +11,7 @@ from msgspec.structs import replace
 
 from cluster.state.challenges import challenge_ends
 from cluster.state.core import features
+from cluster.state.core.command_registry import handles
 from cluster.state.core.context import Context, Reads
 from cluster.state.core.names import is_user_id
 from cluster.state.core.records import PageAccess, Record
@@ -26,7 +27,6 @@ from cluster.state.core.results import (
     Result,
 )
 from cluster.state.core.store import REQUEST_KEY, SINGLE, Table, Transaction
-from cluster.state.core.vocabulary import handles
 from cluster.state.rules import devices, enforcement
 from cluster.state.rules.deciding import Verdict as RuleVerdict
 from cluster.state.rules.records import Rule
@@ -35,8 +35,8 @@ from cluster.state.sessions.records import Proof
 from cluster.state.sign_in import (
     attempts,
     bound_codes,
+    excused_failures,
     failure_budget,
-    faultless,
     long_locks,
     one_time_codes,
     working_factors,
@@ -182,7 +182,7 @@ def _decide_and_record(
 
     Only WRONG, REPLAYED and TOO_OLD can be failures. In all other cases nothing can be guessed: either no passcode
     could have been correct (the user is locked out, disabled, unknown or refused by a rule, or has no token or PIN), or
-    it was correct (`faultless`). A failed passcode counts once, and stays refused while its failure counts.
+    it was correct (`excused_failures`). A failed passcode counts once, and stays refused while its failure counts.
     """
     key = command.user_id.encode()
     user = transaction.read(USERS, key)
@@ -335,7 +335,9 @@ def _clear_failures(
 
 def _is_failure(transaction: Transaction, finding: _Finding, context: Context) -> bool:
     """Whether a rejection counts toward a lockout: the passcode was examined, and was not merely late."""
-    return finding.reason in _FAILURES and not faultless.is_late(transaction, finding.reason, finding.token_id, context)
+    return finding.reason in _FAILURES and not excused_failures.is_late(
+        transaction, finding.reason, finding.token_id, context
+    )
 
 
 def _count_guess(
@@ -528,15 +530,15 @@ def _find_excuse(
     context: Context,
 ) -> _Finding | None:
     """Return the real reason if a rejected code is correct, but closed by a restore or from a disabled token."""
-    if finding.reason not in faultless.EXCUSABLE_REASONS or context.command_version < features.FAULTLESS_CODES:
+    if finding.reason not in excused_failures.EXCUSABLE_REASONS or context.command_version < features.FAULTLESS_CODES:
         return None
     can_be_guessed = typed.lettered is None or typed.pin is not None
     if finding.reason is Reason.NO_TOKEN and can_be_guessed and context.command_version >= features.BLIND_ANSWERS:
         return None  # a wrong passcode doesn't count here, so a right one must look the same
     if typed.lettered is not None:
-        excuse = faultless.excuse_one_time_code(transaction, command.user_id.encode(), typed.lettered)
+        excuse = excused_failures.excuse_one_time_code(transaction, command.user_id.encode(), typed.lettered)
     else:
-        excuse = faultless.excuse_token_code(
+        excuse = excused_failures.excuse_token_code(
             transaction, _select_token_ids(user, command.token_id), typed.codes, context
         )
     return None if excuse is None else _Finding(*excuse)

@@ -11,11 +11,11 @@ from itertools import chain, islice
 from typing import Final
 
 from cluster.state.core import features
+from cluster.state.core.command_registry import handles
 from cluster.state.core.context import Context, Reads
 from cluster.state.core.results import Code, Refused, Result
 from cluster.state.core.shares import is_within_share
 from cluster.state.core.store import Store, Transaction
-from cluster.state.core.vocabulary import handles
 from cluster.state.sign_in.commands import PutContinuation, TakeContinuation
 from cluster.state.sign_in.records import CONTINUATIONS
 

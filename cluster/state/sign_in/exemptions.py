@@ -11,11 +11,11 @@ from typing import Final
 from cluster.state.challenges.challenges import find_barring_reason
 from cluster.state.challenges.records import USER_CHALLENGES, place_of
 from cluster.state.core import features
+from cluster.state.core.command_registry import handles
 from cluster.state.core.context import Context, Reads
 from cluster.state.core.records import Role
 from cluster.state.core.results import BYPASS, Code, Event, Reason, Refused, Result
 from cluster.state.core.store import SINGLE, Transaction
-from cluster.state.core.vocabulary import handles
 from cluster.state.rules import enforcement
 from cluster.state.rules.records import Rule
 from cluster.state.sessions.records import Proof

@@ -3,11 +3,11 @@
 They only let a sign-in go first during overload. They never identify a user, so a wrong or outdated one grants nothing.
 """
 
+from cluster.state.core.command_registry import handles
 from cluster.state.core.context import Context
 from cluster.state.core.names import is_user_id
 from cluster.state.core.results import RESULT_OK, Code, Refused, Result
 from cluster.state.core.store import Transaction
-from cluster.state.core.vocabulary import handles
 from cluster.state.sign_in.commands import RecordLogonNames
 from cluster.state.sign_in.records import LOGON_NAMES, LOGON_NAMES_KEPT, REPORTED_NAMES_MAX
 from cluster.state.users.records import USERS

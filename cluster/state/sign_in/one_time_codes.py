@@ -8,12 +8,12 @@ from msgspec.structs import replace
 
 from cluster.state.clients.records import ROLES
 from cluster.state.core import results
+from cluster.state.core.command_registry import handles
 from cluster.state.core.context import Context, Reads
 from cluster.state.core.names import client_name
 from cluster.state.core.records import Role
 from cluster.state.core.results import RESULT_OK, Code, Refused, Result
 from cluster.state.core.store import REQUEST_KEY, SINGLE, Transaction
-from cluster.state.core.vocabulary import handles
 from cluster.state.sign_in.commands import IssueBypass, IssueOpenBypass, IssueRecoveryCodes, RevokeBypass
 from cluster.state.sign_in.records import (
     BYPASS_REASON_BYTES_MAX,

@@ -11,10 +11,10 @@ import msgspec
 
 from cluster.state.challenges import challenge_ends
 from cluster.state.challenges.records import CODE_DIGITS
+from cluster.state.core.command_registry import handles
 from cluster.state.core.context import Context, Reads
 from cluster.state.core.results import Code, Decision, Reason, Refused, Result
 from cluster.state.core.store import Transaction
-from cluster.state.core.vocabulary import handles
 from cluster.state.mail import outbox
 from cluster.state.sessions import links
 from cluster.state.sign_in import authentication

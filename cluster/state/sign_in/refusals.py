@@ -10,10 +10,10 @@ from typing import Final
 from msgspec.structs import replace
 
 from cluster.state.challenges.records import HOUR_MS
+from cluster.state.core.command_registry import handles
 from cluster.state.core.context import Context, Reads
 from cluster.state.core.results import ACCEPTANCES, Code, CountedEvent, Event, Reason, Refused, Result
 from cluster.state.core.store import Transaction
-from cluster.state.core.vocabulary import handles
 from cluster.state.sessions.records import Proof
 from cluster.state.sign_in import spraying, tallies
 from cluster.state.sign_in.commands import RecordRefusals, ReportedRefusal

@@ -3,11 +3,11 @@
 from collections.abc import Iterator
 from typing import Final
 
+from cluster.state.core.command_registry import handles
 from cluster.state.core.context import Context, Reads
 from cluster.state.core.records import Record
 from cluster.state.core.results import Code, Refused, Result
 from cluster.state.core.store import Table, Transaction
-from cluster.state.core.vocabulary import handles
 from cluster.state.site.commands import AcknowledgeProblem
 
 DAYS_MAX: Final = 3_650

@@ -16,10 +16,10 @@ import msgspec
 from msgspec.structs import replace
 
 from cluster.state.core import features
+from cluster.state.core.command_registry import handles
 from cluster.state.core.context import Context, Reads, command_version_of
 from cluster.state.core.results import Code, Refused, Result
 from cluster.state.core.store import SINGLE, Transaction
-from cluster.state.core.vocabulary import handles
 from cluster.state.rules import permitted
 from cluster.state.rules.deciding import fold_name
 from cluster.state.rules.sourced_groups import SourcedGroup, is_spelling

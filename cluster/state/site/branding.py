@@ -9,10 +9,10 @@ from typing import Final
 
 from msgspec.structs import asdict, replace
 
+from cluster.state.core.command_registry import handles
 from cluster.state.core.context import Context
 from cluster.state.core.results import Code, Refused, Result
 from cluster.state.core.store import SINGLE, Transaction
-from cluster.state.core.vocabulary import handles
 from cluster.state.settings.changes import set_settings
 from cluster.state.settings.commands import SetSettings
 from cluster.state.settings.records import SETTINGS

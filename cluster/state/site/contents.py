@@ -2,10 +2,10 @@
 
 from hashlib import sha256
 
+from cluster.state.core.command_registry import handles
 from cluster.state.core.context import Context, Reads
 from cluster.state.core.results import RESULT_OK, Code, Refused, Result
 from cluster.state.core.store import Transaction
-from cluster.state.core.vocabulary import handles
 from cluster.state.rules.records import RULE_LISTS
 from cluster.state.site.commands import PutPart
 from cluster.state.site.records import (

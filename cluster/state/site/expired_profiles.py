@@ -3,10 +3,10 @@
 from cluster.state.clients import certificates
 from cluster.state.clients.commands import RenewClient
 from cluster.state.clients.records import ROLES
+from cluster.state.core.command_registry import handles
 from cluster.state.core.context import Context
 from cluster.state.core.results import Code, Refused, Result
 from cluster.state.core.store import Transaction
-from cluster.state.core.vocabulary import handles
 from cluster.state.members.membership import members_of, own_member
 from cluster.state.site.commands import RenewExpired
 from cluster.state.site.machines import machine_of

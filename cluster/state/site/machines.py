@@ -11,12 +11,12 @@ from typing import Final
 
 from msgspec.structs import replace
 
+from cluster.state.core.command_registry import handles
 from cluster.state.core.context import Context, Reads
 from cluster.state.core.names import MACHINE, NODE_NAME, SERVICE
 from cluster.state.core.records import Role
 from cluster.state.core.results import RESULT_OK, Code, Refused, Result
 from cluster.state.core.store import SINGLE, Transaction
-from cluster.state.core.vocabulary import handles
 from cluster.state.members.records import MEMBERS
 from cluster.state.members.trials import runnable
 from cluster.state.site import console_origin, contents, revisions

@@ -6,10 +6,10 @@ Each of the three may rely on the others to keep somebody out. So if one has to 
 import msgspec
 from msgspec.structs import replace
 
+from cluster.state.core.command_registry import handles
 from cluster.state.core.context import Context
 from cluster.state.core.results import RESULT_OK, Code, Event, Refused, Result
 from cluster.state.core.store import Transaction
-from cluster.state.core.vocabulary import handles
 from cluster.state.rules import bindings, known_groups, named_users, permitted
 from cluster.state.rules import revisions as rule_revisions
 from cluster.state.rules.commands import RepeatAccess, ReplaceRules

@@ -11,11 +11,11 @@ import msgspec
 from msgspec.structs import replace
 
 from cluster.state.core import features
+from cluster.state.core.command_registry import handles
 from cluster.state.core.context import Context, Reads
 from cluster.state.core.records import Role
 from cluster.state.core.results import Code, Event, Refused, Result
 from cluster.state.core.store import SINGLE, Transaction
-from cluster.state.core.vocabulary import handles
 from cluster.state.rules import permitted
 from cluster.state.site import console_origin, contents, kept, older_needs, programs
 from cluster.state.site.commands import (

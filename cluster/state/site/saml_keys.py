@@ -9,10 +9,10 @@ from typing import Final
 
 from msgspec.structs import replace
 
+from cluster.state.core.command_registry import handles
 from cluster.state.core.context import Context, Reads
 from cluster.state.core.results import RESULT_OK, Code, Refused, Result
 from cluster.state.core.store import Transaction
-from cluster.state.core.vocabulary import handles
 from cluster.state.site import contents, kept, revisions
 from cluster.state.site.commands import ChangeSamlKey
 from cluster.state.site.records import NEEDS, SECRETS, saml_key_of

@@ -8,10 +8,10 @@ from collections.abc import Sequence
 from msgspec.structs import replace
 
 from cluster.state.app.records import APP_DEVICES
+from cluster.state.core.command_registry import handles
 from cluster.state.core.context import Context, Reads
 from cluster.state.core.results import PHONE_CALL, RECOVERY_CODE, TEXT_MESSAGE, Code, Reason, Refused, Result
 from cluster.state.core.store import Transaction
-from cluster.state.core.vocabulary import handles
 from cluster.state.rules import devices
 from cluster.state.rules.records import Rule
 from cluster.state.sign_in.records import ATTEMPTS

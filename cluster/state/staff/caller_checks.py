@@ -8,10 +8,10 @@ import msgspec
 from msgspec.structs import replace
 
 from cluster.state.break_in import exposure
+from cluster.state.core.command_registry import handles
 from cluster.state.core.context import Context, Reads
 from cluster.state.core.results import Code, Decision, Reason, Refused, Result
 from cluster.state.core.store import REQUEST_KEY, SINGLE, Transaction
-from cluster.state.core.vocabulary import handles
 from cluster.state.sessions import sessions
 from cluster.state.sessions.records import CallerCheck
 from cluster.state.sign_in import authentication, pins

@@ -18,12 +18,12 @@ from msgspec.structs import replace
 from cluster.state.break_in import exposure
 from cluster.state.browsers import forgetting
 from cluster.state.core import features
+from cluster.state.core.command_registry import handles
 from cluster.state.core.commands import Command, Passkey
 from cluster.state.core.context import Context, Reads
 from cluster.state.core.records import Role
 from cluster.state.core.results import Code, Decision, Reason, Refused, Result
 from cluster.state.core.store import Transaction
-from cluster.state.core.vocabulary import handles
 from cluster.state.sessions import links, sessions
 from cluster.state.sessions.records import SESSIONS, Proof, Session
 from cluster.state.sign_in import attempts, authentication, pins

@@ -6,10 +6,10 @@ The link is the account's permanent ID. So it survives renames, and means nothin
 from msgspec.structs import replace
 
 from cluster.state.app.records import APP_DEVICES
+from cluster.state.core.command_registry import handles
 from cluster.state.core.context import Context, Reads
 from cluster.state.core.results import Code, Event, Refused, Result
 from cluster.state.core.store import Transaction
-from cluster.state.core.vocabulary import handles
 from cluster.state.sessions.records import Session
 from cluster.state.tokens import device_trust
 from cluster.state.tokens.commands import LinkPasskey

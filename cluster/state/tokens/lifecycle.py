@@ -6,11 +6,11 @@ from msgspec.structs import replace
 
 from cluster.state.app.records import APP_DEVICES
 from cluster.state.core import features
+from cluster.state.core.command_registry import handles
 from cluster.state.core.context import Context
 from cluster.state.core.names import serial_key
 from cluster.state.core.results import Code, Refused, Result
 from cluster.state.core.store import IDENTITY, SINGLE, Transaction
-from cluster.state.core.vocabulary import handles
 from cluster.state.sign_in import attempts, long_locks
 from cluster.state.sign_in.failures import count_failure
 from cluster.state.sign_in.records import SECOND_PROOF_FAILURES

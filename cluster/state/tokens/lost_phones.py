@@ -4,10 +4,10 @@ from typing import Final
 
 from msgspec.structs import replace
 
+from cluster.state.core.command_registry import handles
 from cluster.state.core.context import Context
 from cluster.state.core.results import Code, Refused, Result
 from cluster.state.core.store import Transaction
-from cluster.state.core.vocabulary import handles
 from cluster.state.sessions import own_rights
 from cluster.state.sign_in import working_factors
 from cluster.state.tokens import deleted_tokens, lifecycle, restorable_tokens

@@ -12,10 +12,10 @@ from typing import Final
 import msgspec
 from msgspec.structs import replace
 
+from cluster.state.core.command_registry import handles
 from cluster.state.core.context import Context, Reads
 from cluster.state.core.results import Code, Reason, Result
 from cluster.state.core.store import REQUEST_KEY, SINGLE, Transaction
-from cluster.state.core.vocabulary import handles
 from cluster.state.rules import enforcement, permitted
 from cluster.state.rules.deciding import RuleIndex, each_bit
 from cluster.state.rules.records import Action, Rule

@@ -17,12 +17,12 @@ from msgspec.structs import replace
 
 from cluster.state.app.records import APP_DEVICES
 from cluster.state.core import expiring, features
+from cluster.state.core.command_registry import handles
 from cluster.state.core.context import Context, Reads
 from cluster.state.core.names import is_user_id
 from cluster.state.core.records import PageAccess
 from cluster.state.core.results import Code, Event, Reason, Refused, Result
 from cluster.state.core.store import REQUEST_KEY, SINGLE, Transaction
-from cluster.state.core.vocabulary import handles
 from cluster.state.rules import enforcement
 from cluster.state.sessions import own_rights, sessions
 from cluster.state.sessions.commands import AddPasskey

@@ -107,5 +107,5 @@ SERIAL_NUMBERS: Final = Table("serial_numbers", str, in_order=True)  # token ids
 DELETED_TOKENS: Final[Table[bool | int]] = Table("deleted_tokens", cast("type[bool | int]", bool | int))
 USED_CODES: Final = Table("used_codes", UsedCodes, later_fields=2)  # by a hash of the secret and the period
 PASSKEYS: Final = Table("passkeys", bool)  # the token ids of all passkeys
-# See `provenance.listed`.
+# See `provenance.read_proofs`.
 ADDED_WITH: Final = Table("added_with", tuple[tuple[str, Proofs], ...], of_user=RESTORED, revoked=KEPT)

@@ -4,11 +4,11 @@ from enum import StrEnum
 
 from cluster.state.app.records import APP_DEVICES
 from cluster.state.break_in import exposure
+from cluster.state.core.command_registry import handles
 from cluster.state.core.context import Context, Reads
 from cluster.state.core.names import serial_key
 from cluster.state.core.results import Code, Event, Refused, Result
 from cluster.state.core.store import SINGLE, Transaction
-from cluster.state.core.vocabulary import handles
 from cluster.state.sessions import revocation
 from cluster.state.settings.records import SETTINGS
 from cluster.state.staff import protection

@@ -9,12 +9,12 @@ from hmac import compare_digest
 from msgspec.structs import replace
 
 from cluster.state.core import features
+from cluster.state.core.command_registry import handles
 from cluster.state.core.context import Context
 from cluster.state.core.names import SERIAL_NUMBER, serial_key
 from cluster.state.core.records import Role
 from cluster.state.core.results import Code, Event, Refused, Result
 from cluster.state.core.store import Transaction
-from cluster.state.core.vocabulary import handles
 from cluster.state.sign_in import one_time_codes
 from cluster.state.tokens import restorable_tokens, used_codes
 from cluster.state.tokens.commands import AddNumberedToken, AssignToken, ImportToken, PutToken, UnassignToken

@@ -7,12 +7,12 @@ from msgspec.structs import replace
 
 from cluster.state.challenges import challenge_ends, rate_limits
 from cluster.state.core import features
+from cluster.state.core.command_registry import handles
 from cluster.state.core.context import Context
 from cluster.state.core.names import is_user_id
 from cluster.state.core.records import Role
 from cluster.state.core.results import RESULT_OK, Code, Event, Refused, Result
 from cluster.state.core.store import USER_TABLES, Transaction
-from cluster.state.core.vocabulary import handles
 from cluster.state.disconnects import signed_in
 from cluster.state.first_factor import allowance
 from cluster.state.mail import outbox

@@ -1,10 +1,10 @@
 """Blocks: all sign-ins of a user are refused, since the user reported fraud or an operator decided it."""
 
+from cluster.state.core.command_registry import handles
 from cluster.state.core.context import Context, Reads
 from cluster.state.core.records import Role
 from cluster.state.core.results import Code, Event, Refused, Result
 from cluster.state.core.store import Transaction
-from cluster.state.core.vocabulary import handles
 from cluster.state.sign_in import one_time_codes
 from cluster.state.sign_in.records import BYPASS_REASON_BYTES_MAX
 from cluster.state.users.commands import BlockUser, UnblockUser

@@ -7,10 +7,10 @@ Some directories let users change their own number. So the former numbers stay i
 from msgspec.structs import replace
 
 from cluster.state.core import features
+from cluster.state.core.command_registry import handles
 from cluster.state.core.context import Context
 from cluster.state.core.results import RESULT_OK, Code, Refused, Result
 from cluster.state.core.store import Transaction
-from cluster.state.core.vocabulary import handles
 from cluster.state.users.commands import ConfirmPhones
 from cluster.state.users.records import NOBODY, USER_DETAILS, UserDetails, existing_user
 

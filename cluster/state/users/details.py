@@ -13,12 +13,12 @@ from msgspec.structs import replace
 
 from cluster.state.clients.leases import check_lease
 from cluster.state.core import event_details, features
+from cluster.state.core.command_registry import handles
 from cluster.state.core.context import Context, Reads
 from cluster.state.core.names import is_user_id
 from cluster.state.core.records import COMMAND_VERSION_MAX, Role
 from cluster.state.core.results import Code, Event, Refused, Result
 from cluster.state.core.store import Transaction
-from cluster.state.core.vocabulary import handles
 from cluster.state.mail import outbox
 from cluster.state.mail.records import UNWELCOMED, MailKind
 from cluster.state.rules import memberships, named_users

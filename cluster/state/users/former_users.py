@@ -7,10 +7,10 @@ A connector may add such a user again. So that a deletion lifts no restriction, 
 from msgspec.structs import replace
 
 from cluster.state.core import features
+from cluster.state.core.command_registry import handles
 from cluster.state.core.context import Context, Reads
 from cluster.state.core.results import Code, Event, Refused, Result
 from cluster.state.core.store import SINGLE, Store, Table, Transaction
-from cluster.state.core.vocabulary import handles
 from cluster.state.settings.records import SETTINGS, Settings
 from cluster.state.sign_in import working_factors
 from cluster.state.sign_in.records import MAIN_FAILURES, Failures

@@ -2,10 +2,10 @@
 
 from typing import Final
 
+from cluster.state.core.command_registry import handles
 from cluster.state.core.context import Context, Reads
 from cluster.state.core.results import Code, Refused, Result
 from cluster.state.core.store import Transaction
-from cluster.state.core.vocabulary import handles
 from cluster.state.users.commands import SetGroupMethods
 from cluster.state.users.fields import GROUP_BYTES_MAX
 from cluster.state.users.records import GROUP_METHODS, Method, UserDetails

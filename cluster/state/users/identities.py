@@ -8,10 +8,10 @@ from hashlib import blake2b
 from typing import Final
 
 from cluster.state.core import features
+from cluster.state.core.command_registry import handles
 from cluster.state.core.context import Context, Reads
 from cluster.state.core.results import ACCEPTANCES, Code, Refused, Result
 from cluster.state.core.store import REQUEST_KEY, SINGLE, Transaction
-from cluster.state.core.vocabulary import handles
 from cluster.state.sign_in.records import ATTEMPTS
 from cluster.state.users.commands import BindAccount, ReleaseAccount
 from cluster.state.users.records import ACCOUNT_CHARACTERS_MAX, BINDINGS, BOUND_USERS, PERMANENT_IDS, USERS, Binding

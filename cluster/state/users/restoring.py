@@ -5,10 +5,10 @@ from msgspec.structs import replace
 from cluster.state.app.records import APP_DEVICES
 from cluster.state.browsers.records import REVOKED
 from cluster.state.clients import connectors
+from cluster.state.core.command_registry import handles
 from cluster.state.core.context import Context, Reads
 from cluster.state.core.results import Code, Refused, Result
 from cluster.state.core.store import SINGLE, TABLES, Transaction
-from cluster.state.core.vocabulary import handles
 from cluster.state.disconnects.records import SIGNED_IN
 from cluster.state.rules import memberships, named_users
 from cluster.state.settings.records import SETTINGS

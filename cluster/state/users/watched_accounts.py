@@ -11,10 +11,10 @@ from msgspec.structs import replace
 
 from cluster.state.clients.leases import check_lease
 from cluster.state.core import features
+from cluster.state.core.command_registry import handles
 from cluster.state.core.context import Context, Reads, command_version_of
 from cluster.state.core.results import Code, Event, Refused, Result
 from cluster.state.core.store import SINGLE, Transaction
-from cluster.state.core.vocabulary import handles
 from cluster.state.rules.records import DIRECTORY_REPORTS
 from cluster.state.settings.records import SETTINGS
 from cluster.state.users import resolver

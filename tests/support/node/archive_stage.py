@@ -10,7 +10,7 @@ from dataclasses import dataclass, field
 from typing import TypeVar
 
 from cluster.node.backup.archiver import Archiver
-from cluster.node.backup.folder import BackupDirectory
+from cluster.node.backup.backup_directory import BackupDirectory
 from cluster.node.backup.log_positions import LogPoint, points_of
 from cluster.node.backup.problems import WorkProblems
 from cluster.node.backup.schedule import BackupSchedule

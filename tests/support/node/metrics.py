@@ -5,7 +5,7 @@ from __future__ import annotations
 from unittest.mock import MagicMock
 
 from cluster.node.backup.automatic_backups import BackupStatus
-from cluster.node.instruments import Measures
+from cluster.node.measures import Measures
 from cluster.node.metrics.exposition import Exposition, Sources
 from cluster.raft.status import EngineStatus, PeerStatus
 from tests.support.services.certificates import Authority

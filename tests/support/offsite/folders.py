@@ -20,7 +20,7 @@ from datastore.header import Identity
 from datastore.keys import KeyRing, new_kek
 from datastore.recipients import OpeningKeys, new_recovery_key
 from datastore.segment import JournalEntry
-from tools.restore.fetching import OffsiteFetcher, RecoveryTarget
+from tools.restore.offsite_fetcher import OffsiteFetcher, RecoveryTarget
 
 IDENTITY = Identity("c1" * 16, 1, "a1" * 16)
 START_MS = 1_700_000_000_000

@@ -20,7 +20,7 @@ from cluster.services.challenges.waiting_room import WaitingRoom
 from cluster.services.clients.failed_servers import StatusWithReports
 from cluster.services.clients.leases import lease_message
 from cluster.services.core.gate import Gate
-from cluster.services.core.ports import Unavailable
+from cluster.services.core.node_interfaces import Unavailable
 from cluster.services.core.state_gateway import StateGateway
 from cluster.services.members.cluster import ClusterService
 from cluster.services.members.membership import Hosting

@@ -15,7 +15,7 @@ from cluster.services.audit.event_source import EventBatch, Wanted
 from cluster.services.audit.events import EventsService
 from cluster.services.core.gate import INCARNATION_KEY, Gate
 from cluster.services.core.health import Health
-from cluster.services.core.ports import ApiKeys
+from cluster.services.core.node_interfaces import ApiKeys
 from cluster.services.errors import DETAILS_KEY
 from cluster.services.server import HEALTH_NAMES, PhoneServicers, build_server, server_credentials
 from cluster.services.staff.console_sessions import ConsoleSessions

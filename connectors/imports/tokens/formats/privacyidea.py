@@ -26,7 +26,7 @@ PlainValue TimeInterval Counter TimeDrift Version Algorithm Id Encoding Length
 
 
 def as_pskc(data: bytes) -> bytes:
-    """`data` must have passed `xml_text.checked`."""
+    """`data` must have passed `xml_text.check_xml`."""
     root = ET.fromstring(data)  # noqa: S314 - it has no document type
     for element in root.iter():
         name = element.tag.rpartition("}")[2]

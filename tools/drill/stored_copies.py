@@ -18,8 +18,8 @@ from cluster.services.problems.comparisons import AHEAD
 from cluster.state.apply import Position
 from datastore.header import incarnation_name
 from tools.backup.default_folder import folder_in_site_file
+from tools.drill.steps import RestoreDiffers
 from tools.output import Output
-from tools.restore.drill_steps import RestoreDiffers
 from tools.restore.preparation import SCHEDULES_MAX, Purpose, prepare
 from tools.restore.request import RestoreRequest
 from tools.times import duration

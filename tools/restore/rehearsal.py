@@ -29,10 +29,10 @@ from frontends.errors import ConfigurationError
 from tools.install import nodes, starting
 from tools.nodes.joining import options_of
 from tools.output import Output
-from tools.restore import in_container, steps, trial_record
+from tools.restore import in_container, rehearsal_record, steps
 from tools.restore.arguments import RestoreArguments, RestoreExit
-from tools.restore.keys import keys_for_restore
 from tools.restore.report_form import Report, print_report
+from tools.restore.restore_keys import keys_for_restore
 from tools.restore.statements import describe_loss
 from tools.session import Session
 from tools.site.check import check_connections
@@ -79,12 +79,12 @@ def rehearse(session: Session, asked: RestoreArguments) -> int:
         output.note("Starting the node and the services.")
         observed = asyncio.run(_start_and_observe(host, node.name, began_s, output))
         host.finish()
-    record = trial_record.record_of(trial, document, restoration.state, observed, prepared.failures)
+    record = rehearsal_record.record_of(trial, document, restoration.state, observed, prepared.failures)
     address = _address_towards(networks[0]) if networks else None
-    tasks = trial_record.list_tasks(observed, document, address, in_container=bool(host.container))
-    facts = [*trial_record.lines_of(record, describe_loss(document))]
+    tasks = rehearsal_record.list_tasks(observed, document, address, in_container=bool(host.container))
+    facts = [*rehearsal_record.lines_of(record, describe_loss(document))]
     output.answer(document | {"services": observed.running, "join": None, "trial": record})
-    print_report(Report(trial_record.describe_result(record), facts, document["warnings"], [*tasks]), output)
+    print_report(Report(rehearsal_record.describe_result(record), facts, document["warnings"], [*tasks]), output)
     return RestoreExit.OK if record["ok"] else RestoreExit.NOT_GOOD
 
 
@@ -123,7 +123,7 @@ def _address_towards(text: str) -> str:
     return "IP_ADDRESS_OF_THIS_MACHINE"
 
 
-async def _start_and_observe(host: Host, name: str, began_s: float, output: Output) -> trial_record.Observations:
+async def _start_and_observe(host: Host, name: str, began_s: float, output: Output) -> rehearsal_record.Observations:
     """Start the node and the services, and check their connections. This leaves the backup folder alone."""
     hand_over(host.node, host.node.parent)
     await starting.start_node(host, name)
@@ -133,4 +133,4 @@ async def _start_and_observe(host: Host, name: str, began_s: float, output: Outp
         await starting.services_here(client, name, output)
         seconds = time.monotonic() - began_s
         connections = await check_connections(client)
-        return trial_record.Observations(seconds, await client.list_machines(), connections)
+        return rehearsal_record.Observations(seconds, await client.list_machines(), connections)

@@ -17,8 +17,8 @@ from cluster.state.clients import reads as client_reads
 from cluster.state.members.reads import members
 from cluster.state.settings.records import OathPin
 from factors.otp import Algorithm, Otp, code_at
-from tools.restore.drill_node import IsolatedNode
-from tools.restore.drill_steps import RestoreDiffers
+from tools.drill.isolated_node import IsolatedNode
+from tools.drill.steps import RestoreDiffers
 from watchword.client import Client
 from watchword.credentials import Credentials
 from watchword.v1 import administration_pb2 as administration

@@ -21,10 +21,10 @@ from cluster.node.progress import ProgressDeadline
 from cluster.node.restore.plan import RestorePlan
 from cluster.state.core.names import Address
 from datastore.keys import key_text, new_kek
+from tools.drill.cleanup import defer_signals, run_interruptibly
+from tools.drill.steps import RestoreDiffers
 from tools.long_work import showing_node_progress
 from tools.nodes.node_process import load_node, serve
-from tools.restore.drill_place import defer_signals, run_interruptibly
-from tools.restore.drill_steps import RestoreDiffers
 from watchword.client import Client
 from watchword.credentials import Credentials
 from watchword.errors import WatchwordError
@@ -64,7 +64,7 @@ class IsolatedNode:
         environment[KEK_VARIABLE] = key_text(self.plan.kek)
         with self._output.open("wb") as output, defer_signals():
             self._process = subprocess.Popen(  # noqa: S603 - runs this program, with a path that the drill created
-                [sys.executable, "-P", "-m", "tools.restore.drill_node", str(os.getpid()), str(self._configuration)],
+                [sys.executable, "-P", "-m", "tools.drill.isolated_node", str(os.getpid()), str(self._configuration)],
                 stdin=subprocess.DEVNULL,
                 stdout=output,
                 stderr=output,

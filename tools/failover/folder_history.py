@@ -13,7 +13,7 @@ from cluster.node.restore.state_copy import RecoveredState
 from cluster.state.members.foreign_entries import ForeignEntry, foreign_entry
 from datastore.backups.files import BackupFiles
 from datastore.recipients import OpeningKeys
-from tools.failover.place import LocalNode
+from tools.failover.local_node import LocalNode
 from tools.progress import Progress
 from tools.restore.preparation import PreparedRestore
 from tools.times import moment

@@ -10,8 +10,8 @@ from cluster.state.site.declarations import IN_TRIAL
 from cluster.state.site.records import NEEDS
 from frontends.site.running import services_of
 from tools.output import indent_sentence
-from tools.restore.report import LISTED_MAX, format_counts
 from tools.restore.report_form import Task
+from tools.restore.result_document import LISTED_MAX, format_counts
 from tools.times import duration, moment
 from watchword.machines import web_certificates
 from watchword.v1.site_pb2 import ListMachinesResponse

@@ -67,9 +67,9 @@ def drill(
     For example: watchword drill --stored --json
     """
     from datastore.folder_owner import is_folder
+    from tools.drill.run import DrillArguments, drill_command
     from tools.install import kits
-    from tools.restore.drill_run import DrillArguments, drill_command
-    from tools.restore.keys import keys_for_command, keys_from_kit
+    from tools.restore.restore_keys import keys_for_command, keys_from_kit
 
     if source is not None and (live or endpoint):
         raise InvalidArgument(

@@ -15,8 +15,8 @@ from dataclasses import dataclass, replace
 from functools import partial
 from typing import Final
 
+from cluster.node.backup.directory_contents import DirectoryContents
 from cluster.node.backup.file_cache import FileCache
-from cluster.node.backup.folder_contents import DirectoryContents
 from cluster.node.backup.idle_entries import WAIT_MS
 from cluster.node.backup.inventory import Inventory
 from cluster.node.backup.log_positions import UNREADABLE, LogPoint, read_archive_points, read_backup_points

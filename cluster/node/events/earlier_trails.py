@@ -22,7 +22,7 @@ from msgspec.structs import replace
 
 from cluster.node.events.addresses import AddressKey
 from cluster.node.events.blocks import Block, BlockSummary
-from cluster.node.events.imported import list_imported_trails, read_page_across_trails
+from cluster.node.events.imported_trails import list_imported_trails, read_page_across_trails
 from cluster.node.events.pages import ReadContext, Search
 from cluster.node.events.trail import DIRECTORY
 from cluster.services.audit.event_source import EARLIER, EventPage, EventPlace, EventRecord, Missing, Wanted

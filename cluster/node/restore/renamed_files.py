@@ -11,7 +11,7 @@ from typing import Final, NamedTuple
 
 import msgspec
 
-from cluster.node.backup.folder import TEMPORARY_SUFFIX
+from cluster.node.backup.backup_directory import TEMPORARY_SUFFIX
 from cluster.node.restore.histories import HistorySelector
 from cluster.node.restore.state_copy import RecoveredState
 from cluster.node.storage.replay import EVERYTHING, Until

@@ -8,7 +8,7 @@ from typing import Final
 from cluster.node.backup.automatic_backups import AutomaticBackups
 from cluster.node.backup.period_watch import RestorableTimes
 from cluster.node.backup.sharing import FolderKind
-from cluster.node.certificates.presented import PresentedCertificates
+from cluster.node.certificates.presented_certificates import PresentedCertificates
 from cluster.node.clock import log_ahead_ms
 from cluster.node.consensus.consensus import Consensus
 from cluster.node.container import is_in_container
@@ -47,7 +47,10 @@ ROLES: Final = {
 
 
 class ClusterViews:
-    """Reports the status of this node and the cluster. Implements `cluster.services.core.ports.StatusSource`."""
+    """Reports the status of this node and the cluster.
+
+    Implements `cluster.services.core.node_interfaces.StatusSource`.
+    """
 
     def __init__(self, consensus: Consensus, archiving: AutomaticBackups | None = None) -> None:
         self._consensus = consensus
@@ -291,7 +294,10 @@ def _make_peer_status(
 
 
 class Leadership:
-    """Gives services access to leadership and membership. Implements `cluster.services.core.ports.Membership`."""
+    """Gives services access to leadership and membership.
+
+    Implements `cluster.services.core.node_interfaces.Membership`.
+    """
 
     def __init__(self, consensus: Consensus) -> None:
         self._consensus = consensus

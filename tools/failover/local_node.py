@@ -20,7 +20,7 @@ from cluster.node.clock import system_wall_ms
 from cluster.node.configuration.options import LoadedConfiguration, load_configuration
 from cluster.node.directory import DATA_FILE, FENCED, JOURNAL, READY, RECOVERING, DirectoryLock, aside_suffix, holder_of
 from cluster.node.errors import AddressError
-from cluster.node.events.earlier import KEPT_PREFIX, kept_name
+from cluster.node.events.earlier_trails import KEPT_PREFIX, kept_name
 from cluster.node.events.trail import DIRECTORY as EVENTS
 from cluster.node.key_ring import load_keks
 from cluster.node.restore.checks import check_not_trial

@@ -32,7 +32,7 @@ from cluster.state.app.records import APP_DEVICES
 from cluster.state.apply import Position, State
 from cluster.state.core import digest
 from cluster.state.core.records import SCHEMA_VERSION
-from cluster.state.core.requests import CLIENTS, REQUESTS
+from cluster.state.core.request_memory import CLIENTS, REQUESTS
 from cluster.state.core.store import LARGE_ORDERED_TABLES, USER_TABLES
 from cluster.state.tokens.records import PASSKEYS, TOKENS
 from datastore.datafile import iterate_with_pauses, read_data_file, state_digest
@@ -40,22 +40,23 @@ from datastore.files import RealFiles
 from datastore.recipients import OpeningKeys, RecoveryKey, recipient_text
 from tools.backup import creation
 from tools.backup.default_folder import folder_in_site_file
-from tools.backup.receiving import target_of
+from tools.backup.incoming_backup import target_of
 from tools.cluster.view import hashed_digest
+from tools.drill import stored_copies
+from tools.drill.canary import get_operator_credentials, issue_node_credentials, sign_in
+from tools.drill.cleanup import ignore_signals, interrupt_on_signals, run_interruptibly, temporary_drill_directory
+from tools.drill.isolated_node import IsolatedNode, make_loopback_node
+from tools.drill.site_check import check_site, has_site
+from tools.drill.steps import DrillFailure, RestoreDiffers, Step, StepFailed, Steps
 from tools.install import kit_offsite
 from tools.install.kit_file import Kit
 from tools.long_work import exit_if_stalled
 from tools.output import ExitCode, Output, is_terminal
 from tools.progress import Progress
-from tools.restore import drill_stored, memory
-from tools.restore.drill_canary import get_operator_credentials, issue_node_credentials, sign_in
-from tools.restore.drill_node import IsolatedNode, make_loopback_node
-from tools.restore.drill_place import ignore_signals, interrupt_on_signals, run_interruptibly, temporary_drill_directory
-from tools.restore.drill_site import check_site, has_site
-from tools.restore.drill_steps import DrillFailure, RestoreDiffers, Step, StepFailed, Steps
-from tools.restore.fetching import RecoveryTarget
-from tools.restore.keys import RestoreKeys
+from tools.restore import memory
+from tools.restore.offsite_fetcher import RecoveryTarget
 from tools.restore.request import RestoreRequest
+from tools.restore.restore_keys import RestoreKeys
 from tools.session import Session
 from tools.times import duration
 from watchword.errors import WatchwordError
@@ -152,7 +153,7 @@ async def _record_result(session: Session, asked: DrillArguments, document: dict
     try:
         async with session.client(timeout_s=RECORD_S) as client:
             # With --stored, another path may be the same share, so only its failure says nothing about the site.
-            if (failed or asked.keys.kit) and await drill_stored.is_other_folder(client, asked.source):
+            if (failed or asked.keys.kit) and await stored_copies.is_other_folder(client, asked.source):
                 session.output.note("This is not the site's backup folder, so `watchword status` ignores the result.")
             elif failed or asked.is_stored or "backups" not in (await client.list_machines()).services:
                 await client.record_drill(result)
@@ -210,7 +211,7 @@ class Drill:
         self._restored: State | None = None  # likewise
         self._verified: tuple[Position, bytes] | None = None  # of a single file, with the digest of its records
         self._reported: tuple[str, int, str] | None = None  # with a new backup: its cluster, log index and digest
-        self._stored: drill_stored.StoredCopies | None = None
+        self._stored: stored_copies.StoredCopies | None = None
 
     def take_backup(self) -> None:
         if self._asked.is_stored:
@@ -222,25 +223,25 @@ class Drill:
         self._backup = Path(document["file"])
         self._reported = document["cluster_id"], document["index"], document["digest"]
 
-    def _find_stored(self) -> drill_stored.StoredCopies | None:
+    def _find_stored(self) -> stored_copies.StoredCopies | None:
         """Ask the cluster which copies to test. Returns None if the site has no folder for backups."""
         asked = self._asked
         output = self._session.output
 
         async def ask() -> tuple[Path | None, bool, list[GetStatusResponse]]:
             async with self._session.client(endpoint=asked.endpoint) as client:
-                await drill_stored.check_own_history(client)
+                await stored_copies.check_own_history(client)
                 folder = asked.source or await folder_in_site_file(client)
-                is_copy = await drill_stored.is_other_folder(client, asked.source)
-                return folder, is_copy, await drill_stored.statuses_of(client)
+                is_copy = await stored_copies.is_other_folder(client, asked.source)
+                return folder, is_copy, await stored_copies.statuses_of(client)
 
         folder, is_copy, statuses = run_interruptibly(ask())
         responsible = () if is_copy else statuses  # the nodes that must keep these copies current
         if (is_copy and asked.keys.kit) or asked.offsite_kit:  # such copies need not have the latest entries
-            return drill_stored.StoredCopies(asked.source, statuses[0].incarnation, statuses=responsible)
+            return stored_copies.StoredCopies(asked.source, statuses[0].incarnation, statuses=responsible)
         if folder is None:
             return None
-        stored = drill_stored.find_stored_copies(folder, statuses)
+        stored = stored_copies.find_stored_copies(folder, statuses)
         if not stored.is_shared:
             output.note(f"warning: {folder} would not survive its machine; --kit tests the off-site copies")
         return replace(stored, statuses=responsible)
@@ -263,15 +264,15 @@ class Drill:
             request = RestoreRequest(
                 stored.folder,
                 self._asked.keys,
-                RecoveryTarget(choice=drill_stored.choose_running_history(stored.incarnation)),
+                RecoveryTarget(choice=stored_copies.choose_running_history(stored.incarnation)),
             )
-        self._recovered = drill_stored.read_for_drill(
+        self._recovered = stored_copies.read_for_drill(
             request, self._session.output, began_ms, stored.index if stored else 0
         )
         state = self._recovered.state
         summary = self._recovered.summary
         if stored is not None:
-            drill_stored.check_not_stopped(stored, state.position)
+            stored_copies.check_not_stopped(stored, state.position)
         if summary is None:
             return state.position.stamp_ms
         if self._reported not in {None, (summary.identity.cluster_id, summary.position.index, summary.digest.hex())}:

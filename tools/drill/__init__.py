@@ -1,0 +1,1 @@
+"""`watchword drill`: restores a backup to a temporary node, and signs a test user in there."""
