@@ -18,7 +18,7 @@ import httpx
 import msgspec
 
 from cluster.state.site.declarations import BY_COMMAND, ROUTES
-from connectors.ldap import Code, LdapError, open_session
+from connectors.ldap import Code, LdapError, connect_to_directory
 from connectors.outgoing import HttpAccess, ServerFailed, http_client, problem_of
 from connectors.sms import smpp_session
 from connectors.sms.pdus import Command, Status
@@ -110,7 +110,7 @@ class _Account:
     def __init__(self, name: str, password: str, ca_file: Path | None, allow_plain: bool) -> None:
         self._name = name
         self._password = password
-        self._connected = partial(open_session, ca_file=ca_file, allow_plain=allow_plain, timeout_s=PROBE_S / 4)
+        self._connected = partial(connect_to_directory, ca_file=ca_file, allow_plain=allow_plain, timeout_s=PROBE_S / 4)
         self._binding = asyncio.Lock()
         self._is_refused = False
 

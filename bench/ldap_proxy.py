@@ -11,7 +11,7 @@ from contextlib import ExitStack, closing
 from pathlib import Path
 
 from bench.figures import median
-from connectors.ldap import Scope, Session, open_session
+from connectors.ldap import Scope, Session, connect_to_directory
 from tests.support.end_to_end.running import Cluster, Process, free_ports
 from tests.support.ldap_proxy.proxy import SERVICE, write_configuration
 from tests.support.radius.openldap import SERVICE_PASSWORD, OpenLdap
@@ -34,7 +34,9 @@ def measure(directory: Path) -> dict[str, float]:
 
 async def _alternate(servers: dict[str, Path]) -> list[float]:
     """The median time of a search at each server, in milliseconds."""
-    first, second = (open_session(url, ca_file=ca, allow_plain=False, timeout_s=30) for url, ca in servers.items())
+    first, second = (
+        connect_to_directory(url, ca_file=ca, allow_plain=False, timeout_s=30) for url, ca in servers.items()
+    )
     async with first as one, second as other:
         times: dict[Session, list[float]] = {one: [], other: []}
         for session in times:

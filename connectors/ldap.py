@@ -209,7 +209,7 @@ def look_up_ahead(servers: Sequence[str]) -> None:
 
 
 @asynccontextmanager
-async def open_session(
+async def connect_to_directory(
     server: str, *, ca_file: Path | None, allow_plain: bool, timeout_s: float
 ) -> AsyncIterator[Session]:
     """Connect to a server, as `open_connection` does, until the block ends."""

@@ -15,9 +15,9 @@ from connectors.ldap import (
     LdapError,
     Scope,
     Session,
+    connect_to_directory,
     endpoint_of,
     look_up_ahead,
-    open_session,
 )
 from connectors.ldap_entries import LdapEntry
 from connectors.outgoing import NoServerAnswered
@@ -85,7 +85,7 @@ async def read_from_any(access: Access, read: Callable[[Connection], Awaitable[R
     """
 
     async def ask(server: str) -> Read:
-        async with open_session(
+        async with connect_to_directory(
             server, ca_file=access.ca_file, allow_plain=access.allow_plain, timeout_s=access.timeout_s
         ) as session:
             with _refusals(server, "bind"):

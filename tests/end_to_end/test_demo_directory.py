@@ -10,7 +10,7 @@ import pytest
 from connectors.directory.connection import Connection
 from connectors.directory.options import Options
 from connectors.directory.reading import reader_of
-from connectors.ldap import Code, LdapError, Scope, open_session
+from connectors.ldap import Code, LdapError, Scope, connect_to_directory
 from demo.company import DevelopmentCompany
 from demo.directory.entries import BASE, PASSWORD, SERVICE_ACCOUNT, entries_of
 from demo.directory.server import LdapServer
@@ -39,7 +39,7 @@ async def port():
 
 @pytest.fixture
 async def session(port):
-    async with open_session(f"ldap://127.0.0.1:{port}", ca_file=None, allow_plain=True, timeout_s=30) as opened:
+    async with connect_to_directory(f"ldap://127.0.0.1:{port}", ca_file=None, allow_plain=True, timeout_s=30) as opened:
         await opened.bind(SERVICE_ACCOUNT, PASSWORD)
         yield opened
 

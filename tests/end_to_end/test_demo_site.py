@@ -9,7 +9,7 @@ from contextlib import closing, contextmanager
 import pyotp
 import pytest
 
-from connectors.ldap import LdapError, Scope, open_session
+from connectors.ldap import LdapError, Scope, connect_to_directory
 from demo.directory.entries import BASE, PASSWORD, SERVICE_ACCOUNT
 from demo.tour import gateway
 from tests.support.end_to_end.running import SECRET, Cluster, Process, code, wait_for
@@ -118,7 +118,7 @@ async def test_ldap(demo):
     await give_token(demo, "ben.chen")
     added = answer(demo, "application", "add", "wiki", "--ldap", "127.0.0.1", "--service-account", SERVICE_ACCOUNT)
     url, ca_file = f"ldaps://{added['servers'][0]}", demo.directory / "ca.pem"
-    async with open_session(url, ca_file=ca_file, allow_plain=False, timeout_s=60) as session:
+    async with connect_to_directory(url, ca_file=ca_file, allow_plain=False, timeout_s=60) as session:
         await session.bind(SERVICE_ACCOUNT, PASSWORD)
         (found,) = await session.search(BASE, Scope.SUBTREE, "(uid=ben.chen)", ["cn"])
         await session.bind(found.name, f"{PASSWORD},{code(0)}")

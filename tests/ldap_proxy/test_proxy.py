@@ -5,7 +5,7 @@ import ssl
 
 import pytest
 
-from connectors.ldap import Code, LdapError, Scope, open_session
+from connectors.ldap import Code, LdapError, Scope, connect_to_directory
 from frontends.ldap_proxy import frames, requests
 from frontends.ldap_proxy.connection import REQUEST_BYTES_MAX
 from tests.ldap_proxy.fixtures import ALICE, OUTSIDE, REFUSED, ldapsearch, operator, person, proxy, start, telephone
@@ -139,7 +139,7 @@ async def test_a_password_is_tried_once_and_the_directorys_answer_is_passed_on(p
         return slapd._process.output.count('BIND dn="uid=room#2,dc=example" method')
 
     assert await proxy.bind("uid=room#2,dc=example", "wrong123456") == REFUSED
-    async with open_session(
+    async with connect_to_directory(
         f"ldaps://127.0.0.1:{proxy.port}", ca_file=proxy.ca_file, allow_plain=False, timeout_s=60
     ) as ldap:
         with pytest.raises(LdapError) as refused:

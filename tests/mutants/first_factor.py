@@ -128,7 +128,7 @@ MUTANTS = (
     _row("flood_displaces", refusals._add_refusal, "max(reasons, key=reasons.count)", "reasons[0]", _FLOOD,
          "not on record"),
     _row("flood_of_events", refusals._limit_events, "if not left", "if False", _HOURLY, "has no limit"),
-    _row("typos_are_spraying", attempts.remember, "spraying.clear", "", _SPRAYING, "a false alert"),
+    _row("typos_are_spraying", attempts.remember, "spraying.clear_user", "", _SPRAYING, "a false alert"),
     _row("spraying_repeats", spraying.count_wrong_password, "< QUIET_MS", "< 0", _SPRAYING, "a false alert"),
     _row("service_retried", Connections._check_pause, "raise AccountRefused", "pass", _SERVICE, "too many binds"),
     _row("old_agent_ignored", upgrades.list_outdated_machines, "if release.startswith",

@@ -50,7 +50,7 @@ async def test_only_a_machine_with_a_node_copies_and_only_an_allowed_folder(tmp_
 
 
 class SiteWithCopies:
-    def packed(self, *_):
+    def read_packed(self, *_):
         return b"need"
 
     def read(self, *_):

@@ -94,7 +94,7 @@ class AgingSite:
 
     # The log
 
-    def between(self, after, last):
+    def entries_between(self, after, last):
         return self.entries[after - self.base_index : last - self.base_index]
 
     def compact(self):

@@ -8,7 +8,7 @@ from types import SimpleNamespace
 import pytest
 import tomli_w
 
-from connectors.ldap import Scope, open_session
+from connectors.ldap import Scope, connect_to_directory
 from tests.support.directory import openldap
 from tests.support.directory.servers import ldif
 from tests.support.ldap_proxy import proxy
@@ -135,7 +135,7 @@ async def test_gateways_recognize_a_user_who_was_just_renamed_in_the_directory(
         closing(openldap.Slapd(tmp_path, "".join(entries))) as slapd,
         closing(freeradius.FreeRadius(folder, [9])) as old,
     ):
-        async with open_session(slapd.url, ca_file=slapd.ca_file, allow_plain=False, timeout_s=30) as session:
+        async with connect_to_directory(slapd.url, ca_file=slapd.ca_file, allow_plain=False, timeout_s=30) as session:
             await session.bind(openldap.READER, openldap.READER_PASSWORD)
             for entry in await session.find(base, Scope.SUBTREE, "(uid=*.new)", ["uid", "entryUUID"]):
                 await connector.put(entry.text("uid").removesuffix(".new"), entry.text("entryUUID"))

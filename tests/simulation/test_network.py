@@ -16,13 +16,13 @@ class Listener:
         self.name, self.up = name, True
         self.told: list[str] = []
 
-    def on_peer_connected(self, peer: str) -> None:
+    def connected(self, peer: str) -> None:
         self.told.append(f"connected {peer}")
 
-    def on_peer_disconnected(self, peer: str) -> None:
+    def disconnected(self, peer: str) -> None:
         self.told.append(f"disconnected {peer}")
 
-    def on_peer_gone(self, peer: str) -> None:
+    def gone(self, peer: str) -> None:
         """Not recorded: it only ever follows `disconnected`."""
 
     def deliver(self, peer: str, frame: bytes) -> None:

@@ -106,7 +106,7 @@ class Node(DirectNode):
 
     now_ms = property(lambda self: self.clock.wall_ms(), lambda *_: None)
 
-    def between(self, after, last):
+    def entries_between(self, after, last):
         return self.entries[after - self.base_index : last - self.base_index]
 
     def _commit(self, command):

@@ -12,6 +12,7 @@ from cluster.state import handlers
 from cluster.state.clients.commands import AcquireLease, RenewLease, RevokeClient
 from cluster.state.core import command_registry
 from cluster.state.core.commands import USER_FIELDS, Command, Effect, allow
+from cluster.state.core.context import Context
 from cluster.state.core.event_kinds import EVENT_KINDS
 from cluster.state.core.records import Role
 from cluster.state.core.results import Code
@@ -101,11 +102,14 @@ def test_the_methods_for_api_keys_agree_with_the_declarations():
 
 def test_the_kinds_of_events_in_the_source_are_listed():
     """`Driver` checks the events that tests cause, including those whose kind is computed."""
+    makers = {
+        method.__name__ for method in (Context.event, Context.user_result, Context.change_event, Context.change_result)
+    }
     kinds = set()
     for path in Path(handlers.__file__).parent.rglob("*.py"):
         for node in ast.walk(ast.parse(path.read_text())):
             match node:
-                case ast.Call(ast.Attribute(ast.Name("context"), "event" | "done" | "change" | "changed"), [kind, *_]):
+                case ast.Call(ast.Attribute(ast.Name("context"), method), [kind, *_]) if method in makers:
                     choices = (kind.body, kind.orelse) if isinstance(kind, ast.IfExp) else (kind,)
                     kinds |= {each.value for each in choices if isinstance(each, ast.Constant)}
     assert "role_set" in kinds

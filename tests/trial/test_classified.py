@@ -13,8 +13,9 @@ from tests.support.site.documents import text_options
 
 ROOT = Path(__file__).parents[2]
 OPENS_CONNECTIONS = {
-    *("connect", "connect_ex", "connected", "sock_connect", "open_connection", "open_socket", "create_connection"),
+    *("connect", "connect_ex", "sock_connect", "open_connection", "open_socket", "create_connection"),
     *("create_datagram_endpoint", "http_client", "secure_channel", "insecure_channel", "sendto", "sendmsg"),
+    *("connect_to_directory", "connect_to_graph"),
 }
 LIVE_ONLY = "only its service, which a trial doesn't run, or a command uses it"
 # What becomes of each module's connections in a trial. The agent and the node are not confined by `agent.trial`.

@@ -14,7 +14,7 @@ from connectors.directory.configuration import Configuration, load_configuration
 from connectors.directory.reading import id_filter
 from connectors.directory.users import Trouble
 from connectors.errors import DirectoryRefused
-from connectors.ldap import Code, LdapError, Scope, open_session
+from connectors.ldap import Code, LdapError, Scope, connect_to_directory
 from connectors.ldap_entries import LdapEntry, domain_of, escape_for_filter
 from connectors.outgoing import ServerFailed, problem_of
 from datastore.private_files import replace_file
@@ -102,7 +102,7 @@ async def _roots(servers: list[str], ca_file: Path | None) -> dict[str, LdapEntr
 
     async def root(server: str) -> LdapEntry | Exception:
         try:
-            async with open_session(server, ca_file=ca_file, allow_plain=False, timeout_s=TIMEOUT_S) as session:
+            async with connect_to_directory(server, ca_file=ca_file, allow_plain=False, timeout_s=TIMEOUT_S) as session:
                 entries = await session.search("", Scope.BASE, "(objectClass=*)", ROOT_ATTRIBUTES)
         except (ServerFailed, OSError) as error:
             return error
@@ -126,7 +126,7 @@ async def _ask_account(dialog: Dialog, draft: Draft, host: Host, table: dict[str
     password = dialog.secret("directory.password")
     try:
         ca_file = _ca_file(draft, host, table)
-        async with open_session(server, ca_file=ca_file, allow_plain=False, timeout_s=TIMEOUT_S) as session:
+        async with connect_to_directory(server, ca_file=ca_file, allow_plain=False, timeout_s=TIMEOUT_S) as session:
             await session.bind(name, password)
     except (ServerFailed, OSError) as error:
         if isinstance(error, LdapError) and (error.code == Code.INVALID_CREDENTIALS or error.policy is not None):
