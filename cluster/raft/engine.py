@@ -114,7 +114,7 @@ class Engine:
         self._replication = Replication(
             self._membership, journal, self._wire, self._sender, self._histories, settings, clock.monotonic
         )
-        self._proposals = EntryBuilder(
+        self._entry_builder = EntryBuilder(
             member_id,
             self._membership,
             journal,
@@ -134,9 +134,9 @@ class Engine:
             clock.monotonic,
         )
         self._transfer = LeadershipTransfer(
-            self._membership, journal, self._replication, self._proposals, settings, clock.monotonic
+            self._membership, journal, self._replication, self._entry_builder, settings, clock.monotonic
         )
-        self._changes = MembershipChanges(self._membership, self._replication, self._proposals, clock.monotonic)
+        self._changes = MembershipChanges(self._membership, self._replication, self._entry_builder, clock.monotonic)
         self._dispatcher = self._make_dispatcher(sender)
         self._core = self._make_core(applied.index)
         self._status_reader = self._make_status_reader()
@@ -155,7 +155,7 @@ class Engine:
             follower=self._follower,
             receiver=self._receiver,
             replication=self._replication,
-            proposals=self._proposals,
+            proposals=self._entry_builder,
             log_event=self._log_event,
         )
 
@@ -175,7 +175,7 @@ class Engine:
             self._follower,
             self._receiver,
             self._replication,
-            self._proposals,
+            self._entry_builder,
             self._applier,
             self._transfer,
             self._sender,
@@ -205,11 +205,11 @@ class Engine:
     @property
     def on_group_refused(self) -> Callable[[bytes], None]:
         """The callback that receives the ID of a group that this node forwarded and the leader refused."""
-        return self._proposals.refused
+        return self._entry_builder.refused
 
     @on_group_refused.setter
     def on_group_refused(self, callback: Callable[[bytes], None]) -> None:
-        self._proposals.refused = callback
+        self._entry_builder.refused = callback
 
     def receive(self, member_id: str, data: bytes) -> None:
         """Handle a frame from the peer whose certificate names `member_id`, and which is not known to be removed.
@@ -220,7 +220,7 @@ class Engine:
         self._core.enter()
         if self._dispatcher.admit(member_id, frame):
             self._dispatcher.dispatch(member_id, frame)
-            self._proposals.propose()
+            self._entry_builder.propose()
         self._report_leader()
 
     def on_peer_connected(self, member_id: str) -> None:
@@ -249,10 +249,10 @@ class Engine:
         self._core.step()
         self._elections.ask_for_clocks()
         self._replication.step_down_from_a_dead_disk()
-        self._proposals.propose()
-        if self._proposals.hand_leadership_to is not None:
-            self._transfer.start(self._proposals.hand_leadership_to)
-            self._proposals.hand_leadership_to = None
+        self._entry_builder.propose()
+        if self._entry_builder.hand_leadership_to is not None:
+            self._transfer.start(self._entry_builder.hand_leadership_to)
+            self._entry_builder.hand_leadership_to = None
         if (successor := self._replication.successor_for_a_slow_disk()) is not None:
             self._log_event("slow_disk_hands_over", peer=successor)
             self._transfer.start(successor, awaits_disk=True)
@@ -271,8 +271,8 @@ class Engine:
         """Send a group to the leader, which may be this member. False if no leader is known or reachable."""
         self._core.enter()
         if self._core.is_leader:
-            self._proposals.offer(self.member_id, [group])
-            self._proposals.propose()
+            self._entry_builder.offer(self.member_id, [group])
+            self._entry_builder.propose()
             return True
         leader = self._core.leader
         if leader is None or leader not in self._connected:
@@ -368,7 +368,7 @@ class Engine:
     def apply_committed(self) -> bool:
         moved = self._applier.apply_committed()
         # Propose now: the next entry's frames then carry the new commit index, and no extra frame is needed.
-        self._proposals.propose()
+        self._entry_builder.propose()
         return moved
 
     def became_leader(self) -> None:
@@ -406,7 +406,7 @@ class Engine:
 
     def _report_leader(self) -> None:
         if not self._core.is_leader:
-            self._proposals.refuse_all("not leader")
+            self._entry_builder.refuse_all("not leader")
         leader = self._core.leader
         if leader != self._leader:
             self._leader = leader

@@ -27,14 +27,14 @@ class LeadershipTransfer:
         membership: Membership,
         journal: Journal,
         replication: Replication,
-        proposals: EntryBuilder,
+        entry_builder: EntryBuilder,
         settings: RaftSettings,
         monotonic: Callable[[], float],
     ) -> None:
         self._membership = membership
         self._journal = journal
         self._replication = replication
-        self._proposals = proposals
+        self._entry_builder = entry_builder
         self._settings = settings
         self._monotonic = monotonic
         self.core: Core  # set by the engine, which the core needs first
@@ -56,11 +56,11 @@ class LeadershipTransfer:
         self._target = target
         self._awaits_disk = awaits_disk
         self._until = self._monotonic() + self._settings.election_timeout_min
-        self._proposals.paused = True
+        self._entry_builder.paused = True
 
     def stop(self) -> None:
         self.active = False
-        self._proposals.paused = False
+        self._entry_builder.paused = False
 
     def tick(self) -> None:
         if not self.active:

@@ -21,12 +21,12 @@ class MembershipChanges:
         self,
         membership: Membership,
         replication: Replication,
-        proposals: EntryBuilder,
+        entry_builder: EntryBuilder,
         monotonic: Callable[[], float],
     ) -> None:
         self._membership = membership
         self._replication = replication
-        self._proposals = proposals
+        self._entry_builder = entry_builder
         self._monotonic = monotonic
         self._asked: tuple[int, Configuration] | None = None  # the last proposed change, and its term
         self._asked_at = 0.0
@@ -38,7 +38,7 @@ class MembershipChanges:
         reason = self._find_objection(new) or find_objection(self._membership.configuration, new)
         if reason is not None:
             raise ChangeRefused(reason)
-        if not self._proposals.propose_configuration(new):
+        if not self._entry_builder.propose_configuration(new):
             raise ChangeRefused("the clocks don't agree, or leadership is being transferred")
 
     def _find_objection(self, new: Configuration) -> str | None:

@@ -171,45 +171,45 @@ class SnapshotReceiver:
             self._receiving = None
             self._wire.post(peer, AppendReply(True, meta.index), claims=True)
             return
-        receiving = self._receiving
-        if receiving is not None and receiving.busy:
+        incoming = self._receiving
+        if incoming is not None and incoming.busy:
             return
-        if receiving is None or receiving.meta != meta:
-            receiving = self._receiving = _IncomingSnapshot(meta)
+        if incoming is None or incoming.meta != meta:
+            incoming = self._receiving = _IncomingSnapshot(meta)
             self._follower.filled_to = meta.index
-        if chunk.offset != receiving.stored or not chunk.data:
-            self._wire.post(peer, SnapshotReply(meta.name, receiving.stored))
+        if chunk.offset != incoming.stored or not chunk.data:
+            self._wire.post(peer, SnapshotReply(meta.name, incoming.stored))
             return
-        self._store(peer, receiving, chunk.data)
+        self._store(peer, incoming, chunk.data)
 
     def _log_includes(self, meta: SnapshotMeta) -> bool:
         """Whether the log already holds the snapshot's last entry, so that the snapshot is not needed."""
         return meta.index <= self.core.commit_index or self._journal.term_at(meta.index) == meta.term
 
-    def _store(self, peer: str, receiving: _IncomingSnapshot, data: bytes) -> None:
-        receiving.busy = True
+    def _store(self, peer: str, incoming: _IncomingSnapshot, data: bytes) -> None:
+        incoming.busy = True
 
         def on_stored(stored: bool) -> None:
-            if self._receiving is not receiving:
+            if self._receiving is not incoming:
                 return
-            receiving.busy = False
+            incoming.busy = False
             if not stored:
                 self._receiving = None
-                self._wire.post(peer, SnapshotReply(receiving.meta.name, 0))
+                self._wire.post(peer, SnapshotReply(incoming.meta.name, 0))
                 return
-            receiving.stored += len(data)
-            self._wire.post(peer, SnapshotReply(receiving.meta.name, receiving.stored))
-            if receiving.stored >= receiving.meta.size_bytes:
-                self._install(peer, receiving)
+            incoming.stored += len(data)
+            self._wire.post(peer, SnapshotReply(incoming.meta.name, incoming.stored))
+            if incoming.stored >= incoming.meta.size_bytes:
+                self._install(peer, incoming)
 
-        self._snapshots.receive(receiving.meta, receiving.stored, data, on_stored)
+        self._snapshots.receive(incoming.meta, incoming.stored, data, on_stored)
 
-    def _install(self, peer: str, receiving: _IncomingSnapshot) -> None:
-        receiving.busy = True
-        meta = receiving.meta
+    def _install(self, peer: str, incoming: _IncomingSnapshot) -> None:
+        incoming.busy = True
+        meta = incoming.meta
 
         def on_verified(file: VerifiedSnapshot | None) -> None:
-            if self._receiving is receiving:
+            if self._receiving is incoming:
                 self._receiving = None
             if file is None:
                 self._wire.post(peer, SnapshotReply(meta.name, 0))

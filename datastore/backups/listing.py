@@ -102,7 +102,9 @@ class Listing:
     def files_of(self, identity: Identity) -> IncarnationFiles:
         """Return the files of that incarnation. The result is empty if the directory has none."""
         empty = IncarnationFiles(identity.incarnation_counter, identity.incarnation_id[:8])
-        return next((holding for holding in self.holdings if holding.is_of(identity)), empty)
+        return next(
+            (incarnation_files for incarnation_files in self.holdings if incarnation_files.is_of(identity)), empty
+        )
 
 
 def list_archives(files: Files, directory: str, identity: Identity) -> tuple[ArchiveFile, ...]:

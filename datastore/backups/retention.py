@@ -93,45 +93,45 @@ def plan_pruning(holdings: Sequence[IncarnationFiles], keep: KeepNumbers, eviden
     """
     live = _find_verified_incarnation(holdings, evidence)
     if live is None:
-        backups = [backup.path for holding in holdings for backup in holding.backups]
-        archives = [archive.path for holding in holdings for archive in holding.archives]
+        backups = [backup.path for incarnation_files in holdings for backup in incarnation_files.backups]
+        archives = [archive.path for incarnation_files in holdings for archive in incarnation_files.archives]
         return dict.fromkeys(backups + archives, Reason.UNVERIFIED)
     checked = list_checked_backups(live, evidence.intact)
     dating_backups: list[DatedBackup] = []  # their dates measure the time that has passed
-    for holding in holdings:
-        if holding is live or holding.name not in evidence.running:
-            dating_backups += list_checked_backups(holding, evidence.intact)
+    for incarnation_files in holdings:
+        if incarnation_files is live or incarnation_files.name not in evidence.running:
+            dating_backups += list_checked_backups(incarnation_files, evidence.intact)
     ages = _Ages(dating_backups, checked[-1].created_ms, keep)
     protected = _protection_rules(holdings, ages, evidence)
     for_backups: dict[str, Reason] = {}
     for_archives: dict[str, Reason] = {}
-    for holding in holdings:
-        paths = {backup.path for backup in holding.backups}
-        if holding is live:
+    for incarnation_files in holdings:
+        paths = {backup.path for backup in incarnation_files.backups}
+        if incarnation_files is live:
             rules = _live_backup_rules(live, keep, ages, protected, evidence)
             expired_index = max((backup.index for backup in ages.list_expired(checked)), default=0)
-        elif holding.name not in evidence.running and ages.has_expired(
-            _find_end_ms(holding, holdings, evidence.takeovers)
+        elif incarnation_files.name not in evidence.running and ages.has_expired(
+            _find_end_ms(incarnation_files, holdings, evidence.takeovers)
         ):
             rules = protected | {Reason.EXPIRED: paths}
-            expired_index = max((archive.last_index for archive in holding.archives), default=0)
+            expired_index = max((archive.last_index for archive in incarnation_files.archives), default=0)
         else:
             rules = protected | {Reason.OTHER_INCARNATION: paths}
             expired_index = 0
-        for_backups |= _assign_reasons(holding.backups, rules)
-        kept_indexes = [backup.index for backup in holding.backups if not for_backups[backup.path].deletes]
+        for_backups |= _assign_reasons(incarnation_files.backups, rules)
+        kept_indexes = [backup.index for backup in incarnation_files.backups if not for_backups[backup.path].deletes]
         kept_from = min(kept_indexes, default=inf)
         for_archives |= _assign_reasons(
-            holding.archives, _archive_rules(holding.archives, kept_from, expired_index, evidence)
+            incarnation_files.archives, _archive_rules(incarnation_files.archives, kept_from, expired_index, evidence)
         )
     return for_backups | for_archives
 
 
 def _find_verified_incarnation(holdings: Sequence[IncarnationFiles], evidence: Evidence) -> IncarnationFiles | None:
     """Return the incarnation that has the newest verified backup. Pruning treats it as the live one."""
-    for holding in holdings:
-        if any(backup.path == evidence.verified for backup in list_checked_backups(holding, evidence.intact)):
-            return holding
+    for incarnation_files in holdings:
+        if any(backup.path == evidence.verified for backup in list_checked_backups(incarnation_files, evidence.intact)):
+            return incarnation_files
     return None
 
 
@@ -144,20 +144,20 @@ def _assign_reasons(files: Iterable[BackupFile | ArchiveFile], rules: _Rules) ->
 def find_possibly_live(holdings: Sequence[IncarnationFiles], intact: Collection[str]) -> list[IncarnationFiles]:
     """The incarnations that may be in use. One has ended if a higher one's backups begin after its own last one."""
     beginnings: list[tuple[int, int]] = []  # each incarnation's counter, and the date of its first checked backup
-    for holding in holdings:
-        if checked := list_checked_backups(holding, intact):
-            beginnings.append((holding.incarnation_counter, checked[0].created_ms))
+    for incarnation_files in holdings:
+        if checked := list_checked_backups(incarnation_files, intact):
+            beginnings.append((incarnation_files.incarnation_counter, checked[0].created_ms))
     possibly_live = []
-    for holding in holdings:
-        dated = _list_dated_backups(holding)
+    for incarnation_files in holdings:
+        dated = _list_dated_backups(incarnation_files)
         if not dated:
             continue
         last_ms = dated[-1].created_ms
         has_ended = any(
-            counter > holding.incarnation_counter and first_ms >= last_ms for counter, first_ms in beginnings
+            counter > incarnation_files.incarnation_counter and first_ms >= last_ms for counter, first_ms in beginnings
         )
         if not has_ended:
-            possibly_live.append(holding)
+            possibly_live.append(incarnation_files)
     return possibly_live
 
 
@@ -234,21 +234,21 @@ class _Ages:
         return [*takewhile(lambda backup: self.has_expired(backup.created_ms), credible)]
 
 
-def _list_dated_backups(holding: IncarnationFiles) -> list[DatedBackup]:
+def _list_dated_backups(incarnation_files: IncarnationFiles) -> list[DatedBackup]:
     """The backups with automatic names, in the order of the log."""
-    named = ((backup, parse_backup_name(basename(backup.path))) for backup in holding.backups)
+    named = ((backup, parse_backup_name(basename(backup.path))) for backup in incarnation_files.backups)
     return [DatedBackup(name.created_ms, backup.index, backup.path) for backup, name in named if name is not None]
 
 
-def list_checked_backups(holding: IncarnationFiles, intact: Collection[str]) -> list[DatedBackup]:
+def list_checked_backups(incarnation_files: IncarnationFiles, intact: Collection[str]) -> list[DatedBackup]:
     """The backups that may replace others, in the order of the log."""
-    return [backup for backup in _list_dated_backups(holding) if backup.path in intact]
+    return [backup for backup in _list_dated_backups(incarnation_files) if backup.path in intact]
 
 
 def _protection_rules(holdings: Sequence[IncarnationFiles], ages: _Ages, evidence: Evidence) -> _Rules:
     """The rules that keep a backup whatever the retention is."""
-    dated = sorted(backup for holding in holdings for backup in _list_dated_backups(holding))
-    all_paths = {backup.path for holding in holdings for backup in holding.backups}
+    dated = sorted(backup for incarnation_files in holdings for backup in _list_dated_backups(incarnation_files))
+    all_paths = {backup.path for incarnation_files in holdings for backup in incarnation_files.backups}
     loss_ms = evidence.loss_ms
     of_today = (backup.path for backup in dated if 0 <= ages.present_ms - backup.created_ms <= DAY_MS)
     manual = [path for path in of_today if path in evidence.manual and path in evidence.intact]
@@ -261,15 +261,15 @@ def _protection_rules(holdings: Sequence[IncarnationFiles], ages: _Ages, evidenc
 
 
 def _find_end_ms(
-    holding: IncarnationFiles, holdings: Sequence[IncarnationFiles], takeovers: Collection[Takeover]
+    incarnation_files: IncarnationFiles, holdings: Sequence[IncarnationFiles], takeovers: Collection[Takeover]
 ) -> int | None:
     """The time from which another incarnation ages; None if nothing shows it.
 
     That is its last backup, the first one of a later incarnation, or a restore that has taken its data or has gone back
     past it, whichever is latest.
     """
-    counter = holding.incarnation_counter
-    times_ms = [backup.created_ms for backup in _list_dated_backups(holding)]
+    counter = incarnation_files.incarnation_counter
+    times_ms = [backup.created_ms for backup in _list_dated_backups(incarnation_files)]
     times_ms += (takeover.at_ms for takeover in takeovers if takeover.from_counter <= counter < takeover.counter)
     later_holdings = [other for other in holdings if other.incarnation_counter > counter]
     later_backups = [backup for other in later_holdings for backup in _list_dated_backups(other)]

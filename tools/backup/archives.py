@@ -146,19 +146,19 @@ def list_incarnations(directory: Path) -> list[dict[str, Any]]:
         holdings = list_directory(BackupFiles(), str(directory)).holdings
     except DatastoreError as error:
         raise InvalidArgument(str(error), field="DIR", advice="") from error
-    return [_describe_holding(holding) for holding in holdings]
+    return [_describe_holding(incarnation_files) for incarnation_files in holdings]
 
 
-def _describe_holding(holding: "IncarnationFiles") -> dict[str, Any]:
+def _describe_holding(incarnation_files: "IncarnationFiles") -> dict[str, Any]:
     """Describe the files of one incarnation, as a row of `archive list --json`."""
     from datastore.backups.listing import find_bridging_index, find_gaps
 
-    backups = holding.backups
-    archives = holding.archives
+    backups = incarnation_files.backups
+    archives = incarnation_files.archives
     backup_times = [_written_ms(backup.path) for backup in backups]
     last_archive_times = [_written_ms(archive.path) for archive in archives[-1:]]
     return {
-        "incarnation": holding.incarnation_counter,
+        "incarnation": incarnation_files.incarnation_counter,
         "backups": len(backups),
         "archives": len(archives),
         "first_index": archives[0].first_index if archives else None,

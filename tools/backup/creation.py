@@ -111,11 +111,11 @@ async def create(
     `check_size` may refuse the backup by its size, before its data arrives. The cluster does not count this backup.
     """
     try:
-        receiving = IncomingBackup(BackupFiles(), target, os.urandom(8).hex())
+        incoming = IncomingBackup(BackupFiles(), target, os.urandom(8).hex())
         try:
-            return await _receive(client, receiving, recipients, keys, check_size)
+            return await _receive(client, incoming, recipients, keys, check_size)
         finally:
-            receiving.close()
+            incoming.close()
     except StorageFailed as error:
         what = f"the backup cannot be stored: {os.strerror(error.errno) if error.errno else error.action}"
         remedy = "check the folder's owner and mode" if error.errno == errno.EACCES else remedy_for(error)
@@ -159,7 +159,7 @@ async def _confirm_to_cluster(client: Client, document: dict[str, Any], output: 
 
 async def _receive(
     client: Client,
-    receiving: IncomingBackup,
+    incoming: IncomingBackup,
     recipients: Sequence[str],
     keys: KeyUnwrapper | None,
     check_size: Callable[[int], None],
@@ -167,23 +167,23 @@ async def _receive(
     with Progress("backup") as progress:
         async for part in client.create_backup(recipients, needs_confirmation=True):
             note_progress()
-            receiving.take_message(part)
+            incoming.take_message(part)
             if part.HasField("description"):
                 check_size(part.description.size_bytes)
-            _show_progress(part, receiving, progress)
-        receiving.verify(keys, progress.part)
-    path = receiving.give_name()
-    description = receiving.description
+            _show_progress(part, incoming, progress)
+        incoming.verify(keys, progress.part)
+    path = incoming.give_name()
+    description = incoming.description
     assert description is not None, "the backup was received"
     note_verification(path, description.digest.hex(), opened=keys is not None, sha256=description.sha256.hex())
     return backup_document(path, description, opened=keys is not None)
 
 
-def _show_progress(part: messages.CreateBackupResponse, receiving: IncomingBackup, progress: Progress) -> None:
+def _show_progress(part: messages.CreateBackupResponse, incoming: IncomingBackup, progress: Progress) -> None:
     if part.HasField("progress"):
         progress.part(part.progress.done, part.progress.of, "writing")
-    elif receiving.description is not None:
-        progress.part(receiving.received, receiving.description.size_bytes, "receiving")
+    elif incoming.description is not None:
+        progress.part(incoming.received, incoming.description.size_bytes, "receiving")
 
 
 def backup_document(path: Path, description: messages.BackupDescription, *, opened: bool) -> dict[str, Any]:

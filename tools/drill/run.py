@@ -113,19 +113,19 @@ class DrillFindings:
     digest_equal: bool | None = None
 
 
-def drill_command(session: Session, asked: DrillArguments) -> ExitCode:
+def drill_command(session: Session, arguments: DrillArguments) -> ExitCode:
     names = [VERIFY, RESTORE, COMPARE, START, SIGN_IN, TEAR_DOWN]
-    asks_cluster = asked.is_stored or asked.source is None
+    asks_cluster = arguments.is_stored or arguments.source is None
     steps = Steps([BACKUP, *names] if asks_cluster else names, time.monotonic, partial(_print_step, session.output))
     findings = DrillFindings()
     this_host().use_scratch()
     # Another program fetches the off-site copies, with its own timeouts.
-    limit = exit_if_stalled(session.output) if asked.offsite_kit is None else contextlib.nullcontext()
+    limit = exit_if_stalled(session.output) if arguments.offsite_kit is None else contextlib.nullcontext()
     with limit, interrupt_on_signals(), temporary_drill_directory() as place:
-        _run_steps(session, asked, place, steps, findings)
+        _run_steps(session, arguments, place, steps, findings)
     document = document_of(steps, findings)
     if asks_cluster:
-        run_interruptibly(_record_result(session, asked, document))
+        run_interruptibly(_record_result(session, arguments, document))
     session.output.answer(document, "", *_verdict_lines(steps.failure, findings))
     return ExitCode.OK if steps.ok else ExitCode.REJECTED
 
@@ -139,23 +139,23 @@ def _print_step(output: Output, step: Step) -> None:
         print(row.expandtabs(STEP_WIDTH) if is_terminal() else row, flush=True)
 
 
-async def _record_result(session: Session, asked: DrillArguments, document: dict[str, Any]) -> None:
+async def _record_result(session: Session, arguments: DrillArguments, document: dict[str, Any]) -> None:
     """Tell the cluster the result, for its list of problems. The result stands even if that is not possible."""
     failed = next((step["name"] for step in document["steps"] if step["ok"] is False), "")
     result = DrillResult(failed_step=failed, recovery_ms=round(1000 * (document["recovery_time_seconds"] or 0)))
     if _lacked_memory(document):
         result.failed_step = DRILL_LACKS_MEMORY
         failed = ""  # it has found nothing wrong with a backup
-    if asked.offsite_kit is not None:
-        if not (reader := kit_offsite.reader_in(asked.offsite_kit)):
+    if arguments.offsite_kit is not None:
+        if not (reader := kit_offsite.reader_in(arguments.offsite_kit)):
             return  # there was nothing to test
         result.offsite_url = reader.access.options.url
     try:
         async with session.client(timeout_s=RECORD_S) as client:
             # With --stored, another path may be the same share, so only its failure says nothing about the site.
-            if (failed or asked.keys.kit) and await stored_copies.is_other_folder(client, asked.source):
+            if (failed or arguments.keys.kit) and await stored_copies.is_other_folder(client, arguments.source):
                 session.output.note("This is not the site's backup folder, so `watchword status` ignores the result.")
-            elif failed or asked.is_stored or "backups" not in (await client.list_machines()).services:
+            elif failed or arguments.is_stored or "backups" not in (await client.list_machines()).services:
                 await client.record_drill(result)
             elif not result.failed_step:
                 # A new backup says nothing about the stored ones, so it must not hide their failure.
@@ -168,8 +168,8 @@ def _lacked_memory(document: dict[str, Any]) -> bool:
     return document.get("error") in _LACKS_ROOM
 
 
-def _run_steps(session: Session, asked: DrillArguments, place: Path, steps: Steps, findings: DrillFindings) -> None:
-    drill = Drill(session, asked, place)
+def _run_steps(session: Session, arguments: DrillArguments, place: Path, steps: Steps, findings: DrillFindings) -> None:
+    drill = Drill(session, arguments, place)
     with contextlib.suppress(StepFailed):
         try:
             _restore_and_sign_in(drill, steps, findings)
@@ -201,11 +201,11 @@ def _restore_and_sign_in(drill: Drill, steps: Steps, findings: DrillFindings) ->
 class Drill:
     """The backup and the restored node of one drill."""
 
-    def __init__(self, session: Session, asked: DrillArguments, place: Path) -> None:
+    def __init__(self, session: Session, arguments: DrillArguments, place: Path) -> None:
         self._session = session
-        self._asked = asked
+        self._arguments = arguments
         self._place = place
-        self._backup = asked.source
+        self._backup = arguments.source
         self._isolated: IsolatedNode | None = None
         self._recovered: RecoveredState | None = None  # until it is compared
         self._restored: State | None = None  # likewise
@@ -214,7 +214,7 @@ class Drill:
         self._stored: stored_copies.StoredCopies | None = None
 
     def take_backup(self) -> None:
-        if self._asked.is_stored:
+        if self._arguments.is_stored:
             self._stored = self._find_stored()
             if self._stored is not None:
                 return
@@ -225,20 +225,20 @@ class Drill:
 
     def _find_stored(self) -> stored_copies.StoredCopies | None:
         """Ask the cluster which copies to test. Returns None if the site has no folder for backups."""
-        asked = self._asked
+        arguments = self._arguments
         output = self._session.output
 
         async def ask() -> tuple[Path | None, bool, list[GetStatusResponse]]:
-            async with self._session.client(endpoint=asked.endpoint) as client:
+            async with self._session.client(endpoint=arguments.endpoint) as client:
                 await stored_copies.check_own_history(client)
-                folder = asked.source or await folder_in_site_file(client)
-                is_copy = await stored_copies.is_other_folder(client, asked.source)
+                folder = arguments.source or await folder_in_site_file(client)
+                is_copy = await stored_copies.is_other_folder(client, arguments.source)
                 return folder, is_copy, await stored_copies.statuses_of(client)
 
         folder, is_copy, statuses = run_interruptibly(ask())
         responsible = () if is_copy else statuses  # the nodes that must keep these copies current
-        if (is_copy and asked.keys.kit) or asked.offsite_kit:  # such copies need not have the latest entries
-            return stored_copies.StoredCopies(asked.source, statuses[0].incarnation, statuses=responsible)
+        if (is_copy and arguments.keys.kit) or arguments.offsite_kit:  # such copies need not have the latest entries
+            return stored_copies.StoredCopies(arguments.source, statuses[0].incarnation, statuses=responsible)
         if folder is None:
             return None
         stored = stored_copies.find_stored_copies(folder, statuses)
@@ -247,9 +247,9 @@ class Drill:
         return replace(stored, statuses=responsible)
 
     async def _take_backup(self) -> dict[str, Any]:
-        keys = self._asked.keys.opening
+        keys = self._arguments.keys.opening
         recipients = [recipient_text(key.recipient) for key in keys.keys if isinstance(key, RecoveryKey)]
-        async with self._session.client(endpoint=self._asked.endpoint) as client:
+        async with self._session.client(endpoint=self._arguments.endpoint) as client:
             target = target_of(str(self._place / "backup"))
             await creation.check_keys(client, keys)  # the next step opens the backup
             return await creation.create(
@@ -258,12 +258,12 @@ class Drill:
 
     def verify(self, began_ms: int) -> int:
         """Read and verify the backup, and return the time of its data."""
-        request = RestoreRequest(self._backup, self._asked.keys)
+        request = RestoreRequest(self._backup, self._arguments.keys)
         stored = self._stored
         if stored is not None:
             request = RestoreRequest(
                 stored.folder,
-                self._asked.keys,
+                self._arguments.keys,
                 RecoveryTarget(choice=stored_copies.choose_running_history(stored.incarnation)),
             )
         self._recovered = stored_copies.read_for_drill(

@@ -123,10 +123,10 @@ def largest_backup_bytes(source: Path, choice: HistorySelector, until: Until = E
     with suppress(DatastoreError):
         if is_folder(source):
             paths = [str(source / DATA_FILE)]
-            for holding in list_directory(files, str(source), choice.cluster_id or None).holdings:
+            for incarnation_files in list_directory(files, str(source), choice.cluster_id or None).holdings:
                 if until != EVERYTHING:
-                    paths += (backup.path for backup in holding.backups)
-                elif choice.incarnation.startswith(holding.name) or not choice.incarnation:
-                    paths += (backup.path for backup in holding.backups[-1:])
+                    paths += (backup.path for backup in incarnation_files.backups)
+                elif choice.incarnation.startswith(incarnation_files.name) or not choice.incarnation:
+                    paths += (backup.path for backup in incarnation_files.backups[-1:])
         return max((stamp.size_bytes for stamp in map(files.read_version, paths) if stamp), default=0)
     return 0

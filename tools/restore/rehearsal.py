@@ -42,29 +42,29 @@ LOOPBACK: Final = "127.0.0.1"
 NETWORKS_MAX: Final = 16  # they become one line of HAProxy's configuration
 
 
-def rehearse(session: Session, asked: RestoreArguments) -> int:
+def rehearse(session: Session, arguments: RestoreArguments) -> int:
     """Restore and start a confined copy of the site, and return the exit code. Raises what `restore` raises."""
     host = hosts.this_host()
     output = session.output
-    networks = parse_allowed_networks(asked.allowed)
+    networks = parse_allowed_networks(arguments.allowed)
     with host.changing():
         host.check_free_for(hosts.REHEARSING)
-        keys = keys_for_restore(host, asked, session)
+        keys = keys_for_restore(host, arguments, session)
         if host.is_trial:  # an interrupted trial starts over, so that its record is complete
             machine.erase(host)
         trial = Trial(system_wall_ms(), networks)
         began_s = time.monotonic()
-        node = _plan_node(host, asked)
-        prepared = steps.read_source(asked, keys, host.node, output, trial.began_ms)
+        node = _plan_node(host, arguments)
+        prepared = steps.read_source(arguments, keys, host.node, output, trial.began_ms)
         # With a key of its own, the rehearsal's disk opens none of the live site's files.
-        options = replace(steps.options_in(asked), trial=trial)
+        options = replace(steps.options_in(arguments), trial=trial)
         kek = (
-            in_container.load_sealing_key(host.container, asked, keys, prepared)
+            in_container.load_sealing_key(host.container, arguments, keys, prepared)
             if host.container
             else new_kek(os.urandom)
         )
         plan = RestorePlan(
-            host.node, node, kek, sealing.source_of(host), incarnation=asked.incarnation, options=options
+            host.node, node, kek, sealing.source_of(host), incarnation=arguments.incarnation, options=options
         )
         now_ms = system_wall_ms()
         restoration, document = steps.build_incarnation(prepared, plan, output, now_ms)
@@ -88,12 +88,14 @@ def rehearse(session: Session, asked: RestoreArguments) -> int:
     return RestoreExit.OK if record["ok"] else RestoreExit.NOT_GOOD
 
 
-def _plan_node(host: Host, asked: RestoreArguments) -> NewNode:
+def _plan_node(host: Host, arguments: RestoreArguments) -> NewNode:
     if not host.container:
-        return nodes.plan_node(host, asked.name or host.name(), LOOPBACK, asked.location)
+        return nodes.plan_node(host, arguments.name or host.name(), LOOPBACK, arguments.location)
     # The container goes on answering the probes at the usual port for metrics, and has no use for that of its peers.
     metrics = f"{LOOPBACK}:{host.port + PEERS_PORT_OFFSET}"
-    return options_of(host.node, f"{LOOPBACK}:{host.port}", host.name(), None, metrics, location=asked.location).node
+    return options_of(
+        host.node, f"{LOOPBACK}:{host.port}", host.name(), None, metrics, location=arguments.location
+    ).node
 
 
 def parse_allowed_networks(allowed: Sequence[str]) -> tuple[str, ...]:

@@ -42,9 +42,9 @@ def keys_from_kit(kit: Kit) -> RestoreKeys:
     return RestoreKeys(OpeningKeys(keys), kit.files[CA], kits.cluster_of(kit), kit)
 
 
-def keys_for_restore(host: Host, asked: RestoreArguments, session: Session) -> RestoreKeys:
+def keys_for_restore(host: Host, arguments: RestoreArguments, session: Session) -> RestoreKeys:
     """Load the kit's or the machine's keys. A container's own come last, and open an earlier attempt's data."""
-    keys = keys_from_kit(kits.read(asked.kit, session.output)) if asked.kit else None
+    keys = keys_from_kit(kits.read(arguments.kit, session.output)) if arguments.kit else None
     if not host.container:
         return keys or keys_from_machine(host)
     host.check_installed()
@@ -52,7 +52,9 @@ def keys_for_restore(host: Host, asked: RestoreArguments, session: Session) -> R
         problem = "this container has no key, because its secret can't be used"
         advice = "correct the secret as the container's log says, and repeat the command"
         raise FailedPrecondition(problem, reason="SECRET_UNUSABLE", advice=advice)
-    container_own = required_keys(session, [*asked.keks, *filter(None, [asked.recovery_key]), *container_keys()])
+    container_own = required_keys(
+        session, [*arguments.keks, *filter(None, [arguments.recovery_key]), *container_keys()]
+    )
     return (
         replace(keys, opening=OpeningKeys((*keys.opening.keys, *container_own.keys)))
         if keys

@@ -62,119 +62,128 @@ def restore_exit_code_of(error: NodeError | DatastoreError) -> RestoreExit:
             return RestoreExit.NOT_GOOD
 
 
-def restore_command(session: Session, asked: RestoreArguments) -> int:
+def restore_command(session: Session, arguments: RestoreArguments) -> int:
     """Restore, and return the exit code."""
     if layout := hosts.this_host().container:
-        asked = in_container.complete_arguments(layout, asked)
+        arguments = in_container.complete_arguments(layout, arguments)
     if (
-        conflict := _conflict_in_real_restore(asked)
-        or _conflict_in_rehearsal(asked)
-        or _conflict_in_sources_and_keys(asked)
+        conflict := _conflict_in_real_restore(arguments)
+        or _conflict_in_rehearsal(arguments)
+        or _conflict_in_sources_and_keys(arguments)
     ):
         return session.output.wrong_use(*conflict)
-    checked_location(asked.location)
+    checked_location(arguments.location)
     try:
-        if asked.trial:
+        if arguments.trial:
             from tools.restore.rehearsal import rehearse
 
-            return rehearse(session, asked)
-        if asked.is_packaged:
+            return rehearse(session, arguments)
+        if arguments.is_packaged:
             from tools.restore.whole_machine import restore_machine
 
-            return restore_machine(session, asked)
-        return _restore_into_directory(session, asked)
+            return restore_machine(session, arguments)
+        return _restore_into_directory(session, arguments)
     except (NodeError, DatastoreError) as error:
         with_kit = "name the recovery kit of that time with --kit"
-        error.args = (format_with_advice(error, with_kit) if asked.kit or asked.own_key else format_with_advice(error),)
+        error.args = (
+            format_with_advice(error, with_kit) if arguments.kit or arguments.own_key else format_with_advice(error),
+        )
         return print_node_error(error, session.output, restore_exit_code_of(error))
 
 
-def _conflict_in_rehearsal(asked: RestoreArguments) -> tuple[str, str] | None:
-    if asked.trial and asked.dry_run:
+def _conflict_in_rehearsal(arguments: RestoreArguments) -> tuple[str, str] | None:
+    if arguments.trial and arguments.dry_run:
         return "a dry run starts no rehearsal", "leave out --trial or --dry-run"
-    if asked.trial and asked.kit is None:
+    if arguments.trial and arguments.kit is None:
         return "--trial needs the recovery kit", "add --kit FILE"
-    if asked.allowed and not asked.trial:
+    if arguments.allowed and not arguments.trial:
         return "--allow is only for a rehearsal", "add --trial, or leave it out"
-    if asked.trial and (asked.address or asked.peer_address or asked.metrics_address or asked.hosts):
+    if arguments.trial and (
+        arguments.address or arguments.peer_address or arguments.metrics_address or arguments.hosts
+    ):
         advice = "leave out --address, --peer-address, --metrics-address and --host"
         return "a rehearsal's node listens only on loopback", advice
     return None
 
 
-def _conflict_in_sources_and_keys(asked: RestoreArguments) -> tuple[str, str] | None:
+def _conflict_in_sources_and_keys(arguments: RestoreArguments) -> tuple[str, str] | None:
     """Return what is wrong with the combination of source, keys and directory, and what to do."""
-    if asked.own_key and asked.kit is not None:
+    if arguments.own_key and arguments.kit is not None:
         return "--own-key takes the place of the recovery kit", "leave out --own-key or --kit"
-    if not (asked.is_packaged or asked.dry_run) and asked.directory is None:
+    if not (arguments.is_packaged or arguments.dry_run) and arguments.directory is None:
         return "--dir is missing", "add --dir NODE_DIR, or --kit FILE"
-    if asked.kit is None and asked.source is None:
+    if arguments.kit is None and arguments.source is None:
         return "SOURCE is missing", "name a backup, or a directory of backups"
-    if asked.source and asked.stored_before_ms is not None:
+    if arguments.source and arguments.stored_before_ms is not None:
         return "an option for off-site copies is given with SOURCE", "leave out one of them"
-    names_keys_or_places = asked.directory or asked.keks or asked.recovery_key or asked.write_kek or asked.operator
-    if (asked.kit or asked.own_key) and names_keys_or_places:
+    names_keys_or_places = (
+        arguments.directory or arguments.keks or arguments.recovery_key or arguments.write_kek or arguments.operator
+    )
+    if (arguments.kit or arguments.own_key) and names_keys_or_places:
         advice = "leave out --dir, --kek, --recovery-key, --write-kek and --operator"
-        return f"{'--own-key' if asked.own_key else '--kit'} has the keys, and uses the package's directories", advice
+        return (
+            f"{'--own-key' if arguments.own_key else '--kit'} has the keys, and uses the package's directories",
+            advice,
+        )
     return None
 
 
-def _conflict_in_real_restore(asked: RestoreArguments) -> tuple[str, str] | None:
+def _conflict_in_real_restore(arguments: RestoreArguments) -> tuple[str, str] | None:
     """Return a conflict among the options that only a real restore with the kit has, and what to do."""
-    if asked.although_running and (asked.trial or not asked.is_packaged):
+    if arguments.although_running and (arguments.trial or not arguments.is_packaged):
         return "--although-running is only for a real restore with --kit", "leave it out"
-    if asked.after_break_in and asked.own_key:
+    if arguments.after_break_in and arguments.own_key:
         return "after a break-in, nothing on a former machine can be trusted", "use --kit FILE on a new machine"
-    if asked.after_break_in and asked.kit is None:
+    if arguments.after_break_in and arguments.kit is None:
         return "--after-break-in needs the recovery kit", "add --kit FILE"
-    if asked.after_break_in and asked.trial:
+    if arguments.after_break_in and arguments.trial:
         return "a rehearsal replaces no keys", "leave out --trial or --after-break-in"
-    if asked.after_break_in and asked.keep_one_time_codes:
+    if arguments.after_break_in and arguments.keep_one_time_codes:
         return "the intruder may have issued recovery codes and bypasses", "leave out --unsafe-keep-one-time-codes"
     return None
 
 
-def _restore_into_directory(session: Session, asked: RestoreArguments) -> int:
-    directory = Path(os.path.abspath(asked.directory or "node"))
-    if not asked.dry_run:
+def _restore_into_directory(session: Session, arguments: RestoreArguments) -> int:
+    directory = Path(os.path.abspath(arguments.directory or "node"))
+    if not arguments.dry_run:
         check_free(RealFiles(), directory)
     layout = development_layout.layout_of(directory.parent)
-    if asked.write_kek is not None:
-        if asked.recovery_key is None:
+    if arguments.write_kek is not None:
+        if arguments.recovery_key is None:
             raise InvalidArgument("--write-kek needs --recovery-key", field="write-kek", advice="give the key by --kek")
-        check_kek_place(asked.write_kek.absolute(), next(iter(asked.keks), None))
-    keys = _load_keys(session, asked, directory, in_development=layout is not None)
-    node_directory = directory if asked.directory else None
-    prepared = steps.read_source(asked, RestoreKeys(keys.opening), node_directory, session.output, system_wall_ms())
+        check_kek_place(arguments.write_kek.absolute(), next(iter(arguments.keks), None))
+    keys = _load_keys(session, arguments, directory, in_development=layout is not None)
+    node_directory = directory if arguments.directory else None
+    prepared = steps.read_source(arguments, RestoreKeys(keys.opening), node_directory, session.output, system_wall_ms())
     recovered = prepared.recovered
     now_ms = system_wall_ms()
     former_names = {member.name for member in member_reads.members(recovered.state).values()}
-    if asked.directory is None and not asked.name:  # for a dry run, any former node will do
-        asked = replace(asked, name=min(former_names))
-    node = replace(_plan_node(asked, directory, layout, recovered), location=asked.location)
-    if not asked.name and node.name not in former_names:
+    if arguments.directory is None and not arguments.name:  # for a dry run, any former node will do
+        arguments = replace(arguments, name=min(former_names))
+    node = replace(_plan_node(arguments, directory, layout, recovered), location=arguments.location)
+    if not arguments.name and node.name not in former_names:
         session.output.note(f"no former node had this address, so this one is called {node.name}; --name gives another")
     kek = keys.opening.keks[0] if keys.kek_spec is not None else new_kek(os.urandom)
     kek_spec = keys.kek_spec
-    if asked.write_kek is not None:
-        kek_spec = service.key_source(asked.write_kek.absolute(), directory)
+    if arguments.write_kek is not None:
+        kek_spec = service.key_source(arguments.write_kek.absolute(), directory)
     plan = RestorePlan(
         directory=directory,
         node=node,
         kek=kek,
         kek_spec=kek_spec or f"file:{KEK_FILE}",
         writes_kek=kek_spec is None,
-        operator=asked.operator,
-        incarnation=max(asked.incarnation, newest_incarnation_seen_by_clients(session, directory) + 1),
-        options=steps.options_in(asked),
+        operator=arguments.operator,
+        incarnation=max(arguments.incarnation, newest_incarnation_seen_by_clients(session, directory) + 1),
+        options=steps.options_in(arguments),
         tables={} if layout is None else {"log": {"file": development_layout.LOG_FILE}},
     )
     restoration, document = steps.build_incarnation(prepared, plan, session.output, now_ms)
-    if asked.dry_run:
+    if arguments.dry_run:
         return steps.end_dry_run(document, session.output)
-    with _write_key_unless_failing(kek, asked.write_kek):
+    with _write_key_unless_failing(kek, arguments.write_kek):
         steps.write_node(plan, restoration, session.output, now_ms)
-    trails = copy_audit_trails(directory, asked.source, restoration.state)
+    trails = copy_audit_trails(directory, arguments.source, restoration.state)
     document["address_changes"] = addresses.list_address_changes(
         addresses.site_file_of(restoration.state), str(node.client)
     )
@@ -182,7 +191,7 @@ def _restore_into_directory(session: Session, asked: RestoreArguments) -> int:
     hand_over(directory, directory.parent)
     session.output.answer(document)
     report = build_node_report(
-        document, recovered, plan, trails, file, with_recovery_key=asked.recovery_key is not None
+        document, recovered, plan, trails, file, with_recovery_key=arguments.recovery_key is not None
     )
     print_report(report, session.output)
     return RestoreExit.OK
@@ -210,15 +219,15 @@ def newest_incarnation_seen_by_clients(session: Session, directory: Path) -> int
     return max(IncarnationMemory(file).counter for file in files)
 
 
-def _load_keys(session: Session, asked: RestoreArguments, directory: Path, *, in_development: bool) -> _KeysAndSpec:
+def _load_keys(session: Session, arguments: RestoreArguments, directory: Path, *, in_development: bool) -> _KeysAndSpec:
     """Load the keys that open the source. The first key-encryption key among them also seals the restored node."""
-    given = list(asked.keks)
+    given = list(arguments.keks)
     development_kek = directory.parent / development_layout.KEK_FILE
     if not given and in_development and KEK_VARIABLE not in os.environ and development_kek.exists():
         given = [development_kek]
-    paths = given if asked.recovery_key and not given else sources(given, os.environ, session)
-    if asked.recovery_key is not None:
-        paths = [*paths, asked.recovery_key]
+    paths = given if arguments.recovery_key and not given else sources(given, os.environ, session)
+    if arguments.recovery_key is not None:
+        paths = [*paths, arguments.recovery_key]
     opening = required_keys(session, paths)
     for named, key in zip(paths, opening.keys, strict=True):
         if key not in opening.keks:
@@ -237,7 +246,7 @@ def _load_keys(session: Session, asked: RestoreArguments, directory: Path, *, in
 
 
 def _plan_node(
-    asked: RestoreArguments, directory: Path, layout: development_layout.Layout | None, recovered: RecoveredState
+    arguments: RestoreArguments, directory: Path, layout: development_layout.Layout | None, recovered: RecoveredState
 ) -> NewNode:
     """Describe the new node, from the options, the development directory, or a former node of this name or address.
 
@@ -248,17 +257,17 @@ def _plan_node(
         (
             member
             for member in former_nodes
-            if _normalize_address(member.client_address) == _normalize_address(asked.address)
+            if _normalize_address(member.client_address) == _normalize_address(arguments.address)
         ),
         None,
     )
-    name = asked.name or (at_this_address.name if at_this_address else directory.name)
-    if asked.address is None and layout is not None:
+    name = arguments.name or (at_this_address.name if at_this_address else directory.name)
+    if arguments.address is None and layout is not None:
         planned = next((node for node in layout.all_nodes() if node.name == name), None)
         if planned is not None:
-            return replace(planned, further_hosts=checked_hosts(asked.hosts)) if asked.hosts else planned
-    address = asked.address
-    peer = asked.peer_address or (at_this_address.peer_address if at_this_address else None)
+            return replace(planned, further_hosts=checked_hosts(arguments.hosts)) if arguments.hosts else planned
+    address = arguments.address
+    peer = arguments.peer_address or (at_this_address.peer_address if at_this_address else None)
     if address is None:
         former = next((member for member in former_nodes if member.name == name), None)
         if former is None:
@@ -270,7 +279,7 @@ def _plan_node(
             )
         address = former.client_address
         peer = peer or former.peer_address
-    return options_of(directory, address, name, peer, asked.metrics_address, asked.hosts).node
+    return options_of(directory, address, name, peer, arguments.metrics_address, arguments.hosts).node
 
 
 def _normalize_address(address: str | None) -> str:

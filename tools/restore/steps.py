@@ -27,18 +27,18 @@ from tools.restore.site_folder import backup_folder_of
 
 
 def read_source(
-    asked: RestoreArguments, keys: RestoreKeys, node_directory: Path | None, output: Output, now_ms: int
+    arguments: RestoreArguments, keys: RestoreKeys, node_directory: Path | None, output: Output, now_ms: int
 ) -> PreparedRestore:
-    until = Until(index=asked.index, stamp_ms=asked.at_ms)
-    choice = HistorySelector(asked.from_incarnation)
-    wanted = RecoveryTarget(until, asked.stored_before_ms, choice, asked.recovery_key_files)
+    until = Until(index=arguments.index, stamp_ms=arguments.at_ms)
+    choice = HistorySelector(arguments.from_incarnation)
+    wanted = RecoveryTarget(until, arguments.stored_before_ms, choice, arguments.recovery_key_files)
     purpose = Purpose.RESTORE
-    if asked.dry_run:
+    if arguments.dry_run:
         purpose = Purpose.DRY_RUN
-    elif asked.trial:
+    elif arguments.trial:
         purpose = Purpose.REHEARSAL
     request = RestoreRequest(
-        asked.source, keys, wanted, asked.after_break_in, node_directory, asked.keep_one_time_codes
+        arguments.source, keys, wanted, arguments.after_break_in, node_directory, arguments.keep_one_time_codes
     )
     prepared = prepare(request, purpose, output, now_ms)
     if purpose is not Purpose.DRY_RUN:
@@ -47,8 +47,8 @@ def read_source(
     return prepared
 
 
-def options_in(asked: RestoreArguments) -> Options:
-    return Options(asked.counter_jump, asked.accept_earlier_clock, asked.keep_one_time_codes)
+def options_in(arguments: RestoreArguments) -> Options:
+    return Options(arguments.counter_jump, arguments.accept_earlier_clock, arguments.keep_one_time_codes)
 
 
 def build_incarnation(

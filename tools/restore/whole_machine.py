@@ -79,44 +79,44 @@ class _StartResult:
     joining: Task
 
 
-def restore_machine(session: Session, asked: RestoreArguments) -> int:
+def restore_machine(session: Session, arguments: RestoreArguments) -> int:
     """Restore and start this machine's node and services, and return the exit code. Raises what `restore` raises."""
     host = hosts.this_host()
     output = session.output
-    if asked.dry_run:
-        _, prepared, plan = _plan_restore(host, asked, session)
+    if arguments.dry_run:
+        _, prepared, plan = _plan_restore(host, arguments, session)
         _, document = steps.build_incarnation(prepared, plan, output, system_wall_ms())
         return steps.end_dry_run(document, output)
     with host.changing():
-        host.check_free_for(_command_name(asked))
+        host.check_free_for(_command_name(arguments))
         record = (
-            _load_interrupted_restore(host, asked, output)
+            _load_interrupted_restore(host, arguments, output)
             if host.is_member
-            else _write_restored_node(host, asked, session)
+            else _write_restored_node(host, arguments, session)
         )
         point = moment(record.document["recovery_point"])
         output.note(f"Starting the node and the services, with the data of {point}.")
-        started = asyncio.run(_start_node_and_services(host, asked, output))
+        started = asyncio.run(_start_node_and_services(host, arguments, output))
         document = record.document | started.document
         # Both may have the only copy of a new passphrase.
         output.answer(document)
-        print_report(_build_report(host, asked, record, started), output)
+        print_report(_build_report(host, arguments, record, started), output)
         host.finish()
         break_in.delete_report(host)
     return RestoreExit.OK
 
 
-def _build_report(host: Host, asked: RestoreArguments, record: _RestoreRecord, started: _StartResult) -> Report:
+def _build_report(host: Host, arguments: RestoreArguments, record: _RestoreRecord, started: _StartResult) -> Report:
     document = record.document
     details = host.node / DETAILS_FILE
     file = str(details) if details.exists() else None
     tasks = [RESTORE_AGAIN] if record.has_better_source else []
     tasks.append(KEEP_FORMER_NODES_OFF if host.container else STOP_FORMER_NODES)
-    if asked.recovery_key:
+    if arguments.recovery_key:
         tasks.append(make_authenticity_task(document))
     tasks.append(started.joining)
     tasks += list_later_tasks(document, file, started.document["address_changes"], is_moved=record.is_moved)
-    if asked.after_break_in:
+    if arguments.after_break_in:
         tasks.append(LAST_TASK)
     services = ", ".join(started.document["services"])
     result = f"Restored: {document['name']} is running as the first node"
@@ -125,23 +125,23 @@ def _build_report(host: Host, asked: RestoreArguments, record: _RestoreRecord, s
     return Report(result, facts, document["warnings"], tasks)
 
 
-def _command_name(asked: RestoreArguments) -> str:
+def _command_name(arguments: RestoreArguments) -> str:
     """Return the name under which the restore is noted, so that it continues only with the same kind of keys."""
-    return "restore --after-break-in" if asked.after_break_in else "restore"
+    return "restore --after-break-in" if arguments.after_break_in else "restore"
 
 
-def _describe_arguments(asked: RestoreArguments) -> dict[str, str]:
+def _describe_arguments(arguments: RestoreArguments) -> dict[str, str]:
     """Return all arguments that shape the restored node, as text. A second run could not apply other values."""
-    given = asdict(replace(asked, although_running=False))
+    given = asdict(replace(arguments, although_running=False))
     return {name: ascii(os.path.abspath(value) if isinstance(value, Path) else value) for name, value in given.items()}
 
 
-def _load_interrupted_restore(host: Host, asked: RestoreArguments, output: Output) -> _RestoreRecord:
+def _load_interrupted_restore(host: Host, arguments: RestoreArguments, output: Output) -> _RestoreRecord:
     """Load the record of the interrupted restore. Raises FailedPrecondition unless it had the same arguments."""
     how = "an unknown source and target"
     with suppress(OSError, ValueError, TypeError):
         record = _RestoreRecord(**json.loads(host.unfinished_details.read_bytes()))
-        if record.arguments == _describe_arguments(asked):
+        if record.arguments == _describe_arguments(arguments):
             output.note("Continuing the interrupted restore.")
             return record
         how = f"other arguments, and the recovery point {moment(record.document['recovery_point'])}"
@@ -153,80 +153,80 @@ def _load_interrupted_restore(host: Host, asked: RestoreArguments, output: Outpu
 
 
 def _plan_restore(
-    host: Host, asked: RestoreArguments, session: Session
+    host: Host, arguments: RestoreArguments, session: Session
 ) -> tuple[RestoreKeys, PreparedRestore, RestorePlan]:
-    keys = keys_for_restore(host, asked, session)
+    keys = keys_for_restore(host, arguments, session)
     output = session.output
-    name = asked.name or host.name()
-    address = asked.address or str(Address(host.address(), host.port))
-    if not (asked.address or asked.dry_run):  # during a dry run, the former node may still have the ports
+    name = arguments.name or host.name()
+    address = arguments.address or str(Address(host.address(), host.port))
+    if not (arguments.address or arguments.dry_run):  # during a dry run, the former node may still have the ports
         nodes.plan_node(host, name, host.address())
-    node = options_of(host.node, address, name, asked.peer_address, asked.metrics_address, asked.hosts).node
-    prepared = steps.read_source(asked, keys, host.node, output, system_wall_ms())
+    node = options_of(host.node, address, name, arguments.peer_address, arguments.metrics_address, arguments.hosts).node
+    prepared = steps.read_source(arguments, keys, host.node, output, system_wall_ms())
     kek = keys.opening.keks[0]
     if host.container:
-        kek = in_container.load_sealing_key(host.container, asked, keys, prepared)
-    elif asked.after_break_in or not prepared.later.keys.is_current(kek.id):
+        kek = in_container.load_sealing_key(host.container, arguments, keys, prepared)
+    elif arguments.after_break_in or not prepared.later.keys.is_current(kek.id):
         kek = new_kek(os.urandom)  # the key was stolen, or it was retired, perhaps for that reason
-        if not asked.after_break_in:
+        if not arguments.after_break_in:
             prepared = replace(prepared, warnings=(*prepared.warnings, NEW_KEY_WARNING))
-    if keys.opening.keks[0].id in prepared.later.keys.retired and not asked.after_break_in:
+    if keys.opening.keks[0].id in prepared.later.keys.retired and not arguments.after_break_in:
         prepared = replace(prepared, warnings=(*prepared.warnings, MAY_BE_STOLEN))
-    node = replace(node, location=asked.location)
-    options = steps.options_in(asked)
+    node = replace(node, location=arguments.location)
+    options = steps.options_in(arguments)
     plan = RestorePlan(
         host.node,
         node,
         kek,
         sealing.source_of(host),
-        operator=asked.operator,
-        incarnation=asked.incarnation,
+        operator=arguments.operator,
+        incarnation=arguments.incarnation,
         options=options,
     )
-    if asked.after_break_in:
+    if arguments.after_break_in:
         plan = replace(plan, new_keys=break_in.make_new_keys(prepared.recovered.identity.cluster_id, system_wall_ms()))
     return keys, prepared, plan
 
 
-def _write_restored_node(host: Host, asked: RestoreArguments, session: Session) -> _RestoreRecord:
-    keys, prepared, plan = _plan_restore(host, asked, session)
+def _write_restored_node(host: Host, arguments: RestoreArguments, session: Session) -> _RestoreRecord:
+    keys, prepared, plan = _plan_restore(host, arguments, session)
     recovered = prepared.recovered
     output = session.output
     checked = None
-    if not asked.although_running:
+    if not arguments.although_running:
         output.note("Checking that the old site has stopped.")
-        checked = old_site.check_stopped(keys, prepared, asked.source, host)
+        checked = old_site.check_stopped(keys, prepared, arguments.source, host)
         output.note(checked.line())
     now_ms = system_wall_ms()
     restoration, document = steps.build_incarnation(prepared, plan, output, now_ms)
     document["old_site"] = checked and checked.document()
     record = _RestoreRecord(
-        _describe_arguments(asked), document, [], has_moved(plan, recovered), bool(prepared.later.better_sources)
+        _describe_arguments(arguments), document, [], has_moved(plan, recovered), bool(prepared.later.better_sources)
     )
-    host.begin(_command_name(asked))
+    host.begin(_command_name(arguments))
     replace_file(host.unfinished_details, json.dumps(asdict(record)).encode())
-    if asked.after_break_in:
+    if arguments.after_break_in:
         break_in.keep_report(host, recovered.state, now_ms)
     sealing.store(host, key_text(plan.kek).encode())
     steps.write_node(plan, restoration, output, now_ms)
     site_file = addresses.site_file_of(restoration.state)
     address_changes = addresses.list_address_changes(site_file, str(plan.node.client), host.is_in_subnet)
     write_details(host.node, document, address_changes, output)
-    if asked.after_break_in:
+    if arguments.after_break_in:
         record.lines.append(break_in.NO_TRAIL)
     else:
-        record.lines += copy_audit_trails(host.node, asked.source, restoration.state)
+        record.lines += copy_audit_trails(host.node, arguments.source, restoration.state)
     return record
 
 
-async def _start_node_and_services(host: Host, asked: RestoreArguments, output: Output) -> _StartResult:
+async def _start_node_and_services(host: Host, arguments: RestoreArguments, output: Output) -> _StartResult:
     hand_over(host.node, host.node.parent)
     node = load_configuration(host.config)
     await starting.start_node(host, node.options.name)
     async with starting.client_of(host) as client:
         document: dict[str, Any] = {}
         lines: list[str] = []
-        if asked.after_break_in:
+        if arguments.after_break_in:
             document, lines = await break_in.renew_kit(host, client)
         running = await starting.start_services(host, node.options.name, node.client.host, output)
         site = await client.get_site()

@@ -78,8 +78,8 @@ class Inventory:
         verdicts: dict[str, IntactFile | None] = {}
         listed = list_directory(self.files, self.path, self.cluster_id).holdings
         holdings = [each for each in listed if incarnations is None or each.name in incarnations]
-        for holding in holdings:
-            for path, check in iterate_with_pauses(self._list_checks(holding), self._pause):
+        for incarnation_files in holdings:
+            for path, check in iterate_with_pauses(self._list_checks(incarnation_files), self._pause):
                 verdicts[path] = None
                 with suppress(StorageFailed):  # that is not remembered, since it may pass
                     verdicts[path] = self._verdicts.get_or_read(path, check, again=path == again)
@@ -89,41 +89,56 @@ class Inventory:
         intact = tuple(filter(None, verdicts.values()))
         spans = spans_of(intact, lambda file: self._ends.get_or_read(file.path, partial(self._read_end_ms, file)))
         tips = {}
-        for holding in holdings:
-            tips[holding.incarnation_counter] = max((archive.last_index for archive in holding.archives), default=0)
+        for incarnation_files in holdings:
+            tips[incarnation_files.incarnation_counter] = max(
+                (archive.last_index for archive in incarnation_files.archives), default=0
+            )
         damaged = frozenset(path for path, verdict in verdicts.items() if verdict is None)
         return CheckedFiles(intact, damaged, tuple(spans), tips)
 
-    def _list_checks(self, holding: IncarnationFiles) -> Iterator[tuple[str, Callable[[], IntactFile | None]]]:
+    def _list_checks(
+        self, incarnation_files: IncarnationFiles
+    ) -> Iterator[tuple[str, Callable[[], IntactFile | None]]]:
         """Yield each file's path, with the function that checks it.
 
         Backups that the operator has named don't count, since they are the operator's to delete.
         """
-        for archive in holding.archives:
-            yield archive.path, partial(self._check_archive, holding, archive)
-        for backup in holding.backups:
+        for archive in incarnation_files.archives:
+            yield archive.path, partial(self._check_archive, incarnation_files, archive)
+        for backup in incarnation_files.backups:
             if name := parse_backup_name(os.path.basename(backup.path)):
-                yield backup.path, partial(self._check_backup, holding, backup, name.created_ms + NAME_PRECISION_MS)
+                yield (
+                    backup.path,
+                    partial(self._check_backup, incarnation_files, backup, name.created_ms + NAME_PRECISION_MS),
+                )
 
-    def _check_archive(self, holding: IncarnationFiles, archive: ArchiveFile) -> IntactFile | None:
+    def _check_archive(self, incarnation_files: IncarnationFiles, archive: ArchiveFile) -> IntactFile | None:
         header, is_checked = self.check(archive.path)
         place = (archive.first_index, archive.last_index)
         if (
             header
-            and holding.is_of(header.identity)
+            and incarnation_files.is_of(header.identity)
             and (header.kind, header.attributes) == (KIND_ARCHIVE, msgpack.packb(place))
         ):
-            return IntactFile(holding.incarnation_counter, *place, archive.path, header.kek_ids, is_checked=is_checked)
+            return IntactFile(
+                incarnation_files.incarnation_counter, *place, archive.path, header.kek_ids, is_checked=is_checked
+            )
         return None
 
-    def _check_backup(self, holding: IncarnationFiles, backup: BackupFile, at_ms: int) -> IntactFile | None:
+    def _check_backup(self, incarnation_files: IncarnationFiles, backup: BackupFile, at_ms: int) -> IntactFile | None:
         header, is_checked = self.check(backup.path)
         if header is None:
             return None
         with suppress(*UNREADABLE):  # its writer's clock may have been behind the leader's
             at_ms = max(at_ms, read_backup_points(self.files, backup.path, self._keys(), None).end.stamp_ms or 0)
         return IntactFile(
-            holding.incarnation_counter, backup.index, backup.index, backup.path, backup.key_ids, at_ms, is_checked
+            incarnation_files.incarnation_counter,
+            backup.index,
+            backup.index,
+            backup.path,
+            backup.key_ids,
+            at_ms,
+            is_checked,
         )
 
     def check(self, path: str) -> tuple[Header | None, bool]:

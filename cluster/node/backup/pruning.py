@@ -64,8 +64,8 @@ def plan_folder(
     holdings, unreadable = _list_cluster(inventory.files, inventory.path, inventory.cluster_id)
     records = {}
     takeovers = set[Takeover]()
-    for holding in holdings:
-        for backup in holding.backups:
+    for incarnation_files in holdings:
+        for backup in incarnation_files.backups:
             record = read_record(inventory.files, backup.path)
             records[backup.path] = record
             if record is not None:
@@ -109,8 +109,8 @@ def _plan_each_live(
     plans = []
     own_reasons = dict[str, Reason]()
     verified = list[DatedBackup]()
-    for holding in live:
-        backups = list_checked_backups(holding, intact)
+    for incarnation_files in live:
+        backups = list_checked_backups(incarnation_files, intact)
         while backups and not is_valid(backups[-1].path):
             intact.remove(backups.pop().path)
         verified += backups[-1:]
@@ -118,7 +118,7 @@ def _plan_each_live(
         running = {each.name for each in live}
         plan = plan_pruning(holdings, keep, replace(evidence, verified=newest, intact=intact, running=running))
         plans.append(plan)
-        own_reasons |= {file.path: plan[file.path] for file in holding.backups + holding.archives}
+        own_reasons |= {file.path: plan[file.path] for file in incarnation_files.backups + incarnation_files.archives}
     if not plans:
         plans.append(plan_pruning(holdings, keep, evidence))
     cautious = {}
@@ -137,9 +137,9 @@ def _list_cluster(
     return holdings, next((error for _, error in listing.unreadable if not isinstance(error, Damaged)), None)
 
 
-def _cluster_of_archive(files: Files, holding: IncarnationFiles) -> str | None:
+def _cluster_of_archive(files: Files, incarnation_files: IncarnationFiles) -> str | None:
     """Read the cluster's ID from a header, because the names of archive files don't contain it."""
-    for archive in holding.archives:
+    for archive in incarnation_files.archives:
         with suppress(DatastoreError):
             return header_of(files, archive.path).identity.cluster_id
     return None

@@ -142,7 +142,7 @@ class Proposer(Generic[R]):
         self._unanswered_of: Counter[str] = Counter()  # by client
         self._bytes_of: Counter[str] = Counter()  # of those commands
         self._earliest_deadline = math.inf  # a lower bound: no unanswered command has an earlier one
-        self._pump_due = False
+        self._is_tick_scheduled = False
         self._stopped = False
 
     @property
@@ -181,7 +181,7 @@ class Proposer(Generic[R]):
 
     def tick(self) -> None:
         """Check deadlines, and hand over groups that are due. Call every 10 to 20 ms."""
-        self._pump_due = False
+        self._is_tick_scheduled = False
         if self._stopped:
             self.stop()
             return
@@ -246,8 +246,8 @@ class Proposer(Generic[R]):
         yield from self._waiting
 
     def _tick_soon(self) -> None:
-        if not self._pump_due:
-            self._pump_due = True
+        if not self._is_tick_scheduled:
+            self._is_tick_scheduled = True
             self._call_soon(self.tick)
 
     def _resend_all_groups(self) -> None:

@@ -87,18 +87,20 @@ def _recover_from_chosen_history(
 ) -> RecoveredState:
     """Try the backups of the chosen histories, newest first, and recover from the first one that can be used."""
     listing = list_directory(files, directory)
-    holdings, problems = find_histories(files, listing, keys, choice)
+    files_by_history, problems = find_histories(files, listing, keys, choice)
     wrong_key: WrongKey | None = None
     # The newest backup that another key or a retry might open: its incarnation, log index and problem.
     unread = (0, 0, "")
-    candidates = choose_histories(list(holdings), choice, until) if holdings else ()
+    candidates = choose_histories(list(files_by_history), choice, until) if files_by_history else ()
     for history, origin in candidates:
-        holding = holdings[history]
+        incarnation_files = files_by_history[history]
         passed_over = ""
         target = limit_to_origin(until, origin)
-        if not holding.backups:
-            problems.append(f"{_first_file(holding)} is of incarnation {history.counter}, which has no backup")
-        for backup in reversed(holding.backups):
+        if not incarnation_files.backups:
+            problems.append(
+                f"{_first_file(incarnation_files)} is of incarnation {history.counter}, which has no backup"
+            )
+        for backup in reversed(incarnation_files.backups):
             try:
                 copy = _read_backup(files, backup, keys, target, on_progress)
             except AfterMomentError:
@@ -111,14 +113,14 @@ def _recover_from_chosen_history(
                 passed_over = error.problem
                 problems.append(passed_over)
                 if isinstance(error, WrongKey | StorageFailed):
-                    unread = max(unread, (holding.incarnation_counter, backup.index, passed_over))
+                    unread = max(unread, (incarnation_files.incarnation_counter, backup.index, passed_over))
                 continue
             with _mention_skipped_backup(passed_over):
-                on_entry = make_progress_callback(holding, copy, on_progress)
-                problems += apply_archives(files, holding, copy, keys, directory, target, on_entry)
+                on_entry = make_progress_callback(incarnation_files, copy, on_progress)
+                problems += apply_archives(files, incarnation_files, copy, keys, directory, target, on_entry)
             if target.index is None:
-                _check_not_behind(holding, copy, unread)
-            recovered = _build_recovered(holdings, holding, backup, copy, problems)
+                _check_not_behind(incarnation_files, copy, unread)
+            recovered = _build_recovered(files_by_history, incarnation_files, backup, copy, problems)
             if origin is not None and origin.index == copy.state.position.index:
                 recovered = replace(recovered, resumed_ms=origin.at_ms, has_next_entry=False)
             # `renamed_files.find_files_with_missing_changes` looks among the unrecognized files.
@@ -126,18 +128,20 @@ def _recover_from_chosen_history(
                 recovered, unrecognized=tuple(renamed_files.list_unrecognized_files(files, directory, listing))
             )
             hiding = tuple(
-                renamed_files.find_files_with_missing_changes(files, directory, holding, recovered, until, choice)
+                renamed_files.find_files_with_missing_changes(
+                    files, directory, incarnation_files, recovered, until, choice
+                )
             )
             return replace(recovered, hiding=hiding)
     if wrong_key is not None:
         raise wrong_key
-    raise make_no_backup_error(holdings, directory, until, problems)
+    raise make_no_backup_error(files_by_history, directory, until, problems)
 
 
-def make_progress_callback(holding: IncarnationFiles, copy: StateCopy, on_progress: OnProgress) -> OnEntry:
+def make_progress_callback(incarnation_files: IncarnationFiles, copy: StateCopy, on_progress: OnProgress) -> OnEntry:
     """Return a callback that reports how far the replay from this copy has got."""
     first = copy.state.position.index
-    total = holding.last_reachable_index(first) - first
+    total = incarnation_files.last_reachable_index(first) - first
     return lambda state, _stamp_ms, _results: on_progress(state.position.index - first, total, "replaying")
 
 
@@ -157,8 +161,10 @@ def find_histories(
 ) -> tuple[dict[History, IncarnationFiles], list[str]]:
     """The cluster's histories with their files, and the problems of its unreadable backups. Raises Undecided."""
     surveyed = survey(files, listing.holdings, keys, choice)
-    holdings = {each: surveyed[each] for each in select_cluster_histories([*surveyed], choice)}
-    return holdings, [error.problem for path, error in listing.unreadable if _may_belong(path, holdings)]
+    files_by_history = {each: surveyed[each] for each in select_cluster_histories([*surveyed], choice)}
+    return files_by_history, [
+        error.problem for path, error in listing.unreadable if _may_belong(path, files_by_history)
+    ]
 
 
 def _may_belong(path: str, histories: Collection[History]) -> bool:
@@ -169,42 +175,48 @@ def _may_belong(path: str, histories: Collection[History]) -> bool:
 
 
 def _build_recovered(
-    holdings: Mapping[History, IncarnationFiles],
-    holding: IncarnationFiles,
+    files_by_history: Mapping[History, IncarnationFiles],
+    incarnation_files: IncarnationFiles,
     backup: BackupFile,
     copy: StateCopy,
     problems: list[str],
 ) -> RecoveredState:
-    highest = _highest_incarnation(holdings.values(), copy.identity.incarnation_counter, problems)
-    newest = max([*(each.index for each in holding.backups), *(each.last_index for each in holding.archives)])
+    highest = _highest_incarnation(files_by_history.values(), copy.identity.incarnation_counter, problems)
+    newest = max(
+        [*(each.index for each in incarnation_files.backups), *(each.last_index for each in incarnation_files.archives)]
+    )
     return RecoveredState(
         ARCHIVE,
         copy.path,
         copy.state,
         copy.identity,
         highest,
-        newest if holding.archives or newest > backup.index else None,  # a backup alone does not tell what followed it
+        newest
+        if incarnation_files.archives or newest > backup.index
+        else None,  # a backup alone does not tell what followed it
         passed_over=tuple(problem for problem in problems if not problem.endswith(_AFTER_MOMENT)),
         copy=copy,
-        histories=holdings,
-        has_next_entry=holding.last_reachable_index(copy.state.position.index) > copy.state.position.index,
-        archives=list_applied_archives(holding, copy),
+        histories=files_by_history,
+        has_next_entry=incarnation_files.last_reachable_index(copy.state.position.index) > copy.state.position.index,
+        archives=list_applied_archives(incarnation_files, copy),
     )
 
 
-def list_applied_archives(holding: IncarnationFiles, copy: StateCopy) -> tuple[str, ...]:
+def list_applied_archives(incarnation_files: IncarnationFiles, copy: StateCopy) -> tuple[str, ...]:
     """The paths of the archive files that have entries between the copy's backup and its present state."""
     after = copy.summary.position.index
     last = copy.state.position.index
     return tuple(
-        each.path for each in holding.archives if max(each.first_index, after + 1) <= min(each.last_index, last)
+        each.path
+        for each in incarnation_files.archives
+        if max(each.first_index, after + 1) <= min(each.last_index, last)
     )
 
 
 def make_no_backup_error(
-    holdings: Mapping[History, IncarnationFiles], directory: str, until: Until, problems: list[str]
+    files_by_history: Mapping[History, IncarnationFiles], directory: str, until: Until, problems: list[str]
 ) -> NodeError:
-    if not holdings and not problems:
+    if not files_by_history and not problems:
         return DirectoryError(
             f"{directory}: is neither a node's directory nor one with backups; specify a backup file, a stopped node's"
             " directory, or the directory of the archive"
@@ -214,44 +226,46 @@ def make_no_backup_error(
     if until != EVERYTHING:
         which = " from before the recovery target"
         advice = "add one, or choose a later target; `watchword backup list` shows the backups' times"
-    elif len(holdings) > 1:
-        names = ", ".join(each.name for each in holdings)
+    elif len(files_by_history) > 1:
+        names = ", ".join(each.name for each in files_by_history)
         which = " of the chosen incarnation"
         advice = f"add one, choose one of {names} with --from-incarnation, or specify an earlier time with --at"
     reasons = f" ({', '.join(problems)})" if problems else ""
     return DataRefusedError(f"{directory}: holds no good backup{which}{reasons}; {advice}")
 
 
-def _check_not_behind(holding: IncarnationFiles, copy: StateCopy, unread: tuple[int, int, str]) -> None:
+def _check_not_behind(incarnation_files: IncarnationFiles, copy: StateCopy, unread: tuple[int, int, str]) -> None:
     """Refuse to restore an older state than that of a backup that is only temporarily unreadable."""
     reached = copy.state.position.index
     incarnation, index, problem = unread
     # If archive files continue past the target, no other backup has more entries before it.
-    passes_moment = any(archive.last_index > reached for archive in holding.archives)
-    if (holding.incarnation_counter, reached) < (incarnation, index) and not passes_moment:
+    passes_moment = any(archive.last_index > reached for archive in incarnation_files.archives)
+    if (incarnation_files.incarnation_counter, reached) < (incarnation, index) and not passes_moment:
         raise DataRefusedError(
             f"{problem}, and no other file reaches as far; provide that backup's key, or specify {copy.path} to go"
             f" back to entry {reached}"
         )
 
 
-def _highest_incarnation(holdings: Iterable[IncarnationFiles], used: int, problems: list[str]) -> int:
+def _highest_incarnation(incarnations: Iterable[IncarnationFiles], used: int, problems: list[str]) -> int:
     """Return the highest incarnation number in the directory, which the new incarnation must exceed.
 
     The numbers in names and headers are not authenticated yet, so a number far above `used` is ignored.
     """
     highest = used
-    for holding in holdings:
-        if holding.incarnation_counter <= used + UNREAD_INCARNATIONS_MAX:
-            highest = max(highest, holding.incarnation_counter)
+    for incarnation_files in incarnations:
+        if incarnation_files.incarnation_counter <= used + UNREAD_INCARNATIONS_MAX:
+            highest = max(highest, incarnation_files.incarnation_counter)
         else:
-            stated = holding.incarnation_counter
-            problems.append(f"{_first_file(holding)} states incarnation {stated}, which is implausible")
+            stated = incarnation_files.incarnation_counter
+            problems.append(f"{_first_file(incarnation_files)} states incarnation {stated}, which is implausible")
     return highest
 
 
-def _first_file(holding: IncarnationFiles) -> str:
-    paths = [backup.path for backup in holding.backups] + [archive.path for archive in holding.archives]
+def _first_file(incarnation_files: IncarnationFiles) -> str:
+    paths = [backup.path for backup in incarnation_files.backups] + [
+        archive.path for archive in incarnation_files.archives
+    ]
     return os.path.basename(paths[0]) if paths else "nothing"
 
 
@@ -265,7 +279,7 @@ def _read_backup(
 
 def apply_archives(
     files: Files,
-    holding: IncarnationFiles,
+    incarnation_files: IncarnationFiles,
     copy: StateCopy,
     keys: KeyUnwrapper,
     directory: str,
@@ -301,7 +315,7 @@ def apply_archives(
     def check_unproven_entries() -> None:
         if has_mismatch:
             return
-        if path := _find_possibly_forged_file(files, holding, copy, keys, proven.index):
+        if path := _find_possibly_forged_file(files, incarnation_files, copy, keys, proven.index):
             on_mismatch(path)
             raise DataRefusedError(
                 f"{path} can't be verified to its end, and no key-encryption key opens it, so it may be forged; replace"
@@ -309,7 +323,7 @@ def apply_archives(
             )
 
     try:
-        problems = _apply_readable(files, holding, copy, keys, directory, until, on_entry, check_digest)
+        problems = _apply_readable(files, incarnation_files, copy, keys, directory, until, on_entry, check_digest)
     except (DatastoreError, NodeError):
         check_unproven_entries()
         raise
@@ -318,7 +332,7 @@ def apply_archives(
 
 
 def _find_possibly_forged_file(
-    files: Files, holding: IncarnationFiles, copy: StateCopy, keys: KeyUnwrapper, proven_index: int
+    files: Files, incarnation_files: IncarnationFiles, copy: StateCopy, keys: KeyUnwrapper, proven_index: int
 ) -> str:
     """Return a file that may have supplied forged entries after the last digest that has matched, or an empty string.
 
@@ -328,7 +342,9 @@ def _find_possibly_forged_file(
     reached = copy.state.position.index
     if reached == proven_index or not isinstance(keys, OpeningKeys) or keys.keks == keys.keys:
         return ""
-    used = [each for each in holding.archives if each.first_index <= reached and each.last_index > proven_index]
+    used = [
+        each for each in incarnation_files.archives if each.first_index <= reached and each.last_index > proven_index
+    ]
     path = next((each.path for each in used if not _can_open(files, each, OpeningKeys(keys.keks), copy)), "")
     if not path:
         return ""
@@ -350,7 +366,7 @@ def _can_open(files: Files, archive: ArchiveFile, keys: KeyUnwrapper, copy: Stat
 
 def _apply_readable(
     files: Files,
-    holding: IncarnationFiles,
+    incarnation_files: IncarnationFiles,
     copy: StateCopy,
     keys: KeyUnwrapper,
     directory: str,
@@ -362,7 +378,7 @@ def _apply_readable(
 
     The restore is refused if entries before the target are then missing, or if files differ.
     """
-    archives = holding.archives
+    archives = incarnation_files.archives
     skipped = dict[ArchiveFile, DatastoreError]()
     while True:
         entries = read_entries(files, archives, keys, copy.identity, copy.state.position.index, check)

@@ -86,7 +86,9 @@ def check_directory(
         DatastoreError: the directory can't be read.
     """
     listing = list_directory(files, directory)
-    total = sum(len(holding.archives) + len(holding.backups) for holding in listing.holdings)
+    total = sum(
+        len(incarnation_files.archives) + len(incarnation_files.backups) for incarnation_files in listing.holdings
+    )
     done = 0
 
     def count_file() -> None:
@@ -95,8 +97,10 @@ def check_directory(
         on_file(done, total)
 
     checked = [
-        _IncarnationCheck(files, directory, keys, holding, count_file).check(is_latest=holding is listing.holdings[-1])
-        for holding in listing.holdings
+        _IncarnationCheck(files, directory, keys, incarnation_files, count_file).check(
+            is_latest=incarnation_files is listing.holdings[-1]
+        )
+        for incarnation_files in listing.holdings
     ]
     unreadable = tuple(error.problem for _, error in listing.unreadable)
     if unreadable and not checked:
@@ -105,8 +109,8 @@ def check_directory(
         checked[-1] = replace(checked[-1], problems=checked[-1].problems + unreadable)
     if all(each.ok for each in checked):
         latest: dict[str, tuple[int, Identity]] = {}  # by cluster
-        for place, holding in enumerate(listing.holdings):
-            if identity := _read_identity(files, holding):
+        for place, incarnation_files in enumerate(listing.holdings):
+            if identity := _read_identity(files, incarnation_files):
                 latest[identity.cluster_id] = place, identity
         for place, identity in latest.values():
             if checked[place].reach is not None:  # otherwise, it is another cluster with its own key
@@ -130,9 +134,11 @@ def _try_restore(files: Files, directory: str, keys: KeyUnwrapper, latest: Ident
         return find_damage(HistorySelector(latest.name, latest.cluster_id, is_running=True))
 
 
-def _read_identity(files: Files, holding: IncarnationFiles) -> Identity | None:
+def _read_identity(files: Files, incarnation_files: IncarnationFiles) -> Identity | None:
     """Return the identity in the first readable header. All other files must have the same identity."""
-    paths = [backup.path for backup in holding.backups] + [archive.path for archive in holding.archives]
+    paths = [backup.path for backup in incarnation_files.backups] + [
+        archive.path for archive in incarnation_files.archives
+    ]
     for path in paths:
         try:
             return header_of(files, path).identity
@@ -145,20 +151,25 @@ class _IncarnationCheck:
     """Checks the files of one incarnation, and collects their problems."""
 
     def __init__(
-        self, files: Files, directory: str, keys: KeyUnwrapper, holding: IncarnationFiles, count: Callable[[], None]
+        self,
+        files: Files,
+        directory: str,
+        keys: KeyUnwrapper,
+        incarnation_files: IncarnationFiles,
+        count: Callable[[], None],
     ) -> None:
         self._files = files
         self._directory = directory
         self._keys = keys
-        self._holding = holding
+        self._holding = incarnation_files
         self._count = count
         self._problems: list[str] = []
         self._locked: dict[str, WrongKey] = {}  # the files that need another key, by path
 
     def check(self, *, is_latest: bool) -> CheckedIncarnation:
-        holding = self._holding
-        archives = holding.archives
-        backups = holding.backups
+        incarnation_files = self._holding
+        archives = incarnation_files.archives
+        backups = incarnation_files.backups
         newest = self._check_backups()
         self._check_archives()
         after = newest.summary.position.index if newest is not None else -1
@@ -169,14 +180,14 @@ class _IncarnationCheck:
             raise wrong_key
         reach = self._apply_archives(newest) if newest is not None and wrong_key is None else None
         if newest is None and wrong_key is None:
-            which = f"incarnation {holding.incarnation_counter}"
+            which = f"incarnation {incarnation_files.incarnation_counter}"
             self._problems.append(f"{self._directory} holds no good backup of {which}: make one, or copy one there")
         oldest = backups[0].index if backups else None
         begins_after_backup = bool(archives) and oldest is not None and oldest < archives[0].first_index
         gaps = find_gaps(archives, oldest if begins_after_backup else None)
         return CheckedIncarnation(
-            holding.incarnation_counter,
-            holding.prefix,
+            incarnation_files.incarnation_counter,
+            incarnation_files.prefix,
             len(backups),
             len(archives),
             archives[0].first_index if archives else None,

@@ -110,11 +110,11 @@ def list_folder_histories(
     listing = list_directory(files, str(folder), choice.cluster_id)
     holdings = surveyed or survey(files, listing.holdings, keys, choice)
     histories = []
-    for history, holding in holdings.items():
+    for history, incarnation_files in holdings.items():
         if history.cluster_id in {"", choice.cluster_id}:
-            ends = [backup.index for backup in holding.backups]
-            ends += [archive.last_index for archive in holding.archives]
-            histories.append(HistoryFiles(files, folder, history, holding, max(ends)))
+            ends = [backup.index for backup in incarnation_files.backups]
+            ends += [archive.last_index for archive in incarnation_files.archives]
+            histories.append(HistoryFiles(files, folder, history, incarnation_files, max(ends)))
 
     # A backup that can't be read, or that was renamed, still shows by its name that an incarnation has existed.
     unreadable_names = [os.path.basename(path) for path, _ in listing.unreadable]
@@ -151,8 +151,10 @@ def list_node_history(
 def _list_with_journal(
     files: Files, directory: Path, keys: KeyUnwrapper, identity: Identity, data_files: Sequence[BackupFile]
 ) -> Iterator[HistoryFiles]:
-    holding = IncarnationFiles(identity.incarnation_counter, identity.incarnation_id[:8], (), tuple(data_files))
-    history = next(iter(survey(files, [holding], keys)))
+    incarnation_files = IncarnationFiles(
+        identity.incarnation_counter, identity.incarnation_id[:8], (), tuple(data_files)
+    )
+    history = next(iter(survey(files, [incarnation_files], keys)))
     journal = journal_directory(directory)
     journal_error = None
     try:
@@ -163,7 +165,7 @@ def _list_with_journal(
     except DatastoreError as error:
         journal_error = error
     last_index = max(history.last_index, data_files[-1].index)
-    yield HistoryFiles(files, directory, history, holding, last_index, is_node=True)
+    yield HistoryFiles(files, directory, history, incarnation_files, last_index, is_node=True)
     if journal_error is not None and not history.needs_key:  # the replay reports a missing key, if it needs this node
         raise journal_error
 
@@ -313,8 +315,8 @@ class HistoryReplay:
             replay(copy.state, log.entries, journal, until)
             return
         folder = str(part.place)
-        holding = part.holding
+        incarnation_files = part.holding
         if not part.history.branch:  # a running site keeps merging its archive files
-            holding = replace(holding, archives=list_archives(part.files, folder, copy.identity))
-        on_entry = make_progress_callback(holding, copy, self.on_progress)
-        apply_archives(part.files, holding, copy, self.keys, folder, until, on_entry)
+            incarnation_files = replace(incarnation_files, archives=list_archives(part.files, folder, copy.identity))
+        on_entry = make_progress_callback(incarnation_files, copy, self.on_progress)
+        apply_archives(part.files, incarnation_files, copy, self.keys, folder, until, on_entry)

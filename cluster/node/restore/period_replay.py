@@ -109,14 +109,16 @@ class PeriodReplay(Generic[ObserverT]):
         result.missing = [(first, last) for first, last in periods if first <= self.last_ms and last >= self.since_ms]
         return result
 
-    def _replay_history(self, history: History, holding: IncarnationFiles, result: ReplayResult[ObserverT]) -> bool:
+    def _replay_history(
+        self, history: History, incarnation_files: IncarnationFiles, result: ReplayResult[ObserverT]
+    ) -> bool:
         """Replay one history. Returns whether it has a usable backup."""
         origin = history.origins.get(history.counter)
         is_used = False
         # How far the replay has got:
         index = origin.index if origin else GENESIS_INDEX
         at_ms = origin.at_ms if origin else 0
-        for backup in self._order_backups(history, holding):
+        for backup in self._order_backups(history, incarnation_files):
             if at_ms > self.last_ms:
                 break
             if is_used and backup.index <= index:
@@ -129,7 +131,7 @@ class PeriodReplay(Generic[ObserverT]):
                 result.missing.append((at_ms if is_used or origin else began_ms, began_ms))
                 at_ms = began_ms
             result.observer.on_backup_loaded(copy.state, min(self.last_ms, history.written_ms or END_MS))
-            has_passed = self._replay_archive(history, holding, copy, result)
+            has_passed = self._replay_archive(history, incarnation_files, copy, result)
             result.observer.on_history_end(copy.state)
             end_ms = max(copy.state.position.stamp_ms, self.last_ms + 1 if has_passed else at_ms)
             result.covered.append((at_ms, end_ms))
@@ -139,11 +141,11 @@ class PeriodReplay(Generic[ObserverT]):
             del copy  # so that only one state is in memory at a time
         return is_used
 
-    def _order_backups(self, history: History, holding: IncarnationFiles) -> list[BackupFile]:
+    def _order_backups(self, history: History, incarnation_files: IncarnationFiles) -> list[BackupFile]:
         """The backups from before the period, newest first, and then the others, oldest first."""
         early = {each.path for each in history.pieces if each.is_backup and (each.end.stamp_ms or 0) < self.since_ms}
-        before = [each for each in reversed(holding.backups) if each.path in early]
-        return before + [each for each in holding.backups if each.path not in early]
+        before = [each for each in reversed(incarnation_files.backups) if each.path in early]
+        return before + [each for each in incarnation_files.backups if each.path not in early]
 
     def _load_backup(self, backup: BackupFile, result: ReplayResult[ObserverT]) -> StateCopy | None:
         try:
@@ -156,17 +158,19 @@ class PeriodReplay(Generic[ObserverT]):
         return copy
 
     def _replay_archive(
-        self, history: History, holding: IncarnationFiles, copy: StateCopy, result: ReplayResult[ObserverT]
+        self, history: History, incarnation_files: IncarnationFiles, copy: StateCopy, result: ReplayResult[ObserverT]
     ) -> bool:
         """Apply the archive as far as it can be read. Returns whether it has reached the end of the period."""
         until = Until(stamp_ms=self.last_ms)
-        archives = holding.archives
+        archives = incarnation_files.archives
         on_entry = result.observer.on_entry_applied
         while True:
-            holding = replace(holding, archives=tuple(each for each in archives if each.path not in self._foreign))
+            incarnation_files = replace(
+                incarnation_files, archives=tuple(each for each in archives if each.path not in self._foreign)
+            )
             try:
                 result.problems += apply_archives(
-                    self.files, holding, copy, self.keys, self.directory, until, on_entry, self._leave_out
+                    self.files, incarnation_files, copy, self.keys, self.directory, until, on_entry, self._leave_out
                 )
             except (DatastoreError, DataRefusedError, NewerDataError) as error:
                 # During a long replay, a running cluster merges the newest files into larger ones.
@@ -180,8 +184,8 @@ class PeriodReplay(Generic[ObserverT]):
                 result.problems.append(error.problem)
                 return False
             finally:
-                result.used.update((copy.path, *list_applied_archives(holding, copy)))
-            return holding.last_reachable_index(copy.state.position.index) > copy.state.position.index
+                result.used.update((copy.path, *list_applied_archives(incarnation_files, copy)))
+            return incarnation_files.last_reachable_index(copy.state.position.index) > copy.state.position.index
 
     def _leave_out(self, path: str) -> None:
         self._foreign.add(path)

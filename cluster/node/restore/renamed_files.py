@@ -50,15 +50,15 @@ def list_unrecognized_files(files: Files, directory: str, listing: Listing) -> I
 def find_files_with_missing_changes(
     files: Files,
     directory: str,
-    holding: IncarnationFiles,
+    incarnation_files: IncarnationFiles,
     recovered: RecoveredState,
     until: Until,
     choice: HistorySelector,
 ) -> Iterator[str]:
-    """The unrecognized files with changes between the recovery point and the target. `holding` was restored."""
+    """The unrecognized files with changes between the recovery point and the target, for the restored incarnation."""
     counter = recovered.identity.incarnation_counter
     index = recovered.state.position.index
-    if index == until.index or holding.last_reachable_index(index) > index:
+    if index == until.index or incarnation_files.last_reachable_index(index) > index:
         return  # the target was reached
     for name in recovered.unrecognized:
         end = _find_file_end(files, directory, name, recovered.identity)

@@ -27,8 +27,8 @@ def survey(
 ) -> dict[History, IncarnationFiles]:
     """The histories, each with its files. A file that can't be read stays with all histories of its incarnation."""
     histories: dict[History, IncarnationFiles] = {}
-    for holding in holdings:
-        histories |= _IncarnationSurvey(files, holding, keys).find_histories(choice)
+    for incarnation_files in holdings:
+        histories |= _IncarnationSurvey(files, incarnation_files, keys).find_histories(choice)
     return histories
 
 
@@ -52,16 +52,19 @@ class _IncarnationSurvey:
 
     def find_histories(self, choice: HistorySelector) -> dict[History, IncarnationFiles]:
         """Divide the files into histories. The whole archive is read only if a few files show more than one."""
-        holding = self.holding
+        incarnation_files = self.holding
         identity = self._read_identity()
         backups = self._read_each_file(
-            partial(read_backup_points, self.files, backup.path, self.keys, identity) for backup in holding.backups
+            partial(read_backup_points, self.files, backup.path, self.keys, identity)
+            for backup in incarnation_files.backups
         )
         from_index = min((each.end.index for each in backups[-2:]), default=0)
-        pieces = backups + self._read_archives(_select_archives_to_compare(holding.archives, from_index), identity)
+        pieces = backups + self._read_archives(
+            _select_archives_to_compare(incarnation_files.archives, from_index), identity
+        )
         opened = {each.path for each in backups}
         named = []  # the index and the date of the other backups, according to their names
-        for backup in holding.backups:
+        for backup in incarnation_files.backups:
             name = parse_backup_name(os.path.basename(backup.path))
             if backup.path not in opened and name is not None:
                 named.append((name.index, name.created_ms))
@@ -72,17 +75,17 @@ class _IncarnationSurvey:
                 written_ms = last_ms
         known = History(
             identity.cluster_id if identity else "",
-            holding.incarnation_counter,
-            holding.prefix,
+            incarnation_files.incarnation_counter,
+            incarnation_files.prefix,
             min((at_ms for _, at_ms in named), default=None),
             written_ms,
-            read_origins(self.files, backups, self.keys) if holding.incarnation_counter > 1 else {},
+            read_origins(self.files, backups, self.keys) if incarnation_files.incarnation_counter > 1 else {},
             needs_key=self.has_other_key and not pieces,
         )
         histories = histories_of(known, pieces)
         if len(histories) == 1:
-            return {histories[0]: holding}
-        pieces = backups + self._read_archives(holding.archives, identity)
+            return {histories[0]: incarnation_files}
+        pieces = backups + self._read_archives(incarnation_files.archives, identity)
         return {each: self._files_of(each, pieces) for each in histories_of(known, pieces)}
 
     def _read_identity(self) -> Identity | None:
