@@ -257,7 +257,7 @@ class Agent:
             return bool(delivery.services)
 
     async def _run(self, delivery: Delivery) -> None:
-        """Run the delivery, or else as much of the last good revision as it leaves."""
+        """Run the delivered revision. If it fails or is held back, run the last good one (see `fallback`)."""
         has_good = bool(self._good.revision)
         is_held = has_good and bool(delivery.progress.held_by) and delivery.revision != self._good.revision
         self._problem = (

@@ -189,7 +189,10 @@ def read_records(path: str, stored: StoredHeader, key: DataKey, data: bytes, las
 
 
 def is_zero_filled(offset: int, end: int, zeros_from: int) -> bool:
-    """Whether only zeros follow from the start of the record in [offset, end), or from a sector boundary within it."""
+    """Whether the record in [offset, end) looks like an interrupted write, which leaves zeros at the end of the file.
+
+    The zeros begin at `zeros_from`. They must cover the whole record, or its rest from a sector boundary.
+    """
     boundary = -(-max(offset, zeros_from) // SECTOR_BYTES) * SECTOR_BYTES  # rounded up to a whole sector
     return zeros_from <= offset or boundary < end
 

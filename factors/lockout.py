@@ -121,12 +121,15 @@ class Streak(NamedTuple):
 
     def is_locked(self, now_ms: int, *, after_password: bool = False) -> bool:
         """Whether a long lock applies. A stranger's failures alone don't lock out a user who has given the password."""
-        return now_ms < self.locked_until_ms and (
-            not after_password or not self.record_password_exemption().spares_passwords
-        )
+        if now_ms >= self.locked_until_ms:
+            return False
+        return not after_password or not self.record_password_exemption().spares_passwords
 
     def record_password_exemption(self) -> "Streak":
-        """Record whether the lock spares sign-ins that follow the password. That holds until the next failure."""
+        """Return a copy that records whether users who give the right password are exempt from the long lock.
+
+        The exemption holds until the next failure.
+        """
         return self._replace(spares_passwords=self.spares_passwords or not self._suggests_stolen_password)
 
     @property

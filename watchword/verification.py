@@ -49,7 +49,7 @@ def verify_request(
     without_password: bool = False,
     passkey: str = "",
 ) -> authentication.VerifyRequest:
-    """The message for a sign-in. Raises InvalidArgument if a field is not valid Unicode."""
+    """Build the VerifyRequest message for a sign-in. Raises InvalidArgument if a field is not valid Unicode."""
     request = authentication.VerifyRequest(
         request_id=text("request_id", request_id),
         user_id=text("user_id", user_id),

@@ -158,7 +158,8 @@ class EntryBuilder:
     def _take_next_batch(self) -> list[Group]:
         """Remove and return as many waiting groups as fit into one entry, but at least one."""
         taken: list[Group] = []
-        size = cost = 0
+        size = 0
+        cost = 0
         for _, group in self._waiting.values():
             size += len(group.payload) + 32
             cost += group.cost

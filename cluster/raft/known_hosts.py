@@ -4,7 +4,10 @@ import math
 
 
 class KnownHosts:
-    """A token bucket for unknown hosts, with a burst of `at_once` and a rate of `a_second`. Members are exempt."""
+    """Limits the rate of connections from hosts that are not members.
+
+    It is a token bucket, with a burst of `at_once` and a rate of `a_second`.
+    """
 
     def __init__(self, at_once: int, a_second: float) -> None:
         self._hosts: set[str] = set()

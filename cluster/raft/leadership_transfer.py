@@ -82,8 +82,7 @@ class LeadershipTransfer:
         for peer in self._membership.other_voters:
             if self._target not in (None, peer):
                 continue
-            if self._replication.progress[peer].match == self._journal.last_index and self._replication.is_connected(
-                peer
-            ):
+            has_whole_log = self._replication.progress[peer].match == self._journal.last_index
+            if has_whole_log and self._replication.is_connected(peer):
                 return peer
         return None

@@ -59,7 +59,7 @@ class NewKeys:
 
 
 def signing_keys(state: State) -> list[str]:
-    """The generated secrets that stay, since an application trusts them. Every other one is replaced."""
+    """The names of the signing keys that applications trust. Unlike other generated secrets, they are not replaced."""
     used = revisions.services_using(state)
     return sorted(name for name in used if name in SIGNING_KEYS.values() or name.startswith(SAML_KEY))
 

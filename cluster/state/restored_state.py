@@ -115,9 +115,10 @@ class Successor:
 class Options:
     """The options of a restore.
 
-    `counter_jump` is the number of HOTP counters that one jump skips. `keep_one_time_codes` is unsafe, because
-    used recovery codes and bypasses would work again. With `failover`, the new cluster fences the former members, and
-    the nodes at `further_peers`. With `trial`, it is only a rehearsal, and forgets the former machines.
+    - `counter_jump`: how many codes each HOTP token skips, for each period in which codes may have been used unseen.
+    - `keep_one_time_codes` is unsafe, because used recovery codes and bypasses would work again.
+    - With `failover`, the new cluster fences the former members, and the nodes at `further_peers`.
+    - With `trial`, it is only a rehearsal, and forgets the former machines.
     """
 
     counter_jump: int = COUNTER_JUMP
@@ -165,16 +166,16 @@ def reincarnate(
     position = state.position
     running = digest.begin_incarnation(position.running_digest, successor.incarnation_counter, successor.incarnation_id)
     records = (record for name in changed for record in tables[name])
-    return state.copy(
-        Position(position.index, position.term, converter.now_ms, running), changed, records
-    ), converter.closed
+    new_position = Position(position.index, position.term, converter.now_ms, running)
+    restored = state.copy(new_position, changed, records)
+    return restored, converter.closed
 
 
 def _has_other_records(state: State, name: str, records: list[Record]) -> bool:
     table = TABLES[name]
-    return len(records) != state.count(table) or any(
-        state.read_packed(table, key) != packed for _, key, packed in records
-    )
+    if len(records) != state.count(table):
+        return True
+    return any(state.read_packed(table, key) != packed for _, key, packed in records)
 
 
 class _StateConverter:
@@ -507,7 +508,7 @@ class _StateConverter:
         yield from ()
 
     def _limit_generation(self, key: bytes) -> bytes:
-        """The key with a generation that is not newer than the present one: see `requests`."""
+        """The key with a generation that is not newer than the present one: see `request_memory`."""
         number = min(int.from_bytes(key[:_NUMBER_BYTES], "big"), self.now_ms // GENERATION_MS)
         return number.to_bytes(_NUMBER_BYTES, "big") + key[_NUMBER_BYTES:]
 
@@ -515,11 +516,9 @@ class _StateConverter:
 def _convert_replacement(key: bytes, packed: bytes) -> Iterator[Record]:
     """Return an unfinished replacement of the authority to its first step: the new node has an old certificate."""
     replacement = REPLACEMENT.decode(packed)
-    yield (
-        REPLACEMENT.name,
-        key,
-        _encode(replace(replacement, step=Step.TRUST) if replacement.is_under_way else replacement),
-    )
+    if replacement.is_under_way:
+        replacement = replace(replacement, step=Step.TRUST)
+    yield REPLACEMENT.name, key, _encode(replacement)
 
 
 def _keep_record(table: str, key: bytes, packed: bytes) -> Iterator[Record]:

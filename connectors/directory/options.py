@@ -56,7 +56,10 @@ class AttributeOptions(Struct, frozen=True, forbid_unknown_fields=True):
 
     @property
     def phone_attributes(self) -> tuple[str, ...]:
-        """Both default orders have the same attributes, so either serves until the cluster has been asked."""
+        """The attributes from which phone numbers are read.
+
+        The two defaults differ only in their order, so either will do until the cluster has said which one applies.
+        """
         return DESK_PHONE_FIRST if self.phones is None else self.phones
 
     def list_attributes_by_option(self) -> dict[str, tuple[str, ...]]:

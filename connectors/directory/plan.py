@@ -117,10 +117,11 @@ def plan(
 def with_successions(
     changes: Sequence[Change], leavers: Mapping[str, AbstractSet[str]], *, by_names: bool = False
 ) -> tuple[Change, ...]:
-    """Remove each unmatched leaver whose name another account takes, as `plan` does for synchronized users.
+    """Add a removal for each unmatched user who has left, and whose name another directory account now takes.
 
-    `leavers` has the IDs of their own accounts. Where none is known, the cluster refuses the name, and an operator
-    decides. A removal has the successor's ID, by which the cluster checks it.
+    `plan` does the same for synchronized users. `leavers` has the IDs of each such user's own accounts. Where none is
+    known, the cluster refuses the name, and an operator decides. A removal has the successor's ID, by which the cluster
+    checks it.
     """
     removals = []
     others = []

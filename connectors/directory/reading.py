@@ -101,7 +101,7 @@ class Reader(Protocol):
         ...
 
     async def foreign_members(self, members: Sequence[str], newer: str = "") -> GroupMembers:
-        """The users that the members of another domain's group stand for here, by SID or distinguished name."""
+        """Find this domain's users among the members of another domain's group, by SID or distinguished name."""
         ...
 
     async def mark(self) -> str:

@@ -72,6 +72,7 @@ def proofs_of(answered: SignInResult) -> list[str]:
 
 
 def find_earned_class(classes: Sequence[str], proofs: Collection[str]) -> str | None:
+    """The first of these authentication context classes that the proofs satisfy, or None."""
     return next((each for each in classes if CLASSES[each] in {NOTHING, *proofs}), None)
 
 

@@ -69,7 +69,10 @@ class SignInApplication(NamedTuple):
 
 
 class SignInAddress(NamedTuple):
-    """`recorded` appears in the audit trail. Access rules use `trusted`, which is empty unless it is the user's IP."""
+    """Where a sign-in comes from.
+
+    `recorded` appears in the audit trail. Access rules use `trusted`, which is empty unless it is the user's IP.
+    """
 
     recorded: str
     trusted: str

@@ -70,7 +70,7 @@ async def _with_session(
 async def prepare_session(
     context: PageContext, result: SignInResult, terms: finishing.ApplicationTerms
 ) -> SingleSignOn:
-    """Say on which session a sign-in rests, or else which one it would open. Raises WatchwordError.
+    """Return the session that this sign-in uses, or else the one that it would open. Raises WatchwordError.
 
     Another user's session in this browser ends. Only our own page opens one: otherwise another site could post its
     owner's form, and so sign the browser in as that user everywhere.

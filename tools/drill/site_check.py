@@ -23,7 +23,7 @@ def has_site(state: Reads) -> bool:
 
 
 def check_site(state: Reads) -> None:
-    """Make the files of every program, from what the cluster would deliver to an agent. Raises SiteError."""
+    """Check that each service's configuration can be generated from the restored state. Raises SiteError."""
     revision = state.read(REVISIONS, revisions.key_of(revisions.head_of(state).revision))
     if revision is None:
         raise SiteError("the restored site file is missing", advice=_APPLY)

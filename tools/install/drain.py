@@ -164,12 +164,16 @@ async def _wait_until_drained(draining: _Draining, output: Output, wait_s: float
 async def cancel(host: Host, output: Output) -> ExitCode:
     async with Client(_agent_of(host)[0]) as agent:
         was_drained = await _end(host, agent)
-    output.answer({"was_drained": was_drained}, "This machine is not drained" + " any more" * was_drained + ".")
+    text = "This machine is not drained any more." if was_drained else "This machine is not drained."
+    output.answer({"was_drained": was_drained}, text)
     return ExitCode.OK
 
 
 async def _end(host: Host, agent: Client) -> bool:
-    """Returns whether there was a drain. One from before a reboot is left to the agent. Raises WatchwordError."""
+    """End this machine's drain, and return whether there was one. Raises WatchwordError.
+
+    If the machine has rebooted since the drain began, the agent ends it instead.
+    """
     if (found := load_drain(host.agent)) is None or not found.is_before_reboot:
         return False
     await agent.release_lease(MAINTENANCE, found.epoch)

@@ -74,7 +74,7 @@ class HistoryEnd:
 
 @dataclass(slots=True)
 class LaterFindings:
-    """The findings, apart from those that shape the new state. These are in `Recovered.later`."""
+    """What the report says about later histories. What shapes the new state is in `RecoveredState.later`."""
 
     ends: list[HistoryEnd] = field(default_factory=list)
     keys: SiteKeys = field(default_factory=SiteKeys)

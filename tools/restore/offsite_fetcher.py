@@ -154,9 +154,8 @@ class OffsiteFetcher:
                     return candidate
             return None
 
-        backup = self._find_newest_backup(
-            copies, Until(stamp_ms=since_ms - 1), history.admits
-        ) or find_first_backup_after(0)
+        backup_before = self._find_newest_backup(copies, Until(stamp_ms=since_ms - 1), history.admits)
+        backup = backup_before or find_first_backup_after(0)
         if backup is None:
             return
         for batch in _split_into_batches(copies.bundles(backup.said.last)):

@@ -1,4 +1,4 @@
-"""The one preparation of every restore, dry run, drill, rehearsal and failover. DESIGN.md follows it."""
+"""Reads and checks the source of every restore, dry run, drill, rehearsal and failover. DESIGN.md has the steps."""
 
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
@@ -233,7 +233,7 @@ def _add_fetch_result(recovered: RecoveredState, fetched: FetchResult) -> Recove
 
 
 def _check_age(recovered: RecoveredState, wanted: RecoveryTarget, now_ms: int, *, was_off: bool) -> Iterator[str]:
-    """Compare the recovery point with --at, or with the present.
+    """Yield a warning if the recovery point is long before --at, or before the present.
 
     Without --at, an operator who has named a file, an entry or a time of storage expects old data.
     """

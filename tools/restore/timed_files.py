@@ -1,4 +1,4 @@
-"""Reads a place that a restore can do without, such as a share whose server is off."""
+"""Reads backup files with a timeout, so that an optional place, such as an offline share, cannot block a restore."""
 
 import errno
 import threading

@@ -121,6 +121,7 @@ class OnDemandBackups:
 
     @contextmanager
     def make(self, snapshot: Snapshot, recipients: Sequence[str]) -> Iterator[BackupJob]:
+        """Start writing a backup in a thread, and yield its job. The backup is discarded when the block ends."""
         parsed_recipients = tuple(dict.fromkeys(_parse_recipients([*recipients, *self._site_recipients()])))
         if len(self._jobs) >= limits.BACKUPS_MAX:
             raise TooManyBackups

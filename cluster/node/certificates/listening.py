@@ -1,4 +1,4 @@
-"""Addresses that a node listens on."""
+"""Opens a node's listening sockets, and checks that their addresses belong to this machine."""
 
 from __future__ import annotations
 

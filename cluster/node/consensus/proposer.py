@@ -314,11 +314,10 @@ class Proposer(Generic[R]):
         for command in unanswered:
             if command.deadline <= now:
                 self._answer(command, Unavailable(UnavailableCause.DEADLINE))
-        for group in [
-            flight for flight in self._groups.values() if all(command.resolve is None for command in flight.commands)
-        ]:
-            del self._groups[group.group.group_id]
-            self._release_bytes(group)
+        for group_id, group in list(self._groups.items()):
+            if all(command.resolve is None for command in group.commands):
+                del self._groups[group_id]
+                self._release_bytes(group)
         while self._waiting and self._waiting[0].resolve is None:
             self._held_bytes -= len(self._waiting.popleft().data)
 

@@ -123,16 +123,13 @@ def _recover_from_chosen_history(
             recovered = _build_recovered(files_by_history, incarnation_files, backup, copy, problems)
             if origin is not None and origin.index == copy.state.position.index:
                 recovered = replace(recovered, resumed_ms=origin.at_ms, has_next_entry=False)
-            # `renamed_files.find_files_with_missing_changes` looks among the unrecognized files.
-            recovered = replace(
-                recovered, unrecognized=tuple(renamed_files.list_unrecognized_files(files, directory, listing))
+            # The files with missing changes are sought among the unrecognized ones, so these are listed first.
+            unrecognized = renamed_files.list_unrecognized_files(files, directory, listing)
+            recovered = replace(recovered, unrecognized=tuple(unrecognized))
+            hiding = renamed_files.find_files_with_missing_changes(
+                files, directory, incarnation_files, recovered, until, choice
             )
-            hiding = tuple(
-                renamed_files.find_files_with_missing_changes(
-                    files, directory, incarnation_files, recovered, until, choice
-                )
-            )
-            return replace(recovered, hiding=hiding)
+            return replace(recovered, hiding=tuple(hiding))
     if wrong_key is not None:
         raise wrong_key
     raise make_no_backup_error(files_by_history, directory, until, problems)
@@ -161,7 +158,7 @@ def find_histories(
 ) -> tuple[dict[History, IncarnationFiles], list[str]]:
     """The cluster's histories with their files, and the problems of its unreadable backups. Raises Undecided."""
     surveyed = survey(files, listing.holdings, keys, choice)
-    files_by_history = {each: surveyed[each] for each in select_cluster_histories([*surveyed], choice)}
+    files_by_history = {history: surveyed[history] for history in select_cluster_histories([*surveyed], choice)}
     return files_by_history, [
         error.problem for path, error in listing.unreadable if _may_belong(path, files_by_history)
     ]
@@ -170,7 +167,7 @@ def find_histories(
 def _may_belong(path: str, histories: Collection[History]) -> bool:
     """Whether a backup without a readable header may be one of this cluster."""
     name = parse_backup_name(os.path.basename(path))
-    clusters = {each.cluster_id[:8] for each in histories} - {""}
+    clusters = {history.cluster_id[:8] for history in histories} - {""}
     return name is None or not clusters or name.cluster_prefix in clusters
 
 
@@ -182,9 +179,9 @@ def _build_recovered(
     problems: list[str],
 ) -> RecoveredState:
     highest = _highest_incarnation(files_by_history.values(), copy.identity.incarnation_counter, problems)
-    newest = max(
-        [*(each.index for each in incarnation_files.backups), *(each.last_index for each in incarnation_files.archives)]
-    )
+    backup_indexes = [stored.index for stored in incarnation_files.backups]
+    archive_ends = [archive.last_index for archive in incarnation_files.archives]
+    newest = max(backup_indexes + archive_ends)
     return RecoveredState(
         ARCHIVE,
         copy.path,

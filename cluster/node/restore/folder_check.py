@@ -119,7 +119,7 @@ def check_directory(
 
 
 def _try_restore(files: Files, directory: str, keys: KeyUnwrapper, latest: Identity) -> tuple[str, ...]:
-    """The damage that would fail a drill of this cluster."""
+    """Restore the cluster in memory, and describe the damage that would make a drill fail."""
 
     def find_damage(choice: HistorySelector) -> tuple[str, ...]:
         try:

@@ -232,6 +232,7 @@ def limit_to_origin(until: Until, origin: Origin | None) -> Until:
 
 
 def _had_begun(history: History, at_ms: int | None) -> bool:
+    """Whether the history had begun by this time. Without a time, every history counts."""
     return at_ms is None or (history.began_ms is not None and history.began_ms <= at_ms)
 
 

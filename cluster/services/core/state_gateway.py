@@ -1,4 +1,4 @@
-"""The servicers' access to the replicated state. Changes and fresh reads go through the log."""
+"""The servicers' access to the replicated state. Changes, and reads of the latest state, go through the log."""
 
 from collections.abc import Callable
 from typing import Any, Final
@@ -24,7 +24,7 @@ from cluster.state.core.results import Result
 from cluster.state.core.store import Transaction
 from cluster.state.members.versions import needed_version
 
-DRY_RUN_REQUEST_ID: Final = "trial"  # the request id of a trial, which the state does not remember
+DRY_RUN_REQUEST_ID: Final = "trial"  # the state does not remember the request ID of a dry run
 
 
 class StateGateway:
@@ -175,11 +175,9 @@ class StateGateway:
 
     async def wait_until_current(self, context: aio.ServicerContext[Any, Any]) -> None:
         """Wait until this node has applied every change that any node acknowledged before this call."""
-        raise_if_refused(
-            await self._propose_packed(
-                codec.pack(Barrier()), budget_s(context.time_remaining), current_caller().identity
-            )
-        )
+        barrier = codec.pack(Barrier())
+        result = await self._propose_packed(barrier, budget_s(context.time_remaining), current_caller().identity)
+        raise_if_refused(result)
 
     async def _propose_packed(self, packed: bytes, timeout_s: float, client: str) -> Result:
         try:

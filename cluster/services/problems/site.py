@@ -102,7 +102,7 @@ def _find_certificate_problems(found: ListMachinesResponse) -> Iterator[SiteProb
 def find_kit_problems(
     found: ListMachinesResponse, kek_id: str, now_ms: int, *, in_container: bool = False
 ) -> Iterator[SiteProblem]:
-    """`kek_id` is the cluster's present key-encryption key."""
+    """Yield the problems of the recovery kit. `kek_id` is the cluster's present key-encryption key."""
     if not found.HasField("kit"):
         return
     renew = "to renew it, run: watchword kit create --from KIT"

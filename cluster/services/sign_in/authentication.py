@@ -56,6 +56,8 @@ Context: TypeAlias = aio.ServicerContext[Any, Any]
 
 
 class AuthenticationService(IdentityAuthentication, FirstFactorCalls):
+    """Implements Authentication: it validates a request, builds its command, and turns the result into a response."""
+
     def __init__(
         self, gateway: StateGateway, sign_ins: SignIns, passkeys: Passkeys, stream_limits: StreamLimits | None = None
     ) -> None:

@@ -137,7 +137,7 @@ def check_splits(splits: Sequence[Split], pin: PinHash | None) -> SplitFindings:
 
 
 def whole_of(pin_hash: bytes, code: str) -> bytes:
-    """Compute `Checked.whole` for a passcode from the slow hash of its first part."""
+    """Compute `SplitFindings.whole` for a passcode from the slow hash of its first part."""
     return blake2b(code.encode("utf-8", "replace"), key=pin_hash, digest_size=WHOLE_BYTES).digest()
 
 

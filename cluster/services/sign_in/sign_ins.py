@@ -272,9 +272,9 @@ class SignIns:
         return await self._propose(loggable, origin, whole)
 
     async def verify_ms_chap(self, command: Verify, exchange: Exchange, origin: RequestContext) -> tuple[Result, str]:
-        """Return the decision, and the text that was typed: empty if it was no code. The state must be fresh.
+        """Return the decision, and the text that was typed: empty if it was no code.
 
-        `command` has a passcode that is never accepted.
+        Call `read_latest_state` first. `command` has a passcode that is never accepted.
         """
         if self.pin_required:
             raise CallError(ErrorKind.PIN_REQUIRED)

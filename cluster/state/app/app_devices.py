@@ -242,7 +242,10 @@ def device_of(reads: Reads, token_id: str, visit: bytes) -> tuple[Token, AppDevi
 
 @handles(OpenVisit)
 def open_visit(transaction: Transaction, command: OpenVisit, context: Context) -> Result:
-    """Give the device another visit secret. The reason is ACCEPTED, or why the passkey is refused."""
+    """Start a session of the Watchword app: check the device's passkey, and give the device a new visit secret.
+
+    The result's reason is ACCEPTED, or says why the passkey is refused.
+    """
     key = command.token_id.encode()
     token = transaction.read(TOKENS, key)
     device = transaction.read(APP_DEVICES, key)

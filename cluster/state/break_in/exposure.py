@@ -117,7 +117,8 @@ def awaits_review(reads: Reads, key: bytes, address: str) -> bool:
 def is_exposed_proof(reads: Reads, key: bytes, token_id: str, now_ms: int) -> bool:
     """Whether the intruder could have signed in as this user.
 
-    `token_id` is that of the sign-in's result. Pass the state before it, which still has a last recovery code.
+    `token_id` comes from the sign-in's result. Pass the state from before the sign-in, which may have used up the
+    user's last recovery code.
     """
     if (break_in := open_break_in(reads)) is None:
         return False

@@ -115,7 +115,7 @@ class RuleIndex:
         self._in_force = [_bits(not 0 < rule.until_ms <= end for rule in rules) for end in (0, *self._ends)]
 
     def for_application(self, application: str) -> int:
-        """The portal and the console are covered only by rules that name them."""
+        """The rules that cover the application. The portal and the console are covered only by rules that name them."""
         named = self.applications.named.get(application, 0)
         return named if application in OWN_APPLICATIONS else named | self.applications.free
 
@@ -137,12 +137,15 @@ class RuleIndex:
         return found
 
     def for_time(self, now_ms: int) -> int:
+        """The rules that have not expired at this time."""
         return self._in_force[bisect_right(self._ends, now_ms)]
 
     def for_hours(self, at_ms: int) -> int:
+        """The rules whose schedule includes this time, and those without a schedule."""
         found = self._without_schedule
         for bit, schedule in self._schedules:
-            found |= bit * schedule.includes(at_ms)
+            if schedule.includes(at_ms):
+                found |= bit
         return found
 
     def ends_after(self, now_ms: int) -> list[int]:

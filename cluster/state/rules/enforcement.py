@@ -105,7 +105,7 @@ def _narrow_rule(written: Rule | None, access: PageAccess) -> Rule | None:
 
 
 def parts_of(rule: Rule) -> tuple[Rule, ...]:
-    """The rules that each have their own limits on devices."""
+    """The rules that make up a combined rule, or else the rule itself. Each has its own limits on devices."""
     return rule.parts if isinstance(rule, CombinedRule) else (rule,)
 
 

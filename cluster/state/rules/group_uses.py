@@ -126,7 +126,7 @@ def inherited_names(reads: Reads, now_ms: int) -> list[BoundName]:
 
 
 def _joins_unbound(reads: Reads, key: bytes, now_ms: int) -> bool:
-    """Whether the user is in a local group that a name in use is still looking for."""
+    """Whether the user is in a local group whose name is in use, but is not bound to any group yet."""
     if (details := reads.read(USER_DETAILS, key)) is None or not details.groups:
         return False
     known = known_groups.current_view(reads, now_ms)

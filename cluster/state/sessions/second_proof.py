@@ -50,7 +50,7 @@ _pin_check: Final = msgspec.msgpack.Decoder(PinCheck)
 
 
 def available(reads: Reads, user_id: str) -> tuple[SecondProof, ...]:
-    """The second proofs that the user can give, besides the directory's password."""
+    """The methods with which the user can confirm a portal session, besides the password: PIN, passkey or email."""
     key = user_id.encode()
     found = [SecondProof.PIN] if reads.read_packed(PINS, key) is not None else []
     if any(map(device_trust.counts_as_two, working_factors.active_passkeys(reads, key))):

@@ -335,9 +335,9 @@ def _clear_failures(
 
 def _is_failure(transaction: Transaction, finding: _Finding, context: Context) -> bool:
     """Whether a rejection counts toward a lockout: the passcode was examined, and was not merely late."""
-    return finding.reason in _FAILURES and not excused_failures.is_late(
-        transaction, finding.reason, finding.token_id, context
-    )
+    if finding.reason not in _FAILURES:
+        return False
+    return not excused_failures.is_late(transaction, finding.reason, finding.token_id, context)
 
 
 def _count_guess(
@@ -465,9 +465,8 @@ def _decide_by_rule(
         _spend_equal_time(context)
         return _Finding(refused)
     finding = _compare_passcode(transaction, user, command, typed, context, locked=locked)
-    if finding.reason is Reason.ACCEPTED and _find_rule_refusal(
-        transaction, rule, command.user_id.encode(), finding.token_id
-    ):
+    key = command.user_id.encode()
+    if finding.reason is Reason.ACCEPTED and _find_rule_refusal(transaction, rule, key, finding.token_id):
         return _Finding(Reason.RULE_METHOD, finding.token_id)
     return finding
 

@@ -43,9 +43,9 @@ def count_failure(
 
 
 def has_failures(reads: Reads, key: bytes, lockout_table: Table[Failures]) -> bool:
-    return reads.read_packed(lockout_table, key) is not None or bool(
-        long_locks.streak_of(reads, key, lockout_table).guesses
-    )
+    if reads.read_packed(lockout_table, key) is not None:
+        return True
+    return bool(long_locks.streak_of(reads, key, lockout_table).guesses)
 
 
 def replace_fingerprint(

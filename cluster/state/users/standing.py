@@ -58,7 +58,10 @@ def needs_mark(reads: Reads, user_id: str) -> bool:
 
 @handles(SetLocal)
 def set_local(transaction: Transaction, command: SetLocal, context: Context) -> Result:
-    """NOT_FOUND: `user_id`. FAILED_PRECONDITION: `synchronized_user`."""
+    """Mark or unmark a user as local.
+
+    Raises Refused: NOT_FOUND (`user_id`), FAILED_PRECONDITION (`synchronized_user`).
+    """
     key = command.user_id.encode()
     existing_user(transaction, command.user_id)
     if command.local == is_local(transaction, key):

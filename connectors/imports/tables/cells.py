@@ -154,7 +154,7 @@ def protect_from_spreadsheet(text: str) -> str:
 
 
 def _is_markable(text: str) -> bool:
-    """Whether an apostrophe before the text is a mark, and not its first character."""
+    """Whether a leading apostrophe would only tell a spreadsheet to keep this as text, and not be part of the value."""
     return _is_corrected(text) or bool(_MARKED.fullmatch(text.lstrip("'")) or _SPACED.match(text))
 
 

@@ -19,8 +19,9 @@ _LINE_MAX: Final = (1 << _LINE_BITS) - 1
 
 
 class DuplicateFinder:
-    """A hash table with open addressing. It stores 40 bits of each name's hash, and the name's line.
+    """Finds user names that occur more than once in a file.
 
+    It is a hash table with open addressing, which stores 40 bits of each name's hash, and the name's line.
     Two different names collide in about one of a million files with a million users. Each import has another `key`, so
     a second attempt will almost certainly succeed.
     """
