@@ -4,7 +4,7 @@ from collections.abc import Sequence
 from pathlib import Path
 from typing import Final
 
-from agent.machine.client_files import making_files
+from agent.machine.client_files import stage_client_files
 from watchword.client import Client
 from watchword.errors import InvalidArgument
 
@@ -19,6 +19,6 @@ async def enroll(
         directory.mkdir(mode=0o700, parents=True, exist_ok=True)  # noqa: ASYNC240 - nothing else runs yet
     except OSError as error:
         raise InvalidArgument(f"{directory} can't be made ({error.strerror})", advice="name another one") from error
-    with making_files(directory / CLIENT, "agent") as made:
+    with stage_client_files(directory / CLIENT, "agent") as made:
         answer = await client.add_machine(name, made.request, services)
         made.finish(answer.certificate_chain, answer.root_certificate, endpoints)

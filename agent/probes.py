@@ -19,7 +19,7 @@ import msgspec
 
 from cluster.state.site.declarations import BY_COMMAND, ROUTES
 from connectors.ldap import Code, LdapError, connect_to_directory
-from connectors.outgoing import HttpAccess, ServerFailed, http_client, problem_of
+from connectors.outgoing import HttpClientSettings, ServerFailed, http_client, problem_of
 from connectors.sms import smpp_session
 from connectors.sms.pdus import Command, Status
 from watchword.errors import WatchwordError
@@ -200,7 +200,7 @@ async def _bind_smpp(access: smpp_session.Access) -> str:
     raise ServerFailed(problem)
 
 
-async def _reach(origin: str, access: HttpAccess) -> str:
+async def _reach(origin: str, access: HttpClientSettings) -> str:
     async with http_client(access) as client:
         await client.head(origin)
     return "the host answers; only a message can test the account"

@@ -14,7 +14,7 @@ from dataclasses import dataclass
 from datetime import UTC, datetime
 from pathlib import Path
 
-from agent.machine.client_files import making_files
+from agent.machine.client_files import stage_client_files
 from bench import callers
 from bench.cluster_under_test import POLL_S, READY_S, SOURCE, ClusterUnderTest
 from bench.figures import CpuMeter
@@ -104,7 +104,7 @@ async def _client_files(cluster: ClusterUnderTest, nodes: Sequence[str]) -> tupl
     """Make the folder of a front end that asks these nodes. Returns it, and the secret of its applications."""
     own, secret = cluster.directory / "-".join(("front-end", *nodes)), secrets.token_hex(32)
     async with Client(profile_of(cluster, nodes[0])) as operator:
-        with making_files(own, own.name) as made:
+        with stage_client_files(own, own.name) as made:
             answer = await operator.add_client(own.name, [ROLE_FRONTEND], made.request)
             made.finish(answer.certificate_chain, answer.root_certificate, [cluster.endpoints[each] for each in nodes])
     replace_file(own / "state.key", secrets.token_hex(32).encode())

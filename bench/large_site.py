@@ -19,7 +19,7 @@ from typing import Any
 
 import httpx
 
-from agent.machine.client_files import making_files
+from agent.machine.client_files import stage_client_files
 from bench import agent, callers, cluster_under_test, front_ends, organization
 from bench.cluster_under_test import READY_S, ClusterUnderTest
 from bench.directory import GROUPS, Directory
@@ -116,7 +116,7 @@ async def stores(
         await operator.replace_rules(RULES, (await operator.get_rules()).revision)
         for name in UNMATCHED:
             await operator.add_user(name)
-        with making_files(folder / "connector", "connector") as made:
+        with stage_client_files(folder / "connector", "connector") as made:
             answer = await operator.add_client("connector", [ROLE_CONNECTOR], made.request)
             made.finish(answer.certificate_chain, answer.root_certificate, endpoints)
         connector = await enter(Client(load_profile(folder / "connector" / "client.toml"), timeout_s=30.0))

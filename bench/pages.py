@@ -28,7 +28,7 @@ from typing import Any
 
 import httpx
 
-from agent.machine.client_files import making_files
+from agent.machine.client_files import stage_client_files
 from bench.cluster_under_test import ClusterUnderTest
 from bench.figures import CpuMeter, percentile
 from bench.overload import Load
@@ -138,7 +138,7 @@ async def web_program(
 ) -> AsyncIterator[tuple[str, int]]:
     """Start it. Returns its address and its process id."""
     own = cluster.directory / "web"
-    with making_files(own, "web") as made:
+    with stage_client_files(own, "web") as made:
         answer = await operator.add_client("web", [ROLE_FRONTEND, ROLE_PORTAL, ROLE_CONSOLE], made.request)
         made.finish(answer.certificate_chain, answer.root_certificate, list(cluster.endpoints.values()))
     (port,) = free_ports(1)

@@ -27,7 +27,7 @@ from typing import Any
 
 import psutil
 
-from agent.machine.client_files import making_files
+from agent.machine.client_files import stage_client_files
 from bench.cluster_under_test import ClusterUnderTest
 from bench.figures import CpuMeter, percentile
 from bench.overload import Load
@@ -170,7 +170,7 @@ async def _start(niceness: int, *module: str, **streams: Any) -> Process:
 async def _connector(cluster: ClusterUnderTest, client: Client, port: int) -> Process:
     """Start a connector, and wait until it calls."""
     own = cluster.directory / "voice"
-    with making_files(own, "voice") as made:
+    with stage_client_files(own, "voice") as made:
         answer = await client.add_client("voice", [ROLE_CALLER], made.request)
         made.finish(answer.certificate_chain, answer.root_certificate, list(cluster.endpoints.values()))
     configuration = CONFIGURATION.format(host=LOOPBACK, port=port, processes=PROCESSES)

@@ -52,7 +52,7 @@ class HttpOptions(Protocol):
 
 
 @dataclass(frozen=True, slots=True)
-class HttpAccess:
+class HttpClientSettings:
     """The checked options of an HTTP client. `proxy` is the option's value."""
 
     proxy: str = ""
@@ -60,17 +60,19 @@ class HttpAccess:
     timeout_s: float = 10.0
 
 
-def http_access(options: HttpOptions, base: Path, table: str = "") -> HttpAccess:
+def http_access(options: HttpOptions, base: Path, table: str = "") -> HttpClientSettings:
     """Check the options and load `ca_file`, relative to `base`. Raises ConfigurationError.
 
     `table` precedes the options' names in errors, such as "server.oauth.".
     """
     _proxy_of(options.proxy, f"{table}proxy")
-    return HttpAccess(options.proxy, make_trust_context(options.ca_file, base, f"{table}ca_file"), options.timeout_s)
+    return HttpClientSettings(
+        options.proxy, make_trust_context(options.ca_file, base, f"{table}ca_file"), options.timeout_s
+    )
 
 
 def http_client(
-    access: HttpAccess,
+    access: HttpClientSettings,
     *,
     auth: httpx.Auth | None = None,
     limits: httpx.Limits | None = None,
@@ -117,7 +119,7 @@ class _Transport(httpx.AsyncBaseTransport):
     The environment's proxy gets only HTTPS requests, because it could read the passcodes in the others.
     """
 
-    def __init__(self, access: HttpAccess, limits: httpx.Limits) -> None:
+    def __init__(self, access: HttpClientSettings, limits: httpx.Limits) -> None:
         self._access = access
         self._direct = httpx.AsyncHTTPTransport(verify=access.tls, limits=limits)
         proxy = _proxy_of(access.proxy)

@@ -85,9 +85,7 @@ def record_failure(lockout: Lockout, now_ms: int, policy: LockoutPolicy, passcod
     return Lockout((), now_ms + policy.duration_ms)
 
 
-def record_password_exemption(
-    before: Lockout, after: Lockout, policy: LockoutPolicy, *, after_password: bool
-) -> Lockout:
+def with_password_exemption(before: Lockout, after: Lockout, policy: LockoutPolicy, *, after_password: bool) -> Lockout:
     """Record in the result of `record_failure` whether its lock spares sign-ins that follow the password.
 
     A lock stops sign-ins after a password only if all of its failures have followed the password.
@@ -123,9 +121,9 @@ class Streak(NamedTuple):
         """Whether a long lock applies. A stranger's failures alone don't lock out a user who has given the password."""
         if now_ms >= self.locked_until_ms:
             return False
-        return not after_password or not self.record_password_exemption().spares_passwords
+        return not after_password or not self.with_password_exemption().spares_passwords
 
-    def record_password_exemption(self) -> "Streak":
+    def with_password_exemption(self) -> "Streak":
         """Return a copy that records whether users who give the right password are exempt from the long lock.
 
         The exemption holds until the next failure.

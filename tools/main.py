@@ -19,7 +19,16 @@ from typer.exceptions import TyperException
 
 from agent.machine.resolver import shorten_resolver_timeout
 from tools.output import ExitCode, Output
-from tools.session import HELP_OPTIONS, Group, JsonOption, ProfileOption, Session, VerboseOption, begin_group, command
+from tools.session import (
+    HELP_OPTIONS,
+    CommandGroup,
+    JsonOption,
+    ProfileOption,
+    Session,
+    VerboseOption,
+    begin_group,
+    command,
+)
 from watchword.transport.choice import mark_as_own_process
 from watchword.version import __version__
 
@@ -134,7 +143,7 @@ EVERYDAY: Final = frozenset(
 )
 
 
-class Commands(Group):
+class Commands(CommandGroup):
     """The top-level group, which lists its commands in sections."""
 
     describes_all = False
@@ -208,7 +217,7 @@ def help_(
     shown.epilog = EXIT_CODES
     context = typer.Context(shown, info_name="watchword", help_option_names=HELP_OPTIONS)
     for word in words or ():
-        if not isinstance(shown, Group):
+        if not isinstance(shown, CommandGroup):
             break  # an argument of the command
         _, shown, _ = shown.resolve_command(context, [word])
         context = typer.Context(shown, info_name=word, parent=context)

@@ -101,7 +101,7 @@ class _Decision(Command):
             raise typer.Exit(ExitCode.WRONG_USE) from help_shown
 
 
-class Group(_Help, TyperGroup):
+class CommandGroup(_Help, TyperGroup):
     """A group of commands, such as `watchword user`. `watchword user help add` is `watchword help user add`."""
 
     def resolve_command(self, ctx: Any, args: list[str]) -> Any:
@@ -250,7 +250,7 @@ def paragraphs(text: str) -> str:
 
 def group(name: str, help: str) -> typer.Typer:  # noqa: A002  # typer's word
     """A group of commands, which takes the shared options before their names too. Without a command it prints help."""
-    app = typer.Typer(name=name, help=paragraphs(help), add_completion=False, rich_markup_mode=None, cls=Group)
+    app = typer.Typer(name=name, help=paragraphs(help), add_completion=False, rich_markup_mode=None, cls=CommandGroup)
 
     @app.callback(invoke_without_command=True)
     def callback(

@@ -44,7 +44,9 @@ class ClientFiles:
 
 
 @contextlib.contextmanager
-def making_files(directory: Path, name: str, key: ec.EllipticCurvePrivateKey | None = None) -> Iterator[ClientFiles]:
+def stage_client_files(
+    directory: Path, name: str, key: ec.EllipticCurvePrivateKey | None = None
+) -> Iterator[ClientFiles]:
     """Write the key, by default a new one, to a temporary directory, before a certificate is requested.
 
     Raises:

@@ -138,7 +138,7 @@ class Layout:
     def stopped_mark(self, unit: str) -> Path:
         return self.control / f"{unit}.stopped"
 
-    def running_mark(self, unit: str) -> Path:
+    def running_marker_path(self, unit: str) -> Path:
         return self.control / f"{unit}.running"
 
 

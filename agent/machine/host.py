@@ -276,7 +276,7 @@ def _systemctl(*words: str) -> "subprocess.CompletedProcess[bytes]":
 class ContainerHost(Host):
     """A container in the place of an installed machine. `watchword container` takes the place of systemd.
 
-    A command creates a unit's `stopped_mark`, and waits until its `running_mark` is gone. The first mark
+    A command creates a unit's `stopped_mark`, and waits until its `running_marker_path` is gone. The first mark
     ends with the command, so a dropped `kubectl exec` leaves no node stopped.
     """
 
@@ -353,7 +353,7 @@ class ContainerHost(Host):
         if verb in {"stop", "disable"}:
             self.layout.stopped_mark(unit).touch()
             _wait(
-                lambda: not self.layout.running_mark(unit).exists(),
+                lambda: not self.layout.running_marker_path(unit).exists(),
                 SYSTEMCTL_S,
                 "the container has not stopped its node",
             )
@@ -361,7 +361,9 @@ class ContainerHost(Host):
     def start(self, unit: str) -> None:
         for mark in (self.layout.removed, self.layout.refused, self.layout.stopped_mark(unit)):
             mark.unlink(missing_ok=True)
-        _wait(self.layout.running_mark(unit).exists, START_S, "the container has not started its node and services")
+        _wait(
+            self.layout.running_marker_path(unit).exists, START_S, "the container has not started its node and services"
+        )
 
 
 @interruptible()

@@ -13,7 +13,7 @@ from collections import Counter
 from collections.abc import AsyncIterator, Awaitable, Callable
 from typing import Final
 
-from cluster.raft.known_hosts import KnownHosts
+from cluster.raft.known_hosts import UnknownHostLimiter
 from watchword.linux import memfd_create
 
 REQUEST_BYTES_MAX: Final = 4 * 1024
@@ -53,7 +53,7 @@ class LineServer:
     def __init__(self, context: ssl.SSLContext, answer: Answer) -> None:
         self.context = context
         self._answer = answer
-        self._handshakes = KnownHosts(HANDSHAKES_AT_ONCE, HANDSHAKES_PER_S)
+        self._handshakes = UnknownHostLimiter(HANDSHAKES_AT_ONCE, HANDSHAKES_PER_S)
         self._by_host: Counter[str] = Counter()
         self._connections: set[asyncio.Task[None]] = set()
 

@@ -678,7 +678,7 @@ class Node:
             await self._write_last_data_file()
         await self._consensus.close()
         if not await asyncio.to_thread(self._events.close):
-            self._log.warning("events_left_to_the_journal", waiting=self._events.waiting)
+            self._log.warning("events_left_to_the_journal", waiting=self._events.unsynced_count)
         await self._metrics.close()
         self._log.info("stopped")
 

@@ -38,14 +38,14 @@ from cluster.raft.replication import Replication
 from cluster.raft.rollback_detection import PeerHistory
 from cluster.raft.snapshot_transfer import SnapshotReceiver
 from cluster.raft.timestamps import ClockReading
-from cluster.raft.wire import Clock, Sender, Wire
+from cluster.raft.wire import Clock, SenderFields, Wire
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Dispatcher:
     """Admits and routes the frames that one member receives. `sender` is this member's own envelope."""
 
-    sender: Sender
+    sender: SenderFields
     membership: Membership
     histories: dict[str, PeerHistory]
     readings: dict[str, ClockReading]

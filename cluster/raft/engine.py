@@ -30,7 +30,7 @@ from cluster.raft.settings import RaftSettings
 from cluster.raft.snapshot_transfer import SnapshotMeta, SnapshotReceiver, Snapshots, SnapshotSender
 from cluster.raft.status import EngineStatus, PeerStatus, StatusReader
 from cluster.raft.timestamps import ClockReading
-from cluster.raft.wire import Clock, Outbound, Sender, Wire
+from cluster.raft.wire import Clock, Outbound, SenderFields, Wire
 from datastore.journal import Journal
 
 __all__ = [
@@ -105,7 +105,7 @@ class Engine:
         self._leader: str | None = None
         self._connected: set[str] = set()
         session = random.randbytes(8)
-        sender = Sender(incarnation, member_id, session, journal.current_term, journal.last_index)
+        sender = SenderFields(incarnation, member_id, session, journal.current_term, journal.last_index)
         self._wire = Wire(sender, journal, self._log, clock, outbound, self._digests.take_digest_for)
         self._elections = Elections(self._membership, journal, self._wire, settings, clock, random.random)
         self._follower = Follower(journal, self._wire, clock, self._elections, log_event, settings.heartbeat)
@@ -142,7 +142,7 @@ class Engine:
         self._status_reader = self._make_status_reader()
         self._membership.changed = self._on_membership_changed
 
-    def _make_dispatcher(self, sender: Sender) -> Dispatcher:
+    def _make_dispatcher(self, sender: SenderFields) -> Dispatcher:
         return Dispatcher(
             sender=sender,
             membership=self._membership,

@@ -3,7 +3,7 @@
 import math
 
 
-class KnownHosts:
+class UnknownHostLimiter:
     """Limits the rate of connections from hosts that are not members.
 
     It is a token bucket, with a burst of `at_once` and a rate of `a_second`.

@@ -23,7 +23,7 @@ from cluster.raft.copy_detection import CopyDetection
 from cluster.raft.fence_notice import Notice
 from cluster.raft.framing import encode_frame
 from cluster.raft.handshake import Introduction
-from cluster.raft.known_hosts import KnownHosts
+from cluster.raft.known_hosts import UnknownHostLimiter
 from cluster.raft.peer_connection import IncomingConnection, OutgoingConnection, PeerConnection
 from cluster.raft.peer_socket import describe_connection_error, set_socket_options
 
@@ -141,7 +141,7 @@ class Links:
         self._unauthenticated: dict[PeerConnection, None] = {}
         self._accepting: asyncio.Task[None] | None = None
         self._greeting: dict[asyncio.Task[None], None] = {}
-        self._known_hosts = KnownHosts(settings.unauthenticated_max, settings.unknown_hosts_a_second)
+        self._known_hosts = UnknownHostLimiter(settings.unauthenticated_max, settings.unknown_hosts_a_second)
         self._logged_at: dict[tuple[str, str], float] = {}
         self._refused: dict[str, _RefusalSeries] = {}
         self._second_processes: dict[str, _SecondProcess] = {}

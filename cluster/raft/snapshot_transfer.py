@@ -45,7 +45,7 @@ class VerifiedSnapshot(Protocol):
 class Snapshots(Protocol):
     """The node's data files.  `done` is called later or at once, in the thread that calls the engine."""
 
-    def latest(self) -> SnapshotMeta | None: ...
+    def latest_snapshot_meta(self) -> SnapshotMeta | None: ...
     def read(self, meta: SnapshotMeta, offset: int, length: int, done: Callable[[bytes | None], None]) -> None:
         """Read a part. `done(None)`: the file was removed."""
 
@@ -79,7 +79,7 @@ class SnapshotSender:
         self.core: Core  # set by the engine, which the core needs first
 
     def start(self, peer: str) -> SnapshotMeta | None:
-        meta = self._snapshots.latest()
+        meta = self._snapshots.latest_snapshot_meta()
         if meta is not None:
             self._sending[peer] = _OutgoingSnapshot(meta, self.core.term)
         return meta

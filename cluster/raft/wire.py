@@ -39,7 +39,7 @@ class Outbound(Protocol):
 
 
 @dataclass(frozen=True, slots=True)
-class Sender:
+class SenderFields:
     """The sender's fields of the envelope; see `messages`."""
 
     incarnation: str
@@ -64,7 +64,7 @@ class Wire:
 
     def __init__(
         self,
-        sender: Sender,
+        sender: SenderFields,
         journal: Journal,
         log: EngineLog,
         clock: Clock,

@@ -51,7 +51,7 @@ def _rule_finder(reads: Reads) -> Finder:
     return lambda event: packed.get(getattr(event, "rule", ""), b"")
 
 
-def _site_file_finder(reads: Reads) -> Finder:
+def _make_site_file_finder(reads: Reads) -> Finder:
     present = reads.read(REVISIONS, revisions.key_of(revisions.head_of(reads).revision))
     return lambda _: contents.content_of(reads, present.parts if present else ())
 
@@ -59,7 +59,7 @@ def _site_file_finder(reads: Reads) -> Finder:
 _FINDERS: Final[Mapping[str, Callable[[Reads], Finder]]] = {
     "settings_changed": _setting_finder,
     **dict.fromkeys(("rule_added", "rule_changed", "rule_removed"), _rule_finder),
-    "site_changed": _site_file_finder,
+    "site_changed": _make_site_file_finder,
 }
 _KINDS: Final = {name for name, kind in EVENT_KINDS.items() if kind.own} | _FINDERS.keys()
 

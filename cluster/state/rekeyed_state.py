@@ -58,7 +58,7 @@ class NewKeys:
     cleaned: Callable[[bytes], bytes]
 
 
-def signing_keys(state: State) -> list[str]:
+def list_signing_key_names(state: State) -> list[str]:
     """The names of the signing keys that applications trust. Unlike other generated secrets, they are not replaced."""
     used = revisions.services_using(state)
     return sorted(name for name in used if name in SIGNING_KEYS.values() or name.startswith(SAML_KEY))
@@ -154,7 +154,7 @@ def _replace_secrets(state: State, draft: Transaction, new: NewKeys, by: str) ->
 
     A signing key that nothing uses is replaced too, since a later application would take it over.
     """
-    trusted = signing_keys(state)
+    trusted = list_signing_key_names(state)
     for key in state.keys(SECRETS):
         name = key.decode()
         secret = state.read(SECRETS, key)

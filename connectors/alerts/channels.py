@@ -15,7 +15,7 @@ from connectors.mail.errors import MailServerUnavailable
 from connectors.mail.message import Letterhead, compose, message_id
 from connectors.mail.refusals import explain_refusal
 from connectors.mail.templates import Text
-from connectors.outgoing import HttpAccess, http_client, problem_of, retry_after_s
+from connectors.outgoing import HttpClientSettings, http_client, problem_of, retry_after_s
 
 REFUSALS: Final = frozenset({400, 413, 422})  # HTTP statuses that may be due to the message's contents
 
@@ -71,7 +71,7 @@ class Endpoint:
     """A secret URL. No result repeats it, or anything that the server says."""
 
     url: httpx.URL = field(repr=False)
-    access: HttpAccess
+    access: HttpClientSettings
 
     async def call(self, body: bytes | None = None) -> Result:
         """POST the JSON in `body`, or GET without one. Any 2xx status is a success."""

@@ -49,14 +49,14 @@ async def publish_names(client: Client, configuration: Configuration, lease: Hel
             await client.put_group_names(lease, {}, is_complete=False)
             return
         if entries is not None:
-            parts, is_complete = await asyncio.to_thread(parts_of, entries)
+            parts, is_complete = await asyncio.to_thread(build_group_list_parts, entries)
             stored = (await client.get_wanted_groups(lease.name, with_digests=True)).name_digests
             nothing = digest_of("")
             changed = {n: part for n, part in enumerate(parts) if digest_of(part) != stored.get(n, nothing)}
             await client.put_group_names(lease, changed, is_complete=is_complete)
 
 
-def parts_of(entries: Iterable[LdapEntry]) -> tuple[list[str], bool]:
+def build_group_list_parts(entries: Iterable[LdapEntry]) -> tuple[list[str], bool]:
     """The parts of the list, and whether they have all names that can be typed."""
     by_name: dict[str, dict[str, str]] = defaultdict(dict)
     for entry in entries:

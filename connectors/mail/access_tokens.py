@@ -17,7 +17,7 @@ from joserfc import jwt
 from joserfc.jwk import RSAKey
 
 from connectors.mail.errors import MailServerUnavailable
-from connectors.outgoing import HttpAccess, http_client, problem_of
+from connectors.outgoing import HttpClientSettings, http_client, problem_of
 
 ANSWER_BYTES_MAX: Final = 64 * 1024
 SPARE_S: Final = 300.0  # a token is renewed this long before it expires
@@ -80,7 +80,7 @@ class AccessTokens:
 
     url: str
     form: Callable[[float], Form] = field(repr=False)
-    access: HttpAccess
+    access: HttpClientSettings
     monotonic: Callable[[], float] = time.monotonic
     _token: str = field(default="", repr=False)
     _until_s: float = 0.0

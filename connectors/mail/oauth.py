@@ -11,7 +11,7 @@ from connectors.configuration import private_path, read_private, read_secret
 from connectors.errors import ConfigurationError
 from connectors.mail.access_tokens import AccessTokens, Form, ServiceAccount
 from connectors.mail.options import OauthOptions
-from connectors.outgoing import HttpAccess, http_access
+from connectors.outgoing import HttpClientSettings, http_access
 from watchword.text_files import text_of
 
 MICROSOFT_URL: Final = "https://login.microsoftonline.com/{tenant}/oauth2/v2.0/token"
@@ -56,7 +56,7 @@ def access_tokens(options: OauthOptions, user: str, base: Path) -> AccessTokens:
     return _make_tokens_with_fixed_form(options.token_url or MICROSOFT_URL.format(tenant=options.tenant), form, access)
 
 
-def _make_tokens_with_fixed_form(url: str, form: Form, access: HttpAccess) -> AccessTokens:
+def _make_tokens_with_fixed_form(url: str, form: Form, access: HttpClientSettings) -> AccessTokens:
     return AccessTokens(url, lambda _now_s: form, access)
 
 

@@ -5,7 +5,7 @@ from pathlib import Path
 from typing import Final
 
 from connectors.configuration import errors_in, load_options
-from connectors.outgoing import HttpAccess, http_access
+from connectors.outgoing import HttpClientSettings, http_access
 from connectors.push.options import Options
 
 MANUAL: Final = "docs/site-reference.md"
@@ -15,7 +15,7 @@ MANUAL: Final = "docs/site-reference.md"
 class Configuration:
     options: Options
     profile: Path
-    access: HttpAccess
+    access: HttpClientSettings
 
 
 def load_configuration(path: Path) -> Configuration:

@@ -12,7 +12,7 @@ import http_ece
 import httpx
 from cryptography.hazmat.primitives.asymmetric import ec
 
-from connectors.outgoing import HttpAccess, http_client, problem_of
+from connectors.outgoing import HttpClientSettings, http_client, problem_of
 from connectors.push.keys import PushKey
 from connectors.push.options import Options
 from watchword.v1.errands_pb2 import PushAddress
@@ -34,7 +34,9 @@ class Fate(Enum):
 class Messages:
     """The client for all push services. `wall_s` gives the time for tokens, which they check against their clocks."""
 
-    def __init__(self, options: Options, access: HttpAccess, *, wall_s: Callable[[], float] = time.time) -> None:
+    def __init__(
+        self, options: Options, access: HttpClientSettings, *, wall_s: Callable[[], float] = time.time
+    ) -> None:
         self._options = options
         self._wall_s = wall_s
         self._client = http_client(access, limits=httpx.Limits(max_keepalive_connections=100, keepalive_expiry=KEPT_S))

@@ -7,7 +7,7 @@ from typing import Any, Final
 
 import httpx
 
-from connectors.outgoing import HttpAccess, http_client, problem_of
+from connectors.outgoing import HttpClientSettings, http_client, problem_of
 from connectors.sms.alphabets import is_gsm
 from connectors.sms.options import HttpOptions
 from connectors.sms.provider import Fate, Sending, Text, despite_throttling
@@ -32,7 +32,7 @@ class Http:
     is_connected = None
     problem = ""
 
-    def __init__(self, options: HttpOptions, password: str, access: HttpAccess) -> None:
+    def __init__(self, options: HttpOptions, password: str, access: HttpClientSettings) -> None:
         self._options = options
         self._password = password
         self.access = access

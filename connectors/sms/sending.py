@@ -34,7 +34,7 @@ CODE_DIGITS: Final = 6
 VALID_S_MIN: Final = 60  # this machine's clock may be ahead of the cluster's
 
 
-class Waiting:
+class SentMessage:
     """A job whose message was sent. `heard` receives its delivery receipt, and the user's replies."""
 
     def __init__(self, job: Errand, account: Account) -> None:
@@ -61,13 +61,13 @@ class Texts:
         self._wall_ms = wall_ms
         # For each provider, so that a silent one does not hold up the texts of the others.
         self._places = {provider: asyncio.Semaphore(options.at_once) for provider in accounts.providers}
-        self._waiting: dict[str, Waiting] = {}
+        self._waiting: dict[str, SentMessage] = {}
 
     async def carry_out(self, job: Errand, report: Report) -> None:
         """Send the message. Until the challenge ends, wait for a reply, or for a receipt of a failed delivery."""
         reference = f"{job.challenge_id}-{job.attempt}"
         account = self._accounts.choose_for_country(job.country)
-        waiting = self._waiting[reference] = Waiting(job, account)
+        waiting = self._waiting[reference] = SentMessage(job, account)
         try:
             sending = await self._send(reference, waiting, job, account)
             self._log.info("text_sent", fate=sending.fate.value, why=sending.why)
@@ -91,7 +91,7 @@ class Texts:
     def _left_s(self, job: Errand) -> float:
         return (job.until_ms - self._wall_ms()) / 1000
 
-    async def _send(self, reference: str, waiting: Waiting, job: Errand, account: Account) -> Sending:
+    async def _send(self, reference: str, waiting: SentMessage, job: Errand, account: Account) -> Sending:
         """Send the message as soon as the provider has capacity. The cluster cancels this when the code expires."""
         async with self._places[account.provider]:
             left_s = self._left_s(job)
@@ -108,7 +108,7 @@ class Texts:
         minutes = round(left_s / 60)
         return text_of(texts, options.language, job.language, job.text_code, job.application, minutes)
 
-    async def _lost_or_answered(self, waiting: Waiting, report: Report) -> Sending | None:
+    async def _lost_or_answered(self, waiting: SentMessage, report: Report) -> Sending | None:
         """Report replies until one is decisive. Networks deliver some twice, and a wrong one must not count twice."""
         before: set[str] = set()
         while True:

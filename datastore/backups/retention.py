@@ -18,7 +18,7 @@ from typing import Final, NamedTuple
 
 from datastore.backups.listing import ArchiveFile, BackupFile, IncarnationFiles, last_reachable_index
 from datastore.backups.names import parse_backup_name
-from datastore.backups.verification_record import Takeover
+from datastore.backups.verification_record import IncarnationChange
 
 HOUR_MS: Final = 3_600_000
 DAY_MS: Final = 24 * HOUR_MS
@@ -78,7 +78,7 @@ class Evidence:
     verified: str | None  # the path of the newest backup that has just been found intact
     intact: Collection[str]  # the paths of the files that were authenticated, or match their recorded checksum
     damaged: Collection[str] = ()  # any other file is unchecked
-    takeovers: Collection[Takeover] = ()
+    takeovers: Collection[IncarnationChange] = ()
     running: Collection[str] = ()  # the names of other incarnations that may still write
     has_unreadable: bool = False  # a backup can't be read now, but may be intact
     # Only a node knows the following.
@@ -261,7 +261,7 @@ def _protection_rules(holdings: Sequence[IncarnationFiles], ages: _Ages, evidenc
 
 
 def _find_end_ms(
-    incarnation_files: IncarnationFiles, holdings: Sequence[IncarnationFiles], takeovers: Collection[Takeover]
+    incarnation_files: IncarnationFiles, holdings: Sequence[IncarnationFiles], takeovers: Collection[IncarnationChange]
 ) -> int | None:
     """The time from which another incarnation ages; None if nothing shows it.
 

@@ -24,7 +24,7 @@ TAKEOVERS_MAX: Final = 90  # these fit into a record
 _READ_BYTES: Final = 1024 * 1024
 
 
-class Takeover(NamedTuple):
+class IncarnationChange(NamedTuple):
     """A restore or failover, which began the incarnation `counter` with the data of `from_counter`."""
 
     from_counter: int
@@ -46,7 +46,9 @@ class VerificationRecord(msgspec.Struct, frozen=True):
     opened: bool
     scheduled: bool = False  # a node made it by its schedule, which no other backup postpones
     requested: bool = False  # an operator has asked the nodes for it
-    takeovers: tuple[Takeover, ...] = ()  # those that have led to it, so that pruning needs no key to know them
+    takeovers: tuple[
+        IncarnationChange, ...
+    ] = ()  # those that have led to it, so that pruning needs no key to know them
 
 
 def record_path(path: str) -> str:

@@ -7,7 +7,7 @@ from typing import Final
 
 import pyotp
 
-from agent.machine.client_files import PROFILE, making_files
+from agent.machine.client_files import PROFILE, stage_client_files
 from cluster.node.clock import system_wall_ms
 from demo.files import DevelopmentDirectory
 from demo.site import add_missing
@@ -41,7 +41,7 @@ async def add_program(operator: Client, place: DevelopmentDirectory) -> None:
     with suppress(NotFound):
         await operator.revoke_client(KEY)
     shutil.rmtree(place.path / KEY, ignore_errors=True)
-    with making_files(place.path / KEY, KEY) as files:
+    with stage_client_files(place.path / KEY, KEY) as files:
         added = await operator.add_client(KEY, [ROLE_PROGRAM], files.request, application=KEY)
         files.finish(added.certificate_chain, added.root_certificate, load_profile(place.profile).endpoints)
 

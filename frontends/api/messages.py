@@ -115,7 +115,7 @@ def _invalid(field: str, problem: str, advice: str) -> errors.InvalidArgument:
     return errors.InvalidArgument(f"{field}: {problem}", field=field, reason="INVALID_FIELD", advice=advice)
 
 
-def document_of(response: Message) -> dict[str, Any]:
+def response_to_json(response: Message) -> dict[str, Any]:
     """The response as JSON. Fields with default values are included, so that scripts need not know the defaults."""
     return json_format.MessageToDict(response, always_print_fields_with_no_presence=True)
 

@@ -87,7 +87,7 @@ class Api:
                 name = api_keys.name_in(key)
                 self._log.warning("api_refused", why=error.reason, name=name, method=method.name, address=address)
             return failure(status, error.reason, error.message, error.advice, getattr(error, "field", ""))
-        return JSONResponse(messages.document_of(response), media_type=JSON)
+        return JSONResponse(messages.response_to_json(response), media_type=JSON)
 
     async def _check_key(self, key: str, address: str) -> None:
         """Raise WatchwordError unless the cluster accepts the key from this address.

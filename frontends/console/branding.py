@@ -17,7 +17,7 @@ from connectors.errors import ConfigurationError
 from connectors.look import DEFAULT_ACCENT, SVG, Logo, logo_of
 from frontends.console.applications import site_of
 from frontends.console.pages import Console, Staff, number_in, requires_session, with_passkey
-from frontends.web.forms import parts_of
+from frontends.web.forms import read_multipart_fields
 from frontends.web.languages import said, translated
 from frontends.web.look import style_of
 from watchword import errors
@@ -63,7 +63,7 @@ class BrandingPages:
     @requires_session
     async def console_branding_sent(self, request: Request, staff: Staff) -> Response:
         site = await staff.client.get_site()  # the cluster checks the session before the file is read
-        parts = await parts_of(request)
+        parts = await read_multipart_fields(request)
         uploaded = parts.pop("logo", b"")
         form = {name: " ".join(value.decode(errors="replace").split()) for name, value in parts.items()}
         wanted, logo, objections = _parse_branding_form(form, uploaded)

@@ -13,7 +13,7 @@ from watchword.account_calls import phones_of
 
 
 @dataclass(frozen=True, slots=True)
-class DelayedPhones:
+class PhoneChangePages:
     console: Console
 
     def routes(self) -> tuple[Route, ...]:

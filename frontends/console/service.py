@@ -17,7 +17,7 @@ from frontends.console.callers import CallerPages
 from frontends.console.checklist import Checklist
 from frontends.console.choices import ChoiceLists
 from frontends.console.connectors import ConnectorPages
-from frontends.console.delayed_phones import DelayedPhones
+from frontends.console.delayed_phones import PhoneChangePages
 from frontends.console.deleted_users import DeletedUserPages
 from frontends.console.documents import Documents
 from frontends.console.groups import GroupPages
@@ -50,7 +50,7 @@ PARTS: Final = (
     Overview,
     UserPage,
     UserChange,
-    DelayedPhones,
+    PhoneChangePages,
     CallerPages,
     UserForms,
     UserListPages,

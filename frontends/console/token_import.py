@@ -32,7 +32,7 @@ from connectors.imports.tokens.reading import read_tokens
 from frontends.console.pages import Console, Staff, requires_session, with_passkey
 from frontends.console.token_stock import TOKENS
 from frontends.console.user_import import FILE_BYTES_MAX, SHOWN, field_of, with_answers
-from frontends.web.forms import parts_of
+from frontends.web.forms import read_multipart_fields
 from frontends.web.languages import said
 
 TOKEN_IMPORT: Final = f"{TOKENS}/import"
@@ -90,7 +90,7 @@ class TokenImportPages:
     @requires_session
     async def console_token_import_sent(self, request: Request, staff: Staff) -> Response:
         await staff.client.check_tokens([])  # the cluster checks the role and the passkey before the file is read
-        parts = await parts_of(request)
+        parts = await read_multipart_fields(request)
         data = parts.pop("file", b"")
         form = {name: value.decode(errors="replace") for name, value in parts.items()}
         forms = self.console.site.forms

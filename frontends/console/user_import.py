@@ -30,7 +30,7 @@ from connectors.imports.users.rows import UserRow
 from frontends.console.pages import Console, Staff, requires_session
 from frontends.console.reports import heading
 from frontends.console.user_list import USERS
-from frontends.web.forms import parts_of
+from frontends.web.forms import read_multipart_fields
 from frontends.web.languages import said, translated
 
 T = TypeVar("T")
@@ -86,7 +86,7 @@ class ImportPages:
     @requires_session
     async def console_import_sent(self, request: Request, staff: Staff) -> Response:
         await staff.client.plan_people([])  # the cluster checks the session and the role before the file is read
-        parts = await parts_of(request)
+        parts = await read_multipart_fields(request)
         uploaded = parts.pop("file", b"")
         form = {name: value.decode(errors="replace") for name, value in parts.items()}
         try:

@@ -7,7 +7,7 @@ from datetime import UTC, datetime, timedelta
 import httpx
 from cryptography import x509
 
-from connectors.outgoing import HttpAccess, ServerFailed, http_client
+from connectors.outgoing import HttpClientSettings, ServerFailed, http_client
 from frontends.entra.clouds import cloud_of
 from frontends.entra.hint_keys import fetch_keys
 from frontends.entra.options import EntraOptions
@@ -25,7 +25,7 @@ class Check:
 
 
 async def check_all(
-    options: EntraOptions, base: str, access: HttpAccess, transport: httpx.AsyncBaseTransport | None = None
+    options: EntraOptions, base: str, access: HttpClientSettings, transport: httpx.AsyncBaseTransport | None = None
 ) -> list[Check]:
     """Fetch our own public URLs and Microsoft's. Nothing is changed."""
     async with http_client(access, transport=transport) as http:

@@ -12,7 +12,7 @@ from typing import Any, Final
 
 import httpx
 
-from connectors.outgoing import HttpAccess, http_client, problem_of, retry_after_s
+from connectors.outgoing import HttpClientSettings, http_client, problem_of, retry_after_s
 from frontends.entra.clouds import HOSTS
 from frontends.entra.options import EntraOptions
 from watchword.errors import NotAllowed, Unavailable
@@ -157,7 +157,7 @@ async def connect_to_graph(
     options: EntraOptions,
     application_id: str,
     secret: str,
-    access: HttpAccess,
+    access: HttpClientSettings,
     transport: httpx.AsyncBaseTransport | None = None,
 ) -> AsyncIterator[Graph]:
     """Connect to Graph as an application of the tenant, using the OAuth 2.0 client credentials grant."""

@@ -12,7 +12,7 @@ from joserfc.errors import JoseError
 from joserfc.jwk import RSAKey
 from structlog.typing import FilteringBoundLogger
 
-from connectors.outgoing import Failover, HttpAccess, ServerFailed, http_client, problem_of
+from connectors.outgoing import Failover, HttpClientSettings, ServerFailed, http_client, problem_of
 from frontends.errors import ConfigurationError
 
 KEPT_S = 86_400.0
@@ -64,7 +64,7 @@ class MicrosoftKeys:
         self,
         discovery: str,
         log: FilteringBoundLogger,
-        access: HttpAccess | None = None,
+        access: HttpClientSettings | None = None,
         *,
         transport: httpx.AsyncBaseTransport | None = None,
         monotonic: Callable[[], float] = time.monotonic,
@@ -72,7 +72,7 @@ class MicrosoftKeys:
         self._discovery = discovery
         self._server = Failover([discovery], "entra_keys")
         self._log = log
-        self._access = access or HttpAccess()
+        self._access = access or HttpClientSettings()
         self._transport = transport
         self._monotonic = monotonic
         self._keys: dict[str, RSAKey] = {}

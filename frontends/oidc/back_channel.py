@@ -8,7 +8,7 @@ from typing import Final, NoReturn
 
 import httpx
 
-from connectors.outgoing import HttpAccess, http_client, problem_of
+from connectors.outgoing import HttpClientSettings, http_client, problem_of
 from frontends.disconnects import ENDED, NO_ANSWER, PARTLY_ENDED, REFUSED, Outcome, deliver
 from frontends.oidc.options import OidcClientOptions
 from frontends.web.signing import SigningKeys
@@ -25,7 +25,7 @@ Signer = Callable[[OidcClientOptions, str, str], str]
 
 
 async def deliver_logouts(
-    site: WebSite, issuer: str, clients: Iterable[OidcClientOptions], keys: SigningKeys, access: HttpAccess
+    site: WebSite, issuer: str, clients: Iterable[OidcClientOptions], keys: SigningKeys, access: HttpClientSettings
 ) -> NoReturn:
     def logout_token(client: OidcClientOptions, subject: str, index: str) -> str:
         now_s = int(site.now_s())

@@ -88,7 +88,7 @@ class PhoneSignIn:
                 has_password = True
                 visit = visit.but(expired=refusal.account.directory_id if refusal else "")
             sign_in = self._sign_in(request, visit, bytes.fromhex(request_id)[:SESSION_BYTES])
-            step = (await sign_in.take(BeginByPhone(method, without_separators(secret) if by_pin else ""))).step
+            step = (await sign_in.submit_step(BeginByPhone(method, without_separators(secret) if by_pin else ""))).step
         except NoDecision as error:
             self.portal.site.log.warning("no_directory", why=str(error))
             return None

@@ -4,7 +4,7 @@ import re
 from collections import defaultdict
 from collections.abc import Iterable, Sequence
 
-from frontends.radius.packets import Attribute, Type, name_of, parts_of, select_attributes
+from frontends.radius.packets import Attribute, Type, name_of, select_attributes, split_vendor_attribute
 
 # Vendors' attributes that hold a pair of a name and a value (`AVPair`): the vendor type by the vendor's number.
 PAIRS = {
@@ -60,7 +60,7 @@ def merge_attributes(*sources: Iterable[Attribute]) -> tuple[Attribute, ...]:
     for source in sources:
         fresh = [*select_attributes(source, lambda part: setting_of(part) not in named)]
         found += fresh
-        named.update(setting_of(part) for each in fresh for part in parts_of(each))
+        named.update(setting_of(part) for each in fresh for part in split_vendor_attribute(each))
     return tuple(found)
 
 
@@ -86,7 +86,7 @@ def find_disputed_labels(groups: Sequence[Iterable[Attribute]]) -> frozenset[str
 
 
 def _parts(attributes: Iterable[Attribute]) -> set[Attribute]:
-    return {part for each in attributes for part in parts_of(each)}
+    return {part for each in attributes for part in split_vendor_attribute(each)}
 
 
 def _label(attribute: Attribute) -> str:

@@ -258,12 +258,12 @@ def name_of(attribute: Attribute) -> bytes:
 def select_attributes(attributes: Iterable[Attribute], is_wanted: Callable[[Attribute], bool]) -> Iterator[Attribute]:
     """Filter attributes. If a Vendor-Specific attribute holds several, each is tested separately."""
     for kind, value in attributes:
-        wanted = [part[1] for part in parts_of((kind, value)) if is_wanted(part)]
+        wanted = [part[1] for part in split_vendor_attribute((kind, value)) if is_wanted(part)]
         if wanted:
             yield kind, wanted[0] + b"".join(part[4:] for part in wanted[1:])
 
 
-def parts_of(attribute: Attribute) -> list[Attribute]:
+def split_vendor_attribute(attribute: Attribute) -> list[Attribute]:
     """Split a Vendor-Specific attribute into the attributes that it holds. Anything else is returned whole."""
     kind, value = attribute
     inner = [*vendor_attributes([attribute], int.from_bytes(value[:4], "big"))]

@@ -5,7 +5,7 @@ from typing import Final
 
 from frontends.addresses import ip_address_in
 from frontends.radius.dictionary import AddressAttribute
-from frontends.radius.packets import Request, Type, name_of, parts_of
+from frontends.radius.packets import Request, Type, name_of, split_vendor_attribute
 from frontends.radius.typed import address_of
 
 LENGTH_MAX: Final = 64
@@ -18,7 +18,9 @@ def user_address(request: Request, attribute: AddressAttribute) -> str:
 
     An attribute such as Cisco-AVPair occurs several times. If it names different addresses, none of them counts.
     """
-    parts = (part for each in request.attributes if each[0] == attribute.key[0] for part in parts_of(each))
+    parts = (
+        part for each in request.attributes if each[0] == attribute.key[0] for part in split_vendor_attribute(each)
+    )
     texts = [_text(*each, attribute) for each in parts if name_of(each) == attribute.key]
     addresses = sorted({found for each in texts if (found := ip_address_in(each))})
     return " ".join(addresses or texts[:1])[:LENGTH_MAX]

@@ -71,7 +71,7 @@ def proofs_of(answered: SignInResult) -> list[str]:
     return [*proofs, "multipleauthn"] if MULTIPLE in proofs else proofs  # Microsoft's name, which Salesforce reads
 
 
-def find_earned_class(classes: Sequence[str], proofs: Collection[str]) -> str | None:
+def find_satisfied_context_class(classes: Sequence[str], proofs: Collection[str]) -> str | None:
     """The first of these authentication context classes that the proofs satisfy, or None."""
     return next((each for each in classes if CLASSES[each] in {NOTHING, *proofs}), None)
 

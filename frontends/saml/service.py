@@ -263,7 +263,7 @@ class SamlPages:
         options = provider.options
         proofs = contexts.proofs_of(answered)
         question = answered.question
-        context_class = contexts.find_earned_class(asked.classes, proofs)
+        context_class = contexts.find_satisfied_context_class(asked.classes, proofs)
         name_id = {"name": question.user, "permanent_id": question.permanent_id}.get(options.name_id)
         wanted = WantedClaims(groups=options.groups)
         if name_id is None:  # only the cluster knows the email address

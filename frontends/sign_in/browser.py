@@ -118,7 +118,7 @@ class BrowserSignIn(SignIn):
         step = await self.assess_requirement(after_failure=False)
         if isinstance(step, Tell) and step.obstacle in {Obstacle.DISABLED, Obstacle.BLOCKED}:
             with suppress(errors.WatchwordError):
-                await self.take(VerifyFactor("-"))
+                await self.submit_step(VerifyFactor("-"))
         return step
 
     async def report_fraud(self) -> bool:

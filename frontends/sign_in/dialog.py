@@ -104,7 +104,7 @@ class SignInDialog:
                 return await self.sign_in.poll(challenge_id, wait_s)
             case SendNewPin():
                 try:
-                    return await self.sign_in.take(step)
+                    return await self.sign_in.submit_step(step)
                 except errors.FailedPrecondition:
                     return self.sign_in.refuse("pins_not_in_use")
             case Ask() | Reject():
@@ -131,7 +131,7 @@ class SignInDialog:
         return outcome
 
     async def _verify(self, step: VerifyFactor) -> StepOutcome:
-        return await self.sign_in.take(step)
+        return await self.sign_in.submit_step(step)
 
     async def _exempt(self) -> StepOutcome | None:
         """A user who can't enter a code may have a bypass that needs none."""
@@ -141,10 +141,10 @@ class SignInDialog:
 
     async def _begin(self, step: BeginByPhone) -> StepOutcome:
         if self.phones is not PhoneOffer.START:
-            return await self.sign_in.take(step)
+            return await self.sign_in.submit_step(step)
         if self.sign_in.proved is Proved.PASSWORD:
             with suppress(errors.WatchwordError):  # for example from an older node; a code may still work
-                outcome = await self.sign_in.take(step)
+                outcome = await self.sign_in.submit_step(step)
                 match outcome.step:
                     case Accept() | Ask(challenge=Challenge()):
                         return outcome
@@ -162,7 +162,7 @@ class SignInDialog:
             return self.sign_in.refuse("method_not_possible" if named else "no_code")
         usable = [] if named else [each for each in await self.offers() if each in methods]
         for method in usable or [max(methods)]:  # if none works, the attempt shows the helpdesk why
-            outcome = await self.sign_in.take(BeginByPhone(method))
+            outcome = await self.sign_in.submit_step(BeginByPhone(method))
             if outcome.challenge.is_open or outcome.challenge.advice not in NOT_POSSIBLE:
                 break
         return outcome

@@ -232,7 +232,7 @@ class GatewayDialog(SignInDialog):
         step = chosen or BeginByPhone("", "" if may_be_passcode(passcode) else passcode)
         if self.phones is not PhoneOffer.NONE and (pin := without_separators(step.pin)).isdigit():
             with suppress(errors.FailedPrecondition, errors.Unexpected):  # an older node
-                outcome = await self.sign_in.take(BeginByPhone(step.method, pin))
+                outcome = await self.sign_in.submit_step(BeginByPhone(step.method, pin))
                 if step.method or outcome.challenge.method != OATH_TOKEN:
                     return outcome
         return await self.second_factor(passcode, "")
@@ -357,7 +357,7 @@ class GatewayDialog(SignInDialog):
 
     async def _verify(self, step: VerifyFactor) -> StepOutcome:
         try:
-            outcome = await self.sign_in.take(step)
+            outcome = await self.sign_in.submit_step(step)
         except NoDecision as why:
             return await self.without_decision(why)
         self.outage.note_answer()

@@ -217,7 +217,7 @@ class SignIn:
         found = await self.await_before_deadline(call)
         return exemption_outcome(Accept(found)) if found.accepted else None
 
-    async def take(self, step: VerifyFactor | BeginByPhone | SendNewPin) -> StepOutcome:
+    async def submit_step(self, step: VerifyFactor | BeginByPhone | SendNewPin) -> StepOutcome:
         """Have the cluster decide a step."""
         match step:
             case VerifyFactor():

@@ -73,7 +73,7 @@ class FormPages(ABC, Generic[AVisit]):
     def go(self, path: str, visit: AVisit) -> Response:
         """Redirect to another page of this site. `path` must never come from the request."""
         answer = RedirectResponse(path, 303)
-        self.visits.keep(answer, visit)
+        self.visits.store_in_cookie(answer, visit)
         return answer
 
     def show(self, page: str, visit: AVisit, **values: Any) -> Response:
@@ -88,7 +88,7 @@ class FormPages(ABC, Generic[AVisit]):
             **values,
         )
         if visit.notice:
-            self.visits.keep(answer, visit.but(notice=""))
+            self.visits.store_in_cookie(answer, visit.but(notice=""))
         return answer
 
     def request_id(self, form: Mapping[str, str], *parts: str) -> str:

@@ -39,7 +39,7 @@ def is_upload(request: Request) -> bool:
     return request.headers.get("content-type", "").lower().startswith("multipart/form-data")
 
 
-async def parts_of(request: Request) -> dict[str, bytes]:
+async def read_multipart_fields(request: Request) -> dict[str, bytes]:
     """The fields of a `multipart/form-data` body, which may include files. Raises FormError."""
     if not is_upload(request):
         raise FormError("not an upload")

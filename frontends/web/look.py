@@ -47,7 +47,7 @@ def template_values(look: Look) -> dict[str, Any]:
     }
 
 
-def look_routes(look: Look) -> list[Route]:
+def make_branding_routes(look: Look) -> list[Route]:
     files = {STYLE: ("text/css", style_of(look.accent).encode())}
     if look.logo:
         files[LOGO] = (look.logo.media_type, look.logo.data)

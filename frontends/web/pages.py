@@ -71,7 +71,7 @@ class RenderedPage(HTMLResponse):
     view: View
 
 
-class Pages:
+class PageRenderer:
     """Renders pages. `shared` has the values that all templates get, such as the organization's name.
 
     With `has_home`, error pages link to the start page: an app installed on a home screen has no Back button.

@@ -7,12 +7,14 @@ from urllib.parse import urlencode
 from starlette.responses import RedirectResponse, Response
 from structlog.typing import FilteringBoundLogger
 
-from frontends.web.pages import Pages, form_action_for
+from frontends.web.pages import PageRenderer, form_action_for
 
 SENT_CHARACTERS_MAX: Final = 512
 
 
-def back_to(pages: Pages, url: str, fields: Mapping[str, str], *, is_posted: bool, has_link: bool = False) -> Response:
+def back_to(
+    pages: PageRenderer, url: str, fields: Mapping[str, str], *, is_posted: bool, has_link: bool = False
+) -> Response:
     """Send the browser to a registered return URL. The application may redirect it anywhere from there.
 
     `has_link`: a page with a link replaces the redirect. A phone's browser may open an app only after a tap.

@@ -199,7 +199,7 @@ async def _verify(context: PageContext, step: PromptStep, *, code: str = "", pas
     outcome = await _earlier_outcome(site, prompt, request_id)
     proved_ms = 0 if outcome is None else prompt.shown_s * 1000
     if outcome is None:
-        decided, _, verification = await _sign_in(context, step, request_id).take(
+        decided, _, verification = await _sign_in(context, step, request_id).submit_step(
             steps.VerifyFactor(code, passkey=passkey)
         )
         assert isinstance(verification, Verification)
@@ -262,7 +262,7 @@ async def _reach(context: PageContext, step: PromptStep, method: str, pin: str =
     asked = question.context + (question.first.nonce if question.first else b"")
     session = context.site.forms.request_id("phone", context.purpose, question.user, asked.hex(), str(step.prompt.turn))
     sign_in = _sign_in(context, step, session=bytes.fromhex(session)[:SESSION_BYTES])
-    outcome = await sign_in.take(steps.BeginByPhone(method, pin))
+    outcome = await sign_in.submit_step(steps.BeginByPhone(method, pin))
     challenge = outcome.challenge
     if challenge.is_open and challenge.method not in BY_PHONE:  # the default method needs no phone
         view = PASSKEY if challenge.method == PASSKEY else step.prompt.view
@@ -329,7 +329,9 @@ async def _change_pin(context: PageContext, step: AskNewPin, form: Mapping[str, 
         return _show_new_attempt(context, step, said("Enter your new PIN twice, and the next code."))
     request_id = context.site.forms.request_id("pin", step.prompt.attempt.hex(), code, new_pin)
     if await _earlier_outcome(context.site, step.prompt, request_id) is None:
-        decided = (await _sign_in(context, step, request_id).take(steps.SendNewPin(step.passcode, code, new_pin))).step
+        decided = (
+            await _sign_in(context, step, request_id).submit_step(steps.SendNewPin(step.passcode, code, new_pin))
+        ).step
         if not isinstance(decided, steps.Accept):
             return _show_new_attempt(context, step, PIN_REFUSED if isinstance(decided, steps.Ask) else TRY_AGAIN)
         _keep_outcome(context.site, ACCEPTED.encode(), request_id)

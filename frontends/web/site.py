@@ -25,7 +25,7 @@ from frontends.sign_in.cluster import Storage
 from frontends.sign_in.sign_in import SignInAddress
 from frontends.web.forms import FormSealer
 from frontends.web.languages import said
-from frontends.web.pages import Pages
+from frontends.web.pages import PageRenderer
 from frontends.web_applications import SESSION_LIFETIME_S
 from watchword.access import AccessContext
 
@@ -53,7 +53,7 @@ class WebSite:
     directory: Path
     cluster: ProtocolCluster
     sign_ins: WebSignIns
-    pages: Pages
+    pages: PageRenderer
     forms: FormSealer
     log: FilteringBoundLogger
     now_s: Callable[[], float] = time.time

@@ -39,7 +39,7 @@ class Visits(Generic[AVisit]):
     def read_visit(self, request: Request) -> AVisit:
         return self._forms.open(self._service, request.cookies.get(self._cookie, ""), self._kind) or self._kind()
 
-    def keep(self, answer: Response, visit: AVisit) -> None:
+    def store_in_cookie(self, answer: Response, visit: AVisit) -> None:
         """Store the visit in the response's cookie, or delete the cookie if the visit is empty."""
         if visit == self._kind():
             forget(answer, self._cookie, self._path)

@@ -14,7 +14,7 @@ from starlette.types import ASGIApp
 from frontends.errors import ConfigurationError
 from frontends.web.forms import FormError
 from frontends.web.languages import said
-from frontends.web.look import look_routes
+from frontends.web.look import make_branding_routes
 from frontends.web.site import WebService, WebSite
 from frontends.web_server.configuration import Configuration
 from frontends.web_server.guard import Guard
@@ -118,7 +118,7 @@ def application(
         routes=[
             Route("/health", health),
             Route("/static/{name}", static),
-            *look_routes(configuration.look),
+            *make_branding_routes(configuration.look),
             *(route for service in services for route in service.routes),
         ],
         exception_handlers={

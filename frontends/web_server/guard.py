@@ -19,7 +19,7 @@ from frontends.addresses import Host, Network
 from frontends.web import languages
 from frontends.web.languages import said
 from frontends.web.limits import RateLimit
-from frontends.web.pages import POLICY, Pages
+from frontends.web.pages import POLICY, PageRenderer
 from frontends.web.site import IS_OWN_ADDRESS, WebService
 
 BODY_BYTES_MAX = 64 << 10
@@ -65,7 +65,7 @@ class Guard:
         *,
         base: str,
         services: Sequence[WebService],
-        pages: Pages,
+        pages: PageRenderer,
         proxies: Iterable[Network],
         posts_per_second: int,
         log: FilteringBoundLogger,

@@ -21,7 +21,7 @@ from frontends.web import languages
 from frontends.web.forms import FormSealer
 from frontends.web.limits import ConnectionLimit
 from frontends.web.look import template_values
-from frontends.web.pages import Pages
+from frontends.web.pages import PageRenderer
 from frontends.web.site import WebSite
 from frontends.web_server.application import application, services_of
 from frontends.web_server.configuration import Configuration
@@ -117,12 +117,14 @@ def site_of(configuration: Configuration, client: Client, log: FilteringBoundLog
     )
 
 
-def pages_of(configuration: Configuration) -> Pages:
+def pages_of(configuration: Configuration) -> PageRenderer:
     languages.use_added(configuration.translations)
     options = configuration.options
     has_home = options.app is not None
     has_portal = options.portal is not None or options.portal_elsewhere
-    return Pages(**template_values(configuration.look), pins=options.pins, has_home=has_home, has_portal=has_portal)
+    return PageRenderer(
+        **template_values(configuration.look), pins=options.pins, has_home=has_home, has_portal=has_portal
+    )
 
 
 async def follow_status(client: Client, site: WebSite) -> None:

@@ -9,7 +9,7 @@ import httpx
 import pytest
 
 from connectors.configuration import make_trust_context
-from connectors.outgoing import HttpAccess, http_client, problem_of
+from connectors.outgoing import HttpClientSettings, http_client, problem_of
 from tests.support.debian_packages import program
 from tools.install.ask_services import _acme_directory
 
@@ -77,22 +77,24 @@ async def is_trusted(url, access):
 async def test_a_connection_trusts_its_ca_file_and_nothing_else(tmp_path, monkeypatch):
     company = tmp_path / "company.pem"
     async with https_server(tmp_path) as url:
-        assert not await is_trusted(url, HttpAccess(tls=ssl.create_default_context(cafile=company))), "a tidy CA"
-        assert await is_trusted(url, HttpAccess(tls=make_trust_context(company.name, tmp_path, ""))), (
+        assert not await is_trusted(url, HttpClientSettings(tls=ssl.create_default_context(cafile=company))), (
+            "a tidy CA"
+        )
+        assert await is_trusted(url, HttpClientSettings(tls=make_trust_context(company.name, tmp_path, ""))), (
             "the CA was refused"
         )
         assert await _acme_directory(url, company.read_bytes()) == DOCUMENT
-        assert not await is_trusted(url, HttpAccess(tls=make_trust_context("", tmp_path, "")))
+        assert not await is_trusted(url, HttpClientSettings(tls=make_trust_context("", tmp_path, "")))
         monkeypatch.setenv("SSL_CERT_FILE", str(company))
-        assert not await is_trusted(url, HttpAccess(tls=make_trust_context("other.pem", tmp_path, "")))
+        assert not await is_trusted(url, HttpClientSettings(tls=make_trust_context("other.pem", tmp_path, "")))
 
 
 async def test_without_a_ca_file_and_for_a_proxy_the_systems_cas_count(tmp_path, monkeypatch):
     async with https_server(tmp_path) as url:
-        through_proxy = url.replace("https", "http"), HttpAccess(url)
+        through_proxy = url.replace("https", "http"), HttpClientSettings(url)
         assert not await is_trusted(*through_proxy)
         monkeypatch.setenv("SSL_CERT_FILE", str(tmp_path / "company.pem"))
         assert await is_trusted(*through_proxy)
-        assert await is_trusted(url, HttpAccess())
-        assert await is_trusted(url, HttpAccess(tls=make_trust_context("", tmp_path, "")))
+        assert await is_trusted(url, HttpClientSettings())
+        assert await is_trusted(url, HttpClientSettings(tls=make_trust_context("", tmp_path, "")))
         assert await _acme_directory(url, None) == DOCUMENT

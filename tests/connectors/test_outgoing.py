@@ -12,7 +12,15 @@ import pytest
 
 from connectors.errors import ConfigurationError
 from connectors.mail.options import OauthOptions
-from connectors.outgoing import SLOW, Failover, HttpAccess, NoServerAnswered, http_access, http_client, problem_of
+from connectors.outgoing import (
+    SLOW,
+    Failover,
+    HttpClientSettings,
+    NoServerAnswered,
+    http_access,
+    http_client,
+    problem_of,
+)
 from connectors.reporting import current_report
 from tests.support.peers import faulty_peer
 
@@ -63,7 +71,7 @@ async def test_which_requests_use_the_proxy(
         for name, value in variables.items():
             monkeypatch.setenv(name, value.format(proxy))
         with faulty_peer("refuses") as peer:
-            async with http_client(HttpAccess(option.format(proxy))) as client:
+            async with http_client(HttpClientSettings(option.format(proxy))) as client:
                 with pytest.raises(httpx.HTTPError) as failure:
                     await client.get(f"{scheme}://127.0.0.1:{peer.port}/")
     assert bool(heads) is is_proxied
@@ -79,14 +87,17 @@ def test_an_unusable_proxy_is_refused_without_its_password(monkeypatch: pytest.M
 
 async def test_neither_redirects_nor_cookies_are_followed() -> None:
     response = b"HTTP/1.1 302 Found\r\nLocation: /other\r\nSet-Cookie: a=b\r\nConnection: close\r\n\r\n"
-    async with http_server(response) as (url, heads), http_client(HttpAccess()) as client:
+    async with http_server(response) as (url, heads), http_client(HttpClientSettings()) as client:
         assert [(await client.get(url)).status_code for _ in range(2)] == [302, 302]
     assert "cookie" not in heads[1].lower()
 
 
 @pytest.mark.parametrize("beginning", [b"HTTP/1.1 200 OK\r\nServer: ", b"HTTP/1.1 200 OK\r\n\r\n"])
 async def test_a_response_that_never_ends_times_out(beginning: bytes) -> None:
-    async with http_server(beginning, trickles=True) as (url, _), http_client(HttpAccess(timeout_s=0.3)) as client:
+    async with (
+        http_server(beginning, trickles=True) as (url, _),
+        http_client(HttpClientSettings(timeout_s=0.3)) as client,
+    ):
         with pytest.raises(httpx.TimeoutException):
             await client.get(url)
 

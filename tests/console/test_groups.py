@@ -4,7 +4,7 @@ import json
 
 import pytest
 
-from connectors.directory.group_names import parts_of
+from connectors.directory.group_names import build_group_list_parts
 from connectors.ldap_entries import LdapEntry
 from frontends.console.notices import WRONG
 from tests.support.console.desk import Desk, desk, text_of
@@ -64,7 +64,7 @@ async def test_the_pickers_offer_unused_directory_groups_and_forms_refuse_other_
     connector = await Connector.of(desk.cluster)
     await connector.store_groups({}, [])
     names = ["VPN", "Accounting", *(f"App-VPN-{number}" for number in range(40))]
-    parts, _ = parts_of(LdapEntry(f"cn={each}", {"cn": (each.encode(),)}) for each in names)
+    parts, _ = build_group_list_parts(LdapEntry(f"cn={each}", {"cn": (each.encode(),)}) for each in names)
     await desk.cluster.role("connector").put_group_names(connector.lease, dict(enumerate(parts)), is_complete=True)
     found = [each["value"] for each in (await desk.get("/choices?kind=groups&text=vpn")).json()["choices"]]
     assert (found[:3], len(found)) == (["directory:VPN", "local:vpn", "directory:App-VPN-0"], 30)

@@ -11,7 +11,7 @@ from hypothesis import strategies as st
 from datastore.backups.listing import ArchiveFile, BackupFile, IncarnationFiles
 from datastore.backups.names import backup_name, parse_backup_name
 from datastore.backups.retention import Evidence, KeepNumbers, Reason, plan_pruning
-from datastore.backups.verification_record import Takeover
+from datastore.backups.verification_record import IncarnationChange
 from datastore.header import Identity
 from tests.support.datastore.sample import IDENTITY
 
@@ -115,7 +115,7 @@ def test_another_incarnation_stays_whole_until_its_last_use_has_expired():
     assert deleted([first, incarnation([2, 1, 0], 2)], THREE_DAYS) == set()
     holdings = [first, second, incarnation([2, 1, 0], 3)]
     assert deleted(holdings, THREE_DAYS) == {each.path for each in (*first.backups, *first.archives)}
-    assert deleted(holdings, THREE_DAYS, takeovers=[Takeover(1, 3, ago_ms(2))]) == set()
+    assert deleted(holdings, THREE_DAYS, takeovers=[IncarnationChange(1, 3, ago_ms(2))]) == set()
     assert deleted(holdings, THREE_DAYS, running=[first.name]) == set()
     assert deleted(holdings, THREE_DAYS, loss_ms=ago_ms(1)) == set()
 

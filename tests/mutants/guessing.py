@@ -39,7 +39,7 @@ MUTANTS = (
           "a free guess")),
     *_of(ENDS, "services/test_pins.py::test_a_passcode_counts_once_at_nodes_that_have_all_cached_the_pin",
          ("guess-provisional", authentication.rehash_failure, "old, new)", "old, old)", "counted again"),
-         ("guess-each-cache", SignIns._check_from_memory, "return None", "pass", "counted again")),
+         ("guess-each-cache", SignIns._check_splits_in_cache, "return None", "pass", "counted again")),
     *_of(BLIND, "ldap_proxy/test_proxy.py::test_a_remembered_code_cannot_be_guessed_during_a_long_lock",
          ("guess-remembered", Binds._check, ", remember_s=0", "", "a free guess")),
     *_of(BLIND, f"{_CALLS}a_locked_user_gets_the_same_answers_for_right_and_wrong[long-resync_token-False]",

@@ -18,9 +18,10 @@ _RECORDED, _TRUSTED = "another application was recorded", "apply has trusted it"
 # fmt: off
 MUTANTS = (
     *_of(OWN, f"{_TEST}no_request_passes_a_deny_rule_or_the_permitted_groups",
-         ("program-names-itself", requests.confine, "request.client.CopyFrom(confined)", "pass", "has escaped"),
+         ("program-names-itself", requests.overwrite_claimed_application, "request.client.CopyFrom(confined)", "pass",
+          "has escaped"),
          ("program-on-stream", AuthenticationService._begin_streamed_request,
-          "confine(self._gateway.state, identity, request)", "pass",
+          "overwrite_claimed_application(self._gateway.state, identity, request)", "pass",
           _RECORDED)),
     *_of(OWN, f"{_TEST}apply_does_not_rely_on_the_node_that_got_the_request",
          ("program-unconfined", State._run_handler, "if Role.PROGRAM in roles", "if False", _TRUSTED),

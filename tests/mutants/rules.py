@@ -118,7 +118,10 @@ RULES = (
     ),
     _row("never_end", BINDS, editing(deciding.decide, " & holds[4]", ""), "enforcement:a_rule_ends"),
     _row(
-        "cover_the_portal", BINDS, _never(deciding.RuleIndex.for_application, "application in OWN_APPLICATIONS"), _OWN
+        "cover_the_portal",
+        BINDS,
+        _never(deciding.RuleIndex.rules_for_application, "application in OWN_APPLICATIONS"),
+        _OWN,
     ),
     _row("anyone_is_the_portal", CLAIMS, _never(enforcement.place_of, "application in OWN_APPLICATIONS"), _OWN),
     _row(

@@ -42,7 +42,7 @@ _ROWS = {
         ("empty_name_id", _ACCEPT, "claims.lacks_email", "False"),
     ],
     ("responses", "only_a_passkey_is_reported_as_phishing_resistant", _UNTRUE): [
-        ("any_class", contexts.find_earned_class, "CLASSES[each] in {NOTHING, *proofs}", "True"),
+        ("any_class", contexts.find_satisfied_context_class, "CLASSES[each] in {NOTHING, *proofs}", "True"),
         ("cookie_as_passkey", claims.amr_of, "answered.remembered_s", "False"),
     ],
     ("responses", "force_authn_ignores_a_remembered_browser", "a cookie would do"): [

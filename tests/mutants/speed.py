@@ -6,7 +6,7 @@ from cluster.node.pace import Pace
 from cluster.node.progress import ProgressDeadline
 from cluster.node.storage.data_files import DataFiles
 from cluster.raft.follower import Follower
-from cluster.state.core.term_index import TermIndex
+from cluster.state.core.term_index import SecondaryIndex
 from cluster.state.sign_in.continuations import limits_at
 from tests.mutants.credentials import editing
 from tests.mutants.mutant import Mutant, Test
@@ -64,7 +64,7 @@ _RECOVERY = (
     ),
     (
         "copies_share_an_index",
-        editing(TermIndex.copy, "set(keys)", "keys"),
+        editing(SecondaryIndex.copy, "set(keys)", "keys"),
         "state/test_copies.py::test_a_change_of_one_state_reaches_no_record_order_or_index_of_the_other",
         "the copy has changed",
     ),

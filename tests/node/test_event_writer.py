@@ -115,7 +115,7 @@ def test_each_event_is_written_exactly_once_despite_crashes_and_disk_errors(
                 history.events.write_out(sync=True)
                 history.files.space_bytes = None
     assert history.events.write_out(sync=True)
-    assert history.events.waiting == 0
+    assert history.events.unsynced_count == 0
     assert events_in(history.files, DIRECTORY) == expected(history.applied)
     assert not [line for line in lines_in(history.files, DIRECTORY) if line.kind == Note.GAP or line.why]
 
@@ -170,10 +170,10 @@ def test_a_full_disk_is_reported_and_no_event_is_lost() -> None:
     assert not events.write_out(sync=True)
     assert "cannot write" in events.trouble
     assert [line["event"] for line in log] == ["events_not_written"], "logged once a minute, not at each attempt"
-    assert events.waiting == len(expected(29))
+    assert events.unsynced_count == len(expected(29))
     files.space_bytes = None
     assert events.write_out(sync=True)
-    assert (events.trouble, events.waiting) == ("", 0)
+    assert (events.trouble, events.unsynced_count) == ("", 0)
     assert log[-1]["event"] == "events_written_again"
     assert events_in(files, DIRECTORY) == expected(29)
 
@@ -191,7 +191,7 @@ def test_a_full_queue_makes_the_loop_write_itself() -> None:
     files = memory()
     events = writer(files, DIRECTORY, waiting_max=50)
     apply(events, *range(2, 200))
-    assert events.waiting <= 51
+    assert events.unsynced_count <= 51
     events.write_out(sync=True)
     assert events_in(files, DIRECTORY) == expected(199)
 

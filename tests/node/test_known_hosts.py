@@ -5,14 +5,14 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Callable
 
-from cluster.raft.known_hosts import KnownHosts
+from cluster.raft.known_hosts import UnknownHostLimiter
 from tests.node.endpoints import MEMBERS, Endpoint, end, start, until
 
 __all__ = ["start"]
 
 
 def test_strangers_share_a_rate_and_a_member_s_machine_needs_none() -> None:
-    hosts = KnownHosts(at_once=3, a_second=2.0)
+    hosts = UnknownHostLimiter(at_once=3, a_second=2.0)
     assert [hosts.admits("a", 0.0) for _ in range(5)] == [True, True, True, False, False]
     assert [hosts.admits("b", 1.0) for _ in range(3)] == [True, True, False]
     hosts.add("a")

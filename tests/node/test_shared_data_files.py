@@ -14,7 +14,7 @@ def test_a_download_finishes_although_newer_data_files_were_written(tmp_path: Pa
     stage = Stage(opened(path), path, FullDisk())
     stage.advance(1)
     assert stage.write()
-    asked, got = stage.data_files.latest(), b""
+    asked, got = stage.data_files.latest_snapshot_meta(), b""
     assert asked is not None
     part = asked.size_bytes // 5 + 1
     while len(got) < asked.size_bytes:

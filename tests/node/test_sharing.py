@@ -6,7 +6,7 @@ from pathlib import Path
 import pytest
 
 from cluster.node.backup.mounts import Mounts, parse_mount_table
-from cluster.node.backup.sharing import RECENT_MS, FolderKind, check_folder
+from cluster.node.backup.sharing import RECENT_MS, FolderKind, renew_mark_and_classify_folder
 from cluster.node.cluster_views import surviving_point_ms
 from cluster.state.clients.commands import AcquireLease, RenewLease
 from cluster.state.clients.records import LEASES
@@ -17,13 +17,13 @@ from watchword.v1.site_pb2 import OffsiteCopy
 def test_only_a_recent_mark_of_another_member_proves_a_shared_folder(tmp_path: Path) -> None:
     share, own_disk = str(tmp_path), tmp_path / "own"
     own_disk.mkdir()
-    assert check_folder(share, "removed", ["a"], 0) is FolderKind.LOCAL
-    assert check_folder(share, "a", ["b", "c"], 0) is FolderKind.LOCAL
-    assert check_folder(share, "b", ["a", "c"], 0) is FolderKind.SHARED
-    assert check_folder(str(own_disk), "c", ["a", "b"], 0) is FolderKind.LOCAL
-    assert check_folder(share, "a", ["b", "c"], RECENT_MS) is FolderKind.LOCAL, "an old mark counts"
-    assert check_folder(share, "b", ["a", "c"], RECENT_MS) is FolderKind.SHARED
-    assert check_folder(f"{share}/missing", "a", ["b"], 0) is FolderKind.UNWRITABLE
+    assert renew_mark_and_classify_folder(share, "removed", ["a"], 0) is FolderKind.LOCAL
+    assert renew_mark_and_classify_folder(share, "a", ["b", "c"], 0) is FolderKind.LOCAL
+    assert renew_mark_and_classify_folder(share, "b", ["a", "c"], 0) is FolderKind.SHARED
+    assert renew_mark_and_classify_folder(str(own_disk), "c", ["a", "b"], 0) is FolderKind.LOCAL
+    assert renew_mark_and_classify_folder(share, "a", ["b", "c"], RECENT_MS) is FolderKind.LOCAL, "an old mark counts"
+    assert renew_mark_and_classify_folder(share, "b", ["a", "c"], RECENT_MS) is FolderKind.SHARED
+    assert renew_mark_and_classify_folder(f"{share}/missing", "a", ["b"], 0) is FolderKind.UNWRITABLE
 
 
 def test_strange_marks_prove_nothing_and_no_link_is_followed(tmp_path: Path) -> None:
@@ -32,7 +32,10 @@ def test_strange_marks_prove_nothing_and_no_link_is_followed(tmp_path: Path) -> 
         (tmp_path / f".watchword-node-{name}").symlink_to(other)
     os.mkfifo(tmp_path / ".watchword-node-c")
     (tmp_path / ".watchword-node-d").mkdir()
-    assert (check_folder(str(tmp_path), "a", ["b", "c", "d"], 0), other.read_text()) == (FolderKind.LOCAL, "1")
+    assert (renew_mark_and_classify_folder(str(tmp_path), "a", ["b", "c", "d"], 0), other.read_text()) == (
+        FolderKind.LOCAL,
+        "1",
+    )
 
 
 @pytest.mark.parametrize(
@@ -50,7 +53,7 @@ def test_strange_marks_prove_nothing_and_no_link_is_followed(tmp_path: Path) -> 
 def test_the_only_node_needs_a_mounted_network_share(tmp_path: Path, mounted: str, fstab: str, expected: str) -> None:
     (folder := tmp_path / "a share/backups").mkdir(parents=True)
     mounts = Mounts(*(parse_mount_table(each.format(f"{tmp_path}/a\\040share")) for each in (mounted, fstab)))
-    assert check_folder(str(folder), "a", [], 0, mounts_of=lambda _: mounts) == expected
+    assert renew_mark_and_classify_folder(str(folder), "a", [], 0, mounts_of=lambda _: mounts) == expected
 
 
 def test_the_recovery_point_counts_only_copies_that_survive() -> None:

@@ -32,7 +32,7 @@ def test_a_new_data_file_is_read_back_published_and_known(stages: list[Stage]) -
     assert stage.names() == {"mfa.data", "mfa.data.1"}
     assert stage.published == [1], "the journal reaches back to the oldest generation"
     assert stage.data_files.current.position.index == 5
-    assert stage.data_files.latest() is not None
+    assert stage.data_files.latest_snapshot_meta() is not None
     stage.close()
     again = opened(stage.directory)
     assert (again.data_file.position.index, again.state.running_digest) == (5, stage.node.state.running_digest)
@@ -78,7 +78,7 @@ def test_hazard_08_a_full_disk_fails_the_node_and_keeps_the_data_file(stages: li
 
 
 def parts(giver: Stage, size: int = 700) -> tuple[SnapshotMeta, list[tuple[int, bytes]]]:
-    meta = giver.data_files.latest()
+    meta = giver.data_files.latest_snapshot_meta()
     assert meta is not None
     found: list[tuple[int, bytes]] = []
     for offset in range(0, meta.size_bytes, size):
@@ -224,7 +224,7 @@ def test_the_data_file_before_the_current_one_can_still_be_read(stages: list[Sta
     answers: list[bytes | None] = []
     metas = []
     for _ in range(3):
-        meta = stage.data_files.latest()
+        meta = stage.data_files.latest_snapshot_meta()
         assert meta is not None
         metas.append(meta)
         stage.advance(1)
@@ -307,7 +307,7 @@ def test_a_received_snapshot_replaces_a_damaged_data_file(stages: list[Stage]) -
     giver, taker = stages
     giver.advance(6)
     assert giver.write()
-    meta = giver.data_files.latest()
+    meta = giver.data_files.latest_snapshot_meta()
     assert meta is not None
     damage_header(taker.directory / "mfa.data")
 

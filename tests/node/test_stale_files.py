@@ -24,7 +24,7 @@ from datastore.keys import KeyRing
 from tests.support.long import long_except
 from tests.support.node.stopped import KEK, KEYS, NOW, stopped_node
 from tools.backup.listing import find_leftover_files, list_backups, plan_directory
-from tools.restore.timed_files import TimedFiles
+from tools.restore.timed_files import FilesWithTimeout
 
 KEEP_ONE = KeepNumbers(hourly=1, daily=0, weekly=0, monthly=0)
 HOUR_MS = 3_600_000
@@ -54,7 +54,7 @@ def restore(node, share, files=None):
 
 
 def restore_with_time_limits(node, share):
-    return restore(node, share, TimedFiles())
+    return restore(node, share, FilesWithTimeout())
 
 
 def verify(node, share):

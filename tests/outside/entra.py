@@ -7,13 +7,13 @@ from contextlib import asynccontextmanager
 from pathlib import Path
 
 from cluster.node.logs import make_logger
-from connectors.outgoing import HttpAccess, http_client
+from connectors.outgoing import HttpClientSettings, http_client
 from frontends.entra.graph import Graph
 from frontends.entra.hint_keys import MicrosoftKeys
 from tests.outside.adapter import TIMEOUT_S, Client, Connection, reported
 from watchword.errors import Unavailable
 
-ACCESS = HttpAccess("none", ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT), TIMEOUT_S)
+ACCESS = HttpClientSettings("none", ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT), TIMEOUT_S)
 
 
 @asynccontextmanager

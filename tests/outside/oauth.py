@@ -7,13 +7,13 @@ from pathlib import Path
 
 from connectors.mail.access_tokens import AccessTokens
 from connectors.mail.errors import MailServerUnavailable
-from connectors.outgoing import HttpAccess
+from connectors.outgoing import HttpClientSettings
 from tests.outside.adapter import TIMEOUT_S, Client, Connection
 
 
 @asynccontextmanager
 async def client(ports: list[int], _directory: Path) -> AsyncIterator[Client]:
-    access = HttpAccess("none", ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT), TIMEOUT_S)
+    access = HttpClientSettings("none", ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT), TIMEOUT_S)
     tokens = AccessTokens(f"http://127.0.0.1:{ports[0]}/token", lambda _now_s: {"client_id": "a"}, access)
     problem = ""
 

@@ -6,7 +6,7 @@ from contextlib import asynccontextmanager
 from pathlib import Path
 from unittest.mock import patch
 
-from connectors.outgoing import HttpAccess
+from connectors.outgoing import HttpClientSettings
 from connectors.push.keys import PushKey
 from connectors.push.messages import Fate, Messages
 from connectors.push.options import Options
@@ -16,7 +16,7 @@ from tests.support.push.push_service import CONTACT, Phone
 
 @asynccontextmanager
 async def client(ports: list[int], _directory: Path) -> AsyncIterator[Client]:
-    access = HttpAccess("none", ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT), TIMEOUT_S)
+    access = HttpClientSettings("none", ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT), TIMEOUT_S)
     messages = Messages(Options(profile="", contact=CONTACT), access)
 
     async def request() -> bool:

@@ -10,7 +10,7 @@ from pathlib import Path
 
 import structlog
 
-from agent.machine.client_files import making_files
+from agent.machine.client_files import stage_client_files
 from connectors.jobs import Report, serve_jobs
 from connectors.voice.configuration import load_configuration
 from connectors.voice.running import run
@@ -102,7 +102,7 @@ async def office(directory: Path) -> AsyncIterator[Office]:
             found.rung.append(number)
 
         telephones = await stack.enter_async_context(Telephones.open(HOST, on_call=on_call))
-        with making_files(directory / "client", "phones") as made:
+        with stage_client_files(directory / "client", "phones") as made:
             answer = await operator.add_client("phones", [ROLE_CALLER], made.request)
             made.finish(answer.certificate_chain, answer.root_certificate, cluster.profile.endpoints)
         await operator.set_countries([Country(country="DE", calls=True, texts=True, home=True)])

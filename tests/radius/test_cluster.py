@@ -15,7 +15,7 @@ from pathlib import Path
 
 import pytest
 
-from agent.machine.client_files import making_files
+from agent.machine.client_files import stage_client_files
 from factors.ms_chap import response_of
 from frontends.sign_in.cluster import WatchwordCluster
 from tests.radius.ms_chap import hidden_request
@@ -189,7 +189,7 @@ async def certificate(site: Site, directory: Path, *roles: Role.ValueType) -> As
     """A client with a new certificate for a front end that has these further roles."""
     name = f"radius-{secrets.token_hex(4)}"
     async with site.cluster.client(timeout_s=20.0) as operator:
-        with making_files(directory / name, name) as made:
+        with stage_client_files(directory / name, name) as made:
             answer = await operator.add_client(name, [ROLE_FRONTEND, *roles], made.request)
             made.finish(answer.certificate_chain, answer.root_certificate, site.cluster.profile.endpoints)
     async with Client(load_profile(directory / name / "client.toml"), timeout_s=20.0) as added:

@@ -151,7 +151,7 @@ class SnapshotStore:
         self.meta = SnapshotMeta(at.index, term, at.stamp_ms, at.running_digest, len(self.data), name)
         return self.meta
 
-    def latest(self) -> SnapshotMeta | None:
+    def latest_snapshot_meta(self) -> SnapshotMeta | None:
         return self.meta
 
     def read(self, meta: SnapshotMeta, offset: int, length: int, done: Callable[[bytes | None], None]) -> None:

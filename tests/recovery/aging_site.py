@@ -46,7 +46,7 @@ from datastore.keys import KeyRing, new_kek
 from datastore.recipients import OpeningKeys, new_recovery_key, recipient_text
 from datastore.segment import JournalEntry
 from tests.support.node.archive_stage import Clock, Worker
-from tools.backup.incoming_backup import PART_BYTES_MAX, IncomingBackup, target_of
+from tools.backup.incoming_backup import PART_BYTES_MAX, IncomingBackup, resolve_backup_target
 from tools.backup.verification import note_verification
 from tools.restore.break_in import make_new_keys
 from tools.restore.restore_keys import RestoreKeys
@@ -217,14 +217,14 @@ class AgingSite:
             log=self.log,
         )
         made = node.write(self.state.snapshot(), (self.recovery_key.recipient,), lambda: None)
-        receiving = IncomingBackup(BackupFiles(), target_of(str(self.share / name), replace=True), "manual")
+        receiving = IncomingBackup(BackupFiles(), resolve_backup_target(str(self.share / name), replace=True), "manual")
         receiving.take_message(CreateBackupResponse(description=description_of(made.view)))
         for at in range(0, made.view.size_bytes, PART_BYTES_MAX):
             receiving.take_message(CreateBackupResponse(data=made.file.read_at(at, PART_BYTES_MAX)))
         made.file.close()
         receiving.take_message(CreateBackupResponse(end=BackupEnd(sha256=made.view.sha256)))
         receiving.verify(None)
-        note_verification(path := receiving.give_name(), made.view.digest.hex(), opened=False)
+        note_verification(path := receiving.rename_into_place(), made.view.digest.hex(), opened=False)
         return path
 
     def rotate_key(self):

@@ -76,8 +76,8 @@ async def test_adding_a_rule_that_only_lists_methods_admits_nothing_new(org: Org
             access = random.choice([NO_ACCESS, PageAccess(methods=random.choice(OF_APPLICATIONS))])
             found = []
             for index in indexes:
-                groups = index.for_groups([member])
-                user = UserFacts(index.users.free, groups, index.for_groups([maybe]) & ~groups)
+                groups = index.rules_for_groups([member])
+                user = UserFacts(index.users.free, groups, index.rules_for_groups([maybe]) & ~groups)
                 verdict = decide(index, application, user, address, org.node.now_ms, lenient=lenient)
                 found.append(admitted(org, enforcement.narrow_verdict(verdict, access).rule, asks))
             case = (rules, added, application, member, maybe, address, lenient, getattr(access, "methods", None))

@@ -73,7 +73,7 @@ class App(Driver):
         result = self.run(Activate(code, credential, DOMAIN), client=RELAY, request_id=request_id)
         if result.token_id:
             visit = app_devices.visit_of(self.state, RELAY, request_id, result.token_id)
-            self.visits[result.token_id] = app_devices.parts_of(visit).digest
+            self.visits[result.token_id] = app_devices.split_visit_secret(visit).digest
         return result
 
     def device(self, user_id: str = "anna") -> str:
@@ -92,7 +92,7 @@ class App(Driver):
         result = self.run(OpenVisit(device, challenge), client=RELAY, request_id=request_id, generated=facts)
         if result.token_id:
             visit = app_devices.visit_of(self.state, RELAY, request_id, device)
-            self.visits[device] = app_devices.parts_of(visit).digest
+            self.visits[device] = app_devices.split_visit_secret(visit).digest
         return result
 
     def begin(

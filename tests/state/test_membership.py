@@ -167,9 +167,9 @@ def test_a_transfer_of_leadership_needs_another_voter(driver: Driver) -> None:
     assert driver.run(TransferLeadership(""), generated=FIRST.encode()).field == "only_voter"
     second = joined(driver, 1)
     assert driver.run(TransferLeadership("ff" * 16), generated=FIRST.encode()).field == "not_a_voter"
-    assert member_reads.transfer(driver.state) is None
+    assert member_reads.latest_leadership_transfer(driver.state) is None
     assert driver.run(TransferLeadership(second), generated=FIRST.encode()).code is Code.OK
-    wish = member_reads.transfer(driver.state)
+    wish = member_reads.latest_leadership_transfer(driver.state)
     assert wish is not None
     assert driver.run(TransferLeadership(second), generated=b"\xff").field == "generated"
     assert (wish.from_member, wish.to_member, wish.asked_ms) == (FIRST, second, driver.now_ms)

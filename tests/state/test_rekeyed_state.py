@@ -22,7 +22,7 @@ from cluster.state.clients.records import CONNECTORS, ISSUING_KEY, Connector, Is
 from cluster.state.core.results import Code
 from cluster.state.core.store import REQUEST_KEY, SINGLE, TABLES
 from cluster.state.invariants import find_violations
-from cluster.state.rekeyed_state import NewKeys, rekey, signing_keys
+from cluster.state.rekeyed_state import NewKeys, list_signing_key_names, rekey
 from cluster.state.site import contents, saml_keys
 from cluster.state.site.commands import AcknowledgeProblem, ChangeSamlKey, RecordKit
 from cluster.state.site.records import GENERATED, KEPT_SECRETS, NEEDS, SECRETS, Kit
@@ -110,7 +110,7 @@ def test_every_table_is_classified():
 def test_every_generated_secret_is_classified(site):
     generated = {name.removeprefix(GENERATED) for name in needs(WITH_ACME)["uses"] if name.startswith(GENERATED)}
     assert generated == TRUSTED | INTERNAL
-    assert {name.removeprefix(GENERATED) for name in signing_keys(site.state)} == TRUSTED
+    assert {name.removeprefix(GENERATED) for name in list_signing_key_names(site.state)} == TRUSTED
 
 
 def test_no_internal_key_stays_anywhere_and_other_secrets_are_unchanged(site):

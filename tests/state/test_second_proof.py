@@ -127,7 +127,7 @@ def test_an_emailed_code_confirms_only_its_own_session():
     assert cluster.ok(ConfirmByMail(other, code), client=PORTAL).reason is Reason.WRONG
     assert cluster.ok(ConfirmByMail(own, code), client=PORTAL).reason is Reason.ACCEPTED
     assert added_by(cluster, cluster.add_passkey(own).token_id) is AddedBy.TWO_PROOFS
-    assert second_proof.available(cluster.state, "anna") == (SecondProof.PASSKEY,)
+    assert second_proof.list_available_proofs(cluster.state, "anna") == (SecondProof.PASSKEY,)
 
 
 def test_emailed_codes_are_limited_and_do_not_wait_for_ever():

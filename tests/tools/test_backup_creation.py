@@ -63,7 +63,7 @@ def test_an_invalid_recipient_is_refused_with_an_explanation(tmp_path: Path) -> 
     (tmp_path / "text").write_text("hello")
     for given in ("garbage", str(tmp_path / "text")):
         with pytest.raises(InvalidArgument) as raised:
-            creation.recipient_texts([given])
+            creation.load_recipient_texts([given])
         assert "--recipient" in raised.value.message
         assert "recipient:1:" in raised.value.advice
         assert "restore" not in str(raised.value)

@@ -13,7 +13,7 @@ from tests.support.datastore.memory_files import MemoryFiles
 from tests.support.node.backups import CREATED_MS, PATH, new_files, new_ring, write_backup
 from tests.support.state.fixtures import Driver
 from tests.support.state.populated import busy
-from tools.backup.incoming_backup import BackupTarget, IncomingBackup, target_of
+from tools.backup.incoming_backup import BackupTarget, IncomingBackup, resolve_backup_target
 from watchword.errors import AlreadyExists, InvalidArgument, Unexpected, WatchwordError
 from watchword.v1.backup_pb2 import BackupDescription, BackupEnd, BackupProgress, CreateBackupResponse
 
@@ -66,7 +66,7 @@ def receive(
         for part in PARTS if sent is None else sent:
             receiving.take_message(part)
         receiving.verify(keys)  # type: ignore[arg-type]
-        return receiving.give_name()
+        return receiving.rename_into_place()
     finally:
         receiving.close()
 
@@ -224,7 +224,7 @@ def test_a_symbolic_link_as_target_is_refused(tmp_path: Path) -> None:
     for name, leads_to in (("a", "real"), ("b", "file"), ("c", "nowhere")):
         (tmp_path / name).symlink_to(tmp_path / leads_to)
         with pytest.raises(InvalidArgument, match="symbolic link"):
-            target_of(str(tmp_path / name), replace=True)
+            resolve_backup_target(str(tmp_path / name), replace=True)
 
 
 def test_a_world_writable_directory_is_refused_unless_it_is_sticky(tmp_path: Path) -> None:
@@ -233,31 +233,31 @@ def test_a_world_writable_directory_is_refused_unless_it_is_sticky(tmp_path: Pat
     place.chmod(0o777)
     for target in (place, place / "it.backup"):
         with pytest.raises(InvalidArgument, match="every user"):
-            target_of(str(target))
+            resolve_backup_target(str(target))
     place.chmod(0o1777)
-    assert target_of(str(place)) == BackupTarget(place, None)
+    assert resolve_backup_target(str(place)) == BackupTarget(place, None)
 
 
 def test_an_existing_file_is_replaced_only_with_replace(tmp_path: Path) -> None:
     path = tmp_path / "it.backup"
     path.touch()
     with pytest.raises(AlreadyExists):
-        target_of(str(path))
-    assert target_of(str(path), replace=True) == BackupTarget(tmp_path, "it.backup", replace=True)
+        resolve_backup_target(str(path))
+    assert resolve_backup_target(str(path), replace=True) == BackupTarget(tmp_path, "it.backup", replace=True)
 
 
 @pytest.mark.parametrize("make", [lambda path: path / "none" / "it", lambda path: path / "file" / "it"])
 def test_a_target_that_cannot_be_written_is_refused(tmp_path: Path, make: Callable[[Path], Path]) -> None:
     (tmp_path / "file").touch()
     with pytest.raises(WatchwordError):
-        target_of(str(make(tmp_path)))
+        resolve_backup_target(str(make(tmp_path)))
 
 
 def test_a_name_that_ends_with_a_slash_must_be_an_existing_directory(tmp_path: Path) -> None:
     with pytest.raises(InvalidArgument, match="not an existing directory"):
-        target_of(f"{tmp_path}/backups/")
-    assert target_of(f"{tmp_path}/backups") == BackupTarget(tmp_path, "backups")
-    assert target_of(f"{tmp_path}/") == BackupTarget(tmp_path, None)
+        resolve_backup_target(f"{tmp_path}/backups/")
+    assert resolve_backup_target(f"{tmp_path}/backups") == BackupTarget(tmp_path, "backups")
+    assert resolve_backup_target(f"{tmp_path}/") == BackupTarget(tmp_path, None)
 
 
 def test_in_a_directory_no_existing_file_is_replaced() -> None:

@@ -13,7 +13,7 @@ import pytest
 from cryptography import x509
 from cryptography.hazmat.primitives import serialization
 
-from agent.machine.client_files import making_files, profile_text, replace_certificate
+from agent.machine.client_files import profile_text, replace_certificate, stage_client_files
 from cluster.node.certificates.authority import IssuingAuthority
 from cluster.node.certificates.x509 import client_identity, days_left, make_issuing, make_root, sign_client
 from cluster.services.errors import CallError, ErrorKind, invalid
@@ -176,7 +176,7 @@ def test_add_sends_no_request_if_the_directory_is_not_writable(watchword: Run, n
 
 def test_add_signs_a_request_from_a_file(watchword: Run, node: FakeNode, tmp_path: Path) -> None:
     node.answers["AddClient"] = [sign]
-    with making_files(tmp_path / "x", "radius") as files:
+    with stage_client_files(tmp_path / "x", "radius") as files:
         request = files.request
     Path("radius.csr").write_bytes(request)
     code, out, _ = watchword("client", "add", "radius", "--role", "frontend", "--csr", "radius.csr")
@@ -321,7 +321,7 @@ def test_a_failing_disk_leaves_no_files(tmp_path: Path, monkeypatch: pytest.Monk
         raise OSError(28, "No space left on device")
 
     def make() -> None:
-        with making_files(tmp_path / "radius", "radius") as files:
+        with stage_client_files(tmp_path / "radius", "radius") as files:
             monkeypatch.setattr("os.fsync", full)
             files.finish(b"chain", b"root", ["a:1"])
 

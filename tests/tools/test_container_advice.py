@@ -12,7 +12,7 @@ from cluster.services.problems.site import find_site_problems
 from datastore.errors import InsecurePermissions, StorageFailed
 from frontends.site.published_ports import PublishedPort, find_published_port
 from tools.backup import creation
-from tools.backup.incoming_backup import NotStored, target_of
+from tools.backup.incoming_backup import NotStored, resolve_backup_target
 from tools.install.commands import Topic
 from tools.install.container_advice import INSTEAD_OF_TOPIC
 from tools.main import run
@@ -71,7 +71,7 @@ def test_a_volume_that_everyone_can_write_to_needs_mount_options(tmp_path, monke
     assert MOUNT_OPTIONS in describe_backup_error(error)
     tmp_path.chmod(0o777)
     with pytest.raises(InvalidArgument, match=MOUNT_OPTIONS):
-        target_of(str(tmp_path), replace=False)
+        resolve_backup_target(str(tmp_path), replace=False)
 
 
 @pytest.mark.usefixtures("container")

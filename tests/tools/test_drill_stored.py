@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from cluster.node.backup.sharing import check_folder
+from cluster.node.backup.sharing import renew_mark_and_classify_folder
 from cluster.node.restore.state_copy import RecoveredState
 from cluster.state.apply import Position
 from tests.support.node.stopped import KEYS, stopped_node
@@ -56,7 +56,7 @@ def test_a_local_folder_does_not_stand_in_for_the_share(tmp_path: Path) -> None:
     statuses = []
     for name, index in (("local", 9), ("shared", 7)):
         (tmp_path / name).mkdir()
-        check_folder(str(tmp_path / name), name, [], 0)
+        renew_mark_and_classify_folder(str(tmp_path / name), name, [], 0)
         node = NodeStatus(member_id=name, archive=ArchiveStatus(folder=name, archived_index=index))
         statuses.append(GetStatusResponse(node=node))
     assert find_stored_copies(tmp_path / "shared", statuses).index == 7

@@ -123,9 +123,9 @@ def test_search_prints_a_table(watchword: Run, node: FakeNode) -> None:
 
 def test_a_narrow_table_names_the_application_of_a_sign_in() -> None:
     event = events.AuditEvent(client="service/api+console+entra+oidc+plugins+portal", application="Team Wiki")
-    assert trail.short_row(trail.document_of(event))[-1] == "api+…"
+    assert trail.short_row(trail.build_event_document(event))[-1] == "api+…"
     event.decision = SIGN_IN.decision
-    assert trail.short_row(trail.document_of(event))[-1] == "Team Wiki"
+    assert trail.short_row(trail.build_event_document(event))[-1] == "Team Wiki"
 
 
 def test_search_keeps_an_event_on_one_line_of_80_characters(

@@ -20,7 +20,7 @@ from playwright.sync_api import Page, Route
 from starlette.responses import HTMLResponse
 
 from frontends.web import languages
-from frontends.web.pages import Pages
+from frontends.web.pages import PageRenderer
 from frontends.web_server.application import STATIC
 from tests.support.chromium import chromium
 from tests.support.web.accessibility import LOOKS, keyboard_problems, problems_of
@@ -35,7 +35,7 @@ GOES_ON = 'document.querySelector("form[data-waits]")?.submit();'
 class Seen:
     """The pages that were made, once for each state that looks different."""
 
-    made: dict[str, tuple[Pages, str, dict[str, Any]]] = field(default_factory=dict)
+    made: dict[str, tuple[PageRenderer, str, dict[str, Any]]] = field(default_factory=dict)
 
     @property
     def templates(self) -> set[str]:
@@ -43,9 +43,9 @@ class Seen:
 
     @contextmanager
     def watching(self) -> Iterator[None]:
-        answer = Pages.answer
+        answer = PageRenderer.answer
 
-        def watched(pages: Pages, template: str, *args: Any, **values: Any) -> HTMLResponse:
+        def watched(pages: PageRenderer, template: str, *args: Any, **values: Any) -> HTMLResponse:
             made = answer(pages, template, *args, **values)
             heading = re.findall("<h1>(.*)</h1>", bytes(made.body).decode())
             # The substitute for the cluster changes its messages later.
@@ -54,7 +54,7 @@ class Seen:
             return made
 
         with pytest.MonkeyPatch.context() as patch:
-            patch.setattr(Pages, "answer", watched)
+            patch.setattr(PageRenderer, "answer", watched)
             yield
 
     def look(self, *, thorough: bool) -> list[str]:

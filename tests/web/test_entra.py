@@ -22,7 +22,7 @@ from frontends.entra.options import EntraOptions
 from frontends.errors import ConfigurationError
 from frontends.web import signing
 from frontends.web.look import template_values
-from frontends.web.pages import Pages
+from frontends.web.pages import PageRenderer
 from tests.support.web.entra import (
     CLIENT,
     ISSUER,
@@ -390,7 +390,7 @@ def test_a_stand_in_is_on_this_machine(tmp_path: Path, host: str) -> None:
 @given(shown=st.text(max_size=60), state=st.text(st.characters(exclude_categories=["Cs"], exclude_characters="\r\n\0")))
 def test_text_from_outside_stays_text(shown: str, state: str) -> None:
     """No name or state adds an element to a page, or comes back changed."""
-    pages = Pages(**template_values(Look()), pins=False, has_portal=True, may_report=True)
+    pages = PageRenderer(**template_values(Look()), pins=False, has_portal=True, may_report=True)
     plain = pages.answer("web/pages/code.html", **CODE_PAGE, shown="x")
     page = pages.answer("web/pages/code.html", **CODE_PAGE, shown=shown)
     assert page.body.count(b"<") == plain.body.count(b"<")

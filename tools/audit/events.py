@@ -130,7 +130,7 @@ async def tail(
         async for response in client.read_events(request):
             for period in merge_periods((each.since_ms, each.until_ms) for each in response.missing.periods):
                 session.output.note(missing_line(period))
-            for document in (*map(gap_document, response.gaps), *map(document_of, response.events)):
+            for document in (*map(gap_document, response.gaps), *map(build_event_document, response.events)):
                 print(json_text(document, sys.stdout) if session.output.as_json else line_of(document), flush=True)
     return ExitCode.OK
 
@@ -183,7 +183,7 @@ def search(
         pseudonym=pseudonym.removeprefix("~").lower(),
         kinds=kind or [],
         decision=authentication_pb2.Decision.Value(f"DECISION_{decision.value if decision else 'UNSPECIFIED'}"),
-        reason=reason_value(reason),
+        reason=parse_reason(reason),
         token_id=token,
         client=client,
         application=application,
@@ -295,7 +295,7 @@ def print_found(session: Session, found: "Found", address: str, if_missing: str 
     if address and not found.events and not addresses.is_address_or_network(address):
         warnings = ["--address is neither an IP address nor a network such as 192.0.2.0/24", *warnings]
     is_from = addresses.matcher(address)  # a node of an earlier release ignores the address in the request
-    events = [document_of(each) for each in found.events if is_from(each.address)]
+    events = [build_event_document(each) for each in found.events if is_from(each.address)]
     gaps = [gap_document(each) for each in found.gaps]
     if session.output.as_json:
         more = {"warnings": warnings, "missing": [*map(missing_document, found.missing or ())]}
@@ -464,7 +464,7 @@ def gap_document(gap: "events_pb2.EventGap") -> dict[str, Any]:
     return {"kind": "gap", "from_index": gap.from_index, "to_index": gap.to_index}
 
 
-def document_of(event: "events_pb2.AuditEvent") -> dict[str, Any]:
+def build_event_document(event: "events_pb2.AuditEvent") -> dict[str, Any]:
     from watchword.v1.authentication_pb2 import Decision, Reason
     from watchword.verification import name_of
 
@@ -584,7 +584,7 @@ def line_of(document: dict[str, Any]) -> str:
     return one_line(" ".join(parts))
 
 
-def reason_value(name: str) -> Any:
+def parse_reason(name: str) -> Any:
     from watchword.v1.authentication_pb2 import Reason
 
     if not name:

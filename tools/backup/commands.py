@@ -73,7 +73,7 @@ async def create(
     For example: watchword backup create /mnt/backups/ --recipient recovery.pub
     """
     from tools.backup import creation, default_folder
-    from tools.backup.incoming_backup import target_of
+    from tools.backup.incoming_backup import resolve_backup_target
     from tools.kek_source import found_keys
 
     if without_key and kek:
@@ -83,8 +83,8 @@ async def create(
         raise InvalidArgument(what, field="FILE|DIR", advice="pipe it to a program without --json, or name a file")
     if target is None:
         target = f"{await default_folder.find_site_folder(session, endpoint)}/"
-    place = None if target == "-" else target_of(target, replace=replace)
-    recipients = creation.recipient_texts(recipient or [])
+    place = None if target == "-" else resolve_backup_target(target, replace=replace)
+    recipients = creation.load_recipient_texts(recipient or [])
     keys = None if without_key else found_keys(session, kek)
     async with session.client(endpoint=endpoint) as client:
         await creation.back_up(client, place, recipients, keys, session.output)

@@ -27,12 +27,12 @@ from watchword.plurals import counted
 from watchword.v1 import backup_pb2 as messages
 
 
-def recipient_texts(given: Sequence[str]) -> list[str]:
+def load_recipient_texts(given: Sequence[str]) -> list[str]:
     """Load the public keys, each given as text or as a file name. Raises InvalidArgument."""
-    return [_recipient_text(each) for each in given]
+    return [_load_recipient_text(each) for each in given]
 
 
-def _recipient_text(given: str) -> str:
+def _load_recipient_text(given: str) -> str:
     try:
         return recipient_text(load_recipient(BackupFiles(given), given))
     except NotFound as error:
@@ -172,7 +172,7 @@ async def _receive(
                 check_size(part.description.size_bytes)
             _show_progress(part, incoming, progress)
         incoming.verify(keys, progress.part)
-    path = incoming.give_name()
+    path = incoming.rename_into_place()
     description = incoming.description
     assert description is not None, "the backup was received"
     note_verification(path, description.digest.hex(), opened=keys is not None, sha256=description.sha256.hex())

@@ -59,10 +59,10 @@ async def create(
     from datastore.recipients import SealingKeys, parse_recipient
     from datastore.sealed import SealedWriter
     from datastore.wrapping import new_data_key
-    from tools.backup.creation import recipient_texts
+    from tools.backup.creation import load_recipient_texts
     from tools.progress import Progress
 
-    recipients = recipient_texts(recipient)
+    recipients = load_recipient_texts(recipient)
     keys = SealingKeys(new_data_key(os.urandom), tuple(parse_recipient("the recipient", each) for each in recipients))
     users = 0
     page_token = ""

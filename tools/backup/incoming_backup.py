@@ -44,7 +44,7 @@ class BackupTarget:
     replace: bool = False
 
 
-def target_of(named: str, *, replace: bool = False) -> BackupTarget:
+def resolve_backup_target(named: str, *, replace: bool = False) -> BackupTarget:
     """Resolve the FILE or DIR argument. A name that ends with / must be an existing directory.
 
     Raises:
@@ -82,7 +82,7 @@ def target_of(named: str, *, replace: bool = False) -> BackupTarget:
 
 
 class IncomingBackup:
-    """A backup file that is being received. `close` removes it, unless `give_name` was called."""
+    """A backup file that is being received. `close` removes it, unless `rename_into_place` was called."""
 
     def __init__(self, files: Files, target: BackupTarget, unique: str) -> None:
         self._files = files
@@ -163,7 +163,7 @@ class IncomingBackup:
         if actual != (description.index, description.digest, description.cluster_id):
             raise _incomplete_error("it is not the backup that the node described")
 
-    def give_name(self) -> Path:
+    def rename_into_place(self) -> Path:
         """Rename the verified file to the backup's name, and return its path. Raises AlreadyExists."""
         assert self.description is not None, "the backup was verified"
         description = self.description

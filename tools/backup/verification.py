@@ -43,10 +43,10 @@ class VerificationResult:
         checked = self.checked
         if checked is None:
             return {"ok": False, **dict.fromkeys(FIELDS), "error": self.reason, "message": self.what}
-        return {"ok": True, **document_of(checked)}
+        return {"ok": True, **build_verification_document(checked)}
 
 
-def document_of(checked: CheckedBackup) -> dict[str, Any]:
+def build_verification_document(checked: CheckedBackup) -> dict[str, Any]:
     """Describe a verified backup for --json. Times are milliseconds since 1970."""
     summary = checked.summary
     return {

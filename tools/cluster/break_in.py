@@ -66,7 +66,7 @@ async def status(
     if kind and not session.output.as_json:
         view.print_items(session.output, items)
     else:
-        session.output.answer(view.document_of(found, items), *view.report_lines(found))
+        session.output.answer(view.build_break_in_document(found, items), *view.report_lines(found))
     return ExitCode.OK
 
 

@@ -99,7 +99,7 @@ def item_document(item: "BreakInItem") -> dict[str, Any]:
     return {"list": item.kind} | {name: getattr(item, name) or None for name in fields}
 
 
-def document_of(found: "GetBreakInResponse", items: "Sequence[BreakInItem]") -> dict[str, Any]:
+def build_break_in_document(found: "GetBreakInResponse", items: "Sequence[BreakInItem]") -> dict[str, Any]:
     times = {name: getattr(found, name) or None for name in ("recorded_ms", "began_ms", "keys_ms")}
     return times | {"next": _next_command(found), "items": [*map(item_document, items)]}
 

@@ -149,9 +149,9 @@ async def add(
     scope = scope_of(groups)
     if csr is not None:
         return await _add_with_request(session, name, roles, scope, application or "", _read_request(csr))
-    from agent.machine.client_files import making_files
+    from agent.machine.client_files import stage_client_files
 
-    with making_files(directory := Path(name) if out is None else out, name) as files:
+    with stage_client_files(directory := Path(name) if out is None else out, name) as files:
         async with session.client() as client:
             await warn_of_groups(client, scope, session.output.note)
             added = await issue(session, client, files, roles, scope=scope, application=application or "")

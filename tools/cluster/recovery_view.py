@@ -12,7 +12,7 @@ from watchword.v1.site_pb2 import Drill
 GAPS_SHOWN: Final = 1  # in the summary, which has to fit 24 lines
 
 
-def document_of(recovery: Recovery) -> dict[str, Any]:
+def build_recovery_document(recovery: Recovery) -> dict[str, Any]:
     return {
         "at_risk_ms": recovery.at_risk_ms,
         "period": recovery.period and asdict(recovery.period),

@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Annotated, Any
 import typer
 
 from cluster.node.container import how_to_end_rehearsal, is_in_container
-from tools.cluster.problems import document_of
+from tools.cluster.problems import build_problem_document
 from tools.output import ExitCode, is_terminal
 from tools.session import Session, command
 from tools.times import duration, moment, now_ms
@@ -102,7 +102,7 @@ async def status(
     is_brief = is_terminal() and not (session.output.verbose or session.output.wide)
     if session.output.as_json:
         of_site = _describe_site(site, services, health)
-        session.output.answer(view.document() | of_site | {"problems": [*map(document_of, problems)]})
+        session.output.answer(view.document() | of_site | {"problems": [*map(build_problem_document, problems)]})
     else:
         session.output.answer({}, *trial_lines(view), first_line(view, health))
         print_tables(session, view, services, is_brief=is_brief)
@@ -126,7 +126,7 @@ def _describe_site(site: "ListMachinesResponse", services: list[dict[str, str]],
         "offsite": services_view.offsite_of(site),
         "floating_addresses": services_view.holders_in(site),
         "verdict": health.verdict.name,
-        "recovery": recovery_view.document_of(health.recovery),
+        "recovery": recovery_view.build_recovery_document(health.recovery),
     }
 
 
@@ -308,7 +308,7 @@ async def print_check(session: Session) -> int:
         lines = [*lines, *trial_lines(view)]
         said = [*said, *trial_lines(view)]
         verdict = verdict_of(answers, problems)
-    shown = None if problems is None else [*map(document_of, problems)]
+    shown = None if problems is None else [*map(build_problem_document, problems)]
     document = {"verdict": verdict.name, "lines": lines, "problems": shown}
     session.output.answer(document, f"{verdict.name}: {'. '.join(line.replace('|', ' ') for line in said)}")
     return verdict

@@ -138,7 +138,7 @@ async def run_unit(
     """Run a `watchword` command, and return its exit code; None if a command has stopped it. `beside` ends first."""
     if layout.stopped_mark(unit).exists():
         return None
-    layout.running_mark(unit).touch()
+    layout.running_marker_path(unit).touch()
     try:
         if layout.stopped_mark(unit).exists():  # the command may have missed the mark
             return None
@@ -154,7 +154,7 @@ async def run_unit(
                 other.result()
             return process.returncode
     finally:
-        layout.running_mark(unit).unlink()
+        layout.running_marker_path(unit).unlink()
 
 
 @contextlib.asynccontextmanager

@@ -40,7 +40,7 @@ from datastore.files import RealFiles
 from datastore.recipients import OpeningKeys, RecoveryKey, recipient_text
 from tools.backup import creation
 from tools.backup.default_folder import folder_in_site_file
-from tools.backup.incoming_backup import target_of
+from tools.backup.incoming_backup import resolve_backup_target
 from tools.cluster.view import hashed_digest
 from tools.drill import stored_copies
 from tools.drill.canary import get_operator_credentials, issue_node_credentials, sign_in
@@ -123,7 +123,7 @@ def drill_command(session: Session, arguments: DrillArguments) -> ExitCode:
     limit = exit_if_stalled(session.output) if arguments.offsite_kit is None else contextlib.nullcontext()
     with limit, interrupt_on_signals(), temporary_drill_directory() as place:
         _run_steps(session, arguments, place, steps, findings)
-    document = document_of(steps, findings)
+    document = build_drill_document(steps, findings)
     if asks_cluster:
         run_interruptibly(_record_result(session, arguments, document))
     session.output.answer(document, "", *_verdict_lines(steps.failure, findings))
@@ -250,7 +250,7 @@ class Drill:
         keys = self._arguments.keys.opening
         recipients = [recipient_text(key.recipient) for key in keys.keys if isinstance(key, RecoveryKey)]
         async with self._session.client(endpoint=self._arguments.endpoint) as client:
-            target = target_of(str(self._place / "backup"))
+            target = resolve_backup_target(str(self._place / "backup"))
             await creation.check_keys(client, keys)  # the next step opens the backup
             return await creation.create(
                 client, target, recipients, None, lambda size: memory.check_memory_and_disk(size, self._session.output)
@@ -378,7 +378,7 @@ def _copy_without_users(state: State) -> State:
     return state.copy(replaced={REQUESTS, CLIENTS, *(each.name for each in large)})
 
 
-def document_of(steps: Steps, findings: DrillFindings) -> dict[str, Any]:
+def build_drill_document(steps: Steps, findings: DrillFindings) -> dict[str, Any]:
     document: dict[str, Any] = {
         "ok": steps.ok,
         "recovery_point_seconds": findings.recovery_point_s,

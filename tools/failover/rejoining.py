@@ -28,7 +28,7 @@ from datastore.keys import key_text, parse_kek
 from datastore.private_files import replace_file
 from datastore.recipients import OpeningKeys, new_recovery_key, recipient_text
 from tools.backup import creation
-from tools.backup.incoming_backup import target_of
+from tools.backup.incoming_backup import resolve_backup_target
 from tools.failover import repeating
 from tools.failover.folder_history import read_folder_history
 from tools.failover.local_node import LocalNode
@@ -168,7 +168,7 @@ async def _fetch_state(client: Client) -> State:
     keys = OpeningKeys((key,))
     this_host().use_scratch()
     with tempfile.TemporaryDirectory(prefix="watchword-") as folder:
-        await creation.create(client, target_of(f"{folder}/backup"), [recipient_text(key.recipient)], None)
+        await creation.create(client, resolve_backup_target(f"{folder}/backup"), [recipient_text(key.recipient)], None)
         return check_backup(BackupFiles(), f"{folder}/backup", keys).state
 
 

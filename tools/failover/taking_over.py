@@ -35,7 +35,7 @@ from tools.restore.report_form import Task, print_result, print_tasks
 from tools.restore.request import RestoreRequest
 from tools.restore.restore_keys import RestoreKeys
 from tools.restore.restore_run import newest_incarnation_seen_by_clients
-from tools.restore.result_document import document_of
+from tools.restore.result_document import build_restore_document
 from tools.restore.steps import check_result
 from tools.session import Session
 from tools.times import duration, moment
@@ -208,7 +208,7 @@ def _write_new_files(
     shutil.rmtree(place.new_files, ignore_errors=True)
     restoration = restore(RealFiles(), recovered, plan, os.urandom, now_ms)
     place.mark_complete(recovered.identity)
-    document = document_of(recovered, plan, restoration, now_ms, prepared.later.ends)
+    document = build_restore_document(recovered, plan, restoration, now_ms, prepared.later.ends)
     return document | {"warnings": [*prepared.warnings, *check_result(prepared, plan, restoration)]}
 
 

@@ -10,7 +10,7 @@ import typer
 from tools.generate_reference.repetition import Entries, find_shared, split_shared
 from tools.kek_source import KEK_HELP
 from tools.main import application
-from tools.session import HELP_OPTIONS, Group
+from tools.session import HELP_OPTIONS, CommandGroup
 
 SHARED: Final = {"profile", "as_json", "verbose", "wide"}  # which the page explains once
 EXAMPLE: Final = "For example: "
@@ -34,7 +34,7 @@ def command_contexts() -> Iterator[Any]:
 
 
 def _walk_commands(context: Any) -> Iterator[Any]:
-    if not isinstance(context.command, Group):
+    if not isinstance(context.command, CommandGroup):
         yield context
         return
     if context.parent is not None and _list_own_parameters(context, "option"):

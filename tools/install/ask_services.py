@@ -16,7 +16,7 @@ from cluster.node.backup.mounts import read_mounts
 from cluster.state.members.records import MEMBERS_MAX
 from cluster.state.site.records import FLOATING_ADDRESSES_MAX
 from connectors.configuration import client_context
-from connectors.outgoing import HttpAccess, http_client, problem_of
+from connectors.outgoing import HttpClientSettings, http_client, problem_of
 from datastore.backups.files import BackupFiles
 from datastore.folder_owner import call_as_folder_owner, is_folder
 from frontends.addresses import parse_network
@@ -180,7 +180,7 @@ async def _ask_acme(dialog: Dialog, draft: Draft, name: str) -> dict[str, Any]:
 
 async def _acme_directory(url: str, authority: bytes | None) -> bytes | Exception:
     """The CA's directory document, or why there is none."""
-    access = HttpAccess(tls=client_context(authority.decode() if authority else None), timeout_s=TIMEOUT_S)
+    access = HttpClientSettings(tls=client_context(authority.decode() if authority else None), timeout_s=TIMEOUT_S)
     try:
         async with http_client(access) as client:
             document = (await client.get(url)).content

@@ -151,7 +151,7 @@ async def _wait_until_drained(draining: _Draining, output: Output, wait_s: float
         finally:
             if why:
                 with suppress(WatchwordError):  # the lease then expires
-                    await _end(draining.host, draining.agent)
+                    await _end_drain(draining.host, draining.agent)
         if not why:
             return
         if time.monotonic() >= deadline:
@@ -163,13 +163,13 @@ async def _wait_until_drained(draining: _Draining, output: Output, wait_s: float
 
 async def cancel(host: Host, output: Output) -> ExitCode:
     async with Client(_agent_of(host)[0]) as agent:
-        was_drained = await _end(host, agent)
+        was_drained = await _end_drain(host, agent)
     text = "This machine is not drained any more." if was_drained else "This machine is not drained."
     output.answer({"was_drained": was_drained}, text)
     return ExitCode.OK
 
 
-async def _end(host: Host, agent: Client) -> bool:
+async def _end_drain(host: Host, agent: Client) -> bool:
     """End this machine's drain, and return whether there was one. Raises WatchwordError.
 
     If the machine has rebooted since the drain began, the agent ends it instead.

@@ -27,7 +27,7 @@ FILE: Final = "offsite.json"
 ADD: Final = "watchword kit create --from KIT --offsite-account NAME"
 
 
-class Reader(msgspec.Struct, frozen=True):
+class OffsiteReadAccount(msgspec.Struct, frozen=True):
     cluster_id: str
     access: Access
     can_write: bool = False
@@ -42,18 +42,18 @@ class Given:
     secret_file: Path | None = None
 
 
-def reader_in(kit: Kit | None) -> Reader | None:
-    return msgspec.json.decode(kit.files[FILE], type=Reader) if kit and FILE in kit.files else None
+def reader_in(kit: Kit | None) -> OffsiteReadAccount | None:
+    return msgspec.json.decode(kit.files[FILE], type=OffsiteReadAccount) if kit and FILE in kit.files else None
 
 
 @contextmanager
-def store_of(reader: Reader, host: Host) -> Iterator[Store]:
+def store_of(reader: OffsiteReadAccount, host: Host) -> Iterator[Store]:
     """The storage, for root's commands. rclone runs as the node's user."""
     with Store(reader.access, host.memory.parent, host.owner() if os.geteuid() == 0 else None) as store:
         yield store
 
 
-async def new_reader(client: Client, host: Host, former: Kit | None, given: Given) -> Reader | None:
+async def new_reader(client: Client, host: Host, former: Kit | None, given: Given) -> OffsiteReadAccount | None:
     """The tested reader for a new kit, with the given account or the former kit's. Raises WatchwordError."""
     table = services.validate_site_file((await client.get_site()).file).get("backups", {}).get(SERVICE)
     if table is None:
@@ -76,7 +76,7 @@ async def new_reader(client: Client, host: Host, former: Kit | None, given: Give
     except msgspec.ValidationError:
         raise InvalidArgument("--offsite-account is not valid", advice="give an access key ID or a user name") from None
     ca = _read_delivered_secret(host, table["ca_file"].name) if options.ca_file else b""
-    reader = Reader((await client.get_status()).cluster_id, Access(options, secret, ca))
+    reader = OffsiteReadAccount((await client.get_status()).cluster_id, Access(options, secret, ca))
     return await asyncio.to_thread(_test_reader, reader, host)
 
 
@@ -89,7 +89,7 @@ def _read_delivered_secret(host: Host, name: str) -> bytes:
     raise FailedPrecondition(f"this machine lacks the file {name}", advice="run this where the service offsite runs")
 
 
-def _test_reader(reader: Reader, host: Host) -> Reader:
+def _test_reader(reader: OffsiteReadAccount, host: Host) -> OffsiteReadAccount:
     """Raises FailedPrecondition unless the account can list the storage, and download from it."""
     with store_of(reader, host) as store:
         try:

@@ -11,7 +11,7 @@ import msgspec
 from cryptography import x509
 
 from agent.machine import sealing
-from agent.machine.client_files import making_files
+from agent.machine.client_files import stage_client_files
 from agent.machine.host import Host
 from cluster.node.certificates.x509 import identity_of
 from datastore.errors import DatastoreError
@@ -72,7 +72,9 @@ def cluster_of(kit: Kit) -> str:
     return identity.cluster_id if identity else ""
 
 
-async def create(client: Client, host: Host, former: Kit | None, reader: kit_offsite.Reader | None = None) -> Made:
+async def create(
+    client: Client, host: Host, former: Kit | None, reader: kit_offsite.OffsiteReadAccount | None = None
+) -> Made:
     """Write a new kit, and let backups open with its recovery key. `former` has the keys that no machine has."""
     kek_id = (await client.get_keys()).kek_id
     files = {KEK: _present_key(host)}
@@ -131,7 +133,10 @@ def _present_key(host: Host) -> bytes:
 async def _new_operator(client: Client, host: Host, name: str) -> dict[str, bytes]:
     """The files of a new operator's profile, for all nodes."""
     status = await client.get_status()
-    with tempfile.TemporaryDirectory(dir=host.memory) as folder, making_files(Path(folder, "profile"), name) as made:
+    with (
+        tempfile.TemporaryDirectory(dir=host.memory) as folder,
+        stage_client_files(Path(folder, "profile"), name) as made,
+    ):
         answer = await client.add_client(name, [ROLE_OPERATOR], made.request)
         endpoints = [each.address for each in (status.node, *status.peers) if each.address]
         made.finish(answer.certificate_chain, answer.root_certificate, endpoints)

@@ -21,7 +21,7 @@ from cryptography import x509
 from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.hazmat.primitives.serialization import Encoding
 
-from agent.machine.client_files import making_files, signed_request
+from agent.machine.client_files import signed_request, stage_client_files
 from cluster.node.certificates.checks import UNREADABLE
 from cluster.node.certificates.tls_files import node_of_certificate
 from cluster.node.line_server import exchange, tls_context
@@ -87,7 +87,7 @@ class MachineInvitation:
 
     def write(self, directory: Path) -> None:
         """Write the agent's profile into a new directory, which is `client` within the agent's own."""
-        with making_files(directory, "agent", self.key) as made:
+        with stage_client_files(directory, "agent", self.key) as made:
             made.finish(self.certificate_chain, self.root_certificate, self.endpoints)
 
 

@@ -6,7 +6,7 @@ The client is named `root@NAME`. It is revoked when the node is removed, or the 
 from collections.abc import Sequence
 from pathlib import Path
 
-from agent.machine.client_files import PROFILE, making_files
+from agent.machine.client_files import PROFILE, stage_client_files
 from agent.machine.own_profiles import node_client
 from cluster.node.certificates.x509 import identity_of
 from cluster.node.configuration.options import load_configuration
@@ -26,7 +26,7 @@ async def write_operator_profile(config: Path, directory: Path, endpoints: Seque
     Raises WatchwordError, NodeError or DatastoreError.
     """
     async with node_client(load_configuration(config), endpoints) as client:
-        with making_files(directory, "root") as made:
+        with stage_client_files(directory, "root") as made:
             answer = await client.add_node_operator(made.request)
             made.finish(answer.certificate_chain, answer.root_certificate, sorted({*answer.endpoints, *endpoints}))
     return directory / PROFILE

@@ -15,7 +15,7 @@ from cluster.state.apply import State
 from cluster.state.break_in.site_secrets import SecretKind, kind_of
 from cluster.state.clients.records import ROLES
 from cluster.state.core.names import client_name
-from cluster.state.rekeyed_state import signing_keys
+from cluster.state.rekeyed_state import list_signing_key_names
 from cluster.state.site import saml_keys
 from cluster.state.site.declarations import services_at
 from cluster.state.site.records import GENERATED, MACHINES, SECRETS, saml_key_of
@@ -105,7 +105,7 @@ def report_of(state: State, cleaned_file: bytes, now_ms: int) -> BreakInReport:
             if (role := state.read(STAFF, key))
         ],
         clients=[*_list_revoked_clients(state, now_ms)],
-        signing_keys=[SigningKeyToRenew(name, applications.get(name)) for name in signing_keys(state)],
+        signing_keys=[SigningKeyToRenew(name, applications.get(name)) for name in list_signing_key_names(state)],
         secrets=[*_list_operators_secrets(state)],
         unconfirmed=find_unconfirmed(cleaned_file),
         destinations=[*facts_of(b"", cleaned_file).added],

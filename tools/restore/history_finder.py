@@ -29,7 +29,7 @@ from tools.restore import memory, timed_files
 from tools.restore.recovery_key_files import SkippingFiles
 from tools.restore.request import OpenedSource, RestoreRequest
 from tools.restore.site_folder import backup_folder_of, former_folders, reported_folders
-from tools.restore.timed_files import TimedFiles
+from tools.restore.timed_files import FilesWithTimeout
 from tools.restore.trails import renamed_directories
 
 FOLDERS_MAX: Final = 8  # later data may name any number of them, and each may stall
@@ -49,7 +49,7 @@ class HistoryFinder:
         self._output = output
         self._choice = replace(source.choice, cluster_id=recovered.identity.cluster_id)
         self._problems: dict[Path, str] = {}
-        self._timed_files: dict[Path, TimedFiles] = {}
+        self._timed_files: dict[Path, FilesWithTimeout] = {}
         self._searched_folders: set[Path] = set()
 
     def search_known_places(self) -> None:
@@ -111,7 +111,7 @@ class HistoryFinder:
             surveyed = self._recovered.histories
             self._search(path, partial(list_folder_histories, files, path, self.keys, self._choice, surveyed))
             if isinstance(files, SkippingFiles):  # the names and headers of the skipped files still count
-                self._search(path, partial(list_folder_histories, TimedFiles(), path, self.keys, self._choice))
+                self._search(path, partial(list_folder_histories, FilesWithTimeout(), path, self.keys, self._choice))
         if self._source.fetched is not None:  # the off-site storage may have histories that were not fetched
             stored = [HistoryFiles.from_name(files, path, history) for history in self._source.fetched.histories]
             self._search(path, lambda: stored)
@@ -125,7 +125,7 @@ class HistoryFinder:
             directories.append(self._request.node_directory)  # during a dry run, the former node may still be there
         for directory in dict.fromkeys(directories):
             path = directory / CONFIGURATION_FILE
-            files = self._timed_files.setdefault(directory, TimedFiles())
+            files = self._timed_files.setdefault(directory, FilesWithTimeout())
             try:
                 if not files.exists(str(path)):
                     continue
@@ -148,7 +148,7 @@ class HistoryFinder:
 
     def _list_node(self, directory: Path) -> Iterator[HistoryFiles]:
         """List the histories in a node's directory, and in the subfolder where a failover keeps the former files."""
-        files = self._timed_files.setdefault(directory, TimedFiles())
+        files = self._timed_files.setdefault(directory, FilesWithTimeout())
         if not files.call_with_timeout(str(directory), directory.is_dir):
             return
         subfolders = [directory / name for name in files.list(str(directory)) if name.startswith(KEPT_PREFIX)]
@@ -156,7 +156,7 @@ class HistoryFinder:
             yield from list_node_history(files, node_directory, self.keys, self._choice)
 
     def _list_folder(self, folder: Path, *, must_exist: bool) -> list[HistoryFiles]:
-        files = self._timed_files.setdefault(folder, TimedFiles(folder))
+        files = self._timed_files.setdefault(folder, FilesWithTimeout(folder))
         histories = []
         stamp = files.read_version(str(folder))
         if stamp is not None:

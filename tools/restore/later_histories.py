@@ -148,7 +148,7 @@ class _LaterHistoryScan:
         highest = max([self._recovered.highest_incarnation, *numbers])
         use = self._count_jumps(highest)
         passed_over = self._assign_problems()
-        self._note_keys()
+        self._collect_key_ids()
         self._findings.better_sources += dict.fromkeys(self._suggest_better_sources())
         warnings = [*self._finder.list_warnings(), *self._findings.better_sources]
         self._findings.warnings += dict.fromkeys(warnings)
@@ -357,7 +357,7 @@ class _LaterHistoryScan:
                 self._finder.note_problem(problem.place, problem.reason)
         return tuple(dict.fromkeys(passed_over))
 
-    def _note_keys(self) -> None:
+    def _collect_key_ids(self) -> None:
         """Note the keys of the restored state, and those in all headers, which need no key to be read."""
         keys = self._findings.keys
         keys.note_state(self._recovered.state)

@@ -112,7 +112,7 @@ def _judge_findings(
     faults = [*describe_damage(recovered)]
     was_off = recovered.has_next_entry or (recovered.kind == NODE and bool(recovered.entries_left_out))
     is_excused = was_off or purpose is Purpose.DRILL  # a drill asks the nodes whether the backups have stopped
-    about_age = _check_age(recovered, request.wanted, now_ms, was_off=was_off)
+    about_age = _warn_of_old_recovery_point(recovered, request.wanted, now_ms, was_off=was_off)
     if is_excused:
         warnings += about_age
     else:
@@ -232,7 +232,9 @@ def _add_fetch_result(recovered: RecoveredState, fetched: FetchResult) -> Recove
     )
 
 
-def _check_age(recovered: RecoveredState, wanted: RecoveryTarget, now_ms: int, *, was_off: bool) -> Iterator[str]:
+def _warn_of_old_recovery_point(
+    recovered: RecoveredState, wanted: RecoveryTarget, now_ms: int, *, was_off: bool
+) -> Iterator[str]:
     """Yield a warning if the recovery point is long before --at, or before the present.
 
     Without --at, an operator who has named a file, an entry or a time of storage expects old data.

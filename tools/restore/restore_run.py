@@ -14,7 +14,7 @@ from agent.machine.ownership import hand_over
 from cluster.node.bootstrap import NewNode
 from cluster.node.clock import system_wall_ms
 from cluster.node.errors import DataRefusedError, NewerDataError, NodeError
-from cluster.node.restore.checks import check_free
+from cluster.node.restore.checks import check_directory_is_free
 from cluster.node.restore.plan import RestorePlan
 from cluster.node.restore.restored_node import KEK_FILE
 from cluster.node.restore.state_copy import RecoveredState
@@ -146,7 +146,7 @@ def _conflict_in_real_restore(arguments: RestoreArguments) -> tuple[str, str] | 
 def _restore_into_directory(session: Session, arguments: RestoreArguments) -> int:
     directory = Path(os.path.abspath(arguments.directory or "node"))
     if not arguments.dry_run:
-        check_free(RealFiles(), directory)
+        check_directory_is_free(RealFiles(), directory)
     layout = development_layout.layout_of(directory.parent)
     if arguments.write_kek is not None:
         if arguments.recovery_key is None:
@@ -181,7 +181,7 @@ def _restore_into_directory(session: Session, arguments: RestoreArguments) -> in
     restoration, document = steps.build_incarnation(prepared, plan, session.output, now_ms)
     if arguments.dry_run:
         return steps.end_dry_run(document, session.output)
-    with _write_key_unless_failing(kek, arguments.write_kek):
+    with _write_key_with_rollback(kek, arguments.write_kek):
         steps.write_node(plan, restoration, session.output, now_ms)
     trails = copy_audit_trails(directory, arguments.source, restoration.state)
     document["address_changes"] = addresses.list_address_changes(
@@ -198,7 +198,7 @@ def _restore_into_directory(session: Session, arguments: RestoreArguments) -> in
 
 
 @contextlib.contextmanager
-def _write_key_unless_failing(kek: KeyEncryptionKey, file: Path | None) -> Iterator[None]:
+def _write_key_with_rollback(kek: KeyEncryptionKey, file: Path | None) -> Iterator[None]:
     """Write the new key to its file, if it gets one, and remove it again if the restore fails."""
     if file is None:
         yield

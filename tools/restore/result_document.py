@@ -25,7 +25,7 @@ from tools.restore.site_folder import backup_folder_of
 LISTED_MAX = 20
 
 
-def document_of(
+def build_restore_document(
     recovered: RecoveredState, plan: RestorePlan, restoration: Restoration, now_ms: int, ends: Sequence[HistoryEnd] = ()
 ) -> dict[str, Any]:
     """Build the report for --json, which docs/backup-reference.md describes."""

@@ -57,7 +57,9 @@ def build_incarnation(
     """Build the new incarnation in memory, and the report for --json. Raises NodeError."""
     output.note("Preparing the new incarnation.")
     restoration = restore_in_memory(prepared.recovered, plan, os.urandom, now_ms)
-    document = result_document.document_of(prepared.recovered, plan, restoration, now_ms, prepared.later.ends)
+    document = result_document.build_restore_document(
+        prepared.recovered, plan, restoration, now_ms, prepared.later.ends
+    )
     warnings = [*prepared.warnings, *check_result(prepared, plan, restoration)]
     return restoration, document | {"warnings": warnings, "dry_run": False}
 

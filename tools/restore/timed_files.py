@@ -18,7 +18,7 @@ T = TypeVar("T")
 ANSWER_S: Final = 15.0
 
 
-class TimedFiles(BackupFiles):
+class FilesWithTimeout(BackupFiles):
     """Backup files whose calls time out. A place that is only slow is read to its end.
 
     Once a call has taken ANSWER_S, it and all later ones raise StorageFailed.
@@ -47,7 +47,7 @@ class TimedFiles(BackupFiles):
 
     def open(self, path: str, *, writable: bool = True) -> RealFile:
         opened = self.call_with_timeout(path, partial(super().open, path, writable=writable))
-        return _TimedFile(self, path, opened.fileno())
+        return _FileWithTimeout(self, path, opened.fileno())
 
     def list(self, directory: str) -> list[str]:
         return self.call_with_timeout(directory, partial(super().list, directory))
@@ -59,8 +59,8 @@ class TimedFiles(BackupFiles):
         return self.call_with_timeout(path, partial(super().exists, path))
 
 
-class _TimedFile(RealFile):
-    def __init__(self, files: TimedFiles, path: str, descriptor: int) -> None:
+class _FileWithTimeout(RealFile):
+    def __init__(self, files: FilesWithTimeout, path: str, descriptor: int) -> None:
         super().__init__(path, descriptor, make_folder_error)
         self._files = files
 

@@ -6,7 +6,7 @@ from itertools import count
 from pathlib import Path
 from typing import Any, Final
 
-from agent.machine.client_files import PROFILE, making_files
+from agent.machine.client_files import PROFILE, stage_client_files
 from frontends.site.credentials import all_clients, valid_credentials
 from frontends.site.reading import parse_site_file
 from tools.cluster.api_keys import LIFETIME_MS, storing_advice
@@ -40,7 +40,9 @@ async def add(
         if "api" not in parse_site_file(text.encode()):
             output.note("warning: the site has no table [api], so no machine serves the HTTP API: see docs/api.md")
         return ExitCode.OK
-    with making_files(directory := Path(own) if out is None else out, own) as files:  # a wrong one changes nothing
+    with stage_client_files(
+        directory := Path(own) if out is None else out, own
+    ) as files:  # a wrong one changes nothing
         await adding()
         with _advise_if_issuing_fails(name, _command_to_issue(name)):
             await issue(session, client, files, [ROLE_PROGRAM], application=name)

@@ -100,7 +100,7 @@ async def restore(
         if not found:
             await _note_if_none_are_kept(client, output)
     planned = [deleted for deleted in found if not deleted.obstacle]
-    skipped = _skipped_documents(found, chosen_ids)
+    skipped = _describe_skipped_tokens(found, chosen_ids)
     if not output.as_json:
         _print_preview(output, planned, skipped)
     document = {"planned": [_document(deleted) for deleted in planned], "skipped": skipped, "tokens": [], "failed": []}
@@ -146,7 +146,7 @@ async def _note_if_none_are_kept(client: "Client", output: Output) -> None:
         output.note("    watchword settings set deleted_users_days 30")
 
 
-def _skipped_documents(found: "Sequence[DeletedToken]", chosen_ids: Sequence[str]) -> list[dict[str, Any]]:
+def _describe_skipped_tokens(found: "Sequence[DeletedToken]", chosen_ids: Sequence[str]) -> list[dict[str, Any]]:
     skipped = [_document(deleted) | {"why": deleted.obstacle} for deleted in found if deleted.obstacle]
     found_ids = {deleted.token.token_id for deleted in found}
     skipped += [{"token_id": token_id, "why": NOT_KEPT} for token_id in chosen_ids if token_id not in found_ids]

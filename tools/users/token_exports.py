@@ -46,7 +46,7 @@ async def export(
     """
     from datastore.errors import DatastoreError
     from datastore.files import RealFiles
-    from tools.backup.creation import recipient_texts
+    from tools.backup.creation import load_recipient_texts
     from tools.progress import Progress
 
     if not with_secrets:
@@ -55,7 +55,7 @@ async def export(
             field="with_secrets",
             advice="add --with-secrets to confirm; `watchword export create` exports users without secrets",
         )
-    recipients = recipient_texts(recipient)
+    recipients = load_recipient_texts(recipient)
     files = RealFiles()
     try:
         async with session.client() as client:

@@ -7,7 +7,16 @@ import typer
 
 from tools.output import ExitCode, Output
 from tools.radius import run_until_stopped
-from tools.session import Group, JsonOption, ProfileOption, Session, VerboseOption, begin_group, command, paragraphs
+from tools.session import (
+    CommandGroup,
+    JsonOption,
+    ProfileOption,
+    Session,
+    VerboseOption,
+    begin_group,
+    command,
+    paragraphs,
+)
 from tools.unit_credentials import lend_credentials
 from tools.web.entra import entra
 from tools.web.languages import languages
@@ -27,7 +36,7 @@ With --json and --check: {"tables"}
 For example: watchword web --config /var/lib/watchword-web/web.toml
 """
 
-web = typer.Typer(name="web", help=paragraphs(HELP), add_completion=False, rich_markup_mode=None, cls=Group)
+web = typer.Typer(name="web", help=paragraphs(HELP), add_completion=False, rich_markup_mode=None, cls=CommandGroup)
 web.add_typer(entra)
 
 

@@ -10,8 +10,8 @@ from tools.connectors import InsteadOfSiteOption
 from tools.output import ExitCode, Output
 from tools.prompt import read_secret
 from tools.session import (
+    CommandGroup,
     Common,
-    Group,
     JsonOption,
     ProfileOption,
     Session,
@@ -25,7 +25,7 @@ from tools.web import entra_bindings
 from watchword.errors import InvalidArgument, NotFound
 
 if TYPE_CHECKING:
-    from connectors.outgoing import HttpAccess
+    from connectors.outgoing import HttpClientSettings
     from frontends.entra.graph import Account, Method
     from frontends.entra.options import EntraOptions
     from frontends.web_server.options import WebOptions
@@ -49,7 +49,7 @@ REGISTERED = "registered"
 REFUSED = "refused"
 UNKNOWN = "unknown"
 
-entra = typer.Typer(name="entra", help=paragraphs(HELP), add_completion=False, rich_markup_mode=None, cls=Group)
+entra = typer.Typer(name="entra", help=paragraphs(HELP), add_completion=False, rich_markup_mode=None, cls=CommandGroup)
 
 
 @entra.callback(invoke_without_command=True)
@@ -99,7 +99,9 @@ async def print_values(session: Session, config: Path | None) -> ExitCode:
     return ExitCode.OK if all(each.is_fine for each in checks) else ExitCode.REJECTED
 
 
-async def load_entra_options(session: Session, config: Path | None) -> "tuple[WebOptions, EntraOptions, HttpAccess]":
+async def load_entra_options(
+    session: Session, config: Path | None
+) -> "tuple[WebOptions, EntraOptions, HttpClientSettings]":
     """Load the options, the `[entra]` table, and the HTTP settings for reaching Microsoft.
 
     No secret of `config` is read, so a copy of the file is enough. Raises InvalidArgument.

@@ -119,7 +119,7 @@ class NodeLog:
                 return stamp_ms
         return None
 
-    def point_from(self, index: int) -> LogPoint:
+    def first_known_point_from(self, index: int) -> LogPoint:
         position = self.state.position
         journal = self._consensus.journal
         index = max(index, journal.base_index + 1)

@@ -40,7 +40,7 @@ from datastore.backups.reading_again import reads_again_if_stale
 from datastore.backups.retention import DatedBackup, KeepNumbers
 from datastore.backups.verification_record import (
     TAKEOVERS_MAX,
-    Takeover,
+    IncarnationChange,
     VerificationRecord,
     read_record,
     sha256_of,
@@ -326,7 +326,12 @@ class BackupDirectory:
         return written
 
     def write_backup(
-        self, snapshot: Snapshot, leased_ms: int = 0, takeovers: Sequence[Takeover] = (), *, is_requested: bool = False
+        self,
+        snapshot: Snapshot,
+        leased_ms: int = 0,
+        takeovers: Sequence[IncarnationChange] = (),
+        *,
+        is_requested: bool = False,
     ) -> DatedBackup:
         """Writes the whole state to a new backup, under a data key of its own. The log's time dates it."""
         created_ms = max(leased_ms, snapshot.position.stamp_ms)

@@ -22,7 +22,7 @@ class OwnLog(Protocol):
     @property
     def applied_index(self) -> int: ...
 
-    def point_from(self, index: int) -> LogPoint:
+    def first_known_point_from(self, index: int) -> LogPoint:
         """The log at this applied entry, or at the first later one that is still known."""
 
     def propose(self, command: Command, applied: Callable[[], None]) -> None:
@@ -69,7 +69,7 @@ class OwnHistoryCheck:
         reached = [end for end in self._beyond if end.index <= applied_index]
         for end in sorted(reached, key=lambda point: point.index):
             self._beyond.remove(end)
-            if self.foreign is None and end.contradicts(self._log.point_from(end.index)):
+            if self.foreign is None and end.contradicts(self._log.first_known_point_from(end.index)):
                 self.foreign = end
 
     def _on_barrier_applied(self, seen_before: frozenset[LogPoint]) -> None:

@@ -24,7 +24,7 @@ from datastore.backups.retention import (
     list_checked_backups,
     plan_pruning,
 )
-from datastore.backups.verification_record import Takeover, read_record, remove_record
+from datastore.backups.verification_record import IncarnationChange, read_record, remove_record
 from datastore.errors import Damaged, DatastoreError, NotFound
 from datastore.files import Files
 from datastore.header import header_of
@@ -63,7 +63,7 @@ def plan_folder(
     )
     holdings, unreadable = _list_cluster(inventory.files, inventory.path, inventory.cluster_id)
     records = {}
-    takeovers = set[Takeover]()
+    takeovers = set[IncarnationChange]()
     for incarnation_files in holdings:
         for backup in incarnation_files.backups:
             record = read_record(inventory.files, backup.path)

@@ -53,7 +53,7 @@ from cluster.state.members.backup_folders import folders_of, open_losses
 from cluster.state.members.origins import origins_of
 from cluster.state.members.records import BACKUP_REQUEST, BackupRequest, Span
 from datastore.backups.retention import DatedBackup, KeepNumbers
-from datastore.backups.verification_record import Takeover
+from datastore.backups.verification_record import IncarnationChange
 from datastore.errors import DatastoreError
 
 # Names of problems in `watchword status`.
@@ -344,7 +344,9 @@ class BackupSchedule:
         snapshot = self._source.freeze()
         self._log.info("backup_begun", index=snapshot.position.index)
         origins = origins_of(self._source.state)
-        takeovers = [Takeover(origin.from_counter, counter, origin.at_ms) for counter, origin in origins.items()]
+        takeovers = [
+            IncarnationChange(origin.from_counter, counter, origin.at_ms) for counter, origin in origins.items()
+        ]
         is_requested = self._find_open_request(seen) is not None
         facts = self._read_cluster_facts()
         self._phase = _Writing(seen, facts)
@@ -363,7 +365,7 @@ class BackupSchedule:
         self,
         snapshot: Snapshot,
         leased_ms: int,
-        takeovers: Sequence[Takeover],
+        takeovers: Sequence[IncarnationChange],
         facts: _ClusterFacts,
         *,
         is_requested: bool,

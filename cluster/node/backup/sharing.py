@@ -71,7 +71,7 @@ def _renew_mark(mark: Path, now_ms: int) -> None:
     temporary.replace(mark)
 
 
-def check_folder(
+def renew_mark_and_classify_folder(
     path: str,
     own: str,
     others: Collection[str],
@@ -123,7 +123,9 @@ class SharingWatch:
             others = member_reads.members(consensus.state).keys() - {own_id}
             # Without a quorum the others may all be off, and can't renew their marks.
             within_ms = RECENT_MS if consensus.engine.status().quorum else math.inf
-            check = partial(check_folder, self._path, own_id, others, consensus.clock.wall_ms(), within_ms)
+            check = partial(
+                renew_mark_and_classify_folder, self._path, own_id, others, consensus.clock.wall_ms(), within_ms
+            )
             checking = run_in(self._worker, check)
             answered, _ = await asyncio.wait({checking}, timeout=ANSWER_S)
             if not answered:

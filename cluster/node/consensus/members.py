@@ -88,7 +88,7 @@ class Members:
         self._checked_at = now
         self.update_connections()
         if not self._engine.leads:
-            self._fulfilled = member_reads.transfer(self._state())
+            self._fulfilled = member_reads.latest_leadership_transfer(self._state())
             self._followed_ms = self._clock.wall_ms()
             self.driver.pause()
             self._return.pause()
@@ -119,7 +119,7 @@ class Members:
 
     def _transfer_if_asked(self) -> None:
         """Transfer leadership if an operator has recently asked this leader to, and the target is able to lead."""
-        transfer = member_reads.transfer(self._state())
+        transfer = member_reads.latest_leadership_transfer(self._state())
         if transfer is None or transfer == self._fulfilled or transfer.from_member != self._member_id:
             return
         if transfer.to_member == self._member_id or self._clock.wall_ms() - transfer.asked_ms > TRANSFER_ASKED_MS_MAX:
@@ -171,7 +171,7 @@ class Members:
 
     def _was_asked_to_lead(self) -> bool:
         """Whether this node leads because of an operator's recent request, and not because of a later election."""
-        transfer = member_reads.transfer(self._state())
+        transfer = member_reads.latest_leadership_transfer(self._state())
         return (
             transfer is not None
             and transfer.from_member != self._member_id

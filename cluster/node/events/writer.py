@@ -129,7 +129,7 @@ class EventWriter:
     # In the loop
 
     @property
-    def waiting(self) -> int:
+    def unsynced_count(self) -> int:
         """The number of events that are not durable yet."""
         return self._taken - self._settled
 
@@ -154,7 +154,7 @@ class EventWriter:
         """
         if events and index >= self._from:
             self._enqueue(_Entry(index, stamp_ms, tuple(events), key, methods))
-            if self.waiting > self._waiting_max:
+            if self.unsynced_count > self._waiting_max:
                 self._drain_queue()
 
     def note_position(self, index: int) -> None:
@@ -175,7 +175,7 @@ class EventWriter:
 
     def _drain_queue(self) -> None:
         """Write in the loop itself, because the queue is full: the disk is slower than apply."""
-        while self.waiting > self._waiting_max // 2:
+        while self.unsynced_count > self._waiting_max // 2:
             if not self.write_out(sync=True):
                 raise StorageFailed("the audit trail", "write", OSError(0, self.trouble))
 
@@ -233,7 +233,7 @@ class EventWriter:
                 self._on_disk_failure(error)
                 return False
             if self.trouble:
-                self._log.warning("events_written_again", waiting=self.waiting)
+                self._log.warning("events_written_again", waiting=self.unsynced_count)
                 self.trouble = ""
                 self._retry_s = RETRY_S
         return True
@@ -304,4 +304,4 @@ class EventWriter:
         self.trouble = str(error)
         if self._monotonic() - self._logged_at >= LOGGED_AGAIN_S:
             self._logged_at = self._monotonic()
-            self._log.error("events_not_written", reason=self.trouble, waiting=self.waiting)
+            self._log.error("events_not_written", reason=self.trouble, waiting=self.unsynced_count)

@@ -376,7 +376,7 @@ def _collect_state(consensus: Consensus) -> Iterator[Metric]:
 def _collect_events(consensus: Consensus) -> Iterator[Metric]:
     events = consensus.observation.events
     yield counter("events_written", events.lines_written, "Lines written to the audit trail.")
-    yield gauge("events_waiting", events.waiting, "Events that are not durable in the audit trail yet.")
+    yield gauge("events_waiting", events.unsynced_count, "Events that are not durable in the audit trail yet.")
     yield gauge("events_failing", bool(events.trouble), "1 while the audit trail cannot be written.")
     yield gauge("events_index", events.durable_index, "The entry up to which the audit trail is durable.")
 

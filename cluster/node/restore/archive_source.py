@@ -120,7 +120,7 @@ def _recover_from_chosen_history(
                 problems += apply_archives(files, incarnation_files, copy, keys, directory, target, on_entry)
             if target.index is None:
                 _check_not_behind(incarnation_files, copy, unread)
-            recovered = _build_recovered(files_by_history, incarnation_files, backup, copy, problems)
+            recovered = _build_recovered_state(files_by_history, incarnation_files, backup, copy, problems)
             if origin is not None and origin.index == copy.state.position.index:
                 recovered = replace(recovered, resumed_ms=origin.at_ms, has_next_entry=False)
             # The files with missing changes are sought among the unrecognized ones, so these are listed first.
@@ -171,7 +171,7 @@ def _may_belong(path: str, histories: Collection[History]) -> bool:
     return name is None or not clusters or name.cluster_prefix in clusters
 
 
-def _build_recovered(
+def _build_recovered_state(
     files_by_history: Mapping[History, IncarnationFiles],
     incarnation_files: IncarnationFiles,
     backup: BackupFile,
@@ -320,7 +320,9 @@ def apply_archives(
             )
 
     try:
-        problems = _apply_readable(files, incarnation_files, copy, keys, directory, until, on_entry, check_digest)
+        problems = _apply_readable_archives(
+            files, incarnation_files, copy, keys, directory, until, on_entry, check_digest
+        )
     except (DatastoreError, NodeError):
         check_unproven_entries()
         raise
@@ -361,7 +363,7 @@ def _can_open(files: Files, archive: ArchiveFile, keys: KeyUnwrapper, copy: Stat
     return False
 
 
-def _apply_readable(
+def _apply_readable_archives(
     files: Files,
     incarnation_files: IncarnationFiles,
     copy: StateCopy,

@@ -27,7 +27,7 @@ def check_restore(recovered: RecoveredState, plan: RestorePlan, now_ms: int) -> 
     _check_issuing_key(recovered.state, now_ms)
 
 
-def check_free(files: Files, directory: Path) -> None:
+def check_directory_is_free(files: Files, directory: Path) -> None:
     """Raises DirectoryError if no node can be created in this directory.
 
     `watchword restore` also calls this function before it reads the source, which can take minutes.

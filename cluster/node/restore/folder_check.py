@@ -114,11 +114,13 @@ def check_directory(
                 latest[identity.cluster_id] = place, identity
         for place, identity in latest.values():
             if checked[place].reach is not None:  # otherwise, it is another cluster with its own key
-                checked[place] = replace(checked[place], problems=_try_restore(files, directory, keys, identity))
+                checked[place] = replace(
+                    checked[place], problems=_find_restore_damage(files, directory, keys, identity)
+                )
     return checked
 
 
-def _try_restore(files: Files, directory: str, keys: KeyUnwrapper, latest: Identity) -> tuple[str, ...]:
+def _find_restore_damage(files: Files, directory: str, keys: KeyUnwrapper, latest: Identity) -> tuple[str, ...]:
     """Restore the cluster in memory, and describe the damage that would make a drill fail."""
 
     def find_damage(choice: HistorySelector) -> tuple[str, ...]:

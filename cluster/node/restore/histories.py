@@ -205,11 +205,11 @@ def choose_histories(
     that was restored, with the origin at which it must stop. A target index refers to the history in use last.
     """
     at_ms = until.stamp_ms if until.index is None else None
-    remaining = [each for each in histories if _had_begun(each, at_ms)]
+    remaining = [each for each in histories if _had_begun_by(each, at_ms)]
     live = None  # the history whose origins say from which earlier ones it descends
     if choice.incarnation:
         chosen = find_named_history(histories, choice)
-        if _had_begun(chosen, at_ms):
+        if _had_begun_by(chosen, at_ms):
             live = chosen
             yield chosen, None
         if at_ms is None:
@@ -231,7 +231,7 @@ def limit_to_origin(until: Until, origin: Origin | None) -> Until:
     return until if origin is None else replace(until, index=origin.index)
 
 
-def _had_begun(history: History, at_ms: int | None) -> bool:
+def _had_begun_by(history: History, at_ms: int | None) -> bool:
     """Whether the history had begun by this time. Without a time, every history counts."""
     return at_ms is None or (history.began_ms is not None and history.began_ms <= at_ms)
 

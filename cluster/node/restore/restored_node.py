@@ -23,7 +23,7 @@ from cluster.node.certificates.x509 import Credential, issue_client, issue_node,
 from cluster.node.errors import ClockError
 from cluster.node.interpreter import without_collections
 from cluster.node.progress import OnProgress, no_progress
-from cluster.node.restore.checks import check_free, check_restore
+from cluster.node.restore.checks import check_directory_is_free, check_restore
 from cluster.node.restore.plan import RestorePlan
 from cluster.node.restore.state_copy import RecoveredState
 from cluster.services.site.node_names import file_with_names, site_names_in
@@ -121,7 +121,7 @@ def write_restored(
     on_progress: OnProgress = no_progress,
 ) -> None:
     """Write the node's files: the second half of `restore`."""
-    check_free(files, plan.directory)
+    check_directory_is_free(files, plan.directory)
     issuing = client_reads.issuing_key(restoration.state)
     keys = KeyRing.generate(plan.kek, random)
     temporary = plan.directory.with_name(f".{plan.directory.name}.restoring")

@@ -267,7 +267,7 @@ class DataFiles:
 
     # Sending to peers that lag
 
-    def latest(self) -> SnapshotMeta | None:
+    def latest_snapshot_meta(self) -> SnapshotMeta | None:
         return self._shared.meta
 
     def read(self, meta: SnapshotMeta, offset: int, length: int, done: Callable[[bytes | None], None]) -> None:

@@ -237,7 +237,7 @@ def open_question(state: State, user_id: str, now_ms: int) -> tuple[bytes, Chall
 
 def visit_of(secret: bytes) -> Visit:
     """Parse a visit secret. Raises CallError (INVALID_ARGUMENT)."""
-    return app_devices.parts_of(fields.check_length("visit", secret, app_devices.VISIT_BYTES))
+    return app_devices.split_visit_secret(fields.check_length("visit", secret, app_devices.VISIT_BYTES))
 
 
 def push_key(state: State) -> str:

@@ -79,7 +79,9 @@ def _rules(state: State, application: str, user_id: str) -> Iterator[Rule | None
     now_ms = state.position.stamp_ms
     yield enforcement.verdict_at(state, index, AccessContext(application), user_id, now_ms).rule
     facts = enforcement.facts_of(state, index, user_id, now_ms)
-    possible = index.for_application(application) & facts.possible & index.for_time(now_ms) & ~index.reporting
+    possible = (
+        index.rules_for_application(application) & facts.possible & index.rules_unexpired_at(now_ms) & ~index.reporting
+    )
     certain = {each.name for each in index.rules_of(possible & facts.groups)}
     for rule in index.rules_of(possible):
         yield rule

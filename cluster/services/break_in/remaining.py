@@ -17,7 +17,7 @@ from cluster.state.break_in.exposure import Item
 from cluster.state.break_in.fates import WORK, tables_of
 from cluster.state.break_in.records import ADDRESSES, BreakIn, Kind
 from cluster.state.core.store import SINGLE, Table
-from cluster.state.rekeyed_state import signing_keys
+from cluster.state.rekeyed_state import list_signing_key_names
 from cluster.state.site import revisions, saml_keys
 from cluster.state.site.records import GENERATED, SECRETS, saml_key_of
 from cluster.state.staff.records import STAFF
@@ -139,7 +139,7 @@ def _site(_state: State, _break_in: BreakIn, kind: Kind) -> Iterator[BreakInItem
 
 
 def _secrets(state: State, break_in: BreakIn, kind: Kind) -> Iterator[BreakInItem]:
-    signing = set(signing_keys(state))
+    signing = set(list_signing_key_names(state))
     used = revisions.services_using(state)
     applications = {saml_key_of(each): each for each in saml_keys.applications(state)}
     for name in [key.decode() for key in state.keys(SECRETS)]:

@@ -15,7 +15,7 @@ from cluster.services.core.gate import current_caller
 from cluster.services.core.state_gateway import StateGateway
 from cluster.services.errors import invalid
 from cluster.services.sign_in.authentication import access_of, client_info
-from cluster.services.sign_in.programs import confine
+from cluster.services.sign_in.programs import overwrite_claimed_application
 from cluster.services.site.session_cookie import with_sessions
 from cluster.services.users.identities import checked_groups, claims_message
 from cluster.state.browsers import finishing, forgetting, web_sessions
@@ -225,7 +225,7 @@ class BrowserCalls(challenges_pb2_grpc.ChallengesServicer):
         self, request: messages.RequestSetupLinkRequest, context: Context
     ) -> messages.RequestSetupLinkResponse:
         caller = current_caller()
-        confine(self._gateway.state, caller.identity, request)
+        overwrite_claimed_application(self._gateway.state, caller.identity, request)
         user_id = fields.user_id(request.user_id)
         access = access_of(request.client)
         only_emails = caller.is_api_key or Role.PROGRAM in self._gateway.state.roles_of(caller.identity)

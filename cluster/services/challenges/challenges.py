@@ -24,7 +24,7 @@ from cluster.services.rules.assessing import assess_sign_in
 from cluster.services.sign_in import hashing
 from cluster.services.sign_in.authentication import access_of, request_context_of
 from cluster.services.sign_in.hashing import HashPool
-from cluster.services.sign_in.programs import confine
+from cluster.services.sign_in.programs import overwrite_claimed_application
 from cluster.services.sign_in.sign_ins import RequestContext, findings_of, repeat_while_stale, version_of_hash
 from cluster.services.views import enrollment_status
 from cluster.state.challenges import reads as challenges
@@ -133,12 +133,12 @@ class ChallengesService(BrowserCalls, DisconnectCalls):
         self._is_cut_off = is_cut_off
 
     async def Assess(self, request: messages.AssessRequest, context: Context) -> messages.Requirement:
-        confine(self._gateway.state, current_caller().identity, request)
+        overwrite_claimed_application(self._gateway.state, current_caller().identity, request)
         return await assess_sign_in(self._gateway, request, context, self._list_other_methods)
 
     async def Begin(self, request: messages.BeginRequest, context: Context) -> messages.Challenge:
         state = self._gateway.state
-        lacks_password = confine(state, current_caller().identity, request)
+        lacks_password = overwrite_claimed_application(state, current_caller().identity, request)
         command = begin_command(request)
         if lacks_password:
             return self._code_only(command.method)

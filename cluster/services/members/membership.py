@@ -245,7 +245,7 @@ class MemberAdministration(cluster_pb2_grpc.ClusterServicer):
         leader = self._hosting.membership.leader()
         if wanted or leader is None:
             return leader is not None and leader == wanted
-        transfer = member_reads.transfer(self._gateway.state)
+        transfer = member_reads.latest_leadership_transfer(self._gateway.state)
         return transfer is None or transfer.from_member != leader
 
     async def _change(self, command: Command, request_id: str, context: Context, generated: bytes = b"") -> Result:

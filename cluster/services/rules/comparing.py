@@ -148,7 +148,7 @@ class Comparison:
         self._exemptions = [each.exemptions if each else NO_EXEMPTIONS for each in applications]
         self._lenient = [enforcement.is_lenient(each.state) for each in self._sides]
         self._own = [
-            rule for index in (self._before, self._after) for rule in index.rules_of(index.for_application(name))
+            rule for index in (self._before, self._after) for rule in index.rules_of(index.rules_for_application(name))
         ]
         self._moments = [now_ms, *sorted({rule.until_ms for rule in self._own if rule.until_ms > now_ms})]
         self._numbers: dict[Hashable, int] = {}
@@ -201,8 +201,8 @@ class Comparison:
         """One of each set of situations that neither policy can tell apart."""
         before = self._before
         after = self._after
-        own_before = before.for_application(self._name)
-        own_after = after.for_application(self._name)
+        own_before = before.rules_for_application(self._name)
+        own_after = after.rules_for_application(self._name)
         edges = edges_of([*self._own, *map(at_gateways.as_rule, self._exemptions)])
         has_address = any(one and one.has_address for one in self._applications)
         addresses: dict[Hashable, tuple[bytes, tuple[bool, ...]]] = {}
@@ -210,7 +210,11 @@ class Comparison:
             filter(any, edges) if has_address or any(one.exempt_networks for one in self._exemptions) else ()
         ):
             are_exempt = tuple(one.covers(address) for one in self._exemptions)
-            matching = before.for_address(address) & own_before, after.for_address(address) & own_after, are_exempt
+            matching = (
+                before.rules_for_address(address) & own_before,
+                after.rules_for_address(address) & own_after,
+                are_exempt,
+            )
             addresses.setdefault(matching, (address, are_exempt))
             yield
         if not addresses or any(rule.networks for rule in self._own):
@@ -218,7 +222,7 @@ class Comparison:
         schedules = {rule.schedule for rule in self._own if rule.schedule}
         hours = set[tuple[int, int]]()
         for each_ms in {self._now_ms, *(edge for each in schedules for edge in each.edges_after(self._now_ms))}:
-            hours.add((before.for_hours(each_ms) & own_before, after.for_hours(each_ms) & own_after))
+            hours.add((before.rules_scheduled_at(each_ms) & own_before, after.rules_scheduled_at(each_ms) & own_after))
             yield
         return [_Situation(*place, *time) for place, time in product(addresses.values(), hours)]
 

@@ -207,7 +207,7 @@ def _find_awaited_groups(sides: Sides, now_ms: int, *, waits: bool) -> tuple[lis
     """The groups for which the change would wait, and the new policy's bits that depend on them."""
     before, after = sides
     names = revisions.awaited_groups(after.state, after.index, now_ms) if waits else []
-    unread = after.index.for_groups(names)
+    unread = after.index.rules_for_groups(names)
     for name, groups in after.permitted.items():
         if own := permitted.awaited_groups(after.state, Permission(groups, before.permitted.get(name, ())), now_ms):
             names = [*names, *map(str, own)]

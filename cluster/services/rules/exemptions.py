@@ -123,7 +123,9 @@ class _Examination:
         asks = application.asks._replace(can_forward=application.asks.can_forward and forwards, in_directory=True)
         self._application = application._replace(asks=asks)
         self._lenient = enforcement.is_lenient(self._state)
-        self._own = self._index.for_application(name) & self._index.for_time(now_ms) & ~self._index.reporting
+        self._own = (
+            self._index.rules_for_application(name) & self._index.rules_unexpired_at(now_ms) & ~self._index.reporting
+        )
         self._granting = sum(bool(rule.stated) << place for place, rule in enumerate(self._index.rules))
         self._decisions: dict[UserFacts, list[tuple[Hashable, _Decision]]] = {}
         self._causes: dict[tuple[Hashable, str], dict[str, int]] = {}
@@ -162,7 +164,7 @@ class _Examination:
             e for e in index.users.named if not e.startswith(DELETED) and not self._state.read_packed(USERS, e.encode())
         )
         certain = index.users.free & index.groups.free
-        return UserFacts(-1, certain | self._limit, index.for_users(free) & ~certain)
+        return UserFacts(-1, certain | self._limit, index.rules_for_users(free) & ~certain)
 
     def _memberships(self, facts: UserFacts) -> Iterator[UserFacts]:
         """The values of unknown memberships that can admit the most.
@@ -183,12 +185,12 @@ class _Examination:
         for address in filter(any, edges_of([*rules, as_rule(exemptions)])):
             seen = address if self._application.has_address else UNKNOWN
             is_exempt = exemptions.covers(address)
-            places.setdefault((index.for_address(seen) & self._own, is_exempt), (seen, is_exempt))
+            places.setdefault((index.rules_for_address(seen) & self._own, is_exempt), (seen, is_exempt))
             yield
         hours = set[int]()
         schedules = {rule.schedule for rule in rules if rule.schedule}
         for at_ms in {self._now_ms, *(edge for each in schedules for edge in each.edges_after(self._now_ms))}:
-            hours.add(index.for_hours(at_ms) & self._own)
+            hours.add(index.rules_scheduled_at(at_ms) & self._own)
             yield
         return [_Situation(*place, each) for place, each in product(places.values(), hours)]
 

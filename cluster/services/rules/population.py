@@ -57,8 +57,10 @@ class Side:
         self._all = (1 << self.width) - 1
         self._of_lists = sum(self._limits.values())
         self.end = shift + 2 * self.width
-        self._always = watched | self._of_lists | index.for_application(PORTAL) | index.for_application(CONSOLE)
-        self._final = index.for_application("") & sum(
+        self._always = (
+            watched | self._of_lists | index.rules_for_application(PORTAL) | index.rules_for_application(CONSOLE)
+        )
+        self._final = index.rules_for_application("") & sum(
             (not (rule.networks or rule.schedule or rule.until_ms or rule.report_only or rule.continues)) << place
             for place, rule in enumerate(index.rules)
         )
@@ -97,7 +99,7 @@ class Side:
         return self._limits.get(self.permitted.get(application, ()), 0)
 
     def mask(self, application: str) -> int:
-        own = self.index.for_application(application) | self.limit(application)
+        own = self.index.rules_for_application(application) | self.limit(application)
         return (own | own << self.width) << self._shift
 
     def facts(self, kind: int) -> UserFacts:

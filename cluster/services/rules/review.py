@@ -104,7 +104,7 @@ def review_application(
     state: State, index: RuleIndex, name: str, options: Options, now_ms: int
 ) -> Iterator[RuleWarning]:
     """Warn about network rules that apply to an application that doesn't report the user's IP address."""
-    rules = index.with_networks & index.for_application(name) & index.for_time(now_ms)
+    rules = index.with_networks & index.rules_for_application(name) & index.rules_unexpired_at(now_ms)
     for rule in () if has_address(options) else index.rules_of(rules):
         if rule.action is Action.DENY:
             variant = "deny"
@@ -123,7 +123,7 @@ def warn_of_static_challenge(index: RuleIndex, name: str, options: Options) -> I
     """OpenVPN's static challenge carries a code whatever the options say, so the review must state its assumption."""
     is_held = options.get("phones") == "hold" and options.get("password") in ("ldap", "radius", "ignored")
     is_unknown = is_held and options.get("code_in_password", "none") == "none"
-    if is_unknown and any(rule.methods for rule in index.rules_of(index.for_application(name))):
+    if is_unknown and any(rule.methods for rule in index.rules_of(index.rules_for_application(name))):
         text = (
             f"the review assumes that {name} takes no codes; if its users type them into OpenVPN's static challenge, "
             'set code_in_password = "end" there'
@@ -180,11 +180,11 @@ def _never_matches(index: RuleIndex, place: int, now_ms: int) -> Iterator[RuleWa
     # The earlier rules that match each application, group and user that this one matches.
     earlier = ((1 << place) - 1) & ~index.reporting & ~index.continuing
     for application in rule.applications or ("",):
-        earlier &= index.for_application(application)
+        earlier &= index.rules_for_application(application)
     for group in rule.groups or ("",):
-        earlier &= index.for_groups((group,))
+        earlier &= index.rules_for_groups((group,))
     for user_id in rule.users or ("",):
-        earlier &= index.for_users((user_id,))
+        earlier &= index.rules_for_users((user_id,))
     for other in index.rules_of(earlier):
         lasts = not other.until_ms or 0 < rule.until_ms <= other.until_ms
         if lasts and other.schedule in (None, rule.schedule) and _covers_networks(other, rule):
@@ -249,7 +249,7 @@ def _without_effect(rule: Rule, applications: Mapping[str, Options]) -> Iterator
 def _escapes(index: RuleIndex, applications: Mapping[str, Options]) -> Iterator[RuleWarning]:
     """Yield the options with which applications of the site admit users whom the rules don't see."""
     for name, options in applications.items():
-        if not index.for_application(name):
+        if not index.rules_for_application(name):
             continue
         if options.get("on_unavailable") == "accept":
             text = f'"{name}" has on_unavailable = "accept": during an outage it admits users whom a rule denies'

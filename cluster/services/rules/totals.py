@@ -18,8 +18,8 @@ def count_without_method(
     """Count the users who need a second factor and have none that is allowed: now, and after each `until`."""
     index = users.after.index
     place = application_of(state, application, users.after.applications.get(application, {}))
-    own = index.for_application(application)
-    hours = index.for_hours(now_ms)
+    own = index.rules_for_application(application)
+    hours = index.rules_scheduled_at(now_ms)
     ends = {rule.until_ms for rule in index.rules_of(own) if rule.until_ms > now_ms}
     found = dict.fromkeys((now_ms, *sorted(ends)) if own else (), 0)
     lacks: dict[tuple[object, int], bool] = {}
@@ -47,7 +47,7 @@ def count_tightened_users(
     rules = 0
     # Rules with networks are taken to be within their hours, and rules that could hide them to be outside of theirs.
     hours = sum(bool(rule.networks or not rule.schedule) << place for place, rule in enumerate(index.rules))
-    for kind, keys in kinds.items() if index.with_networks & index.for_application(application) else ():
+    for kind, keys in kinds.items() if index.with_networks & index.rules_for_application(application) else ():
         before, after = (
             decide(index, application, _certain(users, kind), UNKNOWN, now_ms, lenient=each, hours=hours)
             for each in (True, False)

@@ -39,7 +39,7 @@ def self_message(state: State, session: Session) -> messages.Self:
     ]
     pin_required = bool(state.settings.oath_pin)
     rules = OwnRules.from_settings(state.settings)
-    second_proofs = second_proof.available(state, session.user_id)
+    second_proofs = second_proof.list_available_proofs(state, session.user_id)
     limiting = enforcement.rules_for(state, state.access_rules, session.user_id, now_ms)
     return messages.Self(
         user_id=session.user_id,

@@ -16,7 +16,7 @@ from cluster.services.errors import CallError, ErrorKind, invalid
 from cluster.services.roles import may_know_reasons
 from cluster.services.sign_in.first_factor import FirstFactorCalls, code_identity_response, passkey_identity_response
 from cluster.services.sign_in.ms_chap import make_wrong_passcode
-from cluster.services.sign_in.programs import confine
+from cluster.services.sign_in.programs import overwrite_claimed_application
 from cluster.services.sign_in.sign_ins import PinChange, RequestContext, SignIns, without_pin
 from cluster.services.sign_in.streams import VerifyStreams
 from cluster.services.tokens import offline_keys
@@ -69,7 +69,7 @@ class AuthenticationService(IdentityAuthentication, FirstFactorCalls):
         self.streams = VerifyStreams(self._begin_streamed_request, self._responder_for, stream_limits)
 
     async def Verify(self, request: messages.VerifyRequest, context: Context) -> messages.VerifyResponse:
-        confine(self._gateway.state, current_caller().identity, request)
+        overwrite_claimed_application(self._gateway.state, current_caller().identity, request)
         origin = request_context_of(request.request_id, context, access_of(request.client))
         if request.passkey:
             result = await self._verify_passkey(request, origin, context)
@@ -156,7 +156,7 @@ class AuthenticationService(IdentityAuthentication, FirstFactorCalls):
         return response
 
     async def ChangePin(self, request: messages.ChangePinRequest, context: Context) -> messages.ChangePinResponse:
-        confine(self._gateway.state, current_caller().identity, request)
+        overwrite_claimed_application(self._gateway.state, current_caller().identity, request)
         change = pin_change(request)
         origin = request_context_of(request.request_id, context, access_of(request.client))
         result = await self._sign_ins.change_pin(change, origin)
@@ -231,7 +231,7 @@ class AuthenticationService(IdentityAuthentication, FirstFactorCalls):
         answer: Callable[[Result | CallError], None],
     ) -> None:
         """Start one request of a stream. `answer` gets its outcome."""
-        confine(self._gateway.state, identity, request)
+        overwrite_claimed_application(self._gateway.state, identity, request)
         command = verify_command(request)
         access = access_of(request.client)
         if not self._sign_ins.pin_required and without_pin(command) is command:

@@ -13,7 +13,7 @@ from watchword.v1.browsers_pb2 import RequestSetupLinkRequest
 from watchword.v1.challenges_pb2 import AssessRequest, BeginRequest
 
 
-def confine(
+def overwrite_claimed_application(
     state: State,
     client: str,
     request: AssessRequest | BeginRequest | VerifyRequest | ChangePinRequest | RequestSetupLinkRequest,

@@ -166,7 +166,7 @@ class SignIns:
             if not self.pin_required:
                 return await self._verify_without_pin(command, origin)
             pin_splits = self._split_passcode(command)
-            cached = self._check_from_memory(command, pin_splits, current)
+            cached = self._check_splits_in_cache(command, pin_splits, current)
             if cached is not None:
                 result = await self._propose_with_findings(command, pin_splits, cached, current, origin)
                 if result.decision is not Decision.ACCEPT:
@@ -218,7 +218,7 @@ class SignIns:
     def _with_new_id(self, origin: RequestContext) -> RequestContext:
         return RequestContext(f"rehash.{self._random_bytes(pins.SALT_BYTES).hex()}", origin.client, origin.deadline)
 
-    def _check_from_memory(
+    def _check_splits_in_cache(
         self, command: Verify, pin_splits: Sequence[Split], current: PinHash | None
     ) -> SplitFindings | None:
         """Check the PINs against the cache. Returns None if the slow hash is needed.
@@ -304,7 +304,7 @@ class SignIns:
             # Always compute all of these hashes, so that the duration does not reveal whether the old PIN was right.
             checked, recent, new_hash = await asyncio.gather(
                 self._check_splits([split], current, origin),
-                self._is_among(change.new_pin, before, history, origin),
+                self._is_recent_pin(change.new_pin, before, history, origin),
                 self._run_hashes(lambda: hashing.new_hash(change.new_pin, salt), 1, origin),
             )
             recent = recent or self._is_part_of_phone(change.new_pin, change.user_id)
@@ -331,7 +331,7 @@ class SignIns:
             history = min(len(before), self._gateway.state.settings.pin_history)
 
             recent, new_hash = await asyncio.gather(
-                self._is_among(new_pin, before, history, origin),
+                self._is_recent_pin(new_pin, before, history, origin),
                 self._run_hashes(lambda: hashing.new_hash(new_pin, salt), 1, origin),
             )
             generated = PinGenerated(version_of_hash(current), new_hash, recent)
@@ -353,7 +353,7 @@ class SignIns:
             split = Split(normalise(old), "", LETTERED)
             checked, recent, new_hash = await asyncio.gather(
                 self._check_splits([split], current, origin),
-                self._is_among(normalise(new), before, history, origin),
+                self._is_recent_pin(normalise(new), before, history, origin),
                 self._run_hashes(lambda: hashing.new_hash(normalise(new), salt), 1, origin),
             )
             (finding,) = findings_of(self._gateway.state, [split], checked)
@@ -394,7 +394,7 @@ class SignIns:
         if fault is not None:
             raise invalid(field, fault.value)
 
-    async def _is_among(self, typed: str, before: Sequence[PinHash], number: int, origin: RequestContext) -> bool:
+    async def _is_recent_pin(self, typed: str, before: Sequence[PinHash], number: int, origin: RequestContext) -> bool:
         """Return whether the typed text is one of the first `number` PINs. Always computes `number` hashes.
 
         Each hash is submitted separately, so they run in parallel. If the caller gives up, the queued ones are dropped:

@@ -223,7 +223,7 @@ def visit_digest(secret: bytes) -> bytes:
     return blake2b(secret, digest_size=VISIT_DIGEST_BYTES).digest()
 
 
-def parts_of(secret: bytes) -> Visit:
+def split_visit_secret(secret: bytes) -> Visit:
     """Split a visit secret of VISIT_BYTES into its token id and its digest."""
     token_id = b32encode(secret[:TOKEN_ID_RANDOM_BYTES]).decode("ascii").lower()
     return Visit(token_id, visit_digest(secret))

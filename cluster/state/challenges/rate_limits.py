@@ -56,7 +56,7 @@ def _key(now_ms: int, kind: bytes, name: str, apart: bool) -> bytes:
     return (now_ms // HOUR_MS).to_bytes(_HOUR_BYTES, "big") + (kind.upper() if apart else kind) + what
 
 
-def parts_of(key: bytes) -> tuple[int, bytes, bytes]:
+def split_counter_key(key: bytes) -> tuple[int, bytes, bytes]:
     """Split a key into the start of its hour in milliseconds, its kind, and its digest or country.
 
     The kind is a capital letter if the count is `apart`.

@@ -94,7 +94,7 @@ def list_counts_by_country(state: State) -> Iterator[tuple[int, str, Reached]]:
     """For each hour that is kept, and each country: the beginning of the hour, the country, and the counts."""
     found: dict[tuple[int, str], Reached] = {}
     for key in state.keys(REACHED):
-        hour_ms, kind, name = rate_limits.parts_of(key)
+        hour_ms, kind, name = rate_limits.split_counter_key(key)
         if kind.lower() == rate_limits.COUNTRY and (own := state.read(REACHED, key)) is not None:
             other = found.get((hour_ms, name.decode()), Reached())  # the portal's counts, which are stored separately
             both = Reached(own.begun + other.begun, own.accepted + other.accepted, own.missed + other.missed)
@@ -105,7 +105,7 @@ def list_counts_by_country(state: State) -> Iterator[tuple[int, str, Reached]]:
 def outcomes(state: State) -> Iterator[tuple[int, Method, Outcome, Reached]]:
     """Yield the outcomes of calls, text messages and approval requests for each hour that is kept."""
     for key in state.keys(REACHED):
-        hour_ms, kind, name = rate_limits.parts_of(key)
+        hour_ms, kind, name = rate_limits.split_counter_key(key)
         record = state.read(REACHED, key)
         if kind == rate_limits.OUTCOME and record is not None:
             yield hour_ms, Method(name[0]), Outcome(name[1]), record

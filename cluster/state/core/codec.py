@@ -54,7 +54,7 @@ class Envelope(Record, frozen=True):
     session: bytes = b""  # the key of the console session, for a command with Passkey.FOR_ACCESS
 
 
-class GroupHead(Record, frozen=True):
+class CommandGroupHeader(Record, frozen=True):
     """The first element of a group. `issued_ms`: the stamp of the last entry that the group's node had applied."""
 
     version: int
@@ -73,7 +73,7 @@ class Newer(Exception):
 _encoder: Final = msgspec.msgpack.Encoder()
 _envelope: Final = msgspec.msgpack.Decoder(Envelope)
 _group: Final = msgspec.msgpack.Decoder(list[bytes])
-_group_head: Final = msgspec.msgpack.Decoder(GroupHead)
+_group_head: Final = msgspec.msgpack.Decoder(CommandGroupHeader)
 
 
 def pack(
@@ -147,7 +147,9 @@ def _read_version_and_kind(packed: bytes) -> tuple[int, int]:
 
 def pack_group(commands: Sequence[bytes], issued_ms: int = NEVER_LATE) -> bytes:
     """The payload of a group. `issued_ms`: the log's time when the group is made."""
-    return _encoder.encode((_encoder.encode(GroupHead(COMMAND_VERSION_FIRST, HEAD_KIND, issued_ms)), *commands))
+    return _encoder.encode(
+        (_encoder.encode(CommandGroupHeader(COMMAND_VERSION_FIRST, HEAD_KIND, issued_ms)), *commands)
+    )
 
 
 def unpack_group(payload: bytes) -> list[bytes] | None:

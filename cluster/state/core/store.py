@@ -15,7 +15,7 @@ from msgspec.structs import astuple
 from cluster.state.core.copy_on_write import CopyOnWriteDict, FrozenPieces
 from cluster.state.core.records import ClusterIdentity, RequestKey
 from cluster.state.core.sorted_keys import SortedKeys
-from cluster.state.core.term_index import TermIndex, Terms
+from cluster.state.core.term_index import SecondaryIndex, Terms
 
 R = TypeVar("R")
 
@@ -153,7 +153,7 @@ class Store:
         self._tables = {name: CopyOnWriteDict() for name in TABLES}
         # The sorted keys. Large tables always have them, and other tables after the first call of `sorted_keys`.
         self._orders: dict[str, SortedKeys | list[bytes]] = {table.name: SortedKeys() for table in LARGE_ORDERED_TABLES}
-        self._indexes = {name: TermIndex(table.terms) for name, table in TABLES.items() if table.terms}
+        self._indexes = {name: SecondaryIndex(table.terms) for name, table in TABLES.items() if table.terms}
 
     def read(self, table: Table[R], key: bytes) -> R | None:
         packed = self._tables[table.name].get(key)

@@ -5,7 +5,7 @@ from collections.abc import Callable, Iterable
 Terms = Callable[[bytes, bytes], Iterable[bytes]]  # the distinct terms of a record, from its key and its packed value
 
 
-class TermIndex:
+class SecondaryIndex:
     """The keys for each term. A single key has no set, so that the garbage collector has little to traverse."""
 
     __slots__ = ("_keys", "_terms")
@@ -14,8 +14,8 @@ class TermIndex:
         self._terms = terms
         self._keys: dict[bytes, bytes | set[bytes]] = {}
 
-    def copy(self) -> "TermIndex":
-        duplicate = TermIndex(self._terms)
+    def copy(self) -> "SecondaryIndex":
+        duplicate = SecondaryIndex(self._terms)
         copied_sets: dict[bytes, bytes | set[bytes]] = {
             term: set(keys) for term, keys in self._keys.items() if isinstance(keys, set)
         }

@@ -49,7 +49,7 @@ def invitation(state: State, invitation_id: str) -> Invitation | None:
     return state.read(INVITATIONS, invitation_id.encode())
 
 
-def transfer(state: State) -> Transfer | None:
+def latest_leadership_transfer(state: State) -> Transfer | None:
     """Return the latest request to transfer leadership, which may be completed or expired."""
     return state.read(TRANSFERS, SINGLE)
 

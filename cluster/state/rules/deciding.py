@@ -114,19 +114,19 @@ class RuleIndex:
         self._ends = sorted({rule.until_ms for rule in rules} - {0})
         self._in_force = [_bits(not 0 < rule.until_ms <= end for rule in rules) for end in (0, *self._ends)]
 
-    def for_application(self, application: str) -> int:
+    def rules_for_application(self, application: str) -> int:
         """The rules that cover the application. The portal and the console are covered only by rules that name them."""
         named = self.applications.named.get(application, 0)
         return named if application in OWN_APPLICATIONS else named | self.applications.free
 
-    def for_groups(self, groups: Iterable[str]) -> int:
+    def rules_for_groups(self, groups: Iterable[str]) -> int:
         return self.groups.rules_with(groups)
 
-    def for_users(self, entries: Iterable[str]) -> int:
+    def rules_for_users(self, entries: Iterable[str]) -> int:
         """`entries` are as the rules write them. For a user, call `named_users.rules_for`."""
         return self.users.rules_with(entries)
 
-    def for_address(self, address: bytes) -> int:
+    def rules_for_address(self, address: bytes) -> int:
         """The rules that are sure to cover the address, which is empty if it is unknown."""
         if not address:
             return self._without_networks
@@ -136,11 +136,11 @@ class RuleIndex:
             found |= prefixes.get(number >> rest, 0)
         return found
 
-    def for_time(self, now_ms: int) -> int:
+    def rules_unexpired_at(self, now_ms: int) -> int:
         """The rules that have not expired at this time."""
         return self._in_force[bisect_right(self._ends, now_ms)]
 
-    def for_hours(self, at_ms: int) -> int:
+    def rules_scheduled_at(self, at_ms: int) -> int:
         """The rules whose schedule includes this time, and those without a schedule."""
         found = self._without_schedule
         for bit, schedule in self._schedules:
@@ -210,18 +210,18 @@ def decide(
     `application` is folded, and `address` is packed. `lenient`: an unknown address is in the networks of rules that
     deny, and in no others. `hours` replaces `for_hours(now_ms)`, to examine another time of the week.
     """
-    networks = index.for_address(address)
+    networks = index.rules_for_address(address)
     unknown_networks = 0 if address else index.with_networks
     if lenient:
         networks = networks | (unknown_networks & index.denying)
         unknown_networks = 0
     holds = (
-        index.for_application(application),
+        index.rules_for_application(application),
         user.groups | (user.unknown_groups & ~index.skipping),
         user.users,
         networks | (unknown_networks & ~index.skipping),
-        index.for_time(now_ms),
-        index.for_hours(now_ms) if hours is None else hours,
+        index.rules_unexpired_at(now_ms),
+        index.rules_scheduled_at(now_ms) if hours is None else hours,
     )
     matching = holds[0] & user.possible & (networks | unknown_networks) & holds[4] & holds[5]
     deciding = matching & ~index.reporting

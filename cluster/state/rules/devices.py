@@ -20,7 +20,7 @@ def counts(reads: Reads, rule: Rule | None, key: bytes, token_id: str) -> bool:
     if (token := reads.read(TOKENS, token_id.encode())) is not None:
         return enforcement.counts_for(rule, token)
     proofs = provenance.proofs_of(reads, key, token_id)
-    written = map(enforcement.as_written, enforcement.parts_of(rule))
+    written = map(enforcement.as_written, enforcement.list_component_rules(rule))
     return all(each is None or all(map(each.allows, proofs)) for each in written)
 
 

@@ -104,7 +104,7 @@ def _narrow_rule(written: Rule | None, access: PageAccess) -> Rule | None:
     return written if methods == allowed else NarrowedRule(**asdict(replace(rule, methods=methods)), written=written)
 
 
-def parts_of(rule: Rule) -> tuple[Rule, ...]:
+def list_component_rules(rule: Rule) -> tuple[Rule, ...]:
     """The rules that make up a combined rule, or else the rule itself. Each has its own limits on devices."""
     return rule.parts if isinstance(rule, CombinedRule) else (rule,)
 
@@ -156,7 +156,7 @@ def rules_for(reads: Reads, index: RuleIndex, user_id: str, now_ms: int) -> list
     """The rules that limit the user's methods, at any application and from any network."""
     if not index.rules:
         return []
-    own = facts_of(reads, index, user_id, now_ms).possible & index.for_time(now_ms) & ~index.reporting
+    own = facts_of(reads, index, user_id, now_ms).possible & index.rules_unexpired_at(now_ms) & ~index.reporting
     return [rule for rule in index.rules_of(own) if rule.methods]
 
 
@@ -166,7 +166,7 @@ def note_of(verdict: Verdict) -> str:
         return verdict.rule.note
     if (rule := as_written(verdict.rule)) is None:
         return ""
-    names = [each.name for each in parts_of(rule) if each.name]
+    names = [each.name for each in list_component_rules(rule) if each.name]
     return f"{' + '.join(names[:_NOTED_MAX])}{' + …' * (len(names) > _NOTED_MAX)} (revision {verdict.revision})"
 
 

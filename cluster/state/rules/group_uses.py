@@ -114,7 +114,7 @@ def _follow_uses(transaction: Transaction, context: Context) -> None:
         return
     if features.GROUP_IDENTITIES in range(context.command_version + 1, version + 1):  # this command is the upgrade
         _write_names(transaction, inherited_names(transaction, context.now_ms))
-    if any(table in _WATCHED or _joins_unbound(transaction, key, context.now_ms) for table, key in written):
+    if any(table in _WATCHED or _is_in_unbound_local_group(transaction, key, context.now_ms) for table, key in written):
         _bind(transaction, context.now_ms)
 
 
@@ -125,7 +125,7 @@ def inherited_names(reads: Reads, now_ms: int) -> list[BoundName]:
     return [_bind_name(reads, known, SourcedGroup(BARE, each), is_inherited=True) for each in sorted(texts)]
 
 
-def _joins_unbound(reads: Reads, key: bytes, now_ms: int) -> bool:
+def _is_in_unbound_local_group(reads: Reads, key: bytes, now_ms: int) -> bool:
     """Whether the user is in a local group whose name is in use, but is not bound to any group yet."""
     if (details := reads.read(USER_DETAILS, key)) is None or not details.groups:
         return False

@@ -91,7 +91,7 @@ def foreign_name(group: SourcedGroup) -> str:
     return f"{FOREIGN}{fold_name(group.source)}:{group.name}"
 
 
-class _Directory(NamedTuple):
+class _PackedDirectoryRecords(NamedTuple):
     """The records of a directory, packed, since they are too long to decode at each sign-in."""
 
     lease: str
@@ -106,7 +106,12 @@ class KnownGroups:
     """An immutable view of the directories' reports and of the bindings. `current_view` returns the current one."""
 
     def __init__(
-        self, directories: tuple[_Directory, ...], names: bytes | None, identity: bytes, settings: bytes, needs: bool
+        self,
+        directories: tuple[_PackedDirectoryRecords, ...],
+        names: bytes | None,
+        identity: bytes,
+        settings: bytes,
+        needs: bool,
     ) -> None:
         self.directories = {each.lease: each for each in directories}
         self.reports: Mapping[SourcedGroup, GroupReport] = {
@@ -370,7 +375,7 @@ def current_view(reads: Reads, now_ms: int, index: RuleIndex = NO_RULES) -> Know
     if needs and reports and not running:  # the site's connector is down, and its last report counts
         counting = [max(reports, key=lambda key: _recency(reports[key], index))]
     directories = tuple(
-        _Directory(
+        _PackedDirectoryRecords(
             key.decode(),
             packed,
             reads.read_packed(BOUND_GROUPS, key),
@@ -390,7 +395,7 @@ def current_view(reads: Reads, now_ms: int, index: RuleIndex = NO_RULES) -> Know
 def _recency(report: bytes, index: RuleIndex) -> tuple[int, int]:
     """Of two reports with the same time, release 0.4.0 has chosen by the rules that they leave open."""
     at_ms, known = _summary(report)
-    return at_ms, index.for_groups(index.groups.named.keys() - known)
+    return at_ms, index.rules_for_groups(index.groups.named.keys() - known)
 
 
 def _is_of_site(reads: Reads, key: bytes) -> bool:

@@ -23,9 +23,9 @@ _REVISION_BYTES: Final = 8
 def rules_for(reads: Reads, index: RuleIndex, user_id: str) -> int:
     """The rules whose `users` include this user. The entry of a deleted user can only deny."""
     if not index.users.named or command_version_of(reads) < features.NAME_RESOLUTION:
-        return index.for_users((user_id,))
+        return index.rules_for_users((user_id,))
     entries = _entries(reads, index.revision, user_id)
-    return index.for_users(entries.own) | (index.for_users(entries.inherited) & index.denying)
+    return index.rules_for_users(entries.own) | (index.rules_for_users(entries.inherited) & index.denying)
 
 
 def with_groups(reads: Reads, index: RuleIndex, user_id: str, groups: int, unknown_groups: int) -> UserFacts:
@@ -34,7 +34,7 @@ def with_groups(reads: Reads, index: RuleIndex, user_id: str, groups: int, unkno
     if not index.users.named or not (ties := reads.read(FORMER_TIES, user_id.encode())) or not ties.names:
         return UserFacts(users, groups, unknown_groups)
     inherited = (each for name in (user_id, *ties.names) for each in _entries(reads, index.revision, name).inherited)
-    possible = index.for_users(tuple(inherited)) & ~users
+    possible = index.rules_for_users(tuple(inherited)) & ~users
     return UserFacts(users | possible, groups & ~possible, unknown_groups | groups & possible)
 
 

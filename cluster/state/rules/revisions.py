@@ -234,17 +234,17 @@ def shuts_out_operators(reads: Reads, index: RuleIndex, now_ms: int) -> bool:
 
     One network and one time of the week are enough.
     """
-    own = index.for_application(CONSOLE)
+    own = index.rules_for_application(CONSOLE)
     operators = [
         (enforcement.facts_of(reads, index, name, now_ms), devices)
         for name, devices in (_operators(reads) if own else ())
     ]
     if not operators:
         return False
-    addresses = {index.for_address(each) & own: each for each in edges_of(list(index.rules_of(own)))}.values()
+    addresses = {index.rules_for_address(each) & own: each for each in edges_of(list(index.rules_of(own)))}.values()
     schedules = {rule.schedule for rule in index.rules_of(own) if rule.schedule}
     moments = {now_ms, *(edge for each in schedules for edge in each.edges_after(now_ms))}
-    times = {index.for_hours(each) & own for each in moments}
+    times = {index.rules_scheduled_at(each) & own for each in moments}
     return not all(
         any(
             _opens(decide(index, CONSOLE, user, address, at_ms, hours=hours).rule, devices)

@@ -49,7 +49,7 @@ class SecondProof(IntEnum):
 _pin_check: Final = msgspec.msgpack.Decoder(PinCheck)
 
 
-def available(reads: Reads, user_id: str) -> tuple[SecondProof, ...]:
+def list_available_proofs(reads: Reads, user_id: str) -> tuple[SecondProof, ...]:
     """The methods with which the user can confirm a portal session, besides the password: PIN, passkey or email."""
     key = user_id.encode()
     found = [SecondProof.PIN] if reads.read_packed(PINS, key) is not None else []
@@ -91,7 +91,7 @@ def mail_confirmation(transaction: Transaction, command: MailConfirmation, conte
     session = sessions.session_of(transaction, command.session, context.now_ms)
     if len(context.generated) != RANDOM_BYTES:
         raise Refused(Code.INVALID_ARGUMENT, "generated")
-    if SecondProof.EMAIL not in available(transaction, session.user_id):
+    if SecondProof.EMAIL not in list_available_proofs(transaction, session.user_id):
         return Result(Code.OK, Reason.METHOD_NOT_ALLOWED)
     if not sessions.count_phone(transaction, session.user_id, context):
         return Result(Code.OK, Reason.LIMITED)
@@ -108,7 +108,7 @@ def mail_confirmation(transaction: Transaction, command: MailConfirmation, conte
 def confirm_by_mail(transaction: Transaction, command: ConfirmByMail, context: Context) -> Result:
     """Confirm a session with the emailed code. The reason is ACCEPTED, WRONG, LOCKED or METHOD_NOT_ALLOWED."""
     session = sessions.session_of(transaction, command.session, context.now_ms)
-    if not session.mailed or SecondProof.EMAIL not in available(transaction, session.user_id):
+    if not session.mailed or SecondProof.EMAIL not in list_available_proofs(transaction, session.user_id):
         return Result(Code.OK, Reason.METHOD_NOT_ALLOWED)
     is_right = compare_digest(session.mailed, _digest(command.session, command.code))
     return _decide_proof(transaction, command.session, session, SecondProof.EMAIL, context, is_right=is_right)

@@ -7,7 +7,7 @@ from cluster.state.core.store import Table, Transaction
 from cluster.state.mail import lockouts as notices
 from cluster.state.sign_in import attempts, long_locks
 from cluster.state.sign_in.records import Failures
-from factors.lockout import Guess, record_failure, record_password_exemption
+from factors.lockout import Guess, record_failure, with_password_exemption
 
 
 def count_failure(
@@ -28,7 +28,7 @@ def count_failure(
     after = record_failure(before, context.now_ms, context.rules.lockout, guess.passcode)
     # Without long locks, nothing else would limit the further guesses that a sparing lock allows.
     if context.rules.long_locks and context.command_version >= features.SPARING_LOCKS:
-        after = record_password_exemption(before, after, context.rules.lockout, after_password=guess.after_password)
+        after = with_password_exemption(before, after, context.rules.lockout, after_password=guess.after_password)
     transaction.write(lockout_table, key, Failures(*after))
     extends_streak = is_possible or context.command_version < features.POSSIBLE_GUESSES
     is_long = extends_streak and long_locks.add_guess(transaction, key, lockout_table, guess, context)

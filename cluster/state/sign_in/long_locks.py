@@ -48,7 +48,7 @@ def take_back_pins(transaction: Transaction, key: bytes, lockout_table: Table[Fa
 
 def _record_cause(reads: Reads, streak: Streak) -> Streak:
     is_recorded = streak.locked_until_ms and command_version_of(reads) >= features.SPARING_LOCKS
-    return streak.record_password_exemption() if is_recorded else streak
+    return streak.with_password_exemption() if is_recorded else streak
 
 
 def replace_fingerprint(

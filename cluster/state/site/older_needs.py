@@ -21,7 +21,7 @@ class _Need(Record, frozen=True):
     applications: object = None
 
 
-class _Index(Record, frozen=True):
+class _OlderApplicationIndex(Record, frozen=True):
     editable: object = None
     offers: dict[str, tuple[_Need, object, object]] | None = None
     uses: object = None
@@ -31,7 +31,7 @@ class _Index(Record, frozen=True):
 
 class _Wanted(msgspec.Struct, frozen=True):
     roles: dict[str, tuple[_Role, ...]]
-    applications: _Index | None = None
+    applications: _OlderApplicationIndex | None = None
 
 
 def check(needs: bytes) -> None:

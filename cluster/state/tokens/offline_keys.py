@@ -106,7 +106,12 @@ def _temporary_cause(token: Token | None, rule: Rule | None) -> str:
 def _is_always_denied(reads: Reads, index: RuleIndex, application: str, user_id: str, now_ms: int) -> bool:
     """Whether the rules deny the user from every network and at every hour, whatever the unknown memberships are."""
     facts = enforcement.facts_of(reads, index, user_id, now_ms)
-    ending = index.for_application(application) & index.for_time(now_ms) & ~index.reporting & ~index.continuing
+    ending = (
+        index.rules_for_application(application)
+        & index.rules_unexpired_at(now_ms)
+        & ~index.reporting
+        & ~index.continuing
+    )
     for bit in each_bit(ending & facts.possible):
         (rule,) = index.rules_of(bit)
         if rule.action is not Action.DENY:

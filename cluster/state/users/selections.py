@@ -41,7 +41,7 @@ def _is_in_foreign_group(reads: Reads, key: bytes) -> bool:
 
 
 def _lacks_second_proof(reads: Reads, key: bytes) -> bool:
-    return working_factors.has_enrolled(reads, key) and not second_proof.available(reads, key.decode())
+    return working_factors.has_enrolled(reads, key) and not second_proof.list_available_proofs(reads, key.decode())
 
 
 def _is_operator_without_passkey(reads: Reads, key: bytes) -> bool:

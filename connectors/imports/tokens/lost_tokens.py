@@ -19,7 +19,7 @@ from connectors.imports.tables.headings import fold_heading, quote_heading
 from connectors.imports.tables.rows import Row
 from connectors.imports.tables.table import Table
 from connectors.imports.tokens.mentions import titles_of
-from connectors.imports.vocabulary import CELL_WORDS, FLAGS, USER_HEADINGS, any_of, token_words
+from connectors.imports.vocabulary import CELL_WORDS, FLAGS, USER_HEADINGS, any_of, make_token_heading_matcher
 from connectors.messages import worded
 
 CHARACTERS_MAX: Final = 500  # at the beginning of a text
@@ -74,7 +74,7 @@ _DATE: Final = re.compile(r"(\d{1,4})[-./](\d\d?)[-./](\d{1,4})")
 _NO: Final = frozenset(word for word, value in FLAGS.items() if not value)
 _ENABLED: Final = frozenset(map(fold_heading, ("enabled", *USER_HEADINGS["columns"]["enabled"])))
 _DISABLED: Final = tuple(map(fold_heading, (*USER_HEADINGS["columns"]["disabled"], *_UNUSABLE_STATES - {"hs", "dead"})))
-_is_planned: Final = token_words("planned")
+_is_planned: Final = make_token_heading_matcher("planned")
 
 
 @lru_cache(maxsize=1_000)

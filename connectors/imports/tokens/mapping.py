@@ -16,7 +16,7 @@ from connectors.imports.tokens.lost_tokens import EMPTY_CELLS
 from connectors.imports.tokens.mentions import proposed_settings, with_accepted
 from connectors.imports.tokens.model import TokenDefaults, TokenMapping
 from connectors.imports.tokens.secrets import FORMS, SEED, base32
-from connectors.imports.vocabulary import TOKEN_HEADINGS, USER_HEADINGS, token_words
+from connectors.imports.vocabulary import TOKEN_HEADINGS, USER_HEADINGS, make_token_heading_matcher
 from connectors.messages import worded
 
 
@@ -48,14 +48,14 @@ _VALUES: Final = {
     }.items()
 }
 # Numbers can be anything, so these fields also need a word in the heading.
-_HINTS: Final = {name: token_words(name) for name in ("interval", "digits", "counter", "serial")}
+_HINTS: Final = {name: make_token_heading_matcher(name) for name in ("interval", "digits", "counter", "serial")}
 _EXCLUDED: Final = {
-    "counter": token_words("not_counter"),
-    "user": token_words("former", "not_holder"),
-    "serial": token_words("former"),
+    "counter": make_token_heading_matcher("not_counter"),
+    "user": make_token_heading_matcher("former", "not_holder"),
+    "serial": make_token_heading_matcher("former"),
 }
-_says_encrypted = token_words("encrypted")
-_says_plain = token_words("not_encrypted")
+_says_encrypted = make_token_heading_matcher("encrypted")
+_says_plain = make_token_heading_matcher("not_encrypted")
 
 
 def headings_of(mapping: TokenMapping) -> Headings:

@@ -13,7 +13,7 @@ SUFFIX: Final = ".progress"
 RUN_BYTES: Final = 12
 
 
-class _Stored(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
+class _StoredCheckpoint(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     of: str
     run: str
     line: int
@@ -39,7 +39,7 @@ class Checkpoint:
         """Return the checkpoint of an earlier import of the same file with the same options, or a new one."""
         path = file.with_name(file.name + SUFFIX)
         try:
-            stored = msgspec.json.decode(path.read_bytes(), type=_Stored)
+            stored = msgspec.json.decode(path.read_bytes(), type=_StoredCheckpoint)
         except (FileNotFoundError, msgspec.DecodeError):
             stored = None
         if stored is None or stored.of != of:

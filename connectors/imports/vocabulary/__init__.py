@@ -47,6 +47,6 @@ def user_words(*names: str) -> HeadingWords:
     return HeadingWords(*(USER_HEADINGS["words"][name] for name in names))
 
 
-def token_words(*names: str) -> HeadingWords:
+def make_token_heading_matcher(*names: str) -> HeadingWords:
     """Return the test for these lists under [words] in token_headings.toml."""
     return HeadingWords(*(TOKEN_HEADINGS["words"][name] for name in names))

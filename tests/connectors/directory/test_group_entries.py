@@ -169,9 +169,9 @@ async def test_all_names_are_listed_and_only_changed_parts_are_stored(tmp_path, 
 
 def test_names_that_do_not_fit_are_left_out_and_the_list_says_so(monkeypatch):
     entries = [LdapEntry(f"cn={n}", {"cn": (f"{n}{'x' * 900}".encode(), b"a\nb")}) for n in range(40)]
-    assert group_names.parts_of(entries)[1]
+    assert group_names.build_group_list_parts(entries)[1]
     monkeypatch.setattr(group_names, "part_of", lambda _: 0)
-    parts, is_complete = group_names.parts_of(entries)
+    parts, is_complete = group_names.build_group_list_parts(entries)
     assert (is_complete, len(parts[0]) <= LIST_PART_BYTES_MAX, "a\nb" in parts[0]) == (False, True, False)
 
 

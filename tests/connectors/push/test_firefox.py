@@ -17,7 +17,7 @@ from starlette.requests import Request
 from starlette.responses import Response
 from starlette.routing import Route
 
-from connectors.outgoing import HttpAccess
+from connectors.outgoing import HttpClientSettings
 from connectors.push.keys import PushKey
 from connectors.push.messages import Fate, Messages
 from connectors.push.options import Options
@@ -105,7 +105,7 @@ async def test_firefox_is_woken(tmp_path: Path) -> None:
         Route("/told", take, methods=["POST"]),
     ]
     async with push_service(tmp_path) as (service, tls), serving([*routes, *service.routes()]) as port:
-        messages = Messages(Options(profile="", contact=CONTACT), HttpAccess("none", tls))
+        messages = Messages(Options(profile="", contact=CONTACT), HttpClientSettings("none", tls))
         with firefox(tmp_path, f"http://127.0.0.1:{port}", f"ws://127.0.0.1:{port}/phones"):
             async with asyncio.timeout(WAIT_S):
                 address = msgspec.convert(await told.get(), Subscription)

@@ -12,7 +12,7 @@ import pytest
 import structlog
 
 from connectors.errors import ConfigurationError
-from connectors.outgoing import HttpAccess
+from connectors.outgoing import HttpClientSettings
 from connectors.push import messages as messages_module
 from connectors.push.configuration import load_configuration
 from connectors.push.keys import PushKey
@@ -68,7 +68,7 @@ class Pushing:
 async def pushing(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> AsyncIterator[Pushing]:
     monkeypatch.setattr(messages_module, "PAUSES_S", (0.0, 0.0))
     async with push_service(tmp_path) as (service, tls):
-        messages = Messages(Options(profile="", contact=CONTACT), HttpAccess("none", tls))
+        messages = Messages(Options(profile="", contact=CONTACT), HttpClientSettings("none", tls))
         yield Pushing(service, messages)
         await messages.close()
 
@@ -126,7 +126,7 @@ async def test_a_silent_push_service_does_not_hold_up_another(tmp_path: Path, mo
     key, phone = PushKey.new(), Phone()
     async with push_service(tmp_path) as (service, tls):
         with faulty_peer("silent") as peer:
-            messages = Messages(Options(profile="", contact=CONTACT, at_once=1), HttpAccess("none", tls, 600))
+            messages = Messages(Options(profile="", contact=CONTACT, at_once=1), HttpClientSettings("none", tls, 600))
             stuck = asyncio.ensure_future(messages.send(key, phone.address(f"https://127.0.0.1:{peer.port}/"), 60))
             other = messages.send(key, phone.address(f"{service.origin}/to/one"), 60)
             assert await asyncio.wait_for(asyncio.ensure_future(other), 60) is Fate.SENT

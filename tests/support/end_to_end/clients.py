@@ -6,7 +6,7 @@ from collections.abc import Sequence
 from pathlib import Path
 from typing import Final
 
-from agent.machine.client_files import PROFILE, making_files
+from agent.machine.client_files import PROFILE, stage_client_files
 from tests.support.end_to_end.running import COMMAND, WAIT_S, Cluster
 from watchword.client import Client
 from watchword.profile import Profile, load_profile
@@ -25,7 +25,7 @@ async def ensure_client(
         await operator.revoke_client(name)
         shutil.rmtree(files)
     if not files.exists():
-        with making_files(files, name) as made:
+        with stage_client_files(files, name) as made:
             answer = await operator.add_client(name, roles, made.request)
             made.finish(answer.certificate_chain, answer.root_certificate, endpoints)
     return files / PROFILE

@@ -219,7 +219,7 @@ class Node:
     def stamp_after(self, index: int) -> int | None:
         return next((stamp_of(entry.data) for entry in self.list_entries_after(max(index, self.base_index))), None)
 
-    def point_from(self, index: int) -> LogPoint:
+    def first_known_point_from(self, index: int) -> LogPoint:
         at, index = self.state.position, max(index, self.base_index + 1, self.stage.first.position.index + 1)
         if index >= at.index:
             return LogPoint(at.index, at.term, at.stamp_ms, at.running_digest)
