@@ -17,7 +17,7 @@ from typing import Any, Final
 
 import tomli_w
 
-from cluster.node.certificates.listening import listen
+from cluster.node.certificates.listening_sockets import listen
 from cluster.node.errors import AddressError
 from cluster.state.core.names import Address
 from demo.files import DevelopmentDirectory

@@ -8,7 +8,7 @@ from functools import partial
 from itertools import count
 from pathlib import Path
 
-from cluster.node.certificates.listening import listen, make_listen_error
+from cluster.node.certificates.listening_sockets import listen, make_listen_error
 from cluster.node.errors import AddressError
 from cluster.state.core.names import Address
 from demo.files import COMPANY

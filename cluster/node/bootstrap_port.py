@@ -14,7 +14,7 @@ from typing import Final
 import msgspec
 from structlog.typing import FilteringBoundLogger
 
-from cluster.node.certificates.listening import listen
+from cluster.node.certificates.listening_sockets import listen
 from cluster.node.certificates.tls_files import TlsFiles
 from cluster.node.configuration.options import LoadedConfiguration
 from cluster.node.errors import AddressError

@@ -22,7 +22,7 @@ from typing import Final
 import msgspec
 
 from cluster.node.certificates.checks import UNREADABLE, check_own, leads_to
-from cluster.node.certificates.listening import explain_loopback, listen
+from cluster.node.certificates.listening_sockets import explain_loopback, listen
 from cluster.node.certificates.renewal import DAYS_LOW
 from cluster.node.certificates.tls_files import TlsFiles, load_tls_files, peer_contexts
 from cluster.node.certificates.x509 import days_left, identity_of

@@ -16,7 +16,7 @@ from typing import Final, NoReturn
 
 from structlog.typing import FilteringBoundLogger
 
-from cluster.node.certificates.listening import listen
+from cluster.node.certificates.listening_sockets import listen
 from cluster.node.certificates.tls_files import peer_contexts
 from cluster.node.fence_files import describe_fence
 from cluster.node.fence_rules import Fence

@@ -13,7 +13,7 @@ from collections import Counter
 from collections.abc import AsyncIterator, Awaitable, Callable
 from typing import Final
 
-from cluster.raft.known_hosts import UnknownHostLimiter
+from cluster.raft.unknown_host_limiter import UnknownHostLimiter
 from watchword.linux import memfd_create
 
 REQUEST_BYTES_MAX: Final = 4 * 1024

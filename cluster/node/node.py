@@ -26,7 +26,7 @@ from cluster.node.backup.recipients import permitted_recipients, recipients_in
 from cluster.node.bootstrap_port import BootstrapPort
 from cluster.node.certificates.authority import IssuingAuthority
 from cluster.node.certificates.client_port import ClientPort
-from cluster.node.certificates.listening import NAME_RETRY_S, listen, wait_for_names
+from cluster.node.certificates.listening_sockets import NAME_RETRY_S, listen, wait_for_names
 from cluster.node.certificates.renewal import DAYS_LOW
 from cluster.node.certificates.tls_files import peer_contexts
 from cluster.node.certificates.x509 import days_left

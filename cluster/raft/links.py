@@ -23,9 +23,9 @@ from cluster.raft.copy_detection import CopyDetection
 from cluster.raft.fence_notice import Notice
 from cluster.raft.framing import encode_frame
 from cluster.raft.handshake import Introduction
-from cluster.raft.known_hosts import UnknownHostLimiter
 from cluster.raft.peer_connection import IncomingConnection, OutgoingConnection, PeerConnection
 from cluster.raft.peer_socket import describe_connection_error, set_socket_options
+from cluster.raft.unknown_host_limiter import UnknownHostLimiter
 
 
 @dataclass(frozen=True, slots=True)

@@ -17,7 +17,6 @@ from frontends.console.callers import CallerPages
 from frontends.console.checklist import Checklist
 from frontends.console.choices import ChoiceLists
 from frontends.console.connectors import ConnectorPages
-from frontends.console.delayed_phones import PhoneChangePages
 from frontends.console.deleted_users import DeletedUserPages
 from frontends.console.documents import Documents
 from frontends.console.groups import GroupPages
@@ -26,6 +25,7 @@ from frontends.console.options import ConsoleOptions
 from frontends.console.overview import Overview
 from frontends.console.pages import APPLICATION, START, Console
 from frontends.console.permitted_groups import PermittedGroupPages
+from frontends.console.phone_changes import PhoneChangePages
 from frontends.console.reports import Reports
 from frontends.console.rules import RulePages
 from frontends.console.servers import ServerPages

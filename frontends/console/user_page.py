@@ -10,7 +10,7 @@ from starlette.requests import Request
 from starlette.responses import Response
 from starlette.routing import Route
 
-from frontends.console import attempts, remedies, sign_in_problems
+from frontends.console import remedies, sign_in_descriptions, sign_in_problems
 from frontends.console.application_names import names_of
 from frontends.console.devices import device_of
 from frontends.console.notices import REFUSED, WRONG
@@ -125,7 +125,7 @@ class UserPage:
             bypass_buttons=remedies.buttons_for_bypass(found.may),
             devices=devices,
             names=await names_of(staff) if found.web_sessions else {},
-            described=attempts.describe_attempt,
+            described=sign_in_descriptions.describe_attempt,
             disconnect_text=disconnect_text,
             sending=DISCONNECT_RESULT_SENDING,
             sign_out=lambda session: remedies.Button(said("Sign out"), "end-session", token_id=session.browser_id),

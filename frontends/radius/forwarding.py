@@ -18,7 +18,7 @@ from frontends.radius.attempt import RadiusAttempt
 from frontends.radius.configuration import RadiusClient
 from frontends.radius.eap import BEFORE_IDENTITY, EapSignIn, with_failure
 from frontends.radius.first_factor import Authenticated, Refused, UpstreamChallenge
-from frontends.radius.large_state import LargeStateSealer
+from frontends.radius.large_state_sealer import LargeStateSealer
 from frontends.radius.options import REQUEST_S_MAX, Options
 from frontends.radius.packets import Request, Type, attribute_bytes, attributes_of
 from frontends.radius.relay import Relay

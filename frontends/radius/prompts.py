@@ -20,7 +20,7 @@ from frontends.pins import CODE_DIGITS, without_separators
 from frontends.radius.answers import Answer, Challenged, Rejected, accept, ask, groups_of
 from frontends.radius.attempt import RadiusAttempt, derived_id
 from frontends.radius.errors import StateTooLarge
-from frontends.radius.large_state import LargeStateSealer
+from frontends.radius.large_state_sealer import LargeStateSealer
 from frontends.radius.options import Prompts
 from frontends.radius.packets import VALUE_BYTES_MAX, Type
 from frontends.radius.state import Expired, Progress

@@ -19,7 +19,7 @@ from frontends.radius.attempt import RadiusAttempt
 from frontends.radius.configuration import RadiusClient
 from frontends.radius.errors import Discarded
 from frontends.radius.first_factor import Authenticated, FirstFactor, Refused, UpstreamChallenge
-from frontends.radius.large_state import LargeStateSealer
+from frontends.radius.large_state_sealer import LargeStateSealer
 from frontends.radius.options import ClientOptions, Options, PasswordCheck
 from frontends.radius.packets import Request, Type, attribute_bytes, attributes_of
 from frontends.radius.prompts import Prompter

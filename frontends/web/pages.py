@@ -59,7 +59,7 @@ def templates() -> Environment:
 
 
 class View(Struct, frozen=True, array_like=True):
-    """What a page is rendered from: the arguments of `Pages.answer`."""
+    """What a page is rendered from: the arguments of `PageRenderer.answer`."""
 
     template: str
     status: int

@@ -155,7 +155,7 @@ def test_the_declarations_leave_no_gap() -> None:
 
 
 def test_every_query_of_a_helpdesk_was_examined_for_sign_ins() -> None:
-    """If a new one returns anything about sign-ins, add it to `own_users.limit`, and to the next test."""
+    """If a new one returns anything about sign-ins, add it to `helpdesk_scope.limit`, and to the next test."""
     of_commands = {id(row.command.ACCESS) for row in CURRENT.rows.values()}
     queries = {
         method.rpartition("/")[2]

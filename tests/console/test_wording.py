@@ -10,9 +10,9 @@ import pytest
 from cluster.state.challenges.jobs import BACKUP_MARK
 from cluster.state.rules.records import ALLOWED, SKIPPED
 from cluster.state.users.fraud_reports import REPORTED
-from frontends.console.attempts import describe_attempt
 from frontends.console.clock import Clock
 from frontends.console.problems import PROBLEMS, format_problem
+from frontends.console.sign_in_descriptions import describe_attempt
 from frontends.web import languages
 from tests.support.console.desk import desk, text_of  # noqa: F401 - a fixture
 from tests.support.rules import organization

@@ -1,6 +1,6 @@
 """Mutants for what a console session may change without a passkey, and for the sign-ins that a helpdesk sees."""
 
-from cluster.services.staff import history, overview, own_users
+from cluster.services.staff import helpdesk_scope, history, overview
 from cluster.services.staff.console_reads import ConsoleReads
 from cluster.services.staff.console_sessions import ConsoleSessions
 from cluster.state.apply import State
@@ -33,7 +33,7 @@ MUTANTS = (
          ("own-users-named", ConsoleReads.ListSignIns, "is_own and request.user_id", "False", "it was not refused"),
          ("own-users-protected", scopes.manages, "_check_unprotected(reads, user_id, now_ms)", "pass", _SHOWN),
          ("own-users-fraud", overview.fraud_reports, "if is_own:", "if False:", _SHOWN),
-         ("own-users-figures", own_users.limit, 'response.ClearField("period")', "pass", _SHOWN),
-         ("own-users-attempts", own_users.limit, 'response.ClearField("attempts")', "pass", _SHOWN),
-         ("own-users-lockout", own_users._limit_explanation, 'problem.ClearField("client")', "pass", _SHOWN)),
+         ("own-users-figures", helpdesk_scope.limit, 'response.ClearField("period")', "pass", _SHOWN),
+         ("own-users-attempts", helpdesk_scope.limit, 'response.ClearField("attempts")', "pass", _SHOWN),
+         ("own-users-lockout", helpdesk_scope._limit_explanation, 'problem.ClearField("client")', "pass", _SHOWN)),
 )

@@ -14,7 +14,7 @@ from frontends.plugins.clients import PluginClient
 from frontends.plugins.transactions import Transactions
 from frontends.radius import attempt, prompts, state
 from frontends.radius.configuration import RadiusClient
-from frontends.radius.large_state import LargeStateSealer
+from frontends.radius.large_state_sealer import LargeStateSealer
 from frontends.radius.server import Server
 from frontends.radius.user_address import user_address
 from frontends.sign_in import admission, gateways, tries

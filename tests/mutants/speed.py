@@ -6,7 +6,7 @@ from cluster.node.pace import Pace
 from cluster.node.progress import ProgressDeadline
 from cluster.node.storage.data_files import DataFiles
 from cluster.raft.follower import Follower
-from cluster.state.core.term_index import SecondaryIndex
+from cluster.state.core.secondary_index import SecondaryIndex
 from cluster.state.sign_in.continuations import limits_at
 from tests.mutants.credentials import editing
 from tests.mutants.mutant import Mutant, Test

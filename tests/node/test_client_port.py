@@ -14,7 +14,7 @@ from grpc import aio
 from grpc_health.v1 import health_pb2, health_pb2_grpc
 
 from cluster.node.certificates.client_port import ClientPort
-from cluster.node.certificates.listening import listen
+from cluster.node.certificates.listening_sockets import listen
 from cluster.node.certificates.tls_files import TlsFiles
 from cluster.node.certificates.x509 import client_identity, issue_client
 from cluster.node.clock import system_wall_ms

@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Callable
 
-from cluster.raft.known_hosts import UnknownHostLimiter
+from cluster.raft.unknown_host_limiter import UnknownHostLimiter
 from tests.node.endpoints import MEMBERS, Endpoint, end, start, until
 
 __all__ = ["start"]

@@ -24,7 +24,7 @@ from datastore.keys import KeyRing
 from tests.support.long import long_except
 from tests.support.node.stopped import KEK, KEYS, NOW, stopped_node
 from tools.backup.listing import find_leftover_files, list_backups, plan_directory
-from tools.restore.timed_files import FilesWithTimeout
+from tools.restore.files_with_timeout import FilesWithTimeout
 
 KEEP_ONE = KeepNumbers(hourly=1, daily=0, weekly=0, monthly=0)
 HOUR_MS = 3_600_000

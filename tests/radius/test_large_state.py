@@ -6,7 +6,7 @@ import msgspec
 import pytest
 
 from frontends.radius.errors import StateTooLarge
-from frontends.radius.large_state import LargeStateSealer
+from frontends.radius.large_state_sealer import LargeStateSealer
 from frontends.radius.packets import PACKET_BYTES_MAX, VALUE_BYTES_MAX
 from frontends.radius.state import Progress, SplitProgress, StateSealer, Unusable
 from frontends.sign_in.steps import Stage

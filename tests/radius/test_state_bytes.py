@@ -13,7 +13,7 @@ from hypothesis import strategies as st
 
 from frontends.radius import eap
 from frontends.radius.eap import GTC, IDENTITY, MS_CHAP, NAK, EapSignIn
-from frontends.radius.large_state import LargeStateSealer
+from frontends.radius.large_state_sealer import LargeStateSealer
 from frontends.radius.state import Expired, Progress, StateSealer
 from frontends.sign_in.steps import Stage
 from tests.radius.eap import eap_request

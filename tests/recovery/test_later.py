@@ -27,7 +27,7 @@ from factors.otp import code_at
 from tests.recovery.aging_site import DAY
 from tests.recovery.restored_site import JUMP, RestoredSite
 from tools.output import Output
-from tools.restore import memory, timed_files
+from tools.restore import files_with_timeout, memory
 from tools.restore.later_histories import UNREAD_JUMPS_MAX
 from tools.restore.offsite_fetcher import RecoveryTarget
 from tools.restore.preparation import Purpose, prepare
@@ -217,7 +217,7 @@ def test_a_folder_that_hangs_is_a_warning(site, monkeypatch, call):
         return real(files, path, **named)
 
     monkeypatch.setattr(BackupFiles, call, hanging)
-    monkeypatch.setattr(timed_files, "ANSWER_S", 0.5)
+    monkeypatch.setattr(files_with_timeout, "ANSWER_S", 0.5)
     try:
         (warning,) = site.restore(site.copies[0])["warnings"]
     finally:

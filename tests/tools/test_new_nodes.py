@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from cluster.node.bootstrap import configuration_text
-from cluster.node.certificates.listening import explain_loopback
+from cluster.node.certificates.listening_sockets import explain_loopback
 from cluster.node.configuration.options import parse_configuration
 from cluster.node.diagnosis import Verdict, check_port
 from cluster.node.errors import AddressError

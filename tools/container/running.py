@@ -22,7 +22,7 @@ from agent.machine.client_files import request_of
 from agent.machine.container import PEERS_PORT_OFFSET, Layout
 from agent.machine.host import AGENT, NODE, ContainerHost
 from cluster.node import bootstrap
-from cluster.node.certificates.listening import listen
+from cluster.node.certificates.listening_sockets import listen
 from cluster.node.container import CONTROL_VARIABLE, LAST_ERROR, SERVICES_STARTING, how_to_end_rehearsal
 from cluster.node.directory import READY, RECOVERING, DirectoryLock
 from cluster.node.errors import EXIT_REMOVED, EXIT_STOPPED, EXIT_UNEXPECTED

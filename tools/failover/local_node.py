@@ -15,7 +15,7 @@ from agent.machine import host as hosts
 from agent.machine import service
 from agent.machine.ownership import hand_over_on_exit
 from cluster.node import bootstrap
-from cluster.node.certificates.listening import listen
+from cluster.node.certificates.listening_sockets import listen
 from cluster.node.clock import system_wall_ms
 from cluster.node.configuration.options import LoadedConfiguration, load_configuration
 from cluster.node.directory import DATA_FILE, FENCED, JOURNAL, READY, RECOVERING, DirectoryLock, aside_suffix, holder_of

@@ -21,7 +21,7 @@ from agent.machine import service
 from agent.machine.client_files import key_pem, profile_text, request_of
 from agent.machine.ownership import hand_over
 from cluster.node import bootstrap
-from cluster.node.certificates.listening import explain_loopback, try_listening
+from cluster.node.certificates.listening_sockets import explain_loopback, try_listening
 from cluster.node.certificates.x509 import identity_of, node_identity
 from cluster.node.clock import system_wall_ms
 from cluster.node.errors import NodeError

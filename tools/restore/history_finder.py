@@ -25,11 +25,11 @@ from datastore.backups.files import retry_if_removed
 from datastore.errors import DatastoreError
 from datastore.files import FileVersion
 from tools.output import Output
-from tools.restore import memory, timed_files
+from tools.restore import files_with_timeout, memory
+from tools.restore.files_with_timeout import FilesWithTimeout
 from tools.restore.recovery_key_files import SkippingFiles
 from tools.restore.request import OpenedSource, RestoreRequest
 from tools.restore.site_folder import backup_folder_of, former_folders, reported_folders
-from tools.restore.timed_files import FilesWithTimeout
 from tools.restore.trails import renamed_directories
 
 FOLDERS_MAX: Final = 8  # later data may name any number of them, and each may stall
@@ -94,7 +94,7 @@ class HistoryFinder:
         reasons = dict(self._problems)
         for place, files in self._timed_files.items():
             if files.has_stalled:
-                reasons[place] = f"it has not answered for {timed_files.ANSWER_S:.0f} seconds"
+                reasons[place] = f"it has not answered for {files_with_timeout.ANSWER_S:.0f} seconds"
         return [
             f"later data in {place} can't be read ({reason}), so used codes and undone changes may be overlooked; make"
             " it readable if you can, and if only that place shows an earlier attempt, restore with --incarnation"

@@ -13,7 +13,7 @@ from contextlib import suppress
 
 from grpc import aio
 
-from cluster.node.certificates.listening import bound_addresses, listen, make_listen_error
+from cluster.node.certificates.listening_sockets import bound_addresses, listen, make_listen_error
 from cluster.node.certificates.tls_files import TlsFiles
 from cluster.services import limits
 from cluster.services.server import TlsIdentity, server_credentials

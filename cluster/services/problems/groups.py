@@ -3,7 +3,7 @@
 import shlex
 from collections.abc import Iterator, Sequence
 
-from cluster.services.rules import directory_lists, group_checks
+from cluster.services.rules import directory_group_names, group_checks
 from cluster.state.apply import State
 from cluster.state.core import features
 from cluster.state.rules import group_uses, known_groups
@@ -45,7 +45,9 @@ def _find_name_problems(
         yield warning("group_ambiguous", text, subject=subject)
     if not group.source and found is not GroupState.AMBIGUOUS and (meant := known.groups_meant_by(group)):
         having = {*known.candidates(state, group.name)}
-        having.update(each for each in known.directories if directory_lists.find_spellings(state, each, group.name))
+        having.update(
+            each for each in known.directories if directory_group_names.find_spellings(state, each, group.name)
+        )
         if others := sorted(having - {each.source for each in meant}):
             text = f'{named} means "{meant[0]}", and not its namesake "{others[0]}:{group}": write it with its source'
             yield notice("group_namesake", text, subject=subject)

@@ -10,7 +10,7 @@ from cluster.services import limits
 from cluster.services.core import fields
 from cluster.services.core.state_gateway import StateGateway
 from cluster.services.errors import invalid
-from cluster.services.rules import directory_lists, group_checks
+from cluster.services.rules import directory_group_names, group_checks
 from cluster.state.apply import State
 from cluster.state.clients.records import CONNECTORS, Connector
 from cluster.state.core import features
@@ -103,7 +103,7 @@ def wanted_groups_response(state: State, lease: str, *, with_digests: bool) -> r
         bound=(messages.BoundGroup(**asdict(each)) for group, each in known.bound.items() if group.source == lease),
         foreign=_foreign(known, lease),
         has_names=state.read_packed(GROUP_LISTS, lease.encode()) is not None,
-        name_digests=directory_lists.digests(state, lease) if with_digests else None,
+        name_digests=directory_group_names.digests(state, lease) if with_digests else None,
     )
 
 

@@ -5,7 +5,7 @@ from typing import Final, NamedTuple
 
 from cluster.services.core.versions import refuse_newer
 from cluster.services.errors import CallError, ErrorKind
-from cluster.services.rules import directory_lists
+from cluster.services.rules import directory_group_names
 from cluster.state.apply import State
 from cluster.state.core import features
 from cluster.state.rules import known_groups
@@ -89,7 +89,7 @@ def spellings_of(state: State, known: KnownGroups, group: SourcedGroup, typed: s
     bound = {each.source for each in known.groups_meant_by(group)} if not group.source else set()
     for source in [group.source] if group.source else [LOCAL, *known.directories]:
         own = SourcedGroup(source, group.name)
-        listed = [] if source == LOCAL else directory_lists.find_spellings(state, source, group.name) or []
+        listed = [] if source == LOCAL else directory_group_names.find_spellings(state, source, group.name) or []
         if source in bound or source in known.candidates(state, group.name):
             listed = listed if len(listed) == 1 else [name]  # one that is followed has no namesakes
         elif source == LOCAL and known.state_of(state, own) is GroupState.EMPTY and group.source:
@@ -101,7 +101,7 @@ def spellings_of(state: State, known: KnownGroups, group: SourcedGroup, typed: s
 def _may_exist(state: State, known: KnownGroups, group: SourcedGroup) -> bool:
     """Whether a directory has neither looked the group up, nor listed all its groups."""
     return any(
-        known.is_unread(each) and directory_lists.find_spellings(state, *each) is None
+        known.is_unread(each) and directory_group_names.find_spellings(state, *each) is None
         for each in known.groups_followed_for(group)
     )
 

@@ -30,7 +30,7 @@ from cluster.services.errors import CallError, ErrorKind, invalid
 from cluster.services.problems.listing import Listing
 from cluster.services.rules import exemptions, policies, population, traits
 from cluster.services.rules.exemption_causes import RISKS
-from cluster.services.staff import exemption_report, history, overview, own_users, reports
+from cluster.services.staff import exemption_report, helpdesk_scope, history, overview, reports
 from cluster.services.staff.groups import GROUP_NAME_BYTES_MAX
 from cluster.services.staff.user_index import NO_PIN, STATES, Found, UserIndex, build_search, signed_in_ms
 from cluster.services.views import group_messages
@@ -164,7 +164,7 @@ class ConsoleReads(console_pb2_grpc.ConsoleServicer):
         now_ms = self._wall_ms()
         answer = await run_in_slices(self._hours.figures(state, request.since_ms, now_ms, applications))
         answer.problems.extend(found)
-        is_own = own_users.make_own_user_test(state, current_caller().identity)
+        is_own = helpdesk_scope.make_own_user_test(state, current_caller().identity)
         reported, answer.fraud_report_count = await run_in_slices(overview.fraud_reports(state, now_ms, is_own))
         answer.fraud_reports.extend(reported)
         answer.MergeFrom(known)
@@ -185,7 +185,7 @@ class ConsoleReads(console_pb2_grpc.ConsoleServicer):
 
     async def ListSignIns(self, request: messages.ListSignInsRequest, context: Context) -> messages.ListSignInsResponse:
         search = history.sign_ins_wanted(self._gateway.state, request)
-        is_own = own_users.make_own_user_test(self._gateway.state, current_caller().identity)
+        is_own = helpdesk_scope.make_own_user_test(self._gateway.state, current_caller().identity)
         if is_own and request.user_id and not is_own(fields.user_id(request.user_id)):
             raise CallError(ErrorKind.OUTSIDE_SCOPE)
         limit = _page_size(request.page_size, 100)
@@ -206,7 +206,7 @@ class ConsoleReads(console_pb2_grpc.ConsoleServicer):
         )
 
     async def _sign_ins(
-        self, search: Wanted, before: EventPlace | None, limit: int, is_own: own_users.IsOwn | None
+        self, search: Wanted, before: EventPlace | None, limit: int, is_own: helpdesk_scope.IsOwn | None
     ) -> EventPage:
         until = monotonic() + SEARCH_S
         events = list[EventRecord]()

@@ -13,7 +13,7 @@ from cluster.services.core.refusals import error_of_result
 from cluster.services.core.slices import run_in_slices
 from cluster.services.core.state_gateway import StateGateway
 from cluster.services.errors import CallError, ErrorKind
-from cluster.services.staff import own_users
+from cluster.services.staff import helpdesk_scope
 from cluster.state.core import expiring
 from cluster.state.core.names import STAFF_USER, client_prefix
 from cluster.state.core.results import Refused
@@ -49,8 +49,8 @@ class ConsoleSessions:
         return StaffSession(identity, key, session, staff_console.has_recent_passkey(session, now_ms))
 
     async def limit(self, identity: str, response: object) -> None:
-        if own := own_users.make_own_user_test(self._gateway.state, identity):
-            await run_in_slices(own_users.limit(response, own))
+        if own := helpdesk_scope.make_own_user_test(self._gateway.state, identity):
+            await run_in_slices(helpdesk_scope.limit(response, own))
 
     def note_use(self, entered: StaffSession, client: str) -> None:
         """Record that the session is in use, at most once a minute. `client` is the console's identity.

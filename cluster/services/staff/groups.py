@@ -3,7 +3,7 @@
 from collections.abc import Generator, Iterator
 from typing import Final, NamedTuple
 
-from cluster.services.rules import directory_lists
+from cluster.services.rules import directory_group_names
 from cluster.services.staff.user_index import GroupCounts, fold
 from cluster.state.apply import State
 from cluster.state.core import features
@@ -109,10 +109,10 @@ def _batches(
         yield group.source, [group.name] * is_wanted
     for lease in [key.decode() for key in state.keys(GROUP_LISTS)] if request.with_unused else ():
         if request.source in ("", lease):
-            parts = directory_lists.search_spellings(state, lease, request.text)
+            parts = directory_group_names.search_spellings(state, lease, request.text)
             yield from (
                 (lease, each)
-                for each in ([directory_lists.find_spellings(state, lease, name) or []] if name else parts)
+                for each in ([directory_group_names.find_spellings(state, lease, name) or []] if name else parts)
             )
 
 
@@ -121,7 +121,9 @@ def _summary(state: State, known: KnownGroups, group: SourcedGroup, counts: list
     report = known.reports.get(group)
     bound = known.bound.get(group)
     found = known.state_of(state, group)
-    listed = [each for each in directory_lists.find_spellings(state, *group) or () if fold_name(each) == group.name]
+    listed = [
+        each for each in directory_group_names.find_spellings(state, *group) or () if fold_name(each) == group.name
+    ]
     summary = GroupSummary(
         source=group.source,
         name=listed[0] if listed else max(counts).spelling if counts else group.name,

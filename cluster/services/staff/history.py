@@ -10,7 +10,7 @@ from cluster.services.audit.event_source import EventPage, EventRecord, Wanted, 
 from cluster.services.audit.events import DECISION_PREFIX, REASON_PREFIX, choice, event_message, limit_gaps
 from cluster.services.core import fields
 from cluster.services.errors import CallError, invalid
-from cluster.services.staff.own_users import IsOwn
+from cluster.services.staff.helpdesk_scope import IsOwn
 from cluster.state.apply import State
 from cluster.state.core.event_kinds import EVENT_KINDS
 from cluster.state.core.results import Decision, Reason

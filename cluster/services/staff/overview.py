@@ -5,7 +5,7 @@ from collections.abc import Collection, Generator, Mapping
 from itertools import islice
 from typing import Final, NamedTuple, TypeAlias
 
-from cluster.services.staff.own_users import IsOwn
+from cluster.services.staff.helpdesk_scope import IsOwn
 from cluster.state.apply import State
 from cluster.state.challenges.records import HOUR_MS
 from cluster.state.core.results import ACCEPTANCES

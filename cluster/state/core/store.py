@@ -14,8 +14,8 @@ from msgspec.structs import astuple
 
 from cluster.state.core.copy_on_write import CopyOnWriteDict, FrozenPieces
 from cluster.state.core.records import ClusterIdentity, RequestKey
+from cluster.state.core.secondary_index import SecondaryIndex, Terms
 from cluster.state.core.sorted_keys import SortedKeys
-from cluster.state.core.term_index import SecondaryIndex, Terms
 
 R = TypeVar("R")
 
