@@ -183,11 +183,11 @@ def test_if_all_servers_are_slow_the_fastest_is_used_and_none_is_blamed() -> Non
 
 
 def test_no_other_client_has_pythons_own_checks_of_certificates() -> None:
-    """They differ between its versions. The server's context checks no certificate, and the drain asks without TLS."""
+    """They differ between its versions. A server's context checks no certificate, and the drain asks without TLS."""
     root, making = Path(__file__).parents[2], re.compile(r"create_default_context|httpx\.(Async)?Client\(|urlopen\(")
     folders = ("agent", "cluster", "connectors", "datastore", "frontends", "tools", "watchword")
     files = (each for folder in folders for each in (root / folder).rglob("*.py"))
     assert {str(each.relative_to(root)) for each in files if making.search(each.read_text())} == {
         *("connectors/configuration.py", "connectors/outgoing.py"),
-        *("frontends/server_certificate.py", "tools/install/maintenance.py"),
+        *("frontends/server_certificate.py", "tools/container/tls_folder.py", "tools/install/maintenance.py"),
     }

@@ -39,7 +39,7 @@ for name in sys.argv[1:]:
     library.seccomp_rule_add_array(rules, ALLOW, library.seccomp_syscall_resolve_name(name.encode()), 0, None)
 assert library.seccomp_load(rules) == 0
 def work():
-    hashing.check("2468", None)
+    hashing.is_right_pin("2468", None)
     return os.getpriority(os.PRIO_PROCESS, 0)
 print(asyncio.run(hashing.HashPool(1).run(work, 1)))
 """

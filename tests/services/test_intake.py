@@ -79,8 +79,9 @@ async def test_a_node_with_a_changed_grpcio_says_so_and_serves(start) -> None:
     assert "wide_intake_off" not in cluster.log(1)
     changed = (
         "import runpy, types; from cluster.services.core import intake;"
-        "names = vars(intake._private()) | {'_handle_rpc': lambda: None};"
-        "intake._private = lambda: types.SimpleNamespace(**names); runpy.run_module('tools.main', run_name='__main__')"
+        "names = vars(intake._import_grpc_internals()) | {'_handle_rpc': lambda: None};"
+        "intake._import_grpc_internals = lambda: types.SimpleNamespace(**names);"
+        "runpy.run_module('tools.main', run_name='__main__')"
     )
     node = Process(
         "serve", "--config", str(cluster.node(1) / "watchword.toml"), program=[sys.executable, "-c", changed]
