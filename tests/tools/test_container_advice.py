@@ -16,6 +16,7 @@ from tools.backup.incoming_backup import NotStored, resolve_backup_target
 from tools.install.commands import Topic
 from tools.install.container_advice import INSTEAD_OF_TOPIC
 from tools.main import run
+from tools.site import applications
 from watchword.errors import InvalidArgument
 from watchword.problems import of_node
 from watchword.v1.cluster_pb2 import ArchiveStatus, GetStatusResponse, NodeStatus
@@ -82,3 +83,11 @@ async def test_a_backup_on_a_read_only_volume_names_no_option_of_systemd(monkeyp
     monkeypatch.setattr(creation, "IncomingBackup", fail)
     with pytest.raises(NotStored, match="mount the volume writable, or use"):
         await creation.create(None, None, (), None)
+
+
+def test_servers_that_no_machine_has_reported_are_said_to_be_unknown():
+    def screen_for(servers):
+        return "\n".join(applications._lines({"name": "vpn", "kind": "radius", "servers": servers}))
+
+    assert "run: watchword application show vpn" in screen_for([])
+    assert "aren't known" not in screen_for(["192.0.2.1:1812"])

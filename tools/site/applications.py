@@ -356,6 +356,11 @@ def _lines(document: dict[str, Any]) -> list[str]:
     if published:
         service = published["service"]
         lines.append(f"Watchword can't know that address. On Kubernetes, it is that of the Service {service}.")
+    elif document.get("servers") == []:
+        lines.append(
+            "The servers' addresses aren't known, because no machine has reported this service yet. To see them later,"
+            f" run: watchword application show {document['name']}"
+        )
     return lines
 
 

@@ -183,8 +183,10 @@ def test_pages_answer_while_the_pods_restart(admin):
 def test_a_gateway_signs_in_and_only_the_controller_reaches_the_pages(admin):
     admin.run(f"ww user add anna; ww token add anna --type hotp --secret {SECRET}")
     screen = admin.follow("radius")
-    assert "the Service watchword-sign-in" in screen
     admin.radius_secret = re.search(r"(?i)secret: +(\S+)", screen)[1]
+    # A node that has just restarted may not have heard from the agents yet.
+    assert "the Service watchword-sign-in" in screen or "addresses aren't known" in screen
+    wait_for(lambda: "the Service watchword-sign-in" in admin.run("ww application show vpn"), "the address", 60, 2)
     surroundings.assign_address(admin, "mfa", "watchword-sign-in", SIGN_IN_SERVICE)
     wait_for(lambda: ask_radius(admin, admin.radius_secret), "the load balancer's address", 60, 1)
     connect = "import socket; socket.create_connection(('watchword-web.mfa.svc', 443), 5)"
