@@ -4,6 +4,7 @@ import asyncio
 import ssl
 import subprocess
 import sys
+import time
 from dataclasses import replace
 from datetime import timedelta
 from functools import partial
@@ -11,9 +12,10 @@ from functools import partial
 import pytest
 from cryptography import x509
 
+from cluster.node.certificates.x509 import issue_server, make_issuing, make_root
 from tests.support.client.fake_cluster import FakeNode
 from tests.support.client.transports import only_h2
-from tests.support.services.certificates import Authority, client_uri
+from tests.support.services.certificates import CLUSTER_ID, Authority, Leaf, client_uri
 from watchword import errors
 from watchword.client import Client
 from watchword.credentials import Credentials
@@ -115,6 +117,22 @@ async def test_the_ca_file_may_have_several_certificates_and_comments(fake_clust
     bundle = Authority().certificate_pem + "# Zürich\n".encode() + authority.certificate_pem
     answer = await only_status(fake_cluster.profile(), replace(credentials_from(authority), ca=bundle))
     assert answer == GetStatusResponse()
+
+
+@pytest.mark.parametrize("is_own", [True, False])
+async def test_the_ca_file_may_have_the_issuing_ca_without_its_root(fake_cluster, authority, monkeypatch, is_own):
+    """Another issuing CA of the same root is then not trusted."""
+    now_ms = int(time.time() * 1000)
+    root = make_root(CLUSTER_ID, now_ms)
+    issuing = make_issuing(root, CLUSTER_ID, now_ms)
+    trusted = issuing if is_own else make_issuing(root, CLUSTER_ID, now_ms)
+    credentials = replace(credentials_from(authority), ca=trusted.chain_pem)
+    of_node = issue_server(issuing, ["127.0.0.1"], now_ms)
+    with monkeypatch.context() as patch:
+        patch.setattr(authority, "leaf", lambda *_, **__: Leaf(of_node.key_pem, of_node.chain_pem))
+        node = add_node(fake_cluster, authority)
+    answer = await only_status(fake_cluster.profile(), credentials)
+    assert (answer == GetStatusResponse(), bool(node.requests)) == (is_own, is_own)
 
 
 @only_h2

@@ -6,6 +6,7 @@ import sys
 from contextlib import suppress
 from pathlib import Path
 from tempfile import TemporaryDirectory
+from typing import Any
 
 from cryptography.hazmat.primitives import serialization
 
@@ -18,6 +19,7 @@ def make_tls_context(credentials: Credentials) -> ssl.SSLContext:
     context = _original_context_class()(ssl.PROTOCOL_TLS_CLIENT)
     # The same CA signs the clients' certificates, whose common names are chosen freely.
     context.hostname_checks_common_name = False
+    _allow_ca_without_root(context)
     context.set_alpn_protocols(["h2"])
     try:
         context.load_verify_locations(cadata=credentials.ca.decode("ascii", "ignore"))
@@ -30,6 +32,16 @@ def make_tls_context(credentials: Credentials) -> ssl.SSLContext:
 def _original_context_class() -> type[ssl.SSLContext]:
     """Return Python's own class. truststore and pip-system-certs replace it by one that trusts the system's CAs."""
     return next(base for base in ssl.SSLContext.__mro__ if base.__module__ == "ssl")
+
+
+def _allow_ca_without_root(context: ssl.SSLContext) -> None:
+    """Let the profile name the issuing CA instead of the root, as gRPC's C core does.
+
+    This sets the flag through the base class, because Python's own setter calls itself forever once truststore has
+    replaced `ssl.SSLContext`.
+    """
+    base_class: Any = type(context).__base__
+    base_class.verify_flags.__set__(context, context.verify_flags | ssl.VERIFY_X509_PARTIAL_CHAIN)
 
 
 def _load_identity(context: ssl.SSLContext, credentials: Credentials) -> None:
