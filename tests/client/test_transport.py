@@ -238,3 +238,22 @@ async def test_spellings_of_an_endpoint(fake_cluster, host, certified, written):
     port = node.endpoint.rpartition(":")[2]
     async with Client(fake_cluster.profile().at(f"{written}:{port}")) as client:
         assert (await client.verify("alice", "1")).accepted
+
+
+@pytest.mark.parametrize(
+    ("host", "certified", "written"),
+    [
+        ("127.0.0.1", "localhost", "dns:///localhost"),
+        ("127.0.0.1", "localhost", "dns:localhost"),
+        ("127.0.0.1", "127.0.0.1", "ipv4:127.0.0.1"),
+        ("[::1]", "::1", "ipv6:[::1]"),
+    ],
+)
+async def test_a_program_may_write_an_endpoint_as_a_target_of_grpc(fake_cluster, host, certified, written):
+    node = FakeNode(fake_cluster.authority, host, 0, certified)
+    fake_cluster.nodes.append(node)
+    node.answers["Verify"] = [ACCEPT]
+    port = node.endpoint.rpartition(":")[2]
+    async with Client(fake_cluster.profile()) as client:
+        client.use_endpoints([f"{written}:{port}"])
+        assert (await client.verify("alice", "1")).accepted

@@ -4,8 +4,9 @@ gRPC's C core has threads and fork handlers that can abort a program's child pro
 them, so the stubs, the status codes and the errors remain those of grpcio.
 """
 
+import re
 from collections.abc import Callable, Iterable
-from typing import Any
+from typing import Any, Final
 
 from grpc.aio import UsageError
 
@@ -16,11 +17,15 @@ from watchword.transport.background import BackgroundCall, BackgroundDialer
 from watchword.transport.call import Call, Invocation
 from watchword.transport.dialer import Dialer
 
+# A program that sets the endpoints itself may write gRPC's scheme before HOST:PORT. In "dns:7400", it is the host.
+_GRPC_SCHEME: Final = re.compile(r"^(dns:///|dns:|ipv4:|ipv6:)(?=.+:)")
+
 
 class H2Channel:
     """A `Channel` on h2."""
 
     def __init__(self, endpoint: str, credentials: Credentials) -> None:
+        endpoint = _GRPC_SCHEME.sub("", endpoint)
         self._endpoint = endpoint
         self._authority, _ = split_endpoint(endpoint)
         self._credentials = credentials
