@@ -16,7 +16,16 @@ CHANGES_MAX = 100  # in one call
 Effect = Literal["added", "changed", "unchanged", "accepted"]
 
 
-class PlannedChange(NamedTuple):
+class _PlannedTuple(NamedTuple):
+    """Programs unpack these four values, so further ones must be attributes of `PlannedChange`."""
+
+    error: WatchwordError | None
+    effect: Effect
+    changed_fields: Sequence[str] = ()
+    disconnects: bool = False
+
+
+class PlannedChange(_PlannedTuple):
     """What a change would do, or why it would be refused.
 
     `changed_fields`: the fields of an existing user that would get another value. Nodes of release 0.2.0 name none.
@@ -25,10 +34,6 @@ class PlannedChange(NamedTuple):
     `phone_stays_delayed`: the change repeats a directory's phone number that is not in effect yet.
     """
 
-    error: WatchwordError | None
-    effect: Effect
-    changed_fields: Sequence[str] = ()
-    disconnects: bool = False
     old_values: people.Person | None = None
     phone_stays_delayed: bool = False
 
@@ -79,14 +84,7 @@ class PeopleCalls(Calls):
         request = people.PutPeopleRequest(changes=changes, lease=lease)
         response = await self._call(lambda stubs: stubs.people.CheckPeople, request)
         return [
-            PlannedChange(
-                error,
-                _effect_of(result),
-                tuple(result.changed_fields),
-                result.disconnects,
-                _old_values(result),
-                result.phone_stays_delayed,
-            )
+            _planned_change_of(result, error)
             for error, result in zip(_refusals_in(response), response.results, strict=True)
         ]
 
@@ -187,8 +185,12 @@ def _refusals_in(response: people.PutPeopleResponse) -> Sequence[WatchwordError 
     ]
 
 
-def _old_values(result: people.PersonResult) -> people.Person | None:
-    return result.old_values if result.HasField("old_values") else None
+def _planned_change_of(result: people.PersonResult, error: WatchwordError | None) -> PlannedChange:
+    planned = PlannedChange(error, _effect_of(result), tuple(result.changed_fields), result.disconnects)
+    if result.HasField("old_values"):
+        planned.old_values = result.old_values
+    planned.phone_stays_delayed = result.phone_stays_delayed
+    return planned
 
 
 def _effect_of(result: people.PersonResult) -> Effect:
