@@ -102,6 +102,17 @@ def test_the_records_of_the_former_version_keep_their_meaning(site, monkeypatch)
     assert site.again().counter == 1
 
 
+@pytest.mark.parametrize("into_stock", [UnassignToken("old"), DeleteUser("anna")], ids=["unassigned", "user deleted"])
+def test_a_wrong_counter_of_the_former_version_can_be_cured_from_stock(site, monkeypatch, into_stock):
+    with monkeypatch.context() as former_version:
+        former_version.setattr(features, "CODES_BY_SECRET", 127)
+        site.put(serial="old")
+        assert site.accepts(hotp(0))
+        site.put(serial="old", counter=5000)
+    site.ok(into_stock)
+    assert site.again(user_id="", serial="old").counter == 1
+
+
 def test_tokens_that_are_assigned_together_count_separately_also_after_their_users_return(site):
     site.ok(SetSettings((("deleted_users_days", 30),)))
     site.add_user("ben")

@@ -215,7 +215,9 @@ def note_if_ahead(transaction: Transaction, token: Token, position: int, context
 def note_unassigned(transaction: Transaction, token: Token, context: Context) -> None:
     """Record what a token has accepted, since its secret may return under another serial number."""
     if context.command_version >= features.CODES_BY_SECRET:
-        _update_record(transaction, token, context)
+        # The token keeps its counter. If an import of version 13 has set it, only the record knows that.
+        known = read_record(transaction, token, context.command_version)
+        _update_record(transaction, token, context, imported=known.imported)
 
 
 def note_deleted(transaction: Transaction, token: Token, context: Context) -> None:
