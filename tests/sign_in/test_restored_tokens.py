@@ -100,6 +100,19 @@ async def test_status_does_not_ask_to_keep_deleted_tokens(org):
     assert problems(org) == while_kept
 
 
+async def test_while_the_version_is_held_all_settings_can_be_written_back(tmp_path):
+    async with organization(tmp_path, RecordingNode(command_version=EraseToken.SINCE - 1)) as held:
+        settings = await held.operator.get_settings()
+        settings.lockout_failures += 1
+        await held.operator.set_settings(settings)
+        assert await held.operator.get_settings() == settings
+
+        settings.keep_deleted_tokens = True
+        with pytest.raises(errors.FailedPrecondition) as refused:
+            await held.operator.set_settings(settings)
+        assert refused.value.reason == "CLUSTER_VERSION"
+
+
 async def test_while_the_version_is_held_nothing_is_kept_and_final_works(tmp_path):
     async with organization(tmp_path, RecordingNode(command_version=EraseToken.SINCE - 1)) as held:
         with pytest.raises(errors.FailedPrecondition) as refused:

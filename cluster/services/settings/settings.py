@@ -12,12 +12,14 @@ from cluster.services.core.state_gateway import StateGateway
 from cluster.services.errors import invalid
 from cluster.services.rules import group_checks
 from cluster.services.tokens.passkeys import as_origin
+from cluster.state.apply import State
 from cluster.state.challenges.records import Expected
 from cluster.state.core.commands import Command
+from cluster.state.members.versions import needed_version
 from cluster.state.rules.group_uses import Use
 from cluster.state.settings.changes import PASSKEYS_EXIST
 from cluster.state.settings.commands import SetSettings
-from cluster.state.settings.declarations import SETTINGS_RANGES, SETTINGS_TEXTS
+from cluster.state.settings.declarations import SETTINGS_RANGES, SETTINGS_SINCE, SETTINGS_TEXTS
 from cluster.state.settings.records import OathPin, Settings
 from cluster.state.tokens.commands import DeletePasskeys
 from cluster.state.tokens.records import PASSKEYS
@@ -46,6 +48,8 @@ class SettingsAdministration(administration_pb2_grpc.AdministrationServicer):
 
     async def SetSettings(self, request: messages.SetSettingsRequest, context: Context) -> messages.SetSettingsResponse:
         command = SetSettings(settings_values(request.settings))
+        if needed_version(command) > self._gateway.state.identity.command_version:
+            command = _drop_unchanged_new_settings(command, await self._gateway.read_latest_state(context))
         if groups := str(dict(command.values).get("protected_groups", "")):
             group_checks.check_groups(self._gateway.state, Use.PROTECTION, groups.split(";"))
         lost = await self._lose_passkeys(command, context) if request.lose_passkeys else 0
@@ -59,6 +63,19 @@ class SettingsAdministration(administration_pb2_grpc.AdministrationServicer):
         while self._gateway.dry_run(command).field == PASSKEYS_EXIST:
             await self._gateway.propose_or_raise(DeletePasskeys(), uuid4().hex, context)
         return there - len(state.keys(PASSKEYS))
+
+
+def _drop_unchanged_new_settings(command: SetSettings, state: State) -> SetSettings:
+    """Leave out the settings that are too new for the cluster, if the command only repeats their values.
+
+    GetSettings returns them too, and a program may write back all that it has read.
+    """
+    values = []
+    for name, value in command.values:
+        is_too_new = SETTINGS_SINCE[name] > state.identity.command_version
+        if not is_too_new or value != getattr(state.settings, name):
+            values.append((name, value))
+    return SetSettings(tuple(values)) if values else command
 
 
 def settings_message(settings: Settings) -> messages.Settings:
