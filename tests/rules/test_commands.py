@@ -8,7 +8,10 @@ import pytest
 
 from frontends.site import texts
 from tests.support.rules.examples import rule
-from tests.support.rules.organization import Organization
+from tests.support.rules.organization import Organization, organization
+from tests.support.services.site import RecordingNode
+from tools.cluster.settings import settings_document
+from tools.site.commands import shown_site
 
 Capture = pytest.CaptureFixture[str]
 VPN = 'applications = ["vpn"]'
@@ -70,6 +73,32 @@ async def test_the_site_file_shows_and_takes_the_rules(org: Organization, tmp_pa
     shown = capsys.readouterr().out
     assert await applied(shown.replace(rules, "")) == (0, "")
     assert await applied(shown) == (1, ""), "the rules have changed since"
+
+
+SETTINGS_OF_VERSION_14 = {"keep_deleted_tokens", "mobile_first"}
+
+
+async def test_a_site_file_that_an_earlier_release_has_shown_can_change_settings(
+    org: Organization, tmp_path: Path
+) -> None:
+    present = settings_document(await org.operator.get_settings())
+    earlier = {name: value for name, value in present.items() if name not in SETTINGS_OF_VERSION_14}
+    shown = texts.format_site_file("", 0, earlier)
+    file = tmp_path / "site.toml"
+    file.write_text(shown.replace('issuer = "Watchword"', 'issuer = "Example"'))
+    assert await org.command("site", "apply", str(file)) == 0
+    file.write_text(shown)
+    assert await org.command("site", "apply", str(file)) == 1, "the settings have changed since"
+    assert (await org.operator.get_settings()).issuer == "Example"
+
+
+@pytest.mark.parametrize("version", [13, 14])
+async def test_the_site_file_has_only_the_settings_of_the_clusters_version(tmp_path: Path, version: int) -> None:
+    async with organization(tmp_path, RecordingNode(command_version=version)) as cluster:
+        _, shown = await shown_site(cluster.operator)
+    names = texts.split_operator_file(shown.encode()).settings.keys()
+    assert "long_locks" in names
+    assert names & SETTINGS_OF_VERSION_14 == (SETTINGS_OF_VERSION_14 if version == 14 else set())
 
 
 def test_rules_that_are_written_inline_stay_rules_in_the_site_file() -> None:

@@ -41,11 +41,20 @@ async def shown_site(client: "Client", revision: int = 0) -> tuple[int, str]:
 
     found = await client.get_site(revision)
     settings = settings_document(await client.get_settings())
+    if version := (await client.get_status()).command_version:
+        settings = _settings_of_version(settings, version)  # until the version rises, the earlier release may apply it
     rules = await client.get_rules()
     text = found.file.decode(errors="replace")
     return found.revision, texts.format_site_file(
         text, found.revision, settings, rules.file.decode(errors="replace"), rules.revision
     )
+
+
+def _settings_of_version(settings: dict[str, Any], command_version: int) -> dict[str, Any]:
+    """The settings that a cluster with this command version has."""
+    from cluster.state.settings.declarations import SETTINGS_SINCE
+
+    return {name: value for name, value in settings.items() if SETTINGS_SINCE[name] <= command_version}
 
 
 @command(site, "show")
@@ -196,11 +205,14 @@ def _check_unchanged(
     given: "Written", revision: int, before: dict[str, Any], names: list[str], *, differs: bool
 ) -> None:
     """Raises FailedPrecondition if the file would undo another operator's change. It changes the settings `names`."""
+    from cluster.state.core.commands import VERSION
     from frontends.site import texts
 
+    # The file may have been shown before an upgrade, when there were fewer settings.
+    present_digests = {texts.digest_of(_settings_of_version(before, version)) for version in range(1, VERSION + 1)}
     is_stale = given.revision not in {None, revision} and differs
     overwrites = any(name in given.settings and before[name] != "" for name in names)
-    if is_stale or (overwrites and given.settings_digest not in {"", texts.digest_of(before)}):
+    if is_stale or (overwrites and given.settings_digest not in {"", *present_digests}):
         raise FailedPrecondition(
             f"the {'site file has' if is_stale else 'settings have'} changed since this file came from `site show`",
             reason="SITE_CHANGED",
