@@ -341,9 +341,27 @@ def test_a_signal_during_the_start_leaves_no_process_behind(
     assert sleeper.poll() == -signal.SIGTERM
 
 
+def test_the_node_is_started_by_a_name_that_earlier_releases_have(
+    node: Stopped, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """An upgrade replaces the files under a running drill, which would then report a failure."""
+    commands = []
+
+    def refuse_to_start(command: list[str], **_: object) -> None:
+        commands.append(command)
+        raise BlockingIOError
+
+    monkeypatch.setattr(subprocess, "Popen", refuse_to_start)
+    isolated = IsolatedNode(tmp_path, isolated_node.make_loopback_node(), tmp_path / "words")
+    with pytest.raises(BlockingIOError):
+        isolated.start(canary.issue_node_credentials(node.state_at(2), 1_790_000_000_000))
+    arguments = [str(os.getpid()), str(tmp_path / "watchword.toml")]
+    assert commands == [[sys.executable, "-P", "-m", "tools.restore.drill_node", *arguments]]
+
+
 def test_a_node_does_not_start_after_its_drill_has_ended() -> None:
     done = subprocess.run(
-        [sys.executable, "-P", "-m", "tools.drill.isolated_node", "1", "nothing.toml"],
+        [sys.executable, "-P", "-m", "tools.restore.drill_node", "1", "nothing.toml"],
         capture_output=True,
         timeout=60,
         check=False,

@@ -6,8 +6,6 @@ Its key-encryption key is in no file. So its data and its private key can be on 
 from __future__ import annotations
 
 import asyncio
-import ctypes
-import faulthandler
 import os
 import secrets
 import signal
@@ -24,7 +22,6 @@ from datastore.keys import key_text, new_kek
 from tools.drill.cleanup import defer_signals, run_interruptibly
 from tools.drill.steps import RestoreDiffers
 from tools.long_work import showing_node_progress
-from tools.nodes.node_process import load_node, serve
 from watchword.client import Client
 from watchword.credentials import Credentials
 from watchword.errors import WatchwordError
@@ -38,7 +35,6 @@ END_S = 90.0
 OUTPUT_TAIL_BYTES = 4096
 # The node must not inherit environment variables for the cluster's keys or for a systemd service.
 _NOT_PASSED_ON = ("WATCHWORD_", "NOTIFY_", "WATCHDOG_", "CREDENTIALS_", "LISTEN_", "LOGS_", "STATE_", "RUNTIME_")
-_PR_SET_PDEATHSIG = 1
 
 
 def make_loopback_node() -> NewNode:
@@ -64,7 +60,7 @@ class IsolatedNode:
         environment[KEK_VARIABLE] = key_text(self.plan.kek)
         with self._output.open("wb") as output, defer_signals():
             self._process = subprocess.Popen(  # noqa: S603 - runs this program, with a path that the drill created
-                [sys.executable, "-P", "-m", "tools.drill.isolated_node", str(os.getpid()), str(self._configuration)],
+                [sys.executable, "-P", "-m", "tools.restore.drill_node", str(os.getpid()), str(self._configuration)],
                 stdin=subprocess.DEVNULL,
                 stdout=output,
                 stderr=output,
@@ -123,18 +119,3 @@ class IsolatedNode:
 async def _is_serving(client: Client) -> bool:
     answers = (await client.get_statuses()).values()
     return all(not isinstance(answer, WatchwordError) and answer.node.serving for answer in answers)
-
-
-def main(parent: int, configuration: str) -> int:
-    """Run the node in the child process. The kernel kills it if the drill's process exits."""
-    if ctypes.CDLL(None, use_errno=True).prctl(_PR_SET_PDEATHSIG, signal.SIGKILL) != 0:
-        raise OSError(ctypes.get_errno(), "prctl")
-    if os.getppid() != parent:
-        return 1  # the drill has already exited
-    load_node()
-    return serve(Path(configuration), is_temporary=True)
-
-
-if __name__ == "__main__":
-    faulthandler.enable()
-    sys.exit(main(int(sys.argv[1]), sys.argv[2]))
