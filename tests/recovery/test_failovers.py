@@ -146,3 +146,18 @@ def test_a_nodes_unusable_file_is_a_warning(by_hand):
     by_hand.leave()
     (by_hand.life.node / CONFIGURATION_FILE).write_text("[backups")
     assert f"its {CONFIGURATION_FILE} is unusable" in str(by_hand.restore(by_hand.copies[1])["warnings"])
+
+
+def test_a_folder_that_was_named_relative_to_a_lost_node_is_no_warning(by_hand):
+    share = by_hand.share
+    lost_node = share.with_name("lost-node")
+    lost_node.mkdir()
+    by_hand.share = lost_node / ".." / share.name
+    by_hand.restart()
+    by_hand.look()
+    by_hand.work()
+    by_hand.leave()
+    by_hand.take_new_machine()
+    lost_node.rmdir()
+    by_hand.share = share
+    assert by_hand.restore(share)["warnings"] == []

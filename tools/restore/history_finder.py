@@ -7,6 +7,7 @@ No place can stop a restore. One that is unreadable or doesn't answer becomes a 
 then still counts.
 """
 
+import os
 from collections.abc import Callable, Iterable, Iterator
 from dataclasses import replace
 from functools import partial
@@ -68,7 +69,7 @@ class HistoryFinder:
     def search_folders(self, folders: Iterable[Path], *, must_exist: bool = False) -> bool:
         """Search the backup folders that are new. Returns whether any of them has files of the cluster."""
         count_before = len(self.found)
-        for folder in folders:
+        for folder in map(_resolve_parent_steps, folders):
             if folder not in self._searched_folders and len(self._searched_folders) < FOLDERS_MAX:
                 self._searched_folders.add(folder)
                 self._search(folder, partial(self._list_folder, folder, must_exist=must_exist))
@@ -173,3 +174,15 @@ class HistoryFinder:
             return folder_stamp.is_same_file(self._source.files.read_version(str(self._source.path)))
         except DatastoreError:
             return False
+
+
+def _resolve_parent_steps(folder: Path) -> Path:
+    """Return the path without "..". A node may name its folder relative to its own directory, which may be gone."""
+    through_last_step = next((path for path in (folder, *folder.parents) if path.name == os.pardir), None)
+    if through_last_step is None:
+        return folder
+    resolve = partial(os.path.realpath, through_last_step)
+    try:
+        return Path(FilesWithTimeout().call_with_timeout(str(folder), resolve), folder.relative_to(through_last_step))
+    except DatastoreError:
+        return folder  # its search reports that
