@@ -161,3 +161,10 @@ def test_a_folder_that_was_named_relative_to_a_lost_node_is_no_warning(by_hand):
     lost_node.rmdir()
     by_hand.share = share
     assert by_hand.restore(share)["warnings"] == []
+
+
+def test_a_clients_damaged_file_does_not_stop_a_failover(site):
+    last_index = miss_changes(site)
+    site.node.parent.mkdir(parents=True, exist_ok=True)
+    site.node.with_name("client.incarnation").write_text("")
+    assert site.fail_over_from(site.life, last_index)["incarnation"] == 2

@@ -40,7 +40,7 @@ from tools.restore.steps import check_result
 from tools.session import Session
 from tools.times import duration, moment
 from watchword.client import Client
-from watchword.errors import FailedPrecondition, WatchwordError
+from watchword.errors import FailedPrecondition, ProfileError, WatchwordError
 from watchword.v1.cluster_pb2 import GetStatusResponse
 
 ASK_S: Final = 3.0
@@ -188,7 +188,8 @@ def _write_new_files(
     now_ms = system_wall_ms()
     known_numbers = [status.incarnation.counter for status in others]
     if place.host is None:  # as for `restore --dir`
-        known_numbers.append(newest_incarnation_seen_by_clients(session, place.node.directory))
+        with contextlib.suppress(ProfileError):  # a client's unreadable file must not stop a failover
+            known_numbers.append(newest_incarnation_seen_by_clients(session, place.node.directory))
     planned = plan_takeover(
         fence,
         fence_files.read_lifted_fences(place.node.directory),
