@@ -7,7 +7,9 @@ import pytest
 
 from cluster.node.bootstrap import CONFIGURATION_FILE
 from cluster.node.directory import DATA_FILE
-from cluster.state.users.commands import DisableUser
+from cluster.state.members.commands import RecordForeignEntry
+from cluster.state.members.membership import members_of
+from cluster.state.users.commands import AddUser, DisableUser
 from tests.recovery.restored_site import JUMP, RestoredSite
 from tools.failover import taking_over
 from tools.main import run
@@ -168,3 +170,28 @@ def test_a_clients_damaged_file_does_not_stop_a_failover(site):
     site.node.parent.mkdir(parents=True, exist_ok=True)
     site.node.with_name("client.incarnation").write_text("")
     assert site.fail_over_from(site.life, last_index)["incarnation"] == 2
+
+
+@pytest.mark.parametrize("own_changes", [1, 100], ids=["behind the folder", "past the folder"])
+def test_a_failover_after_a_revert_reads_the_folders_history(site, own_changes):
+    snapshot = site.state.copy()
+    entry_count = len(site.entries)
+    site.clock.seconds += 10
+    site.commit(DisableUser("ben"))
+    site.sign_in("anna", 30)
+    at = site.state.position
+    site.run(4, step_s=2)
+    site.work()
+
+    site.state = snapshot
+    del site.entries[entry_count:]
+    site.clock.seconds += 60
+    found = RecordForeignEntry(at.index, at.term, at.stamp_ms, at.running_digest, snapshot.position.stamp_ms)
+    site.commit(found, f"node/{next(iter(members_of(site.state)))}")
+    for number in range(own_changes):
+        site.commit(AddUser(f"new-{number}"))
+
+    report = site.fail_over_from(site.life, site.state.position.index)
+
+    assert_has_learned(site, report)
+    assert "user_deleted" not in {row["kind"] for row in report["undone"]}

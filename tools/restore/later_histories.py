@@ -37,6 +37,7 @@ from cluster.state.apply import State
 from cluster.state.break_in.exposure import open_break_in
 from cluster.state.codes_used_later import LaterTokenUse
 from cluster.state.members import reads as member_reads
+from cluster.state.members.foreign_entries import foreign_entry
 from cluster.state.members.origins import origins_of
 from cluster.state.members.records import Member, Origin
 from cluster.state.rekeyed_state import mark_secrets
@@ -125,7 +126,8 @@ class _LaterHistoryScan:
         self._own = recovered.identity
         self._recovery_point = recovered.state.position
         self._now_ms = source.choice.now_ms or 0
-        self._histories = group_by_history(finder.found)
+        self._foreign_entry = foreign_entry(recovered.state)
+        self._histories = self._group_histories()
         self._findings = LaterFindings()
         self._proven_use = LaterTokenUse()
         self._unproven_use = LaterTokenUse()
@@ -157,6 +159,23 @@ class _LaterHistoryScan:
 
     # Step 1: select the histories that go on after the recovery point
 
+    def _group_histories(self) -> list[list[HistoryFiles]]:
+        """Group the files that were found, oldest incarnation first. Those with the foreign entry stay apart."""
+        foreign = [part for part in self._finder.found if self._has_foreign_entry(part)]
+        others = [part for part in self._finder.found if part not in foreign]
+        groups = [*group_by_history(others), *group_by_history(foreign)]
+        return sorted(groups, key=lambda parts: parts[0].history.counter)
+
+    def _has_foreign_entry(self, part: HistoryFiles) -> bool:
+        """Whether a folder has the history that the cluster has recorded as another one, as after a revert.
+
+        Once the reverted nodes have passed that history's last entry, the files alone make it look like their past.
+        """
+        entry = self._foreign_entry
+        if entry is None or part.is_node or part.history.incarnation != self._own.name:
+            return False
+        return part.history.passes_through(LogPoint(entry.index, entry.term, entry.stamp_ms or None, entry.digest))
+
     def _select_later_histories(self) -> list[list[HistoryFiles]]:
         return [parts for parts in self._histories if self._is_later(parts)]
 
@@ -179,6 +198,8 @@ class _LaterHistoryScan:
 
     def _is_restored_history(self, parts: HistoryParts) -> bool:
         """Whether the recovery point can lie in this history."""
+        if any(map(self._has_foreign_entry, parts)):
+            return False
         at = self._recovery_point
         point = LogPoint(at.index, at.term, at.stamp_ms, at.running_digest)
         return all(part.history.incarnation == self._own.name and part.history.line.admits(point) for part in parts)
@@ -296,7 +317,9 @@ class _LaterHistoryScan:
         parted_ms = self._recovery_point.stamp_ms
         if fork is None:
             origin = _origin_of(parts)
-            if origin is not None:
+            if self._foreign_entry is not None and any(map(self._has_foreign_entry, parts)):
+                parted_ms = min(parted_ms, self._foreign_entry.parted_ms)
+            elif origin is not None:
                 parted_ms = min(parted_ms, origin.last_ms)
         elif fork is not self._recovered.copy:
             inherited = _apply_restore(fork.state, keeps_codes=False)
