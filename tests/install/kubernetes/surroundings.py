@@ -1,17 +1,37 @@
-"""What a real cluster has around Watchword: an Ingress controller, load balancers, and enforced network policies."""
+"""What a real cluster has around it: a bucket, an Ingress controller, load balancers, and enforced network policies."""
 
 import json
+import sys
 from contextlib import contextmanager
 from pathlib import Path
 
 from tests.install.kubernetes.workstation import HERE
+from tests.install.machines import wait_for
 from tests.support.conda_packages import conda_program
 
+S3_SERVER = "http://10.244.0.1:9000"
+CURL = "curl -fsS --aws-sigv4 aws:amz:us-east-1:s3 --user any:any"
 # Traefik waits until it can list all of its kinds.
 TRAEFIK_KINDS = (
     *("IngressRoute", "IngressRouteTCP", "IngressRouteUDP", "Middleware", "MiddlewareTCP"),
     *("ServersTransport", "ServersTransportTCP", "TLSOption", "TLSStore", "TraefikService"),
 )
+
+
+def create_bucket(admin, url):
+    """The first call starts the server, which then runs as long as the cluster."""
+    if admin.attempt(f"{CURL} {S3_SERVER}").returncode:
+        server = f"{sys.executable} -m moto.server -H 10.244.0.1 -p 9000"
+        admin.run(f"MOTO_SERVICE=s3 AWS_EC2_METADATA_DISABLED=true setsid -f {server} </dev/null >moto.log 2>&1")
+    create = f"{CURL} -X PUT -H 'x-amz-bucket-object-lock-enabled: true' {url}"
+    wait_for(lambda: admin.attempt(create).returncode == 0, "the bucket", 120, 2)
+
+
+def copy_off_site(admin, url):
+    admin.run("ww secret set offsite", "the-writers-secret")
+    admin.add_to_site(
+        f'[backups.offsite]\nurl = "{url}"\naccount = "writer"\nsecret = "secret:offsite"\nallow_plain = true'
+    )
 
 
 def define_kind(admin, kind):

@@ -5,18 +5,16 @@ The tests run in order.
 
 import re
 import shlex
-import sys
 from contextlib import contextmanager
 from itertools import count
 
+from tests.install.kubernetes.surroundings import CURL, S3_SERVER, copy_off_site, create_bucket
 from tests.install.kubernetes.workstation import SECRET_PROBLEM, WATCHWORD
 from tests.install.machines import wait_for
 from tests.install.terminal import from_manual
 from tests.support.end_to_end.running import SECRET, code
 
-BUCKET = "http://10.244.0.1:9000/copies"
-CURL = "curl -fsS --aws-sigv4 aws:amz:us-east-1:s3 --user any:any"
-OFFSITE = f'[backups.offsite]\nurl = "{BUCKET}"\naccount = "writer"\nsecret = "secret:offsite"\nallow_plain = true'
+BUCKET = f"{S3_SERVER}/copies"
 ANNAS_COUNTERS = count(step=21)  # each recovery skips 20 codes
 
 
@@ -61,13 +59,9 @@ def test_the_chart_installs_a_site_with_backups(admin):
 
 
 def test_a_kit_a_backup_and_a_drill(admin):
-    server = f"{sys.executable} -m moto.server -H 10.244.0.1 -p 9000"
-    admin.run(f"MOTO_SERVICE=s3 AWS_EC2_METADATA_DISABLED=true setsid -f {server} </dev/null >moto.log 2>&1")
-    create = f"{CURL} -X PUT -H 'x-amz-bucket-object-lock-enabled: true' {BUCKET}"
-    wait_for(lambda: admin.attempt(create).returncode == 0, "the bucket", 120, 2)
+    create_bucket(admin, BUCKET)
     with admin.without_a_failed_sign_in():
-        admin.run("ww secret set offsite", "the-writers-secret")
-        admin.add_to_site(OFFSITE)
+        copy_off_site(admin, BUCKET)
         new_kit(admin)
     admin.until_healthy()
 

@@ -5,12 +5,16 @@ The tests run in order.
 
 import json
 
+import pytest
+
 from tests.install.bases import ROOT, call
+from tests.install.kubernetes.surroundings import CURL, S3_SERVER, copy_off_site, create_bucket
 from tests.install.kubernetes.workstation import SECRET_PROBLEM
 from tests.install.machines import wait_for
 from tests.install.releases import COMMITS
 from tests.support.end_to_end.running import SECRET, code
 
+BUCKET = f"{S3_SERVER}/released"
 ALL_PODS = "watchword-0 watchword-1 watchword-2"
 ASK_READINESS = """
 import http.client
@@ -56,7 +60,9 @@ def until_all_refuse_the_key(admin):
         assert "former key" in admin.run(f"kubectl logs {name}")
 
 
-def test_an_upgrade_costs_no_sign_in_and_changes_nothing_that_lasts(admin):
+@pytest.fixture(scope="module")
+def before_upgrade(admin):
+    """Install the release, with a bucket and a kit. Return a time that only its own off-site copies cover."""
     archive = admin.folder / "released.tar"
     call("git", "-C", ROOT, "archive", "--output", archive, f"{COMMITS['0.9.0']}:packaging/containers/chart")
     values = "image=watchword:0.9.0,existingSecret=$RELEASE,backups.storageClass=shares,loadBalancer.enabled=true"
@@ -65,9 +71,19 @@ def test_an_upgrade_costs_no_sign_in_and_changes_nothing_that_lasts(admin):
     admin.until_whole()
     admin.start_front_end()
     admin.run(f"ww user add anna; ww token add anna --type hotp --secret {SECRET}")
-    admin.note_passphrase(admin.follow("kit", old="--offsite-account READER"))
+    create_bucket(admin, BUCKET)
+    copy_off_site(admin, BUCKET)
+    admin.note_passphrase(admin.follow("kit", "the-readers-secret"))
     admin.follow("drill", admin.passphrase)
     admin.until_healthy()
+    moment = admin.run("date -u +%FT%TZ").strip()
+    copies = admin.run(f"{CURL} {BUCKET}").count("<Key>")
+    wait_for(lambda: admin.run(f"{CURL} {BUCKET}").count("<Key>") >= copies + 2, "later off-site copies", 400, 5)
+    return moment
+
+
+@pytest.mark.usefixtures("before_upgrade")
+def test_an_upgrade_costs_no_sign_in_and_changes_nothing_that_lasts(admin):
     before = admin.answer("status")
     facts = lasting_facts(admin)
 
@@ -81,6 +97,13 @@ def test_an_upgrade_costs_no_sign_in_and_changes_nothing_that_lasts(admin):
     assert after["command_version"] > before["command_version"]
     assert after["recovery"]["period"]["from_ms"] == before["recovery"]["period"]["from_ms"]
     assert lasting_facts(admin) == facts
+
+
+def test_the_kit_and_the_bucket_of_the_release_restore_in_a_rehearsal(admin, before_upgrade):
+    screen = admin.follow("rehearse", admin.passphrase, old="/backups/watchword", new=f"--at {before_upgrade}")
+    assert BUCKET in screen
+    assert "Rehearsal passed" in screen
+    admin.follow("end-rehearsal", old="rm -r", new="rm -rf")
 
 
 def test_an_overwritten_secret_is_reported_while_the_key_can_be_saved(admin):

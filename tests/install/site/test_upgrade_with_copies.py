@@ -21,7 +21,10 @@ from tests.install.site.upgrading import upgrade
 
 # As a parameter of `lab`, each release gets machines of its own.
 pytestmark = pytest.mark.parametrize(
-    ("lab", "release"), [(each, each) for each in ("0.8.0", "0.7.0", "0.6.0")], indirect=["lab"], scope="module"
+    ("lab", "release"),
+    [(each, each) for each in ("0.9.0", "0.8.0", "0.7.0", "0.6.0")],
+    indirect=["lab"],
+    scope="module",
 )
 
 NOTES = f"{OUTSIDE}/notes"
