@@ -34,18 +34,16 @@ from cluster.state.core.results import Reason
 from cluster.state.sign_in.commands import Verify
 from cluster.state.sign_in.records import ATTEMPTS
 from datastore.archive import archive_name, write_archive
+from datastore.backups.files import BackupFiles
+from datastore.backups.names import backup_name
 from datastore.datafile import Identity, Position, write_data_file
 from datastore.files import RealFiles, write_file
 from datastore.keys import KeyRing, key_text, new_kek, write_kek_file
 from datastore.segment import JournalEntry
 from watchword.version import __version__
 
-if TYPE_CHECKING or __version__ != "0.8.0":
-    from datastore.backups.files import BackupFiles
-    from datastore.backups.names import backup_name
-else:
-    from datastore.backup_files import BackupFiles
-    from datastore.backup_names import backup_name
+if not TYPE_CHECKING and __version__ == "0.9.0":
+    State.pack_group = State.group  # its name in that release
 
 A_SECOND: Final = 10  # sign-ins
 FIRST, BACKUPS, SUMMARY = "node-1", "backups", "site.json"
