@@ -116,6 +116,7 @@ REFUSALS = {
     "token list": "give USER",
     "token restore": "give either TOKEN_ID or --since",
     "user activate": "app_address",
+    "user confirm-phones": "no terminal on which to show the numbers",
     "user delete": "add --yes",
     "user enrol": "no link is sent",
     "user enroll": "no link is sent",
