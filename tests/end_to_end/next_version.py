@@ -27,7 +27,7 @@ enable_user = AdministrationService.EnableUser
 async def enable_or_greet(self: Any, request: messages.EnableUserRequest, context: Any) -> messages.EnableUserResponse:
     if not request.user_id.startswith("next-"):
         return await enable_user(self, request, context)
-    await self._gateway.change(Greet(fields.user_id(request.user_id)), request.request_id, context)
+    await self._gateway.propose_or_raise(Greet(fields.user_id(request.user_id)), request.request_id, context)
     return messages.EnableUserResponse()
 
 
