@@ -11,8 +11,8 @@ FAULTS_SECONDS ?= 600
 FUZZ_SECONDS ?= 180
 # Tests of real processes spend much of their time waiting: five at a time keep two cores busy.
 COPIES ?= 5
-# The long tests that assert a time need a quieter machine.
-TIMED_COPIES ?= 2
+# The long tests that assert a time need spare processor time. They mostly wait, so four at a time leave enough.
+TIMED_COPIES ?= 4
 # With RELEASES=all, `make test-long` starts the programs of all releases, and not only of the oldest and the last two.
 RELEASES ?=
 # With CONTINUE=1, a long suite leaves out the tests that have passed on this commit.

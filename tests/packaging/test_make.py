@@ -69,6 +69,6 @@ def test_each_long_suite_has_its_own_results_and_continues_only_on_request(check
 
 
 def test_the_long_tests_spare_the_timed_ones_and_start_all_releases_on_request(checkout: Path) -> None:
-    assert "--copies 5 --timed-copies 2" in commands(checkout, "test-long")
+    assert "--copies 5 --timed-copies 4" in commands(checkout, "test-long")
     assert '-m "long and not weekly"' in commands(checkout, "test-long")
     assert '-m "long"' in commands(checkout, "test-long", "RELEASES=all")
