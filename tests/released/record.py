@@ -11,7 +11,7 @@ from pathlib import Path
 
 import pyotp
 
-from tests.released.releases import DELETED_SECRET, HERE, PIN, PORT, PRINTED, TOTP_SECRET
+from tests.released.releases import DELETED_SECRET, HERE, PIN, PORT, PRINTED, RESTORABLE_SECRET, TOTP_SECRET
 from tests.support.end_to_end.running import COMMAND, SECRET, WAIT_S, Process, code
 from tests.support.packaging.environments import repository, wheel
 from watchword.client import Client
@@ -88,6 +88,9 @@ def fill(directory: Path) -> None:
     run(f"token add anna --type totp --algorithm sha256 --digits 8 --secret {TOTP_SECRET}")
     token = json.loads(run(f"token add erin --type hotp --secret {DELETED_SECRET}"))["token_id"]
     asyncio.run(sign_in("erin", pyotp.HOTP(DELETED_SECRET).at(0)))
+    run(f"token delete {token}")
+    token = json.loads(run(f"token add dora --type hotp --secret {RESTORABLE_SECRET}", keep="restorable"))["token_id"]
+    asyncio.run(sign_in("dora", pyotp.HOTP(RESTORABLE_SECRET).at(0)))
     run(f"token delete {token}")
     run("token recovery anna", keep="recovery")
     run("token import stock.csv --yes")

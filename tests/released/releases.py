@@ -40,6 +40,7 @@ INTERMEDIATE = list(COMMAND_VERSIONS)[1:-2]  # all but the oldest and the last t
 PIN = "735219"
 TOTP_SECRET = "JBSWY3DPEHPK3PXPJBSWY3DPEHPK3PXP"
 DELETED_SECRET = "K5QXIY3IO5XXEZBAMRSWYZLUMVSCAMJT"
+RESTORABLE_SECRET = "K5QXIY3IO5XXEZBAOJSXG5DPOJSXGIJB"
 # Commands whose answers are kept beside a stored cluster, by the file's name. Earlier releases lack some of them.
 PRINTED = {
     "users": "user list",

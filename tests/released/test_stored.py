@@ -19,6 +19,7 @@ from tests.released.releases import (
     PIN,
     PORT,
     PRINTED,
+    RESTORABLE_SECRET,
     TOTP_SECRET,
     StoredCluster,
     missing,
@@ -54,6 +55,14 @@ def check_deleted_token(stored: StoredCluster, user: str, secret: str, used_code
     for counter in range(used_codes):
         assert stored.verify(user, token.at(counter)) == "REJECT", f"code {counter} was used before the deletion"
     assert stored.verify(user, token.at(used_codes)) == "ACCEPT"
+
+
+def check_restorable_token(stored: StoredCluster) -> None:
+    """A deleted token that the release has kept comes back, and refuses the code that it had accepted."""
+    token = pyotp.HOTP(RESTORABLE_SECRET)
+    assert stored.verify("dora", token.at(1)) == "REJECT"
+    stored.answer("token", "restore", stored.stored("restorable")["token_id"], "--yes")
+    assert [stored.verify("dora", token.at(counter)) for counter in (0, 1)] == ["REJECT", "ACCEPT"]
 
 
 @pytest.mark.parametrize(("version", "archive"), long_except(ARCHIVES, NEWEST))
@@ -122,6 +131,9 @@ def test_a_stored_cluster_opens_whole_and_everybody_signs_in(stored: StoredClust
         check_deleted_token(stored, "kim", pyotp.parse_uri(stored.stored("kim")["uri"]).secret, used_codes=3)
     elif COMMAND_VERSIONS[version] >= 13:
         check_deleted_token(stored, "erin", DELETED_SECRET, used_codes=1)
+
+    if COMMAND_VERSIONS[version] >= 14:
+        check_restorable_token(stored)
 
     if COMMAND_VERSIONS[version] >= 12:
         locked = "jan" if has_wiki else "guessed"
