@@ -209,7 +209,7 @@ PROMISES: tuple[Mutant, ...] = (
         "fail-closed without quorum",
         replacing(StatusReader, "_has_quorum", lambda *_: True),
         "node/test_consensus.py::test_a_deadline_without_a_quorum_is_unavailable_in_time",
-        r"Cause\.DEADLINE: [^\n]* is <Cause\.NO_QUORUM",
+        r"Cause\.DEADLINE: [^\n]* is <UnavailableCause\.NO_QUORUM",
     ),
     _row(
         "hear_frames_of_another_incarnation",
