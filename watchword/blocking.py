@@ -66,6 +66,7 @@ class BlockingClient:
         asyncio.run_coroutine_threadsafe(self._shut_down(), loop).result()
         loop.call_soon_threadsafe(loop.stop)
         thread.join()
+        runtime.note_ending(thread)
         loop.close()
 
     def _get_loop(self) -> asyncio.AbstractEventLoop:

@@ -6,8 +6,10 @@ Most of this concerns only processes in which the client uses gRPC's C core.
 import gc
 import os
 import sys
+import threading
 import time
 import warnings
+from collections import deque
 from contextlib import suppress
 from pathlib import Path
 from typing import Final
@@ -19,6 +21,7 @@ from watchword import errors
 
 THREAD_NAMES: Final = ("grpc", "event_engine", "lifeguard")  # how the names of gRPC's own threads begin
 ENDING_S: Final = 5.0  # if they run longer, the program has channels of its own
+ENDING_THREADS_MAX: Final = 100  # only so many of our own threads are remembered; earlier ones have long ended
 # gRPC reads this once for the whole process. The program's other calls may need it, so the library leaves it alone.
 FORK_SUPPORT: Final = "GRPC_ENABLE_FORK_SUPPORT"
 
@@ -77,8 +80,26 @@ def _has_threads() -> bool:
     return False
 
 
+def note_ending(thread: threading.Thread) -> None:
+    """Make a fork wait until the system has ended this thread, which has used TLS.
+
+    After a thread's Python code has ended, OpenSSL frees the thread's data under a global lock. Before Python 3.13,
+    even `join` returns earlier. A child that is forked meanwhile inherits the held lock, and hangs when it needs it.
+    """
+    _ending_threads.append((thread.native_id, time.monotonic() + ENDING_S))
+
+
+def _wait_for_ending_threads() -> None:
+    """Wait for the threads that `note_ending` was given. This does nothing on systems other than Linux."""
+    for native_id, deadline_s in _ending_threads.copy():
+        while time.monotonic() < deadline_s and os.access(f"/proc/self/task/{native_id}", os.F_OK):
+            time.sleep(0.001)
+
+
+_ending_threads: Final[deque[tuple[int | None, float]]] = deque(maxlen=ENDING_THREADS_MAX)
 use: Final = _CoreUsage()
 if hasattr(os, "register_at_fork"):
+    os.register_at_fork(before=_wait_for_ending_threads)
     os.register_at_fork(before=use.before_fork, after_in_child=use.in_child)
 
 

@@ -6,6 +6,7 @@ import sys
 import pytest
 
 from watchword.v1 import authentication_pb2 as authentication
+from watchword.v1 import events_pb2 as events
 
 PROGRAM = """
 import asyncio, os, signal, sys
@@ -56,6 +57,7 @@ CASES = {
 def check_outcome(fake_cluster, before: str, call: str, said: str, *, uses_core: bool) -> None:
     (node,) = fake_cluster.start(1)
     node.answers["Verify"] = [authentication.VerifyResponse(decision=authentication.DECISION_ACCEPT)]
+    node.answers["Read"] = [events.ReadEventsResponse()]
     command = [sys.executable, "-c", PROGRAM.format(before=before, call=call), fake_cluster.profile_path()]
     environment = dict(CORE) if uses_core else {}
     if uses_core and said == FORKED:
@@ -92,3 +94,37 @@ def test_with_the_core_a_child_causes_a_warning_unless_the_variable_was_set_in_t
     command = [sys.executable, "-c", PROGRAM.format(before=before, call=OLD), fake_cluster.profile_path()]
     done = subprocess.run(command, env=CORE, capture_output=True, text=True, timeout=100, check=True)
     assert "subprocess or forked child; start the program with GRPC_ENABLE_FORK_SUPPORT=0" in done.stderr
+
+
+# Like OpenSSL, this gives a thread something to do after its Python code has ended: it sleeps for half a second.
+SLOW_END = """
+import ctypes, threading
+from watchword.v1.events_pb2 import ReadEventsRequest
+libc, key, started = ctypes.CDLL(None), ctypes.c_uint(), []
+libc.pthread_key_create(ctypes.byref(key), libc.usleep)
+
+def end_slowly(*_):
+    sys.setprofile(None)
+    if threading.current_thread().name.startswith("watchword"):
+        started.append(threading.get_native_id())
+        libc.pthread_setspecific(key, ctypes.c_void_p(500_000))
+
+async def receive_events():
+    async with client:
+        async for _ in client.read_events(ReadEventsRequest()):
+            pass
+
+threading.setprofile(end_slowly)
+{use}
+assert started
+if os.fork() == 0:
+    os._exit(0)
+assert not any(os.path.exists(f"/proc/self/task/{{thread}}") for thread in started), "the fork came too early"
+"""
+
+
+@pytest.mark.parametrize(
+    "use", [f"{OLD}; blocking.close()", "asyncio.run(receive_events())"], ids=["blocking client", "stream"]
+)
+def test_a_fork_waits_until_the_threads_of_a_closed_client_have_ended(fake_cluster, use: str) -> None:
+    check_outcome(fake_cluster, SLOW_END.format(use=use), NEW, "True", uses_core=False)

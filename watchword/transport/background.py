@@ -15,6 +15,7 @@ from weakref import WeakSet, finalize
 
 from grpc.aio import EOF, Metadata
 
+from watchword import runtime
 from watchword.credentials import Credentials
 from watchword.transport.call import Invocation
 from watchword.transport.dialer import Dialer
@@ -61,6 +62,7 @@ def _run_loop(
             runner.run(is_closing.wait())
             runner.run(dialer.close())
     finally:
+        runtime.note_ending(threading.current_thread())
         has_ended.set_result(None)
 
 
