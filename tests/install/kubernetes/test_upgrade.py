@@ -12,6 +12,7 @@ from tests.install.kubernetes.surroundings import CURL, S3_SERVER, copy_off_site
 from tests.install.kubernetes.workstation import SECRET_PROBLEM
 from tests.install.machines import wait_for
 from tests.install.releases import COMMITS
+from tests.install.terminal import from_manual
 from tests.support.end_to_end.running import SECRET, code
 
 BUCKET = f"{S3_SERVER}/released"
@@ -100,9 +101,12 @@ def test_an_upgrade_costs_no_sign_in_and_changes_nothing_that_lasts(admin):
 
 
 def test_the_kit_and_the_bucket_of_the_release_restore_in_a_rehearsal(admin, before_upgrade):
-    screen = admin.follow("rehearse", admin.passphrase, old="/backups/watchword", new=f"--at {before_upgrade}")
-    assert BUCKET in screen
-    assert "Rehearsal passed" in screen
+    """The rehearsal's pod gets no backup volume, so its data can only come from the bucket."""
+    steps = from_manual("kubernetes.md", "rehearse")
+    steps = steps.replace(",backups.existingClaim=$RELEASE-backups", "")
+    steps = steps.replace("/backups/watchword", f"--at {before_upgrade}")
+    assert "Rehearsal passed" in admin.run(steps, admin.passphrase)
+    assert "backups" not in admin.run("kubectl get pod rehearsal-0 --output 'jsonpath={.spec.volumes[*].name}'")
     admin.follow("end-rehearsal", old="rm -r", new="rm -rf")
 
 
