@@ -34,6 +34,7 @@ COMMAND_VERSIONS = {
     "0.7.0": 11,
     "0.8.0": 12,
     "0.9.0": 13,
+    "0.10.0": 14,
 }
 PREVIOUS = [release for release, known in COMMAND_VERSIONS.items() if known < VERSION][-1]  # upgrades begin here
 INTERMEDIATE = list(COMMAND_VERSIONS)[1:-2]  # all but the oldest and the last two

@@ -19,11 +19,7 @@ DESCRIBE = [sys.executable, "-P", str(Path(__file__).with_name("describe.py"))]
 ROOT = Path(__file__).resolve().parents[2]
 BECAME_OPTIONAL = ": False, now True"  # a parameter that has a default now can still be given
 # The calls since the last release that other programs may use, such as "Challenges.Assess". They will stay forever.
-NEW_PUBLIC_CALLS: set[str] = {
-    "Administration.ConfirmPhones",
-    "Administration.ListDeletedTokens",
-    "Administration.RestoreToken",
-}
+NEW_PUBLIC_CALLS: set[str] = set()
 
 
 @cache

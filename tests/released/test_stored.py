@@ -212,9 +212,12 @@ def test_a_folder_that_an_early_release_writes_is_restored(stored: StoredCluster
         ("0.7.0", "cluster-break-in"),
         ("0.8.0", "cluster-long-lock"),
         ("0.9.0", "cluster-deleted-token"),
+        *((release, "cluster") for release, known in COMMAND_VERSIONS.items() if known >= COMMAND_VERSIONS["0.10.0"]),
     ],
 )
-def test_a_released_backup_folder_is_restored_with_its_archive(stored: StoredCluster, tmp_path: Path) -> None:
+def test_a_released_backup_folder_is_restored_with_its_archive(
+    stored: StoredCluster, archive: str, tmp_path: Path
+) -> None:
     cluster, node = stored.directory / "cluster", tmp_path / "restored"
     stored.answer(
         *("restore", str(cluster / "company" / "backups"), "--dir", str(node), "--name", "node-1"),
@@ -222,8 +225,12 @@ def test_a_released_backup_folder_is_restored_with_its_archive(stored: StoredClu
     )
     stored.nodes[1] = Process("serve", "--config", str(node / "watchword.toml"), environment=stored.environment)
     stored.nodes[1].says('"event": "started"')
-    stored.answer("user", "restore", "ines")  # only the archive has her
-    assert stored.verify("ines", PIN + code(21)) == "ACCEPT"
+    # These users were added after the folder's backup, so only its archive has them.
+    if archive == "cluster":
+        assert stored.verify("anna", PIN + code(24)) == "ACCEPT"
+    else:
+        stored.answer("user", "restore", "ines")
+        assert stored.verify("ines", PIN + code(21)) == "ACCEPT"
 
 
 async def decisions(stored: StoredCluster, version: int) -> dict[tuple[str, str], tuple[str, int]]:
