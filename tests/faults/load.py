@@ -108,7 +108,8 @@ class Load:
         await self._ask(number, "add_user", user=own)
         while True:
             self._idle += 1
-            await self._free.wait()
+            while not self._free.is_set():  # `wait` also returns if the next pause has begun since `go_on`
+                await self._free.wait()
             self._idle -= 1
             drawn = self._random.random()
             user = self._random.choice(list(self._next))
