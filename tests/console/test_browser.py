@@ -23,6 +23,7 @@ from tests.support.chromium import chromium
 from tests.support.console.fake import ALL_MAY, CODE, LOCKED, NOW_MS, FakeConsoleCluster, a_memory, explained
 from tests.support.end_to_end.running import wait_for
 from tests.support.web.accessibility import LOOKS, examine, look, problems_of
+from tests.support.web.browsing import type_when_focused
 from tests.support.web.in_process import BASE, Web, web
 from watchword import errors
 from watchword.v1 import administration_pb2 as administration
@@ -44,7 +45,7 @@ class Desk:
         with self.browser.new_context(ignore_https_errors=True, **options) as context:
             page = context.new_page()
             page.goto(f"{BASE}/console")
-            page.keyboard.type("boss")
+            type_when_focused(page.locator("#user"), "boss")
             page.keyboard.press("Tab")
             page.keyboard.type(CODE)
             page.keyboard.press("Enter")
@@ -102,7 +103,7 @@ def test_no_page_has_a_barrier_or_breaks_the_policy(desk: Desk) -> None:
 
 def test_by_keyboard_alone_and_without_scripts(desk: Desk) -> None:
     with desk.page(java_script_enabled=False) as page:
-        page.keyboard.type("anna")
+        type_when_focused(page.get_by_label("Search users"), "anna")
         page.keyboard.press("Enter")
         page.get_by_text("Locked until").wait_for()
         page.keyboard.press("Tab")

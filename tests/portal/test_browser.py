@@ -17,7 +17,7 @@ from playwright.sync_api import Page
 
 from tests.support.end_to_end.running import enrol, wait_for
 from tests.support.portal.authenticator import next_code, scan_app
-from tests.support.web.browsing import Place, authenticator, context, kill, press, run, running, sees
+from tests.support.web.browsing import Place, authenticator, context, kill, press, run, running, sees, type_when_focused
 from watchword.v1 import people_pb2 as people
 from watchword.v1 import settings_pb2
 
@@ -135,7 +135,7 @@ def sign_in_without_scripts(place: Place, code: str, recovery_code: str) -> None
         page.keyboard.type("anna")
         page.keyboard.press("Enter")
         sees(page, "Enter your code")
-        page.keyboard.type(code)
+        type_when_focused(page.locator("#code"), code)
         page.keyboard.press("Enter")
         sees(page, "Security info")
         press(page, "Sign out")
@@ -208,7 +208,7 @@ def sign_in_for_changes(place: Place, page: Page, user: str, app: pyotp.TOTP) ->
     page.get_by_label("User name").fill(user)
     press(page, "Continue")
     sees(page, "Enter your code")
-    page.keyboard.type(next_code(app))
+    type_when_focused(page.locator("#code"), next_code(app))
     page.keyboard.press("Enter")
     sees(page, "Security info")
     assert not page.get_by_role("link", name="Add sign-in method").count()

@@ -17,7 +17,7 @@ from pathlib import Path
 from typing import Any, TypeVar
 
 import uvicorn
-from playwright.sync_api import Browser, BrowserContext, Page
+from playwright.sync_api import Browser, BrowserContext, Locator, Page, expect
 from starlette.applications import Starlette
 from starlette.requests import Request
 from starlette.responses import HTMLResponse, RedirectResponse, Response
@@ -239,6 +239,15 @@ def send(page: Page, button: str, **fields: str) -> None:
         page.wait_for_load_state("domcontentloaded")
         if not page.get_by_text("temporarily unavailable").is_visible():
             return
+
+
+def type_when_focused(control: Locator, text: str) -> None:
+    """Type into a field that the page itself must focus.
+
+    Chromium applies `autofocus` when it draws the page, which can be after the page has loaded. Earlier keys are lost.
+    """
+    expect(control).to_be_focused(timeout=30_000)
+    control.page.keyboard.type(text)
 
 
 def sees(page: Page, title: str) -> None:
