@@ -43,7 +43,10 @@ async def open_calls(client):
     await anext(events)
 
 def has_core_threads():
-    names = [(task / "comm").read_text() for task in pathlib.Path("/proc/self/task").iterdir()]
+    names = []
+    for task in pathlib.Path("/proc/self/task").iterdir():
+        with contextlib.suppress(FileNotFoundError, ProcessLookupError):  # the thread has ended since it was listed
+            names.append((task / "comm").read_text())
     return any(name.startswith(("grpc", "event_engine", "lifeguard")) for name in names)
 
 def own_call():
