@@ -20,7 +20,7 @@ CONTINUE ?=
 RESULTS ?= build/test-results
 SUITE ?= test-long
 # For `make flakes`. BASE is the last release.
-BASE ?= e20cdbb3
+BASE ?= 121bdce0
 ROUNDS ?= 10
 BUSY ?= 2
 TESTS ?=

@@ -132,7 +132,10 @@ def test_a_stored_cluster_opens_whole_and_everybody_signs_in(stored: StoredClust
     elif COMMAND_VERSIONS[version] >= 13:
         check_deleted_token(stored, "erin", DELETED_SECRET, used_codes=1)
 
-    if COMMAND_VERSIONS[version] >= 14:
+    if (stored.directory / "lea.json").exists():  # it was deleted during a break-in
+        assert stored.run("token", "restore", stored.stored("lea")["token_id"], "--yes")[0] != 0
+        check_deleted_token(stored, "lea", pyotp.parse_uri(stored.stored("lea")["uri"]).secret, used_codes=1)
+    elif COMMAND_VERSIONS[version] >= 14:
         check_restorable_token(stored)
 
     if COMMAND_VERSIONS[version] >= 12:
@@ -212,6 +215,7 @@ def test_a_folder_that_an_early_release_writes_is_restored(stored: StoredCluster
         ("0.7.0", "cluster-break-in"),
         ("0.8.0", "cluster-long-lock"),
         ("0.9.0", "cluster-deleted-token"),
+        ("0.10.0", "cluster-unrestorable-token"),
         *((release, "cluster") for release, known in COMMAND_VERSIONS.items() if known >= COMMAND_VERSIONS["0.10.0"]),
     ],
 )

@@ -12,7 +12,7 @@ from typing import ClassVar, Final, NamedTuple
 
 from cluster.state.core.records import COMMAND_VERSION_FIRST, Record, Role
 
-VERSION: Final = 14  # the highest command version that this program knows
+VERSION: Final = 15  # the highest command version that this program knows
 # The fields with which a command names the users whom it affects.
 USER_FIELDS: Final = frozenset({"user_id", "former_user_id", "token_id", "serial"})
 

@@ -132,3 +132,6 @@ SITE_OPTIONS_AFTER_0_9: Final = 14  # the site file may have options that releas
 DELAY_PER_NUMBER: Final = 14  # entering one phone number doesn't end the delay of the other
 LAST_TEXTS: Final = 14  # when and where a user's last code was texted is kept until it is entered
 CODES_BY_SECRET: Final = 14  # used codes also follow an assignment, and a secret with added zero bytes
+
+# Version 15, release 0.11.0
+SITE_OPTIONS_AFTER_0_10: Final = 15  # the site file may have options that release 0.10.0 doesn't know
