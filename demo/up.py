@@ -287,8 +287,8 @@ class DevelopmentCluster:
                 node = fork.Process(target=self._serve, args=(configuration.path, unblocked), name=name)
                 node.start()
                 self._running[name] = node
-            for program in self._programs:
-                program.start(fork, partial(self._leave, unblocked))
+            for service in self._programs:
+                service.start(fork, partial(self._leave, unblocked))
         finally:
             signal.pthread_sigmask(signal.SIG_SETMASK, unblocked)
         return self

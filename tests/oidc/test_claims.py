@@ -110,7 +110,7 @@ def test_a_client_limits_the_methods(tmp_path: Path) -> None:
 
 @pytest.mark.parametrize(
     "for_bob",
-    [wanting(sub={"value": "bob"}), {"id_token_hint": jwt.encode({"sub": "bob"}, "k" * 32)}],
+    [wanting(sub={"value": "bob"}), {"id_token_hint": jwt.encode({"sub": "bob"}, jwt.Key.load("k" * 32, "HS256"))}],
     ids=["claims", "id_token_hint"],
 )
 def test_a_request_for_one_user_yields_no_other(tmp_path: Path, for_bob: dict[str, Any]) -> None:

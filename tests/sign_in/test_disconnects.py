@@ -172,7 +172,7 @@ async def test_the_back_channel_logout_plan_of_openid(firm):
         jwt.get_unverified_header(token)["kid"]
     ]
     required = {"require": ["iat", "exp", "jti", "events"]}
-    logout = jwt.decode(token, key.key, ["RS256"], required, audience="wiki", issuer=f"{BASE}/oidc")
+    logout = jwt.decode(token, key, ["RS256"], required, audience="wiki", issuer=f"{BASE}/oidc")
     assert (path, form, jwt.get_unverified_header(token)["typ"]) == ("/wiki", {}, "logout+jwt")
     assert (logout["sub"], logout["sid"], logout["events"]) == (claims["sub"], claims["sid"], {EVENT: {}})
     assert "nonce" not in logout

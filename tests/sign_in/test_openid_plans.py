@@ -71,7 +71,7 @@ class Party:
         assert (tokens["token_type"], tokens["expires_in"] > 0, "refresh_token" in tokens) == ("Bearer", True, False)
         assert "no-store" in answer.headers["cache-control"]
         keys = jwt.PyJWKSet.from_dict((await self.http.get("/oidc/keys")).json())
-        key = keys[jwt.get_unverified_header(tokens["id_token"])["kid"]].key
+        key = keys[jwt.get_unverified_header(tokens["id_token"])["kid"]]
         claims = jwt.decode(tokens["id_token"], key, ["RS256"], audience="wiki", issuer=ISSUER)
         assert claims.get("nonce") == self.sent.get("nonce")
         return claims
@@ -195,7 +195,7 @@ async def test_discovery_has_the_end_session_endpoint(party):
 
 
 def _by_a_stranger(claims):
-    return jwt.encode(claims, rsa.generate_private_key(65537, 2048), "RS256")
+    return jwt.encode(claims, jwt.Key.load(rsa.generate_private_key(65537, 2048), "RS256"), "RS256")
 
 
 # By the name after `rp-initiated-logout`: the changes to a complete request, whether the page asks, and the return.

@@ -126,7 +126,11 @@ WRONG_REQUESTS: dict[str, tuple[dict[str, Any], str]] = {
     ),
     "a hint signed by an unknown key": ({"id_token_hint": StandIn().hint(), "nonce": "1"}, "hint_not_signed"),
     "a hint with the public key as a password": (
-        {"id_token_hint": jwt.encode({"tid": TENANT}, "x" * 32, "HS256", {"kid": str(MICROSOFT.key.kid)})},
+        {
+            "id_token_hint": jwt.encode(
+                {"tid": TENANT}, jwt.Key.load("x" * 32, "HS256"), "HS256", {"kid": str(MICROSOFT.key.kid)}
+            )
+        },
         "hint_not_signed",
     ),
     "another audience": ({"hint": {"aud": "x"}}, "hint_for_another"),

@@ -63,7 +63,7 @@ class PushService:
         parts = dict(part.strip().split("=", 1) for part in rest.split(","))
         point = base64.urlsafe_b64decode(parts["k"] + "=" * (-len(parts["k"]) % 4))
         key = ec.EllipticCurvePublicKey.from_encoded_point(ec.SECP256R1(), point)
-        claims = jwt.decode(parts["t"], key, algorithms=["ES256"], audience=self.origin)
+        claims = jwt.decode(parts["t"], jwt.Key.load(key, "ES256"), algorithms=["ES256"], audience=self.origin)
         assert (scheme, claims["sub"]) == ("vapid", CONTACT)
 
     async def phone(self, socket: WebSocket) -> None:

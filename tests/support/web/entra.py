@@ -120,7 +120,9 @@ def claims_by_certificate(token: str, key_set: dict[str, Any], issuer: str, audi
     key = next(each for each in key_set["keys"] if each["kid"] == jwt.get_unverified_header(token)["kid"])
     public = x509.load_der_x509_certificate(base64.b64decode(key["x5c"][0])).public_key()
     assert isinstance(public, rsa.RSAPublicKey)
-    claims: dict[str, Any] = jwt.decode(token, public, ["RS256"], issuer=issuer, audience=audience)
+    claims: dict[str, Any] = jwt.decode(
+        token, jwt.Key.load(public, "RS256"), ["RS256"], issuer=issuer, audience=audience
+    )
     assert len(claims["amr"]) == 1, "Microsoft takes one method"
     assert claims["amr"][0] in AMR, "Microsoft takes only the methods of its own list"
     return claims
