@@ -35,7 +35,7 @@ APPLICATIONS: dict[str, dict[str, Any]] = {
         "first_factor": "directory",
     },
 }
-WITH_SESSIONS = {
+WITH_SESSIONS: dict[str, dict[str, Any]] = {
     name: APPLICATIONS["gate"] | {"entity_ids": [f"https://{name}.example.org"], "single_sign_on": True}
     for name in ("intranet", "mail")
 }

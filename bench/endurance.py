@@ -295,7 +295,7 @@ class Run:
         synchronizations = [(first - began, last - began) for first, last in self._history.periods if last >= began]
         problems = [(what, at - began) for what, at in self._history.problems if at >= began]
         full_from = [self._full_from.get(name) for name in self._cluster.endpoints]
-        processes = {
+        processes: dict[str, dict[str, Any]] = {
             name: quarters(each)
             | {
                 "cores": (each[-1].used_s - each[0].used_s) / self._seconds,

@@ -211,7 +211,8 @@ class Load:
 
     async def _run(self, *order: float) -> Seen:
         self._orders.send(order)
-        return await asyncio.to_thread(self._orders.recv)
+        seen: Seen = await asyncio.to_thread(self._orders.recv)
+        return seen
 
 
 def resident_mib(cluster: ClusterUnderTest) -> float:

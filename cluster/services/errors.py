@@ -891,7 +891,7 @@ def invalid(field: str, description: str) -> CallError:
 
 async def abort(context: aio.ServicerContext[Any, Any], error: CallError) -> NoReturn:
     """End the call with the error's status and details."""
-    metadata = context.trailing_metadata() or ()
+    metadata = tuple(context.trailing_metadata() or ())
     if error.code is StatusCode.RESOURCE_EXHAUSTED:  # gRPC's own hedging and retries ignore RetryInfo
         metadata = (*metadata, ("grpc-retry-pushback-ms", str(round(RETRY_AFTER_S * 1000))))
     await context.abort(error.code, str(error), (*metadata, (DETAILS_KEY, error.status_bytes())))

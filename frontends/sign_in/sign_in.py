@@ -247,7 +247,9 @@ class SignIn:
         return (await self._begin(BeginByPhone(OATH_TOKEN), bytes(SESSION_BYTES))).others
 
     async def _verify(self, step: VerifyFactor) -> Verification:
-        details = self.origin("verify") | ({"passkey": step.passkey} if step.passkey else {})
+        details = self.origin("verify")
+        if step.passkey:
+            details["passkey"] = step.passkey
         apart = self.proved is Proved.NOTHING
         return await self.await_before_deadline(
             self.shared.cluster.verify(self.user, step.passcode, without_password=apart, **details)

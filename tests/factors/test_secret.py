@@ -1,6 +1,7 @@
 from urllib.parse import parse_qs, unquote, urlsplit
 
 import pyotp
+import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
@@ -39,6 +40,7 @@ def test_a_hotp_uri_holds_the_next_counter() -> None:
     assert parse_qs(urlsplit(uri).query)["counter"] == ["7"]
 
 
+@pytest.mark.filterwarnings("error")  # a warning would end up in the node's log
 def test_the_shortest_secret_and_the_longest_period_have_a_uri_too() -> None:
     uri = totp_uri(Otp(bytes(SECRET_BYTES_MIN), Algorithm.SHA1, 6), period_s=300, account="anna", issuer="Watchword")
     assert parse_qs(urlsplit(uri).query)["period"] == ["300"]

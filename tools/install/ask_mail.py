@@ -55,7 +55,7 @@ async def _ask_server(dialog: Dialog, draft: Draft, host: Host) -> dict[str, Any
 async def _ask_account(dialog: Dialog, draft: Draft, host: Host, reached: dict[str, Any]) -> dict[str, Any]:
     server = dict(reached["server"])
     user = ""
-    table = reached | {"server": server}
+    table: dict[str, Any] = reached | {"server": server}
     if oauth := _ask_oauth(dialog, draft, server["host"]):
         user = dialog.text("mail.user") if dialog.has("mail.user") else ""
         table["sender"] = dialog.text("mail.sender", user or table["sender"], required=True)

@@ -127,7 +127,8 @@ async def build_proposal(
     text = texts.repair_text(text) if kept is None else text
     present = await client.get_site()
     # Secrets decide nobody's access, and some are generated only by the real change.
-    needs = await _needs(client, services.validate_site_file(text.encode())) | {"secrets": {}, "uses": {}}
+    needs = await _needs(client, services.validate_site_file(text.encode()))
+    needs |= {"secrets": {}, "uses": {}}
     site = ProposedSite(
         text.encode(), msgspec.json.encode(needs), present.revision, kept is not None, kept.revision if kept else 0
     )

@@ -8,7 +8,6 @@ import csv
 import io
 from base64 import b32encode
 from collections.abc import Callable, Generator
-from functools import partial
 from typing import Final
 
 from cluster.node.offload import WorkerThread, run_in
@@ -55,7 +54,7 @@ class TokenExport:
         self._thread = WorkerThread("token-export")
 
     async def read_next_part(self) -> bytes:
-        return await run_in(self._thread, partial(next, self._pieces, b""))
+        return await run_in(self._thread, lambda: next(self._pieces, b""))
 
     def close(self) -> None:
         """Releases the table of tokens, once the piece that is being made is finished."""
