@@ -91,6 +91,14 @@ WARNINGS: Final = {
         "The rule “%(rule)s” names the application “%(subject)s”, which isn’t set up, and has had no sign-in for two "
         "days."
     ),
+    ("front_ends_rejected", ""): said(
+        "Front ends have signed users in as %(detail)s. They will be rejected unless they name a known application. To "
+        "keep them, first list these names in a rule."
+    ),
+    ("front_ends_rejected", "unnamed"): said(
+        "Front ends without a display name have signed users in. They will be rejected unless they name a known "
+        "application."
+    ),
     ("unknown_group", ""): said("The rule “%(rule)s” names the group “%(subject)s”, which doesn’t exist."),
     ("ambiguous_group", ""): said(
         "The rule “%(rule)s” names the group “%(subject)s”, but several groups have this name. Choose one from the "

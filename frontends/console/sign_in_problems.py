@@ -206,6 +206,10 @@ KINDS: Final[Mapping[str, Plain]] = {
         said("The user needs another method here. A new passkey may need an operator’s approval."),
     ),
     "NOT_PERMITTED": _NOT_PERMITTED,
+    "UNKNOWN_APPLICATION": Plain(
+        said("The sign-in came from an application that Watchword doesn’t know."),
+        said("An operator must correct the name that the application sends, or list it in a rule."),
+    ),
     "REPORTED": Plain(
         said("The user reported a sign-in as fraud."),
         said("The password may be compromised, so have it changed."),

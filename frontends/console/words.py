@@ -80,6 +80,7 @@ REASONS: Final[Mapping[int, str]] = {
     authentication.REASON_RULE_DENIED: said("denied by a rule"),
     authentication.REASON_RULE_METHOD: said("method not allowed by a rule"),
     authentication.REASON_NOT_PERMITTED: said("not in a permitted group"),
+    authentication.REASON_UNKNOWN_APPLICATION: said("unknown application"),
     authentication.REASON_WRONG_PASSWORD: said("incorrect password"),
     authentication.REASON_NO_TRIES_LEFT: said("no password tries left"),
     authentication.REASON_PASSWORD_EXPIRED: said("password expired"),

@@ -1,18 +1,20 @@
 """Mutants for permitted groups, and for the review of a change."""
 
-from cluster.services.rules import comparing, population
+from cluster.services.rules import comparing, group_checks, population
 from cluster.services.site import permitted_groups
 from cluster.state.browsers import finishing
 from cluster.state.challenges import challenge_ends
-from cluster.state.rules import enforcement, permitted
+from cluster.state.rules import enforcement, permitted, unknown_applications
 from cluster.state.site import applications, permitted_option
 from frontends.console.permitted_groups import PermittedGroupPages
 from tests.mutants.directory import _of
+from tools.site import reviews
 
 ONLY = "only members of the permitted groups enter"
 WAITS = "a change of permitted groups locks nobody out"
 REVIEW = "a review shows the real differences"
 _RULES, _REVIEW = "rules/test_permitted_groups.py::test_", "rules/test_review.py::test_"
+_UNKNOWN, _ESCAPED = "rules/test_unknown_applications.py::test_", "has escaped the restriction"
 _CONSOLE = "console/test_permitted_groups.py::test_"
 _OUTSIDER, _WRONG = "an outsider got in", "the review differs"
 
@@ -35,6 +37,16 @@ MUTANTS = (
     *_of(ONLY, f"{_RULES}the_end_of_a_sign_in_on_a_page_is_decided_again",
          ("permitted-unexplained", finishing._check_second_factor, "enforcement.refusal(rule) is Reason.NOT_PERMITTED",
           "False", "no_longer_valid")),
+    *_of(ONLY, f"{_UNKNOWN}nothing_is_accepted_without_a_known_application",
+         ("unknown-application", enforcement.verdict_at, "unknown or permitted", "permitted", _ESCAPED),
+         ("unknown-beside-groups", unknown_applications.is_site_restricted, "if permission.active", "if False",
+          _ESCAPED),
+         ("unknown-beside-rules", unknown_applications.has_restriction, "& ~index.reporting", "& 0", _ESCAPED)),
+    *_of(ONLY, f"{_UNKNOWN}a_script_must_confirm_that_front_ends_are_rejected",
+         ("unknown-unconfirmed", reviews.rejects_front_ends, '"front_ends_rejected"', '""', "nobody was asked")),
+    *_of("a denial denies somebody", f"{_UNKNOWN}a_new_denial_of_an_unknown_group_is_refused",
+         ("denial-of-unknown-group", group_checks.check_new_denials, "text in present", "True",
+          "DID NOT RAISE.*InvalidArgument")),
     *_of(WAITS, f"{_RULES}a_change_waits_until_its_groups_are_read_and_an_outage_changes_nothing",
          ("permitted-at-once", permitted.store, "if is_new or", "if True or", "only an existing application waits"),
          ("permitted-new-waits", permitted.store, "if is_new or", "if", "only an existing application waits"),

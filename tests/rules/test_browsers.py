@@ -11,7 +11,7 @@ from cluster.services.core.node_interfaces import Unavailable, UnavailableCause
 from cluster.state.browsers.records import BROWSERS, BROWSERS_MAX, REMEMBER_WITHIN_MS
 from cluster.state.sign_in.records import MAIN_FAILURES
 from tests.rules.revocations import block, delete_another_device, disable
-from tests.support.rules.examples import WEEK, rule
+from tests.support.rules.examples import WEEK, known, rule
 from tests.support.rules.organization import DAY_MS, Organization
 from tests.support.state.restored import restore
 from watchword import errors
@@ -213,7 +213,7 @@ async def test_a_passkey_that_a_rule_refuses_is_not_remembered_for_it(org: Organ
     strict = rule('remember = "7d"', 'methods = ["passkey"]', name="Strict")
     await org.add("gina", token=False)
     await org.add_passkey(await org.session_by_link("gina"))
-    await org.apply(strict + "applications = ['mail']\n" + WEEK)
+    await org.apply(strict + "applications = ['mail']\n" + WEEK + known("wiki"))
     await org.operator.set_pin("gina", "735219")
     portal, gina = org.role("portal"), replace(ANNA, user_id="gina")
     code = (await org.operator.issue_recovery_codes("gina"))[0]

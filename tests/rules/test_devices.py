@@ -15,7 +15,7 @@ from cluster.state.core.expiring import MINUTE_BYTES
 from demo.telephones.passkey import FLAG, Browser
 from factors.otp import Algorithm, Otp, code_at
 from tests.support.app_phone import Phone
-from tests.support.rules.examples import WIKI, rule
+from tests.support.rules.examples import WIKI, known, rule
 from tests.support.rules.organization import ORIGIN, PHONE, Organization
 from tests.support.rules.permitting import permit
 from watchword.access import AccessContext
@@ -28,7 +28,7 @@ LET_IN, PIN, APP_URL = "it was let in", "739184", "https://app.mfa.example.org"
 
 
 async def limit_wiki(org: Organization, *methods: str) -> None:
-    await org.apply(rule('applications = ["wiki"]', f"methods = {json.dumps(methods)}"))
+    await org.apply(rule('applications = ["wiki"]', f"methods = {json.dumps(methods)}") + known("vpn"))
 
 
 async def session_by(org: Organization, passcode: str) -> bytes:
@@ -136,7 +136,7 @@ async def test_a_phone_number_counts_like_a_device(org: Organization, phished: b
     test = (await org.role("portal").begin_phone(phished, PHONE, method="TEXT_MESSAGE")).challenge_id
     assert await org.role("portal").confirm_phone(phished, test, code=texted(test))
     assert not (await org.frontend.begin("anna", bytes(16), method="TEXT_MESSAGE", access=WIKI)).is_open, LET_IN
-    code = texted((await org.frontend.begin("anna", bytes(16), method="TEXT_MESSAGE")).challenge_id)
+    code = texted((await org.frontend.begin("anna", bytes(16), method="TEXT_MESSAGE", application="vpn")).challenge_id)
     assert await org.verify("anna", "wiki", code) == "RULE_METHOD", LET_IN
     assert await org.command("user", "approve", "anna", "--yes") == 0
     assert org.node.recorded[-1].token_id == "phone-call"

@@ -74,7 +74,7 @@ async def test_so_is_one_who_leaves_the_directory_but_only_once(org, gateways, d
 async def reports_fraud(org, user):
     change = people.PersonChange(user_id=user, person=people.Person(**BY_PHONE))
     leases, _ = await org.open_phones(), await org.operator.put_people([change])
-    job = Errand(challenge_id=(await org.frontend.begin(user, bytes(16))).challenge_id, attempt=1)
+    job = Errand(challenge_id=(await org.frontend.begin(user, bytes(16), application="vpn")).challenge_id, attempt=1)
     await org.role("caller").report(leases["voice"], job, OUTCOME_FRAUD)
 
 

@@ -4,7 +4,7 @@ import pytest
 
 from cluster.state.challenges.records import CHALLENGES
 from cluster.state.sign_in.records import MAIN_FAILURES
-from tests.support.rules.examples import BY_PHONE, WIKI, rule
+from tests.support.rules.examples import BY_PHONE, WIKI, known, rule
 from tests.support.rules.organization import DAY_MS, WRONG, Organization
 from tests.support.services.site import reason
 from watchword.access import AccessContext, Requirement
@@ -20,7 +20,8 @@ SESSION = bytes(16)
 async def test_a_denial_is_an_ordinary_rejection_that_counts_no_failure_and_uses_up_no_code(org: Organization) -> None:
     await org.add("anna", group="Sales")
     await org.add("ben", group="VPN; Sales")
-    await org.apply(rule('groups = ["vpn"]') + rule('applications = ["VPN"]', 'action = "deny"', name="Others"))
+    others = rule('applications = ["VPN"]', 'action = "deny"', name="Others")
+    await org.apply(rule('groups = ["vpn"]') + others + known("wiki"))
     code = org.code("anna")
     denied = await org.frontend.verify("anna", code, application="Vpn")  # as a program of an earlier release asks
     assert denied == await org.frontend.verify("nobody", code, application="vpn")
@@ -45,7 +46,7 @@ async def test_a_code_that_is_not_listed_is_refused_and_stays_valid(org: Organiz
     await org.add("anna")
     recovery_code = (await org.operator.issue_recovery_codes("anna"))[0]
     bypass = (await org.operator.issue_bypass("anna", "lost", seconds=3600, without_code=True)).passcode
-    await org.apply(rule('applications = ["wiki"]', 'methods = ["text-message", "recovery-code"]'))
+    await org.apply(rule('applications = ["wiki"]', 'methods = ["text-message", "recovery-code"]') + known("vpn"))
     code = org.code("anna")
     assert [await org.verify("anna", "wiki", each) for each in (code, bypass)] == ["RULE_METHOD"] * 2
     assert not (await org.frontend.exempt("anna", bypass=True, access=WIKI)).accepted
@@ -180,7 +181,8 @@ async def test_staff_get_no_first_factor_by_a_password(org: Organization) -> Non
 
 async def test_entra_is_remembered_only_by_a_rule_that_names_it(org: Organization) -> None:
     await org.add("anna")
-    await org.apply(rule('applications = ["named"]', 'remember = "1d"') + rule('remember = "7 days"', name="All"))
+    named = rule('applications = ["named"]', 'remember = "1d"')
+    await org.apply(named + rule('remember = "7 days"', name="All") + known("other"))
     asked = (("named", True), ("other", True), ("other", False))
     found = [(await org.assess("anna", name, needs_factor=is_entra)).remember_ms for name, is_entra in asked]
     assert found == [DAY_MS, 0, 7 * DAY_MS]
@@ -232,14 +234,14 @@ async def test_the_options_of_a_front_end_exempt_only_where_no_rule_matches(org:
     call = errands.Errand(challenge_id=(await org.frontend.begin("anna", SESSION, **place)).challenge_id, attempt=1)
     await org.role("caller").report(leases["voice"], call, challenges.OUTCOME_PRESSED)
     for application, is_exempt in (("wiki", True), ("vpn", False)):
-        await org.apply(rule(f'applications = ["{application}"]'))
+        await org.apply(rule(f'applications = ["{application}"]') + known("vpn"))
         assert (await org.frontend.exempt("anna", network=True, **place)).accepted is is_exempt
         assert (await org.frontend.exempt("anna", remembered_s=600, **place)).accepted is is_exempt
 
 
 async def test_a_rule_for_passkeys_accepts_none_that_weaker_proofs_have_added(org: Organization) -> None:
     await org.add("anna", token=False)
-    await org.apply(rule('applications = ["wiki"]', 'methods = ["passkey"]'))
+    await org.apply(rule('applications = ["wiki"]', 'methods = ["passkey"]') + known("other"))
     portal = org.role("portal")
 
     async def counts(browser: object) -> bool:

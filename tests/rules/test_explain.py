@@ -39,6 +39,8 @@ def random_rule(random: Random, number: int, org: Organization) -> dict[str, Any
         "remember": (0.3 * (action != "deny"), "1d"),
     }
     chosen = {name: value for name, (chance, value) in options.items() if random.random() < chance}
+    if action == "deny" and "groups" in chosen:  # a denial must name groups that exist
+        chosen["groups"] = [group for group in chosen["groups"] if group != "other"] or ["sales"]
     return {"name": f"Rule {number}", "action": action, **chosen}
 
 
@@ -69,6 +71,7 @@ async def test_explain_agrees_with_every_front_end(org: Organization, paths: Pat
         await paths.next_day()
         rules = [random_rule(random, each, org) for each in range(random.randint(1, 7))]
         rules = some_continuing(Random(number), rules) if number % 2 else rules
+        rules.append({"name": "Known", "action": "require", "applications": APPLICATIONS, "until": org.date(-1)})
         await org.apply(tomli_w.dumps({"rules": rules}))
         for application in APPLICATIONS:
             user = random.choice(list(GROUPS))

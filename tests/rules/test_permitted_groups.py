@@ -89,7 +89,7 @@ async def try_random_rules(org: Organization, rounds: int) -> None:
 
 async def test_a_refusal_counts_no_failure_uses_up_no_code_and_is_in_the_history(org: Organization) -> None:
     await org.add("anna", group="Sales")
-    await permit(org, {"vpn": ["VPN"]}, radius=["vpn"])
+    await permit(org, {"vpn": ["VPN"]}, radius=["vpn", "wiki"])
     code = org.code("anna")
     denied = await org.frontend.verify("anna", code, application="Vpn")  # as a program of an earlier release asks
     assert denied == await org.frontend.verify("nobody", code, application="vpn"), OUTSIDER

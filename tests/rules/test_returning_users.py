@@ -7,7 +7,7 @@ from cluster.state.invariants import find_violations
 from cluster.state.sign_in.failure_budget import is_familiar
 from cluster.state.users.records import FORMER_TIES, USER_DETAILS
 from tests.support.rules.directory import Connector
-from tests.support.rules.examples import rule
+from tests.support.rules.examples import known, rule
 from tests.support.rules.fixtures import org
 from tests.support.rules.organization import PHONE
 from watchword import errors
@@ -50,7 +50,7 @@ def about(condition):
 )
 async def test_rules_still_restrict_a_returning_user_and_grant_nothing(org, sync, condition, name):
     await org.operator.set_membership("karla", "Contractors", member=True)
-    await org.apply(about(condition), at_once=True)
+    await org.apply(about(condition) + known("mail"), at_once=True)
     assert (await org.assess("karla", "kiosk")).accepted
     for deleted in ("karla", name):  # a second deletion clears nothing
         await org.operator.delete_user(deleted)

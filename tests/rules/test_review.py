@@ -18,7 +18,7 @@ from cluster.state.users.fields import POSSIBLY
 from tests.rules.random_lists import ADDRESSES, random_rules
 from tests.support.rules.directory import Connector
 from tests.support.rules.examples import BY_PHONE, rule
-from tests.support.rules.organization import DAY_MS, Organization
+from tests.support.rules.organization import DAY_MS, WRONG, Organization
 from tests.support.rules.permitting import permit
 from tests.support.rules.reviews import changes_in
 from watchword.v1.settings_pb2 import Settings
@@ -113,7 +113,10 @@ async def compare_random_changes(org: Organization, rounds: int) -> None:
         await org.apply(text)
         await permit(org, groups)
         real, reviewed = defaultdict(set), defaultdict(list)
+        rejects_others = await org.verify("nobody", "", WRONG) == "UNKNOWN_APPLICATION"
         for place, after in requirements_of(org, start_ms).items():
+            if rejects_others and not place[0]:
+                continue  # the review names the front ends instead: see test_unknown_applications.py
             for kind in real_differences(before[place], after):
                 # A user who gets a further method when a rule ends is in two rows, so each method is counted apart.
                 weaker = weaker_methods(before[place], after) if kind == "+weaker_methods" else [None]

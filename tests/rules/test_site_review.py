@@ -25,6 +25,8 @@ LIMITED = VPN + 'permitted_groups = ["local:remote"]\n'
 RELAYED = VPN + 'password = "ignored"\n'
 ORGANIZATION = '[organization]\nname = "Example"\n'
 NO_KARLA = rule('applications = ["vpn"]', 'users = ["karla"]', 'action = "deny"')
+# When the last restriction ends, front ends with an unknown application work again too.
+OPENED = [("vpn", "+access", 1, "karla"), ("", "+access", 2, "karla", "lena")]
 UNASKED = "the change was made without a question"
 
 
@@ -54,10 +56,10 @@ async def test_rules_and_permitted_groups_are_reviewed_together(org: Organizatio
     await begin(org, LIMITED)
     stored = list(org.node.state.records())
     opened = await reviewed(org, VPN)
-    assert (changes_in(opened), reviews.gains(opened)) == ([("vpn", "+access", 1, "karla")], True)
-    (meanwhile,) = (await reviewed(org, VPN, NO_KARLA)).review.changes
+    assert (changes_in(opened), reviews.gains(opened)) == (OPENED, True)
+    (meanwhile,) = [each for each in (await reviewed(org, VPN, NO_KARLA)).review.changes if each.application]
     assert (meanwhile.while_waiting, meanwhile.examples) == (True, ["karla"]), "the rules follow the site file"
-    (lasting,) = (await reviewed(org, VPN, rule())).review.changes
+    lasting, _ = (await reviewed(org, VPN, rule())).review.changes
     assert not lasting.while_waiting
     assert list(org.node.state.records()) == stored, "a dry run stores nothing"
     await changes.activate(org.operator, VPN, 1)
@@ -105,7 +107,7 @@ async def test_a_renamed_application_escapes_its_rules(org: Organization) -> Non
 
 async def test_a_site_file_that_needs_several_requests_is_reviewed(org: Organization) -> None:
     await begin(org, LIMITED)
-    assert changes_in(await reviewed(org, "# padding\n" * 6_000 + VPN)) == [("vpn", "+access", 1, "karla")]
+    assert changes_in(await reviewed(org, "# padding\n" * 6_000 + VPN)) == OPENED
 
 
 async def test_a_terminal_is_asked_before_a_gain_or_a_removal(org, tmp_path, monkeypatch, capsys) -> None:
@@ -129,7 +131,7 @@ async def test_a_script_is_not_asked_and_gets_the_review_of_a_revert(org, tmp_pa
     await begin(org, VPN)
     await changes.activate(org.operator, LIMITED, 1)
     assert await org.command("site", "revert", "1", "--json") == 0
-    (change,) = json.loads(capsys.readouterr().out)["changes"]
+    change, _ = json.loads(capsys.readouterr().out)["changes"]
     assert (change["kind"], change["gain"], change["examples"]) == ("access", True, ["karla"])
     assert await applied(org, tmp_path, ORGANIZATION) == 0
 
@@ -179,6 +181,7 @@ async def test_the_lists_are_written_in_full(org, tmp_path, monkeypatch) -> None
     assert await applied(org, tmp_path, text, "--dry-run", "--affected", str(file)) == 0
     option, *rows = csv.DictReader(io.StringIO(file.read_text("utf-8-sig")))
     assert (option["user"], option["kind"], option["detail"]) == ("", "option", "remember_call_s")
+    rows = [each for each in rows if each["application"] == "vpn"]
     assert sorted(each["user"] for each in rows) == ["'=cmd", "karla", *names[1:]], "the list is incomplete"
     assert {(each["application"], each["change"], each["kind"]) for each in rows} == {("vpn", "gain", "access")}
     assert await applied(org, tmp_path, text, "--affected", str(file)) == 2, "no file is overwritten"

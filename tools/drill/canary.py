@@ -48,8 +48,9 @@ async def sign_in(node: IsolatedNode, operator: Credentials, state: State) -> No
     name = f"drill-canary-{secrets.token_hex(8)}"
     otp = Otp(secrets.token_bytes(SECRET_BYTES), Algorithm.SHA1, 6)
     async with node.client(operator) as client:
-        if state.access_rules.rules:  # they may deny the test user, who is in no group
-            await client.replace_rules(b"", (await client.get_rules()).revision)
+        # The site's rules may deny the test user, and a site with permitted groups rejects unknown applications.
+        rules = f'[[rules]]\nname = "Drill"\napplications = ["{name}"]\n'
+        await client.replace_rules(rules.encode(), (await client.get_rules()).revision)
         await client.add_user(name)
         await client.add_token(name, administration.TOKEN_TYPE_HOTP, secret=otp.secret, counter=FIRST_COUNTER)
         pin = await _set_pin_if_required(client, name, state)
@@ -57,11 +58,11 @@ async def sign_in(node: IsolatedNode, operator: Credentials, state: State) -> No
     first = pin + code_at(otp, FIRST_COUNTER)
     second = pin + code_at(otp, FIRST_COUNTER + 1)
     async with node.client(frontend) as client:
-        if not (await client.verify(name, first)).accepted:
+        if not (await client.verify(name, first, application=name)).accepted:
             raise RestoreDiffers("the restored node rejected a correct code")
-        if (await client.verify(name, first)).accepted:
+        if (await client.verify(name, first, application=name)).accepted:
             raise RestoreDiffers("the restored node accepted one code twice")
-        if not (await client.verify(name, second)).accepted:
+        if not (await client.verify(name, second, application=name)).accepted:
             raise RestoreDiffers("the restored node rejected the next code")
 
 

@@ -14,8 +14,10 @@ import typer
 from cluster.state.site.declarations import KINDS
 from tools.completion import application_names
 from tools.output import ExitCode, Output
+from tools.prompt import ask_to_confirm, is_interactive
 from tools.scopes import warn_of_groups
 from tools.session import Session, command, group
+from tools.site import reviews
 from watchword.errors import AlreadyExists, FailedPrecondition, InvalidArgument, NotFound, Unavailable, WatchwordError
 
 if TYPE_CHECKING:
@@ -114,6 +116,7 @@ async def add(
     password_checked: Annotated[bool, typer.Option("--password-checked", help=CHECKED_HELP)] = False,
     api_key: Annotated[bool, typer.Option("--api-key", help="With --program: an API key, not a certificate.")] = False,
     out: Annotated[Path | None, typer.Option(help=OUT_HELP, metavar="DIR", show_default=False)] = None,
+    yes: Annotated[bool, typer.Option("--yes", help="Don't ask if other front ends will be rejected.")] = False,
 ) -> ExitCode:
     """Add an application, and print what to enter on its side.
 
@@ -146,14 +149,11 @@ async def add(
     async with session.client() as client:
         await warn_of_groups(client, [*(group or ()), *(permitted_group or ())], session.output.note)
         further = await _add_default_options(client, kind, further, session.output)
-        adding = partial(
-            _add_application,
-            client,
-            name,
-            lambda tables: _new_options(name, kind, peers, tables) | further,
-            secret,
-            session.output,
-        )
+
+        def options_for(tables: dict[str, Any]) -> dict[str, Any]:
+            return _new_options(name, kind, peers, tables) | further
+
+        adding = partial(_add_application, client, name, options_for, secret, session.output, yes=yes)
         if program:
             return await programs.add(session, client, name, adding, out, api_key=api_key)
         return await _report_added(session, client, name, await adding(), secret, notes)
@@ -165,6 +165,8 @@ async def _add_application(
     options_for: Callable[[dict[str, Any]], dict[str, Any]],
     secret: str | None,
     output: Output,
+    *,
+    yes: bool,
 ) -> str:
     """Store the application and its secret, and return the new site file. `options_for` gets the present tables."""
     from frontends.site import reading, services, texts
@@ -181,7 +183,8 @@ async def _add_application(
         text = texts.with_application(text, name, options)
         await changes.check_secrets(client, services.validate_site_file(text.encode()), coming={name})
         await changes.check_new_options(client, text)
-        await _warn_of_unread(client, name, options.get("permitted_groups", []), output)
+        if groups := options.get("permitted_groups"):
+            await _review_permitted_groups(client, name, groups, output, yes=yes)
         if secret is not None and not is_stored:
             await _store_new(client, name, secret)
             is_stored = True
@@ -197,11 +200,21 @@ async def _add_application(
         raise
 
 
-async def _warn_of_unread(client: "Client", name: str, groups: list[str], output: Output) -> None:
-    """A new application's permitted groups apply at once."""
-    for warning in (await client.review_permitted_groups({name: groups})).warnings if groups else ():
+async def _review_permitted_groups(
+    client: "Client", name: str, groups: list[str], output: Output, *, yes: bool
+) -> None:
+    """A new application's permitted groups apply at once. Raises FailedPrecondition unless the operator agrees."""
+    review = await client.review_permitted_groups({name: groups})
+    for warning in review.warnings:
         if warning.kind == "waits":
             output.note(f"warning: members of {warning.detail} can sign in once the directory connector has read them")
+        elif warning.kind == "front_ends_rejected":
+            output.note(f"warning: {warning.text}")
+    if yes or not reviews.rejects_front_ends(review):
+        return
+    if not (is_interactive() and ask_to_confirm("Add the application anyway?", yes)):
+        advice = "list their names in a rule first, or add --yes"
+        raise FailedPrecondition("nothing was changed, because other front ends would be rejected", advice=advice)
 
 
 async def _report_added(

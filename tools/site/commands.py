@@ -251,7 +251,8 @@ def _confirm(found: "list[Interruption]", review: "ReplaceRulesResponse | None",
     risks = [*["can interrupt sign-ins"] * bool(found), *(() if review is None else reviews.risks(review))]
     if yes or not risks:
         return
-    if not is_interactive() and not stops_scripts(found):
+    rejects = review is not None and reviews.rejects_front_ends(review)
+    if not is_interactive() and not stops_scripts(found) and not rejects:
         if found:
             output.note("warning: this change can interrupt sign-ins: see docs/web.md#change-the-host-name")
         return

@@ -87,7 +87,13 @@ def risks(checked: "ReplaceRulesResponse") -> list[str]:
     """Why the change needs a confirmation. Each reason continues the words "this change"."""
     gain = "lets users in more easily" if checked.HasField("review") else "may let users in more easily"
     losses = ["removes applications"] * bool(checked.review.removed_applications)
+    if rejects_front_ends(checked):
+        losses.append("rejects front ends")
     return [gain] * gains(checked) + losses + ["disconnects users"] * disconnects(checked)
+
+
+def rejects_front_ends(checked: "ReplaceRulesResponse") -> bool:
+    return any(each.kind == "front_ends_rejected" for each in checked.warnings)
 
 
 def disconnects(checked: "ReplaceRulesResponse") -> bool:

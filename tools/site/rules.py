@@ -306,6 +306,8 @@ async def explain(
 def _describe_decision(found: "ExplainRulesResponse") -> str:
     from watchword.v1.rules_pb2 import RULE_ACTION_DENY
 
+    if found.unknown_application:
+        return "The application is in neither the site file nor a rule"
     if found.not_permitted or not found.rule:
         return "The permitted groups decide" if found.not_permitted else "No rule matches"
     applying = [each for each in found.matches if each.applies]

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Annotated
 
 import typer
 
-from tools.completion import user_names
+from tools.completion import application_names, user_names
 from tools.output import ExitCode
 from tools.prompt import secret_argument
 from tools.session import EndpointOption, Session, command
@@ -17,6 +17,7 @@ from watchword import errors
 from watchword.methods import APP, BY_PHONE
 
 if TYPE_CHECKING:
+    from watchword.access import AccessContext
     from watchword.challenge import Challenge
     from watchword.verification import Verification
 
@@ -28,6 +29,23 @@ TIMEOUT_S_MAX = 30.0
 UserArgument = Annotated[
     str, typer.Argument(help="The user's name.", metavar="USER", show_default=False, autocompletion=user_names)
 ]
+ApplicationOption = Annotated[
+    str,
+    typer.Option(
+        help="The application whose permitted groups and rules apply. Required once any application has some.",
+        metavar="NAME",
+        show_default=False,
+        autocompletion=application_names,
+    ),
+]
+PasscodeArgument = Annotated[
+    str | None,
+    typer.Argument(
+        help="If omitted or -, it is read from standard input, which keeps it out of the process list.",
+        metavar="PASSCODE",
+        show_default=False,
+    ),
+]
 
 
 def register(app: typer.Typer) -> None:
@@ -37,17 +55,11 @@ def register(app: typer.Typer) -> None:
 async def verify(
     session: Session,
     user: UserArgument,
-    passcode: Annotated[
-        str | None,
-        typer.Argument(
-            help="If omitted or -, it is read from standard input, which keeps it out of the process list.",
-            metavar="PASSCODE",
-            show_default=False,
-        ),
-    ] = None,
+    passcode: PasscodeArgument = None,
     by: Annotated[
         str | None, method_option("--by", "Sign in by text message, phone call or the Watchword app.", BY_PHONE)
     ] = None,
+    application: ApplicationOption = "",
     endpoint: EndpointOption = None,
     request_id: Annotated[
         str | None,
@@ -84,13 +96,18 @@ async def verify(
     "token_id" may also be a word, such as recovery-code; if the profile's roles may not see reasons, "reason" is null,
     and after a rejection "token_id" too
     """
+    from watchword.access import AccessContext
+
+    access = AccessContext(application) if application else None
     try:
         if by is not None:
-            return await verify_by(session, user, by, endpoint)
+            return await verify_by(session, user, by, endpoint, access)
         code = secret_argument(passcode, "passcode")
         request_id = secrets.token_hex(16) if request_id is None else request_id
         async with session.client(endpoint=endpoint, timeout_s=timeout_s) as client:
-            verification = await client.verify(user, code, application=APPLICATION, request_id=request_id)
+            verification = await client.verify(
+                user, code, application=APPLICATION, access=access, request_id=request_id
+            )
     except errors.Unavailable as error:
         if error.not_sent or by is not None:
             raise
@@ -104,11 +121,13 @@ async def verify(
     return ExitCode.OK if verification.accepted else ExitCode.REJECTED
 
 
-async def verify_by(session: Session, user: str, by: str, endpoint: str | None) -> ExitCode:
+async def verify_by(
+    session: Session, user: str, by: str, endpoint: str | None, access: "AccessContext | None"
+) -> ExitCode:
     """Sign in by text message, phone call or app, as a front end does after the first factor."""
     async with session.client(endpoint=endpoint) as client:
         challenge = await client.begin(
-            user, secrets.token_bytes(16), method=by, shows_number=True, application=APPLICATION
+            user, secrets.token_bytes(16), method=by, shows_number=True, application=APPLICATION, access=access
         )
         if challenge.decision == "CHALLENGE":
             or_answer = ": type it, or answer the text with it and press Enter here" if challenge.reply else ""
@@ -117,7 +136,7 @@ async def verify_by(session: Session, user: str, by: str, endpoint: str | None) 
             with suppress(errors.InvalidArgument) if challenge.reply else nullcontext():
                 code = await asyncio.to_thread(secret_argument, None, "code")
             if code:
-                verification = await client.verify(user, code, application=APPLICATION)
+                verification = await client.verify(user, code, application=APPLICATION, access=access)
                 print_decision(session, verification)
                 return ExitCode.OK if verification.accepted else ExitCode.REJECTED
             challenge = await client.await_(challenge.challenge_id)
@@ -129,6 +148,7 @@ async def verify_by(session: Session, user: str, by: str, endpoint: str | None) 
         {"decision": challenge.decision, "reason": challenge.reason or None, "token_id": challenge.token_id or None},
         f"{challenge.decision} ({reason})" if reason and not challenge.accepted else challenge.decision,
     )
+    _explain_unknown_application(session, challenge.reason)
     if not challenge.accepted and (others := ", ".join(challenge.others).lower().replace("_", " ")):
         session.output.note(f"possible instead: {others}")
     return ExitCode.OK if challenge.accepted else ExitCode.REJECTED
@@ -156,3 +176,9 @@ def print_decision(session: Session, verification: "Verification") -> None:
     )
     if due:
         session.output.note("the user must change the PIN")
+    _explain_unknown_application(session, verification.reason)
+
+
+def _explain_unknown_application(session: Session, reason: str) -> None:
+    if reason == "UNKNOWN_APPLICATION":
+        session.output.note("some applications are restricted, so name one of the site's with --application")

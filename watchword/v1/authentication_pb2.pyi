@@ -126,6 +126,10 @@ class _ReasonEnumTypeWrapper(_enum_type_wrapper._EnumTypeWrapper[_Reason.ValueTy
     """A rule does not allow this method, or this passkey until an operator has approved it."""
     REASON_NOT_PERMITTED: _Reason.ValueType  # 42
     """The user is not known to be in one of the application's permitted groups. This is no failure either."""
+    REASON_UNKNOWN_APPLICATION: _Reason.ValueType  # 43
+    """Some application is restricted, and the request names none, or one that is in neither the site file nor a rule.
+    This says nothing about the user, so Verify and Challenges.Begin return it to every client.
+    """
     REASON_WRONG_PASSWORD: _Reason.ValueType  # 50
     """The following reasons are not about a second factor, and are not counted as failures.
 
@@ -230,6 +234,10 @@ REASON_RULE_METHOD: Reason.ValueType  # 41
 """A rule does not allow this method, or this passkey until an operator has approved it."""
 REASON_NOT_PERMITTED: Reason.ValueType  # 42
 """The user is not known to be in one of the application's permitted groups. This is no failure either."""
+REASON_UNKNOWN_APPLICATION: Reason.ValueType  # 43
+"""Some application is restricted, and the request names none, or one that is in neither the site file nor a rule.
+This says nothing about the user, so Verify and Challenges.Begin return it to every client.
+"""
 REASON_WRONG_PASSWORD: Reason.ValueType  # 50
 """The following reasons are not about a second factor, and are not counted as failures.
 

@@ -202,6 +202,8 @@ class _HindranceKindEnumTypeWrapper(_enum_type_wrapper._EnumTypeWrapper[_Hindran
     HINDRANCE_KIND_RULE_METHOD: _HindranceKind.ValueType  # 61
     HINDRANCE_KIND_NOT_PERMITTED: _HindranceKind.ValueType  # 62
     """The user is in none of the application's permitted groups. `detail` is "membership unknown" if that is not certain."""
+    HINDRANCE_KIND_UNKNOWN_APPLICATION: _HindranceKind.ValueType  # 63
+    """The front end named no application, or an unknown one. `detail` is that name."""
     HINDRANCE_KIND_NO_PASSWORD_TRIES: _HindranceKind.ValueType  # 70
     """The pages check no password until `until_ms`. `detail` is "unfamiliar" if they still do from familiar addresses.
     It is "renamed" if the portal and the console check none until an operator approves a staff member's new name.
@@ -342,6 +344,8 @@ HINDRANCE_KIND_RULE_DENIED: HindranceKind.ValueType  # 60
 HINDRANCE_KIND_RULE_METHOD: HindranceKind.ValueType  # 61
 HINDRANCE_KIND_NOT_PERMITTED: HindranceKind.ValueType  # 62
 """The user is in none of the application's permitted groups. `detail` is "membership unknown" if that is not certain."""
+HINDRANCE_KIND_UNKNOWN_APPLICATION: HindranceKind.ValueType  # 63
+"""The front end named no application, or an unknown one. `detail` is that name."""
 HINDRANCE_KIND_NO_PASSWORD_TRIES: HindranceKind.ValueType  # 70
 """The pages check no password until `until_ms`. `detail` is "unfamiliar" if they still do from familiar addresses.
 It is "renamed" if the portal and the console check none until an operator approves a staff member's new name.

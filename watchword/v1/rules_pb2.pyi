@@ -62,7 +62,8 @@ class RuleWarning(_message.Message):
     kind: _builtins.str
     """One of: never_matches, unknown_group, unknown_application, unknown_user, no_effect, escapes, no_usable_method, waits,
     ends_soon, group_unreadable, shuts_out, deleted_user, renamed_user, unknown_address, ipv6_missing, time_zone_changed,
-    overruled, ends_without_method, permitted_groups_wait, ambiguous_group, preempted, still_exempt, codes_unknown.
+    overruled, ends_without_method, permitted_groups_wait, ambiguous_group, preempted, still_exempt, codes_unknown,
+    front_ends_rejected: front ends that have signed users in would get REASON_UNKNOWN_APPLICATION.
     overruled and preempted: the earlier rule `detail` takes users away from a new denial, or from another new rule.
     still_exempt: an exemption of the later rule `detail` reaches the users of a new rule that continues.
     no_usable_method is a total for programs, which includes users whom the change doesn't affect.
@@ -587,6 +588,7 @@ class ExplainRulesResponse(_message.Message):
     NO_COMMON_METHOD_FIELD_NUMBER: _builtins.int
     REMEMBER_RULE_FIELD_NUMBER: _builtins.int
     UNENROLLED_RULE_FIELD_NUMBER: _builtins.int
+    UNKNOWN_APPLICATION_FIELD_NUMBER: _builtins.int
     revision: _builtins.int
     """The revision in effect."""
     rule: _builtins.str
@@ -611,6 +613,8 @@ class ExplainRulesResponse(_message.Message):
     remember_rule: _builtins.str
     """The rules from which `remember` and `unenrolled` come. Each is empty unless that result matters to this sign-in."""
     unenrolled_rule: _builtins.str
+    unknown_application: _builtins.bool
+    """Every sign-in to this application gets REASON_UNKNOWN_APPLICATION. Then not_permitted is set too."""
     @_builtins.property
     def requirement(self) -> _challenges_pb2.Requirement:
         """What Challenges.Assess would answer."""
@@ -645,10 +649,11 @@ class ExplainRulesResponse(_message.Message):
         no_common_method: _builtins.bool = ...,
         remember_rule: _builtins.str = ...,
         unenrolled_rule: _builtins.str = ...,
+        unknown_application: _builtins.bool = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _typing.Literal["requirement", b"requirement"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["action", b"action", "groups", b"groups", "matches", b"matches", "membership_unknown", b"membership_unknown", "no_common_method", b"no_common_method", "not_permitted", b"not_permitted", "permitted_groups", b"permitted_groups", "remember_rule", b"remember_rule", "requirement", b"requirement", "revision", b"revision", "rule", b"rule", "unenrolled_rule", b"unenrolled_rule", "user_ambiguous", b"user_ambiguous", "user_barred", b"user_barred", "user_exists", b"user_exists"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["action", b"action", "groups", b"groups", "matches", b"matches", "membership_unknown", b"membership_unknown", "no_common_method", b"no_common_method", "not_permitted", b"not_permitted", "permitted_groups", b"permitted_groups", "remember_rule", b"remember_rule", "requirement", b"requirement", "revision", b"revision", "rule", b"rule", "unenrolled_rule", b"unenrolled_rule", "unknown_application", b"unknown_application", "user_ambiguous", b"user_ambiguous", "user_barred", b"user_barred", "user_exists", b"user_exists"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 

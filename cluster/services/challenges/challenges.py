@@ -315,7 +315,7 @@ class ChallengesService(BrowserCalls, DisconnectCalls):
 
     def _rejection(self, reason: Reason, user_id: str, method: Method, rule: Rule | None = None) -> messages.Challenge:
         state = self._gateway.state
-        knows = may_know_reasons(state.roles_of(current_caller().identity))
+        knows = reason is Reason.UNKNOWN_APPLICATION or may_know_reasons(state.roles_of(current_caller().identity))
         return messages.Challenge(
             decision=authentication.DECISION_REJECT,
             method=people_pb2.Method.ValueType(method),

@@ -8,6 +8,7 @@ from collections.abc import Generator, Iterable
 
 from cluster.services.members.trials import select_unexpected
 from cluster.services.problems import backups, comparisons, long_locks, nodes, services, site
+from cluster.services.rules import rejected_front_ends
 from cluster.services.site import saml_certificates
 from cluster.state.api_keys.records import API_KEYS
 from cluster.state.apply import State
@@ -29,8 +30,12 @@ def all_problems(
     state: State,
     now_ms: int,
     of_file: Iterable[SiteProblem] = (),
+    display_names: Iterable[str] = (),
 ) -> Listing:
-    """`reported` has what the machines' agents have told this node, and `of_file` what it has read in the site file."""
+    """`reported` has what the machines' agents have told this node, and `of_file` what it has read in the site file.
+
+    `display_names` are those of the site's applications.
+    """
     created_ms = state.identity.created_ms
     found = [
         *nodes.find_status_problems(status, created_ms, now_ms),
@@ -50,6 +55,7 @@ def all_problems(
     yield
     found += services.find_state_problems(state, now_ms)
     found += yield from long_locks.problems(state, now_ms)
+    found += yield from rejected_front_ends.find_problems(state, display_names, now_ms)
     for key in tuple(state.keys(ROLES)):
         yield
         found += services.find_client_problems(state, key.decode(), now_ms)

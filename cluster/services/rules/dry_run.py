@@ -8,7 +8,7 @@ from typing import Final, NamedTuple
 
 from cluster.services.core.slices import run_at_once
 from cluster.services.disconnects.receipts import is_reachable
-from cluster.services.rules import policies, population, review, totals, traits
+from cluster.services.rules import policies, population, rejected_front_ends, review, totals, traits
 from cluster.services.rules.applications import Application, Options, application_of, has_address
 from cluster.services.rules.comparing import Change, Comparison, Finding, Opening, Stranding
 from cluster.services.rules.loosening import list_loosened_options
@@ -87,7 +87,8 @@ def try_change(
     warnings = [] if keeps_rules else (yield from review.review_list(state, index, after.applications, now_ms))
     awaited, unread = _find_awaited_groups(sides, now_ms, waits=waits and not keeps_rules)
     warnings += review.warn_of_awaited_groups(awaited)
-    names = _select_applications(sides)
+    rejected = yield from rejected_front_ends.warn_of_change(sides, now_ms)
+    names = _select_applications(sides, now_ms)
     users = yield from population.sort_into_kinds(sides, samples if names else ())
     counts = yield from _count_by_application(users, names, unread, now_ms)
     first = yield from _warn_of_overlaps(index, counts)
@@ -114,7 +115,7 @@ def try_change(
     covered = {(each.rule, each.detail) for each in warnings if each.kind == "never_matches"}
     first = [each for each in first if each.kind != "preempted" or (each.rule, each.detail) not in covered]
     # Many rules can have many overlaps, which must not push the other warnings out.
-    shown = [*first[: WARNINGS_MAX // 2], *stranded, *warnings, *first[WARNINGS_MAX // 2 :]][:WARNINGS_MAX]
+    shown = [*rejected, *first[: WARNINGS_MAX // 2], *stranded, *warnings, *first[WARNINGS_MAX // 2 :]][:WARNINGS_MAX]
     return DryRun(shown, tightened[:WARNINGS_MAX], rows, sorted(before.of_site - after.of_site))
 
 
@@ -190,15 +191,18 @@ def list_in_full(found: DryRun, keys: Sequence[bytes]) -> Generator[None, None, 
     return page
 
 
-def _select_applications(sides: Sides) -> list[str]:
+def _select_applications(sides: Sides, now_ms: int) -> list[str]:
     """The applications at which something may change. The empty name stands for all that nothing names."""
     before, after = sides
     names = before.of_site | after.of_site
     old = before.policy
     new = after.policy
     is_alike = old.index is new.index and old.known is new.known and old.services.keys() == new.services.keys()
-    if not is_alike or after.state.previewed_keys(MEMBERSHIPS):
-        return [*sorted({*names, *before.index.applications.named, *after.index.applications.named}), ""]
+    is_opened = before.rejects("", now_ms) and not after.rejects("", now_ms)
+    if not is_alike or is_opened or after.state.previewed_keys(MEMBERSHIPS):
+        named = sorted({*names, *before.index.applications.named, *after.index.applications.named})
+        # If the others are rejected, `rejected_front_ends` names those that exist.
+        return named if after.rejects("", now_ms) else [*named, ""]
     own = [{name: (each.applications.get(name), each.permitted.get(name)) for name in each.of_site} for each in sides]
     return sorted(name for name in names if own[0].get(name) != own[1].get(name))
 
@@ -230,7 +234,7 @@ def _count_by_application(
     found = dict[str, _Counts]()
     known = dict[Hashable, _Counts]()
     for name in names:
-        applications = _application(before, after, name), _application(after, before, name)
+        applications = _application(before, after, name, now_ms), _application(after, before, name, now_ms)
         if (alike := (applications, users.mask(name))) not in known:
             kinds = yield from users.kinds_at(name)
             # Where addresses are known, the totals are for users who are in none of the networks.
@@ -245,9 +249,9 @@ def _count_by_application(
     return found
 
 
-def _application(side: Side, other: Side, name: str) -> Application | None:
-    """Nobody can sign in to an application before it is added to the site, or after it is removed."""
-    if name in other.of_site and name not in side.of_site:
+def _application(side: Side, other: Side, name: str, now_ms: int) -> Application | None:
+    """Nobody can sign in to an application before it is added to the site, after it is removed, or if it is unknown."""
+    if (name in other.of_site and name not in side.of_site) or side.rejects(name, now_ms):
         return None
     return application_of(side.state, name, side.applications.get(name, {}))
 

@@ -73,8 +73,11 @@ def examine_applications(
     side = users.before
     radius = tables_in(users.before.policy.site_file).get("radius")
     forwards = isinstance(radius, dict) and "forward" in radius
-    found = {}
+    found: dict[str, dict[Way, Reach]] = {}
     for name in (*sorted({*side.of_site, *side.index.applications.named}), ""):
+        if side.rejects(name, now_ms):
+            found[name] = {}
+            continue
         options = side.applications.get(name, {})
         ways = yield from _Examination(users, name, options, now_ms, forwards=forwards or not options).ways()
         found[name] = ways | dict(_service_accounts(options))
@@ -85,11 +88,13 @@ def bypass_use(sides: Sides, user_id: str, now_ms: int) -> Generator[None, None,
     """Find out where a user's bypass works. The sides are those of a state from `simulate_bypass`."""
     found = yield from examine_applications(sides, iter([[(user_id.encode(), None)]]), now_ms)
     takes = {name or OTHER_APPLICATIONS: Way("bypass") in ways for name, ways in found.items() if name != CONSOLE}
+    if sides.before.rejects("", now_ms):
+        del takes[OTHER_APPLICATIONS]
     applications = takes.keys() - {PORTAL, OTHER_APPLICATIONS} or {OTHER_APPLICATIONS}
     return BypassUse(
         accepted_at=[name for name in takes if takes[name]],
         refused_at=[name for name in takes if not takes[name]],
-        useless=not any(takes[name] for name in applications),
+        useless=not any(takes.get(name) for name in applications),
     )
 
 

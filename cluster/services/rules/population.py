@@ -15,11 +15,12 @@ from cluster.services.rules import traits
 from cluster.services.rules.policies import Policy
 from cluster.services.site.file_facts import applications_in, applications_with_portal
 from cluster.state.apply import State
-from cluster.state.rules import known_groups, named_users
+from cluster.state.core import features
+from cluster.state.rules import known_groups, named_users, unknown_applications
 from cluster.state.rules.deciding import RuleIndex, UserFacts, fold_name
 from cluster.state.rules.known_groups import Account, KnownGroups
 from cluster.state.rules.permitted import groups_in
-from cluster.state.rules.records import CONSOLE, MEMBERSHIPS, PORTAL, Rule
+from cluster.state.rules.records import CONSOLE, MEMBERSHIPS, OWN_APPLICATIONS, PORTAL, Rule
 from cluster.state.rules.sourced_groups import SourcedGroup
 from cluster.state.staff import protection
 from cluster.state.staff.records import STAFF
@@ -66,6 +67,21 @@ class Side:
         )
         lists = (*(rule.groups for rule in index.rules), *(_as_in_rule(policy.known, each) for each in self.lists))
         self.conditions = RuleIndex([Rule("", groups=each) for each in lists])  # only the groups, for each bit
+
+    @property
+    def known_names(self) -> set[str]:
+        """The applications that front ends may name while `is_restricted`."""
+        return {*self.of_site, *OWN_APPLICATIONS, *self.index.applications.named}
+
+    def is_restricted(self, now_ms: int) -> bool:
+        """Whether sign-ins to unknown applications are rejected, once the command version allows that."""
+        limited = (name for name, groups in self.permitted.items() if groups)
+        return unknown_applications.has_restriction(self.index, limited, now_ms)
+
+    def rejects(self, application: str, now_ms: int) -> bool:
+        """Whether every sign-in to this application is rejected, because it is unknown."""
+        is_enforced = self.state.identity.command_version >= features.KNOWN_APPLICATIONS
+        return is_enforced and application not in self.known_names and self.is_restricted(now_ms)
 
     def conditions_holding(self, account: Account) -> int:
         """The conditions that hold for an account's groups, and after them those that may hold."""

@@ -49,6 +49,7 @@ from cluster.state.rules.records import (
     GroupReport,
 )
 from cluster.state.rules.sourced_groups import SourcedGroup
+from cluster.state.rules.unknown_applications import UnknownApplication
 from cluster.state.sign_in.attempts import refused_methods
 from cluster.state.site.contents import content_of, split
 from cluster.state.site.records import (
@@ -157,6 +158,7 @@ class RulesService(group_calls.GroupCalls):
             if not awaited and revisions.shuts_out_operators(state, index, state.position.stamp_ms):
                 raise CallError(ErrorKind.RULES_SHUT_OUT)
             return await self._reviews.answer(request, index, answer, context)
+        group_checks.check_new_denials(state, index)
         stored = (
             await self._store_parts(file, f"{request_id}/f", context),
             await self._store_parts(packed, f"{request_id}/r", context),
@@ -313,6 +315,7 @@ def explain_sign_in(
         rule=verdict.rule.name if verdict.rule and not is_excluded else "",
         permitted_groups=permitted.permission_of(state, place.key).active,
         not_permitted=is_excluded,
+        unknown_application=isinstance(verdict.rule, UnknownApplication),
         membership_unknown=verdict.rule is permitted.POSSIBLE_MEMBER,
         action=messages.RuleAction.ValueType(
             Action.REQUIRE if action is Action.SKIP and (is_own or application.asks.needs_factor) else action

@@ -287,7 +287,7 @@ def access_of(client: messages.ClientInfo) -> AccessContext:
     password = client.password_checked
     if not (key or address or password or client.page_methods):
         return NO_ACCESS
-    key = fields.check_max_bytes("client.application_key", key, limits.APPLICATION_BYTES_MAX)
+    key = fields.shown_text("client.application_key", key, limits.APPLICATION_BYTES_MAX)
     address = fields.check_max_bytes("client.user_address", address, limits.ADDRESS_BYTES_MAX)
     if not client.page_methods:
         return AccessContext(key, address, password)
@@ -334,8 +334,9 @@ def advice_of(result: Result) -> messages.Advice.ValueType:
 
 
 def verify_response(result: Result, *, reasons: bool) -> messages.VerifyResponse:
-    """Build the response. Without `reasons`, all rejections are identical."""
+    """Build the response. Without `reasons`, all rejections that depend on the user are identical."""
     is_accepted = result.decision is Decision.ACCEPT
+    reasons = reasons or result.reason is Reason.UNKNOWN_APPLICATION
     return messages.VerifyResponse(
         decision=messages.DECISION_ACCEPT if is_accepted else messages.DECISION_REJECT,
         reason=messages.Reason.ValueType(result.reason) if reasons else messages.REASON_UNSPECIFIED,

@@ -145,7 +145,7 @@ def begin_challenge(transaction: Transaction, command: BeginChallenge, context: 
     try:
         return _begin_or_reject(transaction, command, _facts_of(context), verdict, context)
     except Rejected as rejected:
-        if rejected.reason in enforcement.REFUSALS:
+        if rejected.reason in enforcement.REFUSALS and transaction.read_packed(USERS, command.user_id.encode()):
             who = (context.client_short, command.application, command.address)
             latest = Attempt(context.now_ms, rejected.reason, "", *who, enforcement.note_of(verdict))
             attempts.remember(transaction, command.user_id.encode(), latest)
@@ -251,6 +251,8 @@ def _begin_or_reject(
     transaction: Transaction, command: BeginChallenge, facts: BeginFacts, verdict: Verdict, context: Context
 ) -> Result:
     key = command.user_id.encode()
+    if enforcement.refusal(verdict.rule) is Reason.UNKNOWN_APPLICATION:
+        raise Rejected(Reason.UNKNOWN_APPLICATION)  # first, because every client gets this reason
     if lacks_password(context):
         raise Rejected(Reason.METHOD_NOT_POSSIBLE)
     reason = find_barring_reason(transaction, key, command.application, context, after_password=context.access.password)

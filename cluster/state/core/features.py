@@ -135,3 +135,7 @@ CODES_BY_SECRET: Final = 14  # used codes also follow an assignment, and a secre
 
 # Version 15, release 0.11.0
 SITE_OPTIONS_AFTER_0_10: Final = 15  # the site file may have options that release 0.10.0 doesn't know
+KNOWN_APPLICATIONS: Final = 15  # once an application is restricted, a sign-in must name a known one
+REMOVED_PHONES: Final = 15  # a number that a directory removes without a replacement is out of effect at once
+HELD_DISABLING: Final = 15  # the disconnects of many disabled directory accounts wait for an approval
+CONSOLE_LOCKOUT: Final = 15  # staff have a lockout of their own at the console

@@ -69,6 +69,7 @@ class Reason(IntEnum):
     RULE_DENIED = 40
     RULE_METHOD = 41
     NOT_PERMITTED = 42  # the user is in none of the application's permitted groups
+    UNKNOWN_APPLICATION = 43  # see `rules.unknown_applications`
     # Refusals for something other than a second factor: see `sign_in.refusals`.
     WRONG_PASSWORD = 50
     NO_TRIES_LEFT = 51

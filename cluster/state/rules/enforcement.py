@@ -14,7 +14,7 @@ from cluster.state.core.names import SERVICE
 from cluster.state.core.records import AccessContext, PageAccess, Role
 from cluster.state.core.results import REMEMBERED_BROWSER, Code, Event, Reason, Refused, RuleEvent
 from cluster.state.core.store import SINGLE
-from cluster.state.rules import known_groups, named_users, permitted
+from cluster.state.rules import known_groups, named_users, permitted, unknown_applications
 from cluster.state.rules.deciding import NO_VERDICT, RuleIndex, UserFacts, Verdict, decide, fold_name, packed_address
 from cluster.state.rules.permitted import Exclusion
 from cluster.state.rules.records import (
@@ -28,12 +28,13 @@ from cluster.state.rules.records import (
     NarrowedRule,
     Rule,
 )
+from cluster.state.rules.unknown_applications import UnknownApplication
 from cluster.state.sessions.records import Proof
 from cluster.state.settings.records import SETTINGS
 from cluster.state.site.programs import applications_by_service
 from cluster.state.tokens.records import Token
 
-REFUSALS: Final = frozenset({Reason.NOT_PERMITTED, Reason.RULE_DENIED, Reason.RULE_METHOD})
+REFUSALS: Final = frozenset({Reason.UNKNOWN_APPLICATION, Reason.NOT_PERMITTED, Reason.RULE_DENIED, Reason.RULE_METHOD})
 _NOTED_MAX: Final = 3  # names of rules in one attempt
 _BY_ROLE: Final = {frozenset({Role.PORTAL}): PORTAL, frozenset({Role.CONSOLE}): CONSOLE}
 
@@ -81,7 +82,8 @@ def verdict_at(reads: Reads, index: RuleIndex, place: AccessContext, user_id: st
     address = packed_address(place.user_address) if place.user_address else b""
     lenient = bool(index.with_networks) and not address and is_lenient(reads)
     verdict = decide(index, place.key, facts_of(reads, index, user_id, now_ms), address, now_ms, lenient=lenient)
-    if exclusion := permitted.exclusion_of(reads, place.key, user_id, now_ms):
+    unknown = unknown_applications.exclusion_of(reads, index, place.key, now_ms)
+    if exclusion := unknown or permitted.exclusion_of(reads, place.key, user_id, now_ms):
         return verdict._replace(rule=exclusion, reported=(), applied=0)
     return narrow_verdict(verdict, place)
 
@@ -136,6 +138,8 @@ def refusal(rule: Rule | None, *methods: Proof) -> Reason:
     """Why the rule refuses a sign-in with all of these methods, or NONE. Without methods, only a denial counts."""
     if rule is None:
         return Reason.NONE
+    if isinstance(rule, UnknownApplication):
+        return Reason.UNKNOWN_APPLICATION
     if rule.action is Action.DENY:
         return Reason.NOT_PERMITTED if isinstance(rule, Exclusion) else Reason.RULE_DENIED
     return Reason.RULE_METHOD if rule.methods and methods and not any(map(rule.allows, methods)) else Reason.NONE
@@ -175,6 +179,8 @@ def events_of(event: Event, verdict: Verdict, method: Proof = Proof.NONE) -> tup
 
     `method` is the one that the user has used or chosen, if it is known.
     """
+    if isinstance(verdict.rule, UnknownApplication):  # operators need the name that was refused, not the one to show
+        return (replace(event, application=verdict.rule.note),)
     rule = as_written(verdict.rule)
     if isinstance(rule, CombinedRule):
         rule = replace(rule, name=_cause_of(event, rule, method) or rule.name)

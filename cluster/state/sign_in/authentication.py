@@ -55,6 +55,7 @@ from cluster.state.sign_in.failures import count_failure, replace_fingerprint
 from cluster.state.sign_in.records import (
     ADDRESS_BYTES_MAX,
     APPLICATION_BYTES_MAX,
+    CONSOLE_FAILURES,
     FAILURES_WITHOUT_PASSWORD,
     MAIN_FAILURES,
     SECOND_PROOF_FAILURES,
@@ -187,6 +188,8 @@ def _decide_and_record(
     key = command.user_id.encode()
     user = transaction.read(USERS, key)
     verdict = enforcement.verdict_for(transaction, command, command.user_id, context)
+    if enforcement.refusal(verdict.rule) is Reason.UNKNOWN_APPLICATION:
+        return _refuse_application(transaction, command, context, verdict, is_known_user=user is not None)
     is_without_password = isinstance(command, VerifyWithoutPassword | VerifyPinWithoutPassword)
     lacks_first_factor = is_without_password or lacks_password(context)
     is_over_budget = lacks_first_factor and _is_over_budget(transaction, command, context)
@@ -198,7 +201,9 @@ def _decide_and_record(
         events = failure_budget.count_failure(transaction, command.application, context) if lacks_first_factor else ()
         return _build_result(command, context, refusal, verdict, events)
 
-    lockout_table = FAILURES_WITHOUT_PASSWORD if lacks_first_factor else MAIN_FAILURES
+    lockout_table = (
+        attempts.choose_lockout_without_password(transaction, command) if lacks_first_factor else MAIN_FAILURES
+    )
     # An identification comes before the password. The rule can refuse only its correct code, which is then used up.
     is_identification = isinstance(command, IdentifyByCode | IdentifyByPin)
     rule = None if is_identification else verdict.rule
@@ -220,6 +225,21 @@ def _decide_and_record(
     elif lacks_first_factor:  # every rejection counts, so that the budget does not reveal which users exist
         events += failure_budget.count_failure(transaction, command.application, context)
     return _build_result(command, context, finding, verdict, events)
+
+
+def _refuse_application(
+    transaction: Transaction,
+    command: Verify | PinCommand,
+    context: Context,
+    verdict: RuleVerdict,
+    *,
+    is_known_user: bool,
+) -> Result:
+    """Reject a sign-in to an unknown application. Every client gets the reason, so it must not depend on the user."""
+    refusal = _Finding(Reason.UNKNOWN_APPLICATION, note=enforcement.note_of(verdict))
+    if is_known_user:
+        _record_attempt(transaction, command.user_id.encode(), command, context, refusal)
+    return _build_result(command, context, refusal, verdict, ())
 
 
 def _check_under_lockout(
@@ -425,7 +445,7 @@ def rehash_failure(transaction: Transaction, command: RehashFailure, context: Co
     user = existing_user(transaction, command.user_id)
     old = _fingerprint(transaction, user, command, command.provisional, context)
     new = _fingerprint(transaction, user, command, command.whole, context)
-    for lockout_table in (MAIN_FAILURES, FAILURES_WITHOUT_PASSWORD):
+    for lockout_table in (MAIN_FAILURES, FAILURES_WITHOUT_PASSWORD, CONSOLE_FAILURES):
         replace_fingerprint(transaction, command.user_id.encode(), lockout_table, old, new)
     return Result(Code.OK)
 
@@ -639,7 +659,7 @@ def _build_result(
         command.application,
         command.address,
     )
-    if not verdict.revision:
+    if not verdict.revision and verdict.rule is None:
         return Result(Code.OK, reason, token_id, events=(event, *further_events))
     method = _METHODS.get(token_id, Proof.CODE) if token_id else Proof.NONE
     return Result(Code.OK, reason, token_id, events=(*enforcement.events_of(event, verdict, method), *further_events))

@@ -40,8 +40,8 @@ from cluster.state.sign_in.authentication import is_pin_due
 from cluster.state.sign_in.records import (
     ATTEMPTS,
     BYPASSES,
-    FAILURES_WITHOUT_PASSWORD,
     MAIN_FAILURES,
+    OTHER_LOCKOUTS,
     PINS,
     SECOND_PROOF_FAILURES,
     Attempt,
@@ -118,6 +118,7 @@ class Kind(IntEnum):
     RULE_DENIED = 60
     RULE_METHOD = 61
     NOT_PERMITTED = 62
+    UNKNOWN_APPLICATION = 63
     NO_PASSWORD_TRIES = 70
     REFUSED = 71
     ADDRESS_UNREVIEWED = 80
@@ -537,6 +538,7 @@ _PROBLEM_BY_REASON: Final = {
     Reason.RULE_DENIED: (Kind.RULE_DENIED, ()),
     Reason.RULE_METHOD: (Kind.RULE_METHOD, ()),
     Reason.NOT_PERMITTED: (Kind.NOT_PERMITTED, ()),
+    Reason.UNKNOWN_APPLICATION: (Kind.UNKNOWN_APPLICATION, ()),
     Reason.CONTESTED: (Kind.CONTESTED, (Remedy.TRY_AGAIN,)),
     Reason.METHOD_NOT_ALLOWED: (Kind.METHOD_NOT_ALLOWED, (Remedy.CHANGE_PERSON,)),
 }
@@ -544,9 +546,7 @@ _PROBLEM_BY_REASON: Final = {
 
 def _find_recent_problems(case: _UserFacts) -> Iterator[Problem]:
     """Yield the problems that the user's latest attempts show, with the locks and due PINs that they lead to."""
-    without_password = attempts.lockout_of(case.state, case.key, FAILURES_WITHOUT_PASSWORD)
-    of_second_proofs = attempts.lockout_of(case.state, case.key, SECOND_PROOF_FAILURES)
-    until_ms = max(without_password.locked_until_ms, of_second_proofs.locked_until_ms)
+    until_ms = max(attempts.lockout_of(case.state, case.key, table).locked_until_ms for table in OTHER_LOCKOUTS)
     if case.now_ms < until_ms:
         yield Problem(Kind.LOCKED_APART, (Remedy.UNLOCK, Remedy.TRY_AGAIN), until_ms=until_ms)
     pin = case.state.read(PINS, case.key)

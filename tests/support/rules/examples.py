@@ -17,3 +17,8 @@ def rule(*lines: str, name: str = "One") -> str:
 
 
 WEEK = rule('remember = "7d"')
+
+
+def known(*applications: str) -> str:
+    """A rule that has ended, and so only makes these applications known."""
+    return rule(f"applications = {list(applications)}", "until = 2020-01-01", name="Known applications")

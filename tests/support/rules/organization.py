@@ -15,6 +15,8 @@ from cluster.services.core.state_gateway import StateGateway
 from cluster.services.problems.services import find_state_problems
 from cluster.services.staff.console_sessions import ConsoleSessions
 from cluster.state.settings.records import OathPin
+from cluster.state.sign_in.attempts import locked_until_ms
+from cluster.state.site.programs import applications_by_service
 from cluster.state.site.records import SERVICE_ROLES
 from demo.telephones.passkey import Browser
 from factors.otp import Algorithm, Otp, code_at
@@ -109,8 +111,13 @@ class Organization(Site):
         return await options.pop("client", self.frontend).assess(user_id, access=access, **options)
 
     async def lock_out(self, user_id: str) -> None:
-        for number in range(self.node.state.settings.lockout_failures):
-            await self.frontend.verify(user_id, f"{number:06}", access=AccessContext("no rule names this"))
+        """Send wrong codes until the user is locked out, at the site's first application if it has one."""
+        state = self.node.state
+        of_site = (name for names in applications_by_service(state).values() for name in names)
+        access = AccessContext(next(of_site, "no rule names this"))
+        for number in range(state.settings.lockout_failures):
+            await self.frontend.verify(user_id, f"{number:06}", access=access)
+        assert locked_until_ms(self.node.state, user_id.encode(), self.node.now_ms), "the codes were not examined"
 
     async def open_phones(self) -> dict[str, people.HeldLease]:
         """Allow calls and text messages, and hold the leases of their connectors for an hour."""
