@@ -9,13 +9,13 @@ from cluster.state.mail.records import LOCKOUT_NOTICES, MAILS, MailKind
 from cluster.state.settings.commands import SetSettings
 from cluster.state.sign_in import attempts, long_locks
 from cluster.state.sign_in.commands import IssueBypass, Verify, VerifyWithoutPassword
-from cluster.state.staff.commands import ApproveDevices, SetUserRole
+from cluster.state.staff.commands import ApproveDevices, OpenConsoleByCode, SetUserRole
 from cluster.state.tokens.commands import DeleteToken, DisableToken, ReportLost
 from cluster.state.users.commands import UnlockUser
 from cluster.state.users.records import Method
 from factors import recovery
 from factors.challenge import Outcome
-from tests.support.state.accounts import HOUR_MS, Accounts
+from tests.support.state.accounts import CONSOLE, HOUR_MS, Accounts
 from tests.support.state.fixtures import FRONTEND, reloaded
 from tests.support.state.phones import PHONE
 
@@ -155,3 +155,26 @@ def test_a_lock_from_words_spares_sign_ins_with_a_password_even_if_the_streaks_e
     assert {site.enter(f"word{number}", password=False) for number in range(5)} == {Reason.WRONG}
     site.ok(SetSettings((("long_locks", 0),)))
     assert [site.enter(site.code("anna"), password=each) for each in (False, True)] == [Reason.LOCKED, Reason.ACCEPTED]
+
+
+def test_guesses_at_the_portal_do_not_lock_staff_out_of_the_console(site):
+    def in_console(code=""):
+        return site.run(OpenConsoleByCode("anna", code or site.code("anna")), client=CONSOLE)
+
+    site.ok(SetUserRole("anna", Role.OPERATOR))
+    site.ok(ApproveDevices("anna", (site.token,)))
+    site.guess(15, VerifyWithoutPassword)
+    assert not site.by_code("anna")
+    assert in_console().value, "a stranger at the portal has locked the console"
+
+    site.ok(UnlockUser("anna"))
+    assert [in_console(f"{number:06}").reason for number in range(6)][-2:] == [Reason.WRONG, Reason.LOCKED]
+    assert in_console().reason is Reason.LOCKED, "guesses at the console have no limit"
+    assert site.by_code("anna")
+    site.ok(UnlockUser("anna"))
+    assert in_console().value
+
+
+def test_the_console_allows_no_further_guesses_at_a_user_without_a_role(site):
+    site.guess(15, VerifyWithoutPassword)
+    assert site.run(OpenConsoleByCode("anna", "000000"), client=CONSOLE).reason is Reason.LOCKED

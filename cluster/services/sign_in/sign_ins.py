@@ -54,6 +54,7 @@ from cluster.state.settings.records import OathPin
 from cluster.state.sign_in import one_time_codes
 from cluster.state.sign_in import pins as pin_state
 from cluster.state.sign_in import reads as sign_in_reads
+from cluster.state.sign_in.attempts import choose_lockout_without_password
 from cluster.state.sign_in.authentication import passcode_salt
 from cluster.state.sign_in.commands import (
     ChangePin,
@@ -73,7 +74,7 @@ from cluster.state.sign_in.commands import (
     VerifyWithoutPassword,
 )
 from cluster.state.sign_in.failures import has_failures
-from cluster.state.sign_in.records import FAILURES_WITHOUT_PASSWORD, MAIN_FAILURES, Pin, PinHash
+from cluster.state.sign_in.records import MAIN_FAILURES, Pin, PinHash
 from cluster.state.staff.commands import OpenConsoleByCode, OpenConsoleByPin, ProveCallerByCode, ProveCallerByPin
 from cluster.state.users.reads import get_details
 from factors import pin as pins
@@ -225,8 +226,11 @@ class SignIns:
 
         A user with failures needs it, because only that shows whether a passcode repeats one of them.
         """
-        lockout_table = FAILURES_WITHOUT_PASSWORD if isinstance(command, VerifyWithoutPassword) else MAIN_FAILURES
-        if has_failures(self._gateway.state, command.user_id.encode(), lockout_table):
+        state = self._gateway.state
+        lockout_table = MAIN_FAILURES
+        if isinstance(command, VerifyWithoutPassword):
+            lockout_table = choose_lockout_without_password(state, command)
+        if has_failures(state, command.user_id.encode(), lockout_table):
             return None
         return self._memory.check_splits(command.user_id, pin_splits, current)
 

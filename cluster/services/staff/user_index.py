@@ -34,11 +34,9 @@ from cluster.state.settings.records import OathPin
 from cluster.state.sign_in import attempts, working_factors
 from cluster.state.sign_in.records import (
     ATTEMPTS,
-    FAILURES_WITHOUT_PASSWORD,
-    MAIN_FAILURES,
+    LOCKOUTS,
     PINS,
     RECOVERY_CODES,
-    SECOND_PROOF_FAILURES,
     STREAKS,
 )
 from cluster.state.staff.records import STAFF
@@ -92,7 +90,7 @@ STATES: Final[tuple[int, ...]] = (
 # state, so a predicate decides.
 _IS_IN: Final[Mapping[int, tuple[tuple[Table[Any], ...], Callable[[State, bytes, int], bool]]]] = {
     LOCKED: (
-        (MAIN_FAILURES, FAILURES_WITHOUT_PASSWORD, SECOND_PROOF_FAILURES, STREAKS),
+        (*LOCKOUTS, STREAKS),
         lambda state, key, now_ms: attempts.locked_anywhere_until_ms(state, key, now_ms) > 0,
     ),
     BLOCKED: ((BLOCKS,), blocks.is_blocked),

@@ -49,6 +49,7 @@ TABLES_BY_FATE: Final[Mapping[Fate | tuple[Kind, ...], str]] = {
         memberships permitted_groups plugin_origins revision_bindings rule_entries site_programs users""",
     Fate.HARMLESS: """access_changed application_groups attempts awaited_mails backup_folders blocks bound_codes
         break_in_values closed_codes countries deleted_tokens deletions directory_reports disconnect_holds
+        console_failures
         failed_confirmations failures failures_apart finished_sign_ins foreign_entries former_accounts former_members
         former_names former_ties former_users forwarded fraud_reports group_lists group_names identity invited
         last_backup last_drill last_offsite_drill leases locations lockout_notices lockout_policies logon_names

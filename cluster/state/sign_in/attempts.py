@@ -6,23 +6,27 @@ import msgspec
 from msgspec.structs import astuple
 
 from cluster.state.core import features
-from cluster.state.core.context import Context, Reads
+from cluster.state.core.context import Context, Reads, command_version_of
 from cluster.state.core.results import ACCEPTANCES
 from cluster.state.core.store import SINGLE, Table, Transaction
 from cluster.state.sessions.records import Proof
 from cluster.state.settings.records import SETTINGS, OathPin
 from cluster.state.sign_in import long_locks, spraying
+from cluster.state.sign_in.commands import PinCommand, Verify
 from cluster.state.sign_in.records import (
     ATTEMPTS,
     ATTEMPTS_KEPT,
+    CONSOLE_FAILURES,
     FAILURES_WITHOUT_PASSWORD,
     MAIN_FAILURES,
+    OTHER_LOCKOUTS,
     PAGE_FACTORS,
     PAGE_FACTORS_KEPT,
-    SECOND_PROOF_FAILURES,
     Attempt,
     Failures,
 )
+from cluster.state.staff.commands import OpenConsoleByCode, OpenConsoleByPin
+from cluster.state.staff.records import STAFF
 from cluster.state.users.records import NOBODY, USER_DETAILS
 from factors.lockout import CLEAR, Lockout, is_locked
 
@@ -48,9 +52,22 @@ def note_page(transaction: Transaction, key: bytes, latest: Attempt, application
 
 
 def lockout_of(reads: Reads, key: bytes, lockout_table: Table[Failures] = MAIN_FAILURES) -> Lockout:
-    """Return the user's lockout state. `lockout_table` selects one of the three lockouts."""
+    """Return the user's lockout state. `lockout_table` selects one of the lockouts."""
     failures = reads.read(lockout_table, key)
     return CLEAR if failures is None else Lockout(*astuple(failures))
+
+
+def choose_lockout_without_password(reads: Reads, command: Verify | PinCommand) -> Table[Failures]:
+    """The lockout of a sign-in that begins without a password.
+
+    Staff have their own at the console, so that a stranger who reaches only the portal can't lock them out of it. Other
+    users have none, since it would only allow more guesses.
+    """
+    is_at_console = isinstance(command, OpenConsoleByCode | OpenConsoleByPin)
+    is_staff = is_at_console and reads.read_packed(STAFF, command.user_id.encode()) is not None
+    if is_staff and command_version_of(reads) >= features.CONSOLE_LOCKOUT:
+        return CONSOLE_FAILURES
+    return FAILURES_WITHOUT_PASSWORD
 
 
 class Lock(NamedTuple):
@@ -82,10 +99,8 @@ def locked_until_ms(reads: Reads, key: bytes, now_ms: int, lockout_table: Table[
 
 
 def other_lockouts_end_ms(reads: Reads, key: bytes, now_ms: int) -> int:
-    """Until when the user is locked out of sign-ins without a password, or of second proofs; 0 if of neither."""
-    return max(
-        locked_until_ms(reads, key, now_ms, table) for table in (FAILURES_WITHOUT_PASSWORD, SECOND_PROOF_FAILURES)
-    )
+    """Until when the user is locked out by any lockout besides the main one; 0 if by none."""
+    return max(locked_until_ms(reads, key, now_ms, table) for table in OTHER_LOCKOUTS)
 
 
 def locked_anywhere_until_ms(reads: Reads, key: bytes, now_ms: int) -> int:

@@ -1,4 +1,4 @@
-"""Keeps a streak of failures beside each of a user's three lockouts, so that guessing comes to an end.
+"""Keeps a streak of failures beside each of a user's lockouts, so that guessing comes to an end.
 
 A long lock refuses only what can be guessed: short codes and PINs. Everything else asks only the ordinary lockout.
 """

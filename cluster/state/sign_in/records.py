@@ -148,10 +148,13 @@ def _terms_of_streaks(_key: bytes, packed: bytes) -> list[bytes]:
     return [WAS_LOCKED] if any(each.locked_until_ms for _, each in STREAKS.decode(packed).by_lockout) else []
 
 
-# The three lockouts of docs/lockouts.md.
+# The lockouts of docs/lockouts.md.
 MAIN_FAILURES: Final = Table("failures", Failures, later_fields=3, of_user=RESTORED, revoked=KEPT)
 FAILURES_WITHOUT_PASSWORD: Final = Table("failures_apart", Failures, later_fields=3, of_user=RESTORED, revoked=KEPT)
 SECOND_PROOF_FAILURES: Final = Table("failed_confirmations", Failures, later_fields=2, of_user=RESTORED, revoked=KEPT)
+CONSOLE_FAILURES: Final = Table("console_failures", Failures, of_user=RESTORED, revoked=KEPT)
+OTHER_LOCKOUTS: Final = (FAILURES_WITHOUT_PASSWORD, SECOND_PROOF_FAILURES, CONSOLE_FAILURES)
+LOCKOUTS: Final = (MAIN_FAILURES, *OTHER_LOCKOUTS)
 WAS_LOCKED: Final = b"locked"
 # See `long_locks`.
 STREAKS: Final[Table[Streaks]] = Table(

@@ -20,7 +20,10 @@ from cluster.state.rules import memberships, named_users
 from cluster.state.rules.records import FORWARDED, MEMBERSHIPS
 from cluster.state.sessions import sessions
 from cluster.state.sign_in import one_time_codes
-from cluster.state.sign_in.records import FAILURES_WITHOUT_PASSWORD, MAIN_FAILURES, SECOND_PROOF_FAILURES, STREAKS
+from cluster.state.sign_in.records import (
+    LOCKOUTS,
+    STREAKS,
+)
 from cluster.state.tokens import deleted_tokens, restorable_tokens
 from cluster.state.tokens.lifecycle import existing_token, forget_token, put_into_stock
 from cluster.state.tokens.records import TOKENS
@@ -170,7 +173,7 @@ def unlock_user(transaction: Transaction, command: UnlockUser, context: Context)
     ):
         raise Refused(Code.PERMISSION_DENIED, "user_id")
     existing_user(transaction, command.user_id)
-    for table in (MAIN_FAILURES, FAILURES_WITHOUT_PASSWORD, SECOND_PROOF_FAILURES, STREAKS):
+    for table in (*LOCKOUTS, STREAKS):
         transaction.delete(table, command.user_id.encode())
     rate_limits.end_pause(transaction, command.user_id.encode())
     allowance.forgive(transaction, command.user_id, context)
