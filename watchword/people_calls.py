@@ -53,16 +53,19 @@ class PeopleCalls(Calls):
         request_id: str | None = None,
         approves_disconnects: bool = False,
         is_import: bool = False,
+        holds_disconnects: bool = False,
     ) -> Sequence[WatchwordError | None]:
         """Add and change up to CHANGES_MAX users, independently of each other.
 
         Returns one element for each change, in the same order: None if it was made, or else the error.
         With `approves_disconnects`, an operator's changes are not held to the setting `disconnects_max`.
         With that or `is_import`, new phone numbers are announced only to users who have `notify`.
+        With `holds_disconnects`, the users whom a connector disables stay connected until `settle_disconnects`.
         """
         request = people.PutPeopleRequest(request_id=self._request_id(request_id), changes=changes, lease=lease)
         request.approves_disconnects = approves_disconnects
         request.is_import = is_import
+        request.holds_disconnects = holds_disconnects
         return _refusals_in(await self._call(lambda stubs: stubs.people.PutPeople, request))
 
     async def check_people(

@@ -324,6 +324,14 @@ class State:
         """A transaction on this state that is never committed. A restore builds another state from its writes."""
         return Transaction(self._store)
 
+    def copy_with_draft(self, draft: Transaction, emptied: Collection[str] = ()) -> "State":
+        """Return an independent state with the writes of a draft, and without the records of the `emptied` tables."""
+        changed = {table for table, _ in draft.writes}
+        stored = self.snapshot().records_in(changed)
+        kept = ((table, key, packed) for table, key, packed in stored if (table, key) not in draft.writes)
+        written = ((table, key, packed) for (table, key), packed in draft.writes.items() if packed is not None)
+        return self.copy(replaced={*changed, *emptied}, records=chain(kept, written))
+
     def with_transaction(self, transaction: Transaction) -> "State":
         """The state as it would be after a transaction on this one. It is only for reading, and for further trials."""
         preview = copy(self)

@@ -1,4 +1,4 @@
-"""Migrates stored records from an older schema to the current one.
+"""Migrates stored records: from an older schema when they are loaded, and once when the command version rises.
 
 SCHEMA_VERSION covers all tables together. It is raised when a release changes the meaning of existing records. That
 release adds a function here that converts the records of the previous schema, and a test. New tables, and new fields at
@@ -10,6 +10,8 @@ from typing import Final
 
 from cluster.state.core.errors import NewerState
 from cluster.state.core.records import SCHEMA_VERSION
+from cluster.state.core.store import Transaction
+from cluster.state.users import delayed_phones
 
 Record = tuple[str, bytes, bytes]  # table, key, packed value
 Migration = Callable[[Iterable[Record]], Iterable[Record]]
@@ -30,3 +32,11 @@ def migrate_records(
     for step in range(schema, current):
         records = migrations[step](records)
     return records
+
+
+def upgrade_records(transaction: Transaction, now_ms: int) -> None:
+    """Make the records of a state below command version 15 as safe as a new cluster's.
+
+    The rise of the version calls this, and so does the restore of such a state.
+    """
+    delayed_phones.end_delayed_removals(transaction, now_ms)

@@ -80,12 +80,8 @@ def rekey(state: State, new: NewKeys, later: LaterTokenUse | None = None) -> Sta
     _record_break_in(state, draft, now_ms)
     if later is not None:
         _note_later_secrets(later, draft)
-    changed = {table for table, _ in draft.writes}
-    stored = state.snapshot().records_in(changed)
-    kept = ((table, key, packed) for table, key, packed in stored if (table, key) not in draft.writes)
-    written = ((table, key, packed) for (table, key), packed in draft.writes.items() if packed is not None)
     # The remembered requests are dropped, since they are digests under the former request key.
-    return state.copy(replaced={*changed, REQUESTS, CLIENTS}, records=chain(kept, written))
+    return state.copy_with_draft(draft, emptied=(REQUESTS, CLIENTS))
 
 
 def _record_break_in(state: State, draft: Transaction, now_ms: int) -> None:

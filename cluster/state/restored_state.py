@@ -14,6 +14,7 @@ from typing import Final
 import msgspec
 from msgspec.structs import replace
 
+from cluster.state import migrations
 from cluster.state.apply import Position, Record, State
 from cluster.state.break_in.cleaning import LINKS_AND_SESSIONS
 from cluster.state.challenges.records import CHALLENGES, REACHED, USER_CHALLENGES
@@ -28,6 +29,7 @@ from cluster.state.disconnects.records import DISCONNECTS, SWEEPS
 from cluster.state.first_factor.records import TRIES
 from cluster.state.mail.records import LOCKOUT_NOTICES, LONG_LOCK_NOTICES
 from cluster.state.members import origins
+from cluster.state.members.commands import RaiseWithMigration
 from cluster.state.members.failovers import new_failover
 from cluster.state.members.membership import members_of
 from cluster.state.members.records import (
@@ -59,11 +61,9 @@ from cluster.state.sign_in.records import (
     CLOSED_CODES,
     CONTINUATIONS,
     FAILURE_BUDGETS,
-    FAILURES_WITHOUT_PASSWORD,
-    MAIN_FAILURES,
+    LOCKOUTS,
     PINS,
     RECOVERY_CODES,
-    SECOND_PROOF_FAILURES,
     STREAKS,
     Failures,
     RecoveryCodes,
@@ -168,6 +168,10 @@ def reincarnate(
     records = (record for name in changed for record in tables[name])
     new_position = Position(position.index, position.term, converter.now_ms, running)
     restored = state.copy(new_position, changed, records)
+    if state.identity.command_version < RaiseWithMigration.SINCE:
+        draft = restored.begin_draft()
+        migrations.upgrade_records(draft, converter.now_ms)
+        restored = restored.copy_with_draft(draft)
     return restored, converter.closed
 
 
@@ -226,9 +230,7 @@ class _StateConverter:
             BYPASSES.name: self._convert_bypass,
             CLOSED_CODES.name: self._convert_closed_codes,
             DELETED_USERS.name: self._convert_deleted_user,
-            MAIN_FAILURES.name: partial(self._convert_failures, MAIN_FAILURES),
-            FAILURES_WITHOUT_PASSWORD.name: partial(self._convert_failures, FAILURES_WITHOUT_PASSWORD),
-            SECOND_PROOF_FAILURES.name: partial(self._convert_failures, SECOND_PROOF_FAILURES),
+            **{table.name: partial(self._convert_failures, table) for table in LOCKOUTS},
             STREAKS.name: self._convert_streaks,
             FORMER_MEMBERS.name: self._convert_former_member,
             IDENTITY.name: self._convert_identity,

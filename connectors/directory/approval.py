@@ -1,4 +1,4 @@
-"""Decides whether a run may disable or remove users, or needs an operator's approval. Pure.
+"""Decides whether a run needs an operator's approval to disable or remove users, or their phone numbers. Pure.
 
 An approval covers a specific set of users, and stays valid if the run is interrupted and repeated. Users who leave the
 directory later are not covered. The set is stored as a Bloom filter, since 10,000 ids would not fit.
@@ -6,6 +6,8 @@ directory later are not covered. The set is stored as a Bloom filter, since 10,0
 
 import hashlib
 from collections.abc import Collection
+from itertools import chain
+from typing import NamedTuple
 
 from msgspec import Struct
 
@@ -16,10 +18,10 @@ RUN_CHARACTERS = 12
 
 
 class Waiting(Struct, frozen=True):
-    """A run that waits for approval, because it would disable or remove more users than allowed."""
+    """A run that waits for approval, because it would take more from users than allowed."""
 
     run: str  # the id for `directory approve`
-    departures: int
+    departures: int  # the number of users who would lose something
     people: bytes
     full: bool = False  # found by a full comparison, so only another full comparison finds these users again
 
@@ -28,35 +30,51 @@ class Waiting(Struct, frozen=True):
         return all(self.people[place // 8] >> place % 8 & 1 for place in _places(person, len(self.people)))
 
 
+class Losses(NamedTuple):
+    """What a run takes from users. Each kind has the limit for itself.
+
+    `departing` has the entries' ids of the users who are disabled or removed, and `phones` an id for each number.
+    """
+
+    departing: Collection[str]
+    phones: Collection[str] = ()
+
+    @property
+    def kinds(self) -> tuple[list[str], list[str]]:
+        """The two kinds as the filter stores them. An approval of one must not cover the other for the same user."""
+        return list(self.departing), [f"phone of {entry}" for entry in self.phones]
+
+
 def _places(person: str, size: int) -> list[int]:
     digest = hashlib.sha256(person.encode()).digest()
     return [int.from_bytes(digest[4 * each : 4 * each + 4]) % (8 * size) for each in range(HASHES)]
 
 
-def new_waiting(people: Collection[str], now_ms: int, *, full: bool = False) -> Waiting:
+def new_waiting(losses: Losses, now_ms: int, *, full: bool = False) -> Waiting:
     """Create a run that waits for approval. `now_ms` makes its id unique, even if the same users have left before."""
+    people = set(chain(*losses.kinds))
     size = min(FILTER_BYTES_MAX, max(8, len(people) * BITS_EACH // 8))
     bits = bytearray(size)
     for person in people:
         for place in _places(person, size):
             bits[place // 8] |= 1 << place % 8
     run = hashlib.sha256(now_ms.to_bytes(8) + bits).hexdigest()[:RUN_CHARACTERS]
-    return Waiting(run, len(people), bytes(bits), full)
+    return Waiting(run, len({*losses.departing, *losses.phones}), bytes(bits), full)
 
 
 def required_approval(
-    departing: Collection[str], allowed: int, waiting: Waiting | None, approved: str, now_ms: int, *, full: bool = False
+    losses: Losses, allowed: int, waiting: Waiting | None, approved: str, now_ms: int, *, full: bool = False
 ) -> Waiting | None:
     """Return the approval that this run must wait for, or None if it may continue.
 
     `waiting` is the last run, if it waited. `approved` is the id of the run that an operator approved.
     """
     known = waiting if waiting is not None and waiting.run == approved else None
-    if sum(known is None or not known.covers(person) for person in departing) <= allowed:
+    if all(sum(known is None or not known.covers(loss) for loss in kind) <= allowed for kind in losses.kinds):
         return None
-    if waiting is not None and known is None and all(map(waiting.covers, departing)):
+    if waiting is not None and known is None and all(map(waiting.covers, chain(*losses.kinds))):
         return waiting  # no additional users, so the id that the operator has seen stays valid
-    return new_waiting(departing, now_ms, full=full)
+    return new_waiting(losses, now_ms, full=full)
 
 
 def departures_allowed(limit: int | str, known: int) -> int:

@@ -30,20 +30,23 @@ def missing_attributes(found: Found, attributes: AttributeOptions) -> list[Probl
     ]
 
 
-def check_losses(found: Found, attributes: AttributeOptions, changes: Sequence[Change], allowed: int) -> None:
-    """Raise DirectoryRefused if no entry has a phone (or email), and over `allowed` users would lose theirs."""
+def find_hidden_attribute(
+    found: Found, attributes: AttributeOptions, changes: Sequence[Change], allowed: int
+) -> DirectoryRefused | None:
+    """The refusal of the run if no entry has a phone (or email), and over `allowed` users would lose theirs."""
     there = _attributes_in(found)
     for option, field in _FIELDS.items():
         names = [name.lower() for name in attributes.list_attributes_by_option()[option]]
         losses = sum(change.action is Action.CHANGE and getattr(change.person, field) == "" for change in changes)
         if names and there.isdisjoint(names) and losses > max(1, allowed):
-            raise DirectoryRefused(
+            return DirectoryRefused(
                 (
                     f"no entry has any of attributes.{option}, so {counted(losses, 'user')} would lose theirs;"
                     f" nothing is changed"
                 ),
                 advice=f"correct them, or let the account read them; to remove these values, write {option} = []",
             )
+    return None
 
 
 def _attributes_in(found: Found) -> set[str]:

@@ -5,12 +5,13 @@ import time
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import fields
+from functools import partial
 from itertools import groupby
 from typing import Protocol
 
 from cluster.state.rules.group_lists import LIST_PARTS, digest_of_accounts, part_of
 from connectors.directory.connection import give_way
-from connectors.directory.plan import Action, Change, KnownUser
+from connectors.directory.plan import Action, Change, KnownUser, only_disabling
 from connectors.directory.users import NAME_BYTES_MAX, Problem, Trouble, UserDetails
 from watchword.client import Client
 from watchword.errors import Unavailable, WatchwordError
@@ -37,7 +38,7 @@ class Cluster(Protocol):
     """The method of `watchword.client.Client` that changes users."""
 
     async def put_people(
-        self, changes: Sequence[people_pb2.PersonChange], *, lease: people_pb2.HeldLease
+        self, changes: Sequence[people_pb2.PersonChange], *, lease: people_pb2.HeldLease, holds_disconnects: bool
     ) -> Sequence[WatchwordError | None]: ...
 
 
@@ -136,12 +137,6 @@ def change_message(change: Change) -> people_pb2.PersonChange:
     )
 
 
-def _only_disabled(change: Change) -> people_pb2.PersonChange:
-    """A user whose new name is taken keeps the former one, but must not stay enabled for that reason."""
-    disabled = UserDetails(enabled=False)
-    return change_message(Change(Action.CHANGE, change.id, change.former_user_id, disabled, former_id=change.former_id))
-
-
 def batches(changes: Sequence[Change]) -> Iterator[Sequence[Change]]:
     """Batches in the order of the changes. Each has one kind of action, since the cluster reorders within a batch."""
     for _, alike in groupby(changes, key=lambda change: change.action):
@@ -150,17 +145,17 @@ def batches(changes: Sequence[Change]) -> Iterator[Sequence[Change]]:
 
 
 async def _put(
-    cluster: Cluster,
-    lease: people_pb2.HeldLease,
-    changes: Sequence[people_pb2.PersonChange],
+    put_people: Callable[[Sequence[people_pb2.PersonChange]], Awaitable[Sequence[WatchwordError | None]]],
+    changes: Sequence[Change],
     sleep: Callable[[float], Awaitable[None]],
 ) -> Sequence[WatchwordError | None]:
     """Make a batch of changes, with retries if the cluster is unavailable. Repeating a change does no harm."""
+    messages = [change_message(change) for change in changes]
     for _ in range(TRIES - 1):
         with suppress(Unavailable):
-            return await cluster.put_people(changes, lease=lease)
+            return await put_people(messages)
         await sleep(RETRY_S)
-    return await cluster.put_people(changes, lease=lease)
+    return await put_people(messages)
 
 
 async def apply(
@@ -169,6 +164,7 @@ async def apply(
     changes: Sequence[Change],
     progress: Callable[[int], Awaitable[None]],
     *,
+    holds_disconnects: bool = False,
     monotonic: Callable[[], float] = time.monotonic,
     sleep: Callable[[float], Awaitable[None]] = asyncio.sleep,
 ) -> list[Problem]:
@@ -176,15 +172,17 @@ async def apply(
 
     If this is interrupted, the next run compares again and finds the remaining changes.
     """
+    put_people = partial(cluster.put_people, lease=lease, holds_disconnects=holds_disconnects)
     problems: list[Problem] = []
     done = 0
     for batch in batches(changes):
         begun_s = monotonic()
-        results = await _put(cluster, lease, [change_message(change) for change in batch], sleep)
+        results = await _put(put_people, batch, sleep)
         refused = [(change, error) for change, error in zip(batch, results, strict=True) if error is not None]
         problems += [Problem(change.user_id, Trouble.REFUSED, error.message) for change, error in refused]
-        if disabled := [_only_disabled(each) for each, _ in refused if each.former_user_id and each.departs]:
-            await _put(cluster, lease, disabled, sleep)
+        # A user whose new name is taken keeps the former one, but must not stay enabled for that reason.
+        if disabled := [only_disabling(each) for each, _ in refused if each.former_user_id and each.departs]:
+            await _put(put_people, disabled, sleep)
         done += len(batch)
         await progress(done)
         if done < len(changes):

@@ -1,6 +1,7 @@
 """Plans the changes that give the cluster the same users as the directory. Pure.
 
-Users who have left the directory are disabled immediately, and removed later. `approval` limits their number.
+Users who have left the directory are disabled immediately, and removed later. `approval` limits their number. It
+doesn't limit accounts that the directory itself marks as disabled or expired, since that is no accident of a search.
 """
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
@@ -44,6 +45,8 @@ class Change:
     departs: bool = False  # the user loses the ability to sign in, or loses the tokens
     late: bool = False  # the user left long ago and can't sign in, so the removal can wait for an approval
     former_id: str = ""  # set if the entry's id changes
+    is_account_disabled: bool = False  # the user is disabled because the account is, which needs no approval
+    phones_removed: int = 0  # how many numbers an enabled user loses without a replacement
 
 
 def plan(
@@ -104,14 +107,39 @@ def plan(
                 if ends_overrides and "enabled" in there.overrides and there.person.enabled and user.person.enabled:
                     difference = replace(difference, enabled=True)
                 if former or former_id or there.left_ms or difference != NOTHING:
-                    departs = difference.enabled is False
-                    yield Change(
-                        Action.CHANGE, user.id, user.user_id, difference, welcome, former, departs, former_id=former_id
-                    )
+                    change = Change(Action.CHANGE, user.id, user.user_id, difference, welcome, former)
+                    yield _with_losses(replace(change, former_id=former_id), there.person, user)
             elif user.active:
                 yield Change(Action.ADD, user.id, user.user_id, user.person, user.welcome)
 
     return sort_changes((*departures(), *arrivals_and_updates()))
+
+
+def _with_losses(change: Change, known: UserDetails, user: DirectoryUser) -> Change:
+    """Note what the change takes from the user, which decides whether it may need an approval."""
+    disables = change.person.enabled is False
+    return replace(
+        change,
+        departs=disables and user.active is not False,
+        is_account_disabled=disables and user.active is False,
+        phones_removed=_count_removed_phones(known, change.person),
+    )
+
+
+def _count_removed_phones(known: UserDetails, difference: UserDetails) -> int:
+    """By how many the user's numbers get fewer. Those of a disabled user don't count, since they get no codes."""
+    if not (known.enabled if difference.enabled is None else difference.enabled):
+        return 0
+    fields = ((known.phone, difference.phone), (known.backup_phone, difference.backup_phone))
+    before = sum(bool(old) for old, _ in fields)
+    after = sum(bool(old if new is None else new) for old, new in fields)
+    return max(0, before - after)
+
+
+def only_disabling(change: Change) -> Change:
+    """The part of a change that disables the user, under the name that the user has now."""
+    user_id = change.former_user_id or change.user_id
+    return Change(Action.CHANGE, change.id, user_id, UserDetails(enabled=False), former_id=change.former_id)
 
 
 def with_successions(

@@ -12,8 +12,8 @@ import msgspec
 
 from cluster.state.core import features
 from cluster.state.users.fields import FIELDS, PERSONAL_NAMES
-from connectors.directory.approval import Waiting, departures_allowed, required_approval
-from connectors.directory.attributes import check_losses, missing_attributes
+from connectors.directory.approval import Losses, Waiting, departures_allowed, required_approval
+from connectors.directory.attributes import find_hidden_attribute, missing_attributes
 from connectors.directory.cluster import all_known, apply, list_known_users_among
 from connectors.directory.comparing import Comparing
 from connectors.directory.configuration import Configuration
@@ -22,7 +22,7 @@ from connectors.directory.disconnects import DisconnectAllowance
 from connectors.directory.group_names import publish_names
 from connectors.directory.lockout_policy import read_policy
 from connectors.directory.phone_order import with_phone_order
-from connectors.directory.plan import Action, Change, plan, replaced_users, with_successions
+from connectors.directory.plan import Action, Change, only_disabling, plan, replaced_users, with_successions
 from connectors.directory.reading import (
     Reader,
     Selection,
@@ -73,10 +73,19 @@ class Comparison:
     own_user: str = ""  # the user whose entry has the distinguished name in `bind_name`
     known: int = 0  # how many users the cluster had from this connector before the changes
     texts_elsewhere: int = 0  # as in `Comparing`
+    refusal: DirectoryRefused | None = None  # set if only the disabled accounts may be followed
 
     @property
     def departures(self) -> tuple[str, ...]:
         return tuple(change.id for change in self.changes if change.departs)
+
+    @property
+    def losses(self) -> Losses:
+        return Losses(self.departures, [change.id for change in self.changes for _ in range(change.phones_removed)])
+
+    @property
+    def disabled_accounts(self) -> tuple[Change, ...]:
+        return tuple(change for change in self.changes if change.is_account_disabled)
 
     @property
     def replaced(self) -> int:
@@ -143,12 +152,15 @@ async def compare(
         )
     known = comparing.known if asks_all else memory.known
     allowed = departures_allowed(options.departures_max, known)
+    refusal = None
     if examined is None:
-        await asyncio.to_thread(check_losses, found, options.attributes, changes, allowed)
+        refusal = await asyncio.to_thread(find_hidden_attribute, found, options.attributes, changes, allowed)
         problems += await asyncio.to_thread(missing_attributes, found, options.attributes)
     problems += (*replaced_users(changes), *comparing.problems)
     compared = Comparison(changes, tuple(problems), comparing.people, allowed, examined is None, mark, policy=policy)
-    return replace(compared, own_user=comparing.own_user, known=known, texts_elsewhere=comparing.texts_elsewhere)
+    return replace(
+        compared, own_user=comparing.own_user, known=known, texts_elsewhere=comparing.texts_elsewhere, refusal=refusal
+    )
 
 
 async def _read(
@@ -172,7 +184,9 @@ async def plan_full_run(client: Client, configuration: Configuration, *, by_name
     connector = await client.get_connector(configuration.options.lease)
     memory = unpack_memory(connector.memory if connector else b"")
     compared = await compare(client, configuration, memory, full=True, by_names=by_names)
-    waiting = required_approval(compared.departures, compared.allowed, None, "", now_ms())
+    if compared.refusal:
+        raise compared.refusal
+    waiting = required_approval(compared.losses, compared.allowed, None, "", now_ms())
     put_off = _without_late(compared, waiting).put_off if waiting else 0
     return replace(compared, waiting=waiting, put_off=put_off)
 
@@ -183,7 +197,7 @@ def _without_late(compared: Comparison, waiting: Waiting) -> Comparison:
     Otherwise, if many users left a month ago, their removal today would delay all other changes.
     """
     now = tuple(change for change in compared.changes if not change.late)
-    if sum(change.departs for change in now) > compared.allowed:
+    if max(map(len, replace(compared, changes=now).losses)) > compared.allowed:
         return replace(compared, waiting=waiting)
     # The cluster knows when these users left, so every comparison finds them again, not only a full one.
     waiting = msgspec.structs.replace(waiting, full=False)
@@ -223,14 +237,18 @@ class Run:
             await disconnects.settle()
             full = full or bool(missing)
             compared = await compare(self._client, self._configuration, memory, full=full, by_names=by_names)
+            await self._disable_accounts(compared, disconnects)
+            if compared.refusal:
+                raise compared.refusal
             await publish_names(self._client, self._configuration, self._lease, 0 if full else last_ms)
             earlier = memory.waiting
             if by_names and earlier is not None and earlier.run != approved:
                 earlier = None  # an approval of that run would also remove the users whom this one keeps
             waiting = required_approval(
-                compared.departures, compared.allowed, earlier, approved, memory.begun_ms, full=compared.full
+                compared.losses, compared.allowed, earlier, approved, memory.begun_ms, full=compared.full
             )
-            leaving = some_of(each.user_id for each in compared.changes if each.departs) if waiting else ()
+            losing = (each.user_id for each in compared.changes if each.departs or each.phones_removed)
+            leaving = some_of(losing) if waiting else ()
             memory = msgspec.structs.replace(memory, leaving=leaving, replaced=compared.replaced if waiting else 0)
             if waiting is not None:
                 compared = _without_late(compared, waiting)
@@ -255,6 +273,21 @@ class Run:
         compared = replace(compared, problems=(*compared.problems, *refused))
         await self._remember(self._update_memory(memory, compared))
         return compared
+
+    async def _disable_accounts(self, compared: Comparison, disconnects: DisconnectAllowance) -> None:
+        """Disable the users of disabled accounts, even if the rest of the run waits or fails.
+
+        That is easily undone. Their disconnects are not, so those wait for an approval if the accounts are many.
+        """
+
+        async def ignore_progress(_done: int) -> None:
+            pass
+
+        changes = [only_disabling(change) for change in compared.disabled_accounts]
+        are_many = len(changes) > compared.allowed
+        await apply(self._client, self._lease, changes, ignore_progress, holds_disconnects=are_many)
+        if are_many:
+            await disconnects.settle()
 
     async def _apply(self, changes: tuple[Change, ...], memory: Memory, *, full: bool) -> list[Problem]:
         async def progress(before: int, done: int) -> None:

@@ -56,8 +56,8 @@ PROBLEMS: Final[Mapping[str, Plain]] = {
         "/mail",
     ),
     "run_waits": Plain(
-        said("A synchronization would disable or remove many users: %(count)s."),
-        said("Nothing is changed until an operator approves it."),
+        said("A synchronization would disable or remove many users, or their phone numbers: %(count)s."),
+        said("Until an operator approves it, only disabled accounts take effect."),
         said("Review"),
         "/directory",
     ),

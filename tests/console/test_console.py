@@ -223,7 +223,7 @@ def test_settings_are_shown_before_they_are_changed(site: Web, cluster: FakeCons
 def test_an_operator_approves_the_run_that_the_page_shows(site: Web, cluster: FakeConsoleCluster) -> None:
     cluster.memory = a_memory()
     page = signed_in(site).get("/console/directory").text
-    for each in ("130 users would be disabled or removed.", ">carl</a>", "CN=Zoe"):
+    for each in ("130 users would be disabled or removed, or lose a phone number.", ">carl</a>", "CN=Zoe"):
         assert each in page
     assert 'name="run"' not in signed_in(site).get("/console/directory").text
     visitor = signed_in(site, administration.ROLE_OPERATOR)

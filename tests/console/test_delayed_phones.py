@@ -50,12 +50,9 @@ async def test_an_operator_confirms_the_numbers_that_the_page_has_shown(desk, di
     assert await former_numbers(desk) == []
 
 
-async def test_a_removal_is_confirmed_too(desk, directory):
+async def test_a_removal_needs_no_confirmation(desk, directory):
     await directory.put("ben", "1", phone="")
-    page = text_of(await desk.get("/person?user=ben"))
-    assert "The phone number was removed in the directory." in page
-    assert "Lost phone…" in page, "the former number is still in use"
-    await desk.send(await desk.get(f"{CONFIRM}?user=ben"), CONFIRM)
+    assert CONFIRM not in (await desk.get("/person?user=ben")).text
     assert await former_numbers(desk) == []
 
 

@@ -38,7 +38,7 @@ async def test_an_operator_approves_disconnects_and_sees_what_the_gateway_has_sa
         org.node.now_ms += PAUSE_MS
         assert not (await radius.take_disconnects(["campus"], ())).disconnects
     page = await desk.get("/applications")
-    assert "left the permitted groups of campus: 2." in text_of(page)
+    assert "lost access to campus: 2." in text_of(page)
     assert "being disconnected" in text_of(await desk.send(page, "/directory", disconnects="1"))
     for each in (await radius.take_disconnects(["campus"], ())).disconnects:
         answer = FinishedDisconnect(disconnect_id=each.disconnect_id, result=DISCONNECT_RESULT_NOTHING_OPEN)

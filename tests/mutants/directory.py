@@ -1,7 +1,10 @@
 """Mutants for what a directory hides, and for the commands that set up and check its connection."""
 
+from cluster.state.disconnects import departures
 from cluster.state.rules import known_groups
+from cluster.state.sign_in import attempts
 from cluster.state.site import directories
+from cluster.state.users import delayed_phones
 from connectors.directory import (
     active_directory,
     cluster,
@@ -27,6 +30,8 @@ ENTRIES = "connectors/directory/test_group_entries.py::test_"
 CHANGES = "connectors/directory/test_changes.py::test_"
 NESTING = "connectors/directory/test_nesting.py::test_"
 MEMBERSHIPS, MISSED = "a run of changes finds changed memberships, and reads only those", "membership was missed"
+AT_ONCE = "what a directory takes away ends at once, and only mass losses wait"
+LIMITS = "connectors/directory/test_limits.py::test_"
 FROM_SITE = "site/test_commands_from_site.py::test_"
 
 
@@ -37,6 +42,22 @@ def _of(guards, test, *rows):
 
 # fmt: off
 MUTANTS = (
+    *_of(AT_ONCE, f"{LIMITS}disabled_accounts_take_effect_while_the_run_waits",
+         ("disabled-waits", run.Run._disable_accounts, "in compared.disabled_accounts", "in ()", "still signs in")),
+    *_of(AT_ONCE, f"{LIMITS}many_disabled_accounts_are_refused_at_once_and_their_disconnects_wait",
+         ("disabled-disconnects", run.Run._disable_accounts, "holds_disconnects=are_many", "holds_disconnects=False",
+          "disconnected without an approval"),
+         ("disabled-stays", departures._is_out, " or _is_held_disabled(reads, key, one, context)", "",
+          "disconnects_wait|stays connected")),
+    *_of(AT_ONCE, f"{LIMITS}many_removed_numbers_wait_for_an_approval",
+         ("numbers-unlimited", plan._count_removed_phones, "before - after", "0", "removed without an approval")),
+    *_of(AT_ONCE,
+         "state/test_delayed_phones.py::test_a_removed_number_gets_no_code_and_its_user_still_counts_as_enrolled",
+         ("removed-number-stays", delayed_phones._select_replaced, "len(dropped) <= new_count", "True", "gets codes")),
+    *_of("a stranger at the portal can't lock the console",
+         "state/test_long_locks.py::test_guesses_at_the_portal_do_not_lock_staff_out_of_the_console",
+         ("console-shares-lockout", attempts.choose_lockout_without_password, "if is_staff and", "if False and",
+          "has locked the console")),
     *_of(UNKNOWN, f"{HIDDEN}a_hardened_domain_enables_no_user_and_empties_no_group",
          ("hidden-state", active_directory._is_enabled, "return None", "return True", "hidden state was enabled"),
          ("hidden-returns", plan.plan, "user.active is None", "False", "with a hidden state was"),

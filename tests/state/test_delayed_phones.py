@@ -2,9 +2,11 @@
 
 import pytest
 
+from cluster.node.consensus.versions import find_due_version_rise
 from cluster.state.core.records import Role
 from cluster.state.core.results import Code, Reason
 from cluster.state.invariants import find_violations
+from cluster.state.members.commands import ReportMember
 from cluster.state.sign_in import working_factors
 from cluster.state.sign_in.problems import Kind, Remedy, explain
 from cluster.state.staff.commands import ApproveDevices, SetUserRole
@@ -15,9 +17,11 @@ from cluster.state.users.records import PHONE_DELAY_MS, Method
 from tests.support.state.accounts import CLIENTS, Accounts, person
 from tests.support.state.fixtures import FRONTEND, reloaded
 from tests.support.state.restored import restore
+from tests.support.state.site import NODE
 from tools.restore.revocations import find_revocations
 
 OLD, NEW, OTHER, SPARE = (f"+49171392001{digit}" for digit in range(4))
+REACHED = "a removed number gets codes"
 
 
 @pytest.fixture
@@ -41,17 +45,16 @@ def problems(site, user_id="anna"):
     return {problem.kind: problem for problem in explain(site.state, user_id, site.now_ms, lambda _: "DE").problems}
 
 
-@pytest.mark.parametrize("number", [NEW, ""], ids=["replaced", "removed"])
-def test_a_former_number_counts_for_a_day_even_if_the_new_value_is_repeated(site, number):
-    site.from_directory("anna", phone=number)
+def test_a_replaced_number_counts_for_a_day_even_if_the_new_value_is_repeated(site):
+    site.from_directory("anna", phone=NEW)
     for command in (PutUser, ImportUser):
-        assert site.ok(command("anna", values=(("phone", number),))).events == ()
+        assert site.ok(command("anna", values=(("phone", NEW),))).events == ()
     delay = problems(site)[Kind.PHONE_CHANGED]
-    assert (delay.detail, delay.times, delay.remedies) == (OLD, int(not number), (Remedy.CONFIRM_PHONES,))
+    assert (delay.detail, delay.remedies) == (OLD, (Remedy.CONFIRM_PHONES,))
     assert text(site).phone.number == OLD
 
     site.pass_time(PHONE_DELAY_MS // 1000)
-    assert in_effect(site) == ((NEW,) if number else ())
+    assert in_effect(site) == (NEW,)
     assert Kind.PHONE_CHANGED not in problems(site)
 
 
@@ -66,11 +69,68 @@ def test_a_confirmed_number_counts_at_once_and_goes_on_following_the_directory(s
     assert list(find_violations(site.state)) == []
 
 
-def test_after_a_confirmed_removal_no_code_is_sent_and_the_user_still_counts_as_enrolled(site):
+def test_a_removed_number_gets_no_code_and_its_user_still_counts_as_enrolled(site):
+    code = text(site).answer
     site.from_directory("anna", phone="")
-    site.ok(ConfirmPhones("anna", ()))
-    assert site.begin("anna", FRONTEND, Method.TEXT_MESSAGE).reason is Reason.NO_PHONE
+    assert site.begin("anna", FRONTEND, Method.TEXT_MESSAGE).reason is Reason.NO_PHONE, REACHED
+    assert site.verify("anna", code, client=FRONTEND).reason is not Reason.ACCEPTED
     assert working_factors.has_enrolled(site.state, b"anna")
+    assert list(find_violations(reloaded(site.state))) == []
+
+
+@pytest.mark.parametrize(("hours", "expected"), [(23, (OLD,)), (24, ())])
+def test_a_removed_number_works_at_once_if_it_returns_within_the_day(site, hours, expected):
+    site.from_directory("anna", phone="")
+    site.pass_time(hours * 3600)
+    site.take_leases()
+    site.from_directory("anna", phone=OLD)
+    assert in_effect(site) == expected
+
+
+@pytest.mark.parametrize(
+    ("runs", "expected"),
+    [
+        ([(OLD, SPARE), (OLD, "")], (OLD,)),
+        ([(OLD, SPARE), (SPARE, "")], (SPARE,)),
+        ([(OLD, SPARE), (SPARE, NEW)], (OLD, SPARE)),
+        ([(OLD, SPARE), (NEW, "")], ()),
+        ([(OLD, SPARE), (OLD, NEW), (NEW, "")], (SPARE,)),
+        ([(OLD, SPARE), (NEW, SPARE), (NEW, "")], (OLD,)),
+        ([(OLD, SPARE), (SPARE, ""), (OLD, SPARE)], (OLD, SPARE)),
+        ([(OLD, ""), (NEW, ""), ("", "")], ()),
+        ([(OLD, ""), ("", ""), (NEW, "")], ()),
+        ([(OLD, ""), ("", ""), (NEW, OLD)], (OLD,)),
+        ([(OLD, ""), (NEW, ""), ("", ""), (NEW, "")], ()),
+    ],
+)
+def test_only_a_number_with_a_replacement_stays_in_effect(site, runs, expected):
+    for phone, backup_phone in runs:
+        site.from_directory("ben", phone=phone, backup_phone=backup_phone)
+    assert in_effect(site, "ben") == expected
+
+
+@pytest.mark.parametrize("by_restore", [False, True])
+def test_an_upgrade_ends_the_delay_of_a_removal_and_no_other(by_restore):
+    site = Accounts(14)
+    for name, number in (("anna", ""), ("ben", NEW)):
+        site.from_directory(name, phone=OLD)
+        site.from_directory(name, phone=number)
+    assert in_effect(site) == (OLD,)
+    if by_restore:
+        site.state = restore(site.state, site.now_ms).driver.state
+    else:
+        site.ok(ReportMember(15, "0.11.0"), client=NODE)
+        site.ok(find_due_version_rise(site.state), client=NODE)
+    assert (in_effect(site), in_effect(site, "ben")) == ((), (OLD,)), REACHED
+    assert get_details(site.state, "anna").removed_phones_at(site.now_ms) == (OLD,)
+    assert list(find_violations(site.state)) == []
+
+
+def test_a_removed_number_does_not_return_after_a_reported_loss(site):
+    site.from_directory("anna", phone="")
+    site.ok(ReportLost("anna"))
+    site.from_directory("anna", phone=OLD)
+    assert in_effect(site) == ()
 
 
 @pytest.mark.parametrize("shown", [(NEW,), (), (OLD,), (SPARE, OTHER), (OTHER,)])
@@ -85,7 +145,7 @@ def test_only_the_numbers_that_were_shown_are_confirmed(site, shown):
     ("former", "supplied", "entered", "expected"),
     [
         ((OLD, ""), (NEW, ""), (NEW, SPARE), (OLD, SPARE)),
-        ((OLD, ""), ("", ""), ("", SPARE), (OLD, SPARE)),
+        ((OLD, ""), ("", ""), ("", SPARE), (SPARE,)),
         ((OLD, ""), (NEW, OLD), (NEW, ""), ()),
         ((OLD, ""), (NEW, OTHER), (SPARE, OTHER), (SPARE,)),
         ((OLD, SPARE), (NEW, SPARE), (OTHER, SPARE), (OTHER, SPARE)),

@@ -44,6 +44,8 @@ WITHOUT_EFFECT: Final = {
     ("NEW_SITE_OPTIONS", "site/upgrades.py"): "handlers ask it only for commands of version 8, or after another check",
     ("GROUP_IDENTITIES", "restored_state.py"): "a restore is no command of a log",
     ("USED_CODES", "codes_used_later.py"): "the same",
+    ("HELD_DISABLING", "disconnects/departures.py"): "earlier versions hold no disconnect of a disabled user",
+    ("HELD_DISABLING", "disconnects/triggers.py"): "the same",
 }
 
 

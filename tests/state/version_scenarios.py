@@ -37,6 +37,7 @@ from cluster.state.site.records import (
     LaterFileFacts,
     Program,
 )
+from cluster.state.staff.commands import OpenConsoleByCode
 from cluster.state.tokens.commands import AssignToken, DeleteToken, PutToken, ResyncToken, UnassignToken
 from cluster.state.tokens.records import TokenType
 from cluster.state.users.commands import (
@@ -463,6 +464,23 @@ def a_secret_with_a_zero_byte_is_deleted(site):
     site.ok(DeleteToken(site.add_hotp("anna", SECRET + bytes(1))))
 
 
+def a_front_end_names_no_application(site):
+    site.user("anna")
+    site.set_rule(Rule("rule", applications=("payroll",), action=Action.DENY))
+    site.verify("anna", site.code("anna"))
+
+
+def a_directory_removes_a_number(site):
+    lease = {"lease": "directory", "epoch": site.network.epochs["directory"], "source_id": "1"}
+    for phone in (PHONE, ""):
+        site.ok(PutUser("anna", values=(("phone", phone),), **lease), client=CLIENTS[Role.CONNECTOR])
+
+
+def staff_mistype_at_the_console(site):
+    site.user("olga", Role.OPERATOR)
+    site.run(OpenConsoleByCode("olga", "000000"), client=CLIENTS[Role.CONSOLE])
+
+
 SCENARIOS = {  # by the version of the cluster in which they run
     7: (
         a_machine_without_services_takes_the_turn,
@@ -525,6 +543,7 @@ SCENARIOS = {  # by the version of the cluster in which they run
         a_used_token_is_unassigned,
         a_secret_with_a_zero_byte_is_deleted,
     ),
+    14: (a_front_end_names_no_application, a_directory_removes_a_number, staff_mistype_at_the_console),
 }
 
 

@@ -2,7 +2,7 @@
 
 from types import SimpleNamespace
 
-from connectors.directory.approval import new_waiting
+from connectors.directory.approval import Losses, new_waiting
 from connectors.directory.plan import Action, Change
 from connectors.directory.run import Comparison
 from connectors.directory.run_state import Memory
@@ -25,6 +25,6 @@ def test_an_account_that_the_directory_has_disabled_is_counted_as_disabled() -> 
 
 
 def test_before_an_approval_the_status_warns_of_tokens_that_would_be_lost() -> None:
-    memory = Memory(waiting=new_waiting(["1", "2"], 0), replaced=2)
+    memory = Memory(waiting=new_waiting(Losses(["1", "2"]), 0), replaced=2)
     *_, lost, advice, _approve = status_lines(status_document(memory, "", running=False))
     assert (lost.startswith("2 of them"), "plan --same-people" in advice) == (True, True)

@@ -25,7 +25,8 @@ from tools.restore.old_names import align_user_names
 from tools.restore.revocations import Revocation, find_revocations, last_shared_ms
 
 _IRRELEVANT_BECAUSE: Final = {
-    "they count or record sign-ins": """attempts bound_codes closed_codes deletions failed_confirmations failure_budgets
+    "they count or record sign-ins": """attempts bound_codes closed_codes console_failures deletions
+        failed_confirmations failure_budgets
         failures failures_apart finished_sign_ins forwarded logon_names logon_tries without_sessions
         page_factors password_tries reached recent_addresses streak_epoch streaks long_lock_notices
         refusal_events refusals released_disconnects revoked_sign_ins signed_in spraying tallies wrong_passwords""",
@@ -55,7 +56,7 @@ IRRELEVANT_FIELDS: Final[Mapping[str, str]] = {
     "former_accounts": "deleted_ms",
     "former_users": "deleted_ms by",
     "machines": "is_restored",
-    "people": "phones_changed_ms awaits_source",
+    "people": "phones_changed_ms phones_removed phones_removed_ms awaits_source",
     "pins": "changed_ms earlier imported",
     "roles": "revoked_by certificates",
     "rule_lists": "revision at_ms by together",

@@ -271,7 +271,7 @@ async def approve(
         await client.approve_connector(lease, waiting.run)
     session.output.answer(
         {"run": waiting.run, "departures": waiting.departures},
-        f"run {waiting.run} may disable or remove {counted(waiting.departures, 'user')}",
+        f"run {waiting.run} may disable or remove {counted(waiting.departures, 'user')}, or their phone numbers",
     )
     return ExitCode.OK
 

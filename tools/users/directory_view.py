@@ -151,14 +151,14 @@ def print_comparison(
         lines += [f"  {each}" for each in unmatched[:SHOWN_MAX]] + (["  …"] if len(unmatched) > SHOWN_MAX else [])
         lines.append("delete those who have left; if one has no account: watchword user local USER")
     if waiting:
+        unchanged = "only disabled accounts take effect" if compared.disabled_accounts else "nothing was changed"
         lines.append(
             f"removal is due for {counted(compared.put_off, 'user')} who left long ago, "
             f"more than the {compared.allowed} "
             "allowed: only these removals wait"
             if compared.put_off
-            else f"{counted(waiting.departures, 'user')} would be disabled or removed, more than the"
-            f" {compared.allowed} allowed: "
-            "nothing was changed"
+            else f"{counted(waiting.departures, 'user')} would be disabled or removed, or lose a phone number, more"
+            f" than the {compared.allowed} allowed: {unchanged}"
         )
         lines += _describe_replaced_entries(compared.replaced)
         lines.append(
@@ -234,12 +234,12 @@ def status_lines(document: dict[str, Any]) -> list[str]:
     if document["run"]:
         lines.append(
             f"run {document['run']} needs an approval: it would disable or remove"
-            f" {counted(document['departures'], 'user')}"
+            f" {counted(document['departures'], 'user')}, or their phone numbers"
         )
         lines += _describe_replaced_entries(document["replaced"])
         lines.append(f"to approve: watchword directory approve {document['run']}")
     for disconnect in document.get("disconnects", ()):
-        lines.append(f"{counted(disconnect['users'], 'user')} left the permitted groups of {disconnect['application']}")
+        lines.append(f"{counted(disconnect['users'], 'user')} lost access to {disconnect['application']}")
         lines.append(f"to disconnect them: watchword directory approve {disconnect['run']}")
     return [*lines, *problem_lines(document["problems"], document["problem_count"])]
 

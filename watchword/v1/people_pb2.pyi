@@ -402,6 +402,7 @@ class PutPeopleRequest(_message.Message):
     LEASE_FIELD_NUMBER: _builtins.int
     APPROVES_DISCONNECTS_FIELD_NUMBER: _builtins.int
     IS_IMPORT_FIELD_NUMBER: _builtins.int
+    HOLDS_DISCONNECTS_FIELD_NUMBER: _builtins.int
     request_id: _builtins.str
     """At most 56 visible ASCII characters. Each change gets a request id that consists of this one and its position."""
     approves_disconnects: _builtins.bool
@@ -409,6 +410,10 @@ class PutPeopleRequest(_message.Message):
     is_import: _builtins.bool
     """The changes come from an import, so new phone numbers are announced only to users who have `notify`.
     `approves_disconnects` implies this.
+    """
+    holds_disconnects: _builtins.bool
+    """Only for a directory's connector: the disconnects of the users whom these changes disable are held until
+    SettleDisconnects, which makes them wait for an approval if they are too many.
     """
     @_builtins.property
     def changes(self) -> _containers.RepeatedCompositeFieldContainer[Global___PersonChange]: ...
@@ -424,10 +429,11 @@ class PutPeopleRequest(_message.Message):
         lease: Global___HeldLease | None = ...,
         approves_disconnects: _builtins.bool = ...,
         is_import: _builtins.bool = ...,
+        holds_disconnects: _builtins.bool = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _typing.Literal["lease", b"lease"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["approves_disconnects", b"approves_disconnects", "changes", b"changes", "is_import", b"is_import", "lease", b"lease", "request_id", b"request_id"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["approves_disconnects", b"approves_disconnects", "changes", b"changes", "holds_disconnects", b"holds_disconnects", "is_import", b"is_import", "lease", b"lease", "request_id", b"request_id"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 

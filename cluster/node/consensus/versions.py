@@ -20,7 +20,7 @@ from cluster.state.core.commands import Command
 from cluster.state.core.results import Code, Result
 from cluster.state.members import locations
 from cluster.state.members import reads as member_reads
-from cluster.state.members.commands import RaiseVersion, RaiseWithNewKeys, ReportMember, SetLocation
+from cluster.state.members.commands import RaiseVersion, RaiseWithMigration, RaiseWithNewKeys, ReportMember, SetLocation
 from cluster.state.members.records import MemberReport
 from cluster.state.members.versions import common_version
 
@@ -52,6 +52,8 @@ def find_due_version_rise(state: State) -> RaiseVersion | None:
     version = min(common_version(state), state.vocabulary.version)
     if version <= state.identity.command_version or state.settings.version_rise_held:
         return None
+    if state.identity.command_version < RaiseWithMigration.SINCE <= version:
+        return RaiseWithMigration(version)
     needs_new_keys = state.identity.command_version < RaiseWithNewKeys.SINCE <= version
     return RaiseWithNewKeys(version) if needs_new_keys else RaiseVersion(version)
 

@@ -160,7 +160,7 @@ def _find_waiting_disconnects(state: State, lease: str, otherwise: str) -> Itera
         option = "" if lease in {DIRECTORY, OF_SITE} else f" --lease {lease}"
         approve = f"watchword directory approve {waiting.run}{option}"
         text = (
-            f"{counted(waiting.users, 'user')} left the permitted groups of {waiting.application}, and may"
+            f"{counted(waiting.users, 'user')} lost access to {waiting.application}, and may"
             f" still be connected:"
             f" run `{approve}` to disconnect them, or {otherwise}"
         )
@@ -175,7 +175,8 @@ def _find_directory_problems(state: State) -> Iterator[SiteProblem]:
         run = memory.waiting
         directory = "the directory" if name == DIRECTORY else f"the directory {name}"
         if connector is not None and run is not None and run.run and run.run != connector.approved:
-            text = f"{counted(run.departures, 'user')} left {directory}: approve the change, or fix the directory"
+            users = counted(run.departures, "user")
+            text = f"{users} left {directory}, or lost a phone number there: approve the change, or fix the directory"
             yield warning("run_waits", text, subject=name, run=run.run, count=run.departures, since_ms=memory.begun_ms)
         yield from _find_waiting_disconnects(state, name, f"fix {directory}")
         if memory.error:

@@ -55,6 +55,7 @@ from cluster.state.users.commands import (
     Presence,
     PutReviewedUser,
     PutUser,
+    PutUserOfMany,
     SetMembership,
 )
 from cluster.state.users.details import changed_fields
@@ -94,6 +95,8 @@ class PeopleService(people_pb2_grpc.PeopleServicer):
         kind = ImportUser if request.is_import and version >= ImportUser.SINCE else PutUser
         if request.approves_disconnects and version >= PutReviewedUser.SINCE:
             kind = PutReviewedUser
+        if request.holds_disconnects and version >= PutUserOfMany.SINCE:
+            kind = PutUserOfMany
         answers = [
             self._put(change, f"{request_id}.{place}", lease, until, kind)
             for place, change in enumerate(request.changes)

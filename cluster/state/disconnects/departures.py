@@ -3,6 +3,8 @@
 A change takes many commands, so a hold collects its users until their number is known. A directory's connector says
 when that is. Any other change counts as complete after a short pause. A change that an operator has confirmed needs no
 hold, and the console asks before each one that concerns several users.
+
+The disconnects of many accounts that a directory has disabled in one run wait in the same holds.
 """
 
 from collections.abc import Collection
@@ -39,7 +41,7 @@ from cluster.state.rules.records import DIRECTORY_REPORTS
 from cluster.state.settings.records import SETTINGS
 from cluster.state.site.records import HEAD, PERMISSIONS, Head
 from cluster.state.users.commands import PutReviewedUser, PutUser
-from cluster.state.users.records import LOCAL_USERS
+from cluster.state.users.records import LOCAL_USERS, USERS
 
 SWEPT_MAX: Final = 250  # users, by one command
 PAUSE_MS: Final = 4_000
@@ -66,8 +68,42 @@ def _limit(reads: Reads) -> int:
 
 
 def _disconnect(transaction: Transaction, key: bytes, one: SignedIn, context: Context) -> None:
-    is_departure = context.command_version >= features.UNDONE_DEPARTURES
+    is_departure = context.command_version >= features.UNDONE_DEPARTURES and not _is_held_disabled(
+        transaction, key, one, context
+    )
     queue.put(transaction, key, signed_in.read_record(transaction, key), one, context, is_departure=is_departure)
+
+
+def _is_held_disabled(reads: Reads, key: bytes, one: SignedIn, context: Context) -> bool:
+    """Whether this disconnect of a disabled user is being held. A change of groups doesn't cancel it."""
+    if one.progress is not Progress.HELD or context.command_version < features.HELD_DISABLING:
+        return False
+    user = reads.read(USERS, key)
+    return user is not None and not user.enabled
+
+
+def _is_out(reads: Reads, key: bytes, one: SignedIn, context: Context) -> bool:
+    has_left = signed_in.has_left(reads, one.application, key, context.now_ms)
+    return has_left or _is_held_disabled(reads, key, one, context)
+
+
+def hold_disabled(transaction: Transaction, key: bytes, lease: str, context: Context) -> None:
+    """Hold all disconnects of a user whom a directory has just disabled."""
+    own = signed_in.read_record(transaction, key)
+    transaction.write(SIGNED_IN, key, replace(own, revoked_ms=context.now_ms))
+    holds: dict[str, str] = {}
+    for sign_in in own.signed_in:
+        if sign_in.progress is Progress.NONE:
+            hold = holds.get(sign_in.application) or _open_hold(transaction, lease, sign_in.application, context)
+            holds[sign_in.application] = hold
+            signed_in.advance(transaction, key, sign_in, Progress.HELD, context, hold)
+
+
+def end_holds_of_enabled(transaction: Transaction, key: bytes, context: Context) -> None:
+    """Drop the held disconnects of a user who was enabled again, unless the user has left the permitted groups."""
+    for sign_in in signed_in.read_record(transaction, key).signed_in:
+        if sign_in.progress is Progress.HELD and not _is_out(transaction, key, sign_in, context):
+            signed_in.advance(transaction, key, sign_in, Progress.NONE, context)
 
 
 def _directory_of(reads: Reads, command: Command) -> str:
@@ -82,7 +118,7 @@ def _follow_memberships(transaction: Transaction, users: list[bytes], lease: str
     for key in users:
         queue.cancel_departures(transaction, key, context)
     found = [
-        (key, each, signed_in.has_left(transaction, each.application, key, context.now_ms))
+        (key, each, _is_out(transaction, key, each, context))
         for key in users
         for each in signed_in.read_record(transaction, key).signed_in
         if each.progress <= Progress.HELD
@@ -245,7 +281,7 @@ def _check(transaction: Transaction, application: str, users: list[bytes], conte
     for key in users:
         queue.cancel_departures(transaction, key, context)
     found = [
-        (key, each, signed_in.has_left(transaction, application, key, context.now_ms))
+        (key, each, _is_out(transaction, key, each, context))
         for key in users
         for each in signed_in.read_record(transaction, key).signed_in
         if each.application == application and each.progress <= Progress.HELD

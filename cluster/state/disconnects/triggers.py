@@ -7,6 +7,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
+from cluster.state.core import features
 from cluster.state.core.command_registry import handles
 from cluster.state.core.commands import Command
 from cluster.state.core.context import Context, Reads
@@ -23,7 +24,7 @@ from cluster.state.disconnects.records import (
     SWEEPS,
 )
 from cluster.state.site.records import APPLICATIONS_MAX
-from cluster.state.users.commands import BlockUser
+from cluster.state.users.commands import BlockUser, PutUserOfMany
 from cluster.state.users.records import USERS
 
 ALL_TAKEN_MAX: Final = FINISHED_MAX - queue.TAKEN_MAX
@@ -34,7 +35,11 @@ def follow(before: Reads, transaction: Transaction, command: Command, result: Re
     """Queue the disconnects that a command causes. `before` is the state before it."""
     departures.follow(before, transaction, command, context)
     for event in result.events:
-        if event.kind in _KINDS and _is_out(transaction, command, event):
+        if event.kind == "user_disabled" and isinstance(command, PutUserOfMany):
+            departures.hold_disabled(transaction, event.user_id.encode(), command.lease, context)
+        elif event.kind == "user_enabled" and context.command_version >= features.HELD_DISABLING:
+            departures.end_holds_of_enabled(transaction, event.user_id.encode(), context)
+        elif event.kind in _KINDS and _is_out(transaction, command, event):
             _disconnect_everywhere(before, transaction, event.user_id, context)
 
 

@@ -105,6 +105,14 @@ class RaiseWithNewKeys(RaiseVersion, frozen=True):
     ACCESS = allow(proposer="node/")
 
 
+class RaiseWithMigration(RaiseVersion, frozen=True):
+    """Also changes the records that earlier releases have stored: see `migrations.upgrade_records`."""
+
+    KIND = 1891
+    SINCE = 15
+    ACCESS = allow(proposer="node/")
+
+
 class RotateKeys(Command, frozen=True):
     """Asks every node to create a new data key. With `kek_id`, the cluster also switches to that key-encryption key.
 

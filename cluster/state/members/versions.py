@@ -8,6 +8,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
+from cluster.state import migrations
 from cluster.state.clients.commands import AddClient
 from cluster.state.core import features
 from cluster.state.core.command_registry import handles
@@ -17,7 +18,7 @@ from cluster.state.core.records import COMMAND_VERSION_MAX, Role
 from cluster.state.core.results import Code, Refused, Result
 from cluster.state.core.store import IDENTITY, SINGLE, Transaction
 from cluster.state.members import key_rotation, origins
-from cluster.state.members.commands import RaiseVersion, RaiseWithNewKeys, ReportMember
+from cluster.state.members.commands import RaiseVersion, RaiseWithMigration, RaiseWithNewKeys, ReportMember
 from cluster.state.members.membership import members_of, own_member, reports_of
 from cluster.state.members.records import (
     KEK_ID_BYTES_MAX,
@@ -67,7 +68,7 @@ def report_member(transaction: Transaction, command: ReportMember, context: Cont
     return Result(Code.OK, events=origins.announce(transaction, members_of(transaction)[member_id].name, context))
 
 
-@handles(RaiseVersion, RaiseWithNewKeys)
+@handles(RaiseVersion, RaiseWithNewKeys, RaiseWithMigration)
 def raise_version(transaction: Transaction, command: RaiseVersion, context: Context) -> Result:
     """Raise the cluster's command version.
 
@@ -90,8 +91,11 @@ def raise_version(transaction: Transaction, command: RaiseVersion, context: Cont
         raise Refused(Code.FAILED_PRECONDITION, "version_rise_held")
     transaction.write(IDENTITY, SINGLE, replace(identity, command_version=wanted))
     machines.allow_new_services(transaction, identity.command_version, wanted)
-    if isinstance(command, RaiseWithNewKeys):
+    is_migration = isinstance(command, RaiseWithMigration)
+    if isinstance(command, RaiseWithNewKeys) or (is_migration and identity.command_version < RaiseWithNewKeys.SINCE):
         key_rotation.replace_data_keys(transaction, context)
+    if is_migration:
+        migrations.upgrade_records(transaction, context.now_ms)
     return context.change_result("cluster_version_raised", str(wanted))
 
 

@@ -41,7 +41,7 @@ def report_lost(transaction: Transaction, command: ReportLost, context: Context)
     restorable_tokens.follow_lost_phone(transaction, command.user_id)
     details = transaction.read(USER_DETAILS, key) or NOBODY
     # The numbers that still count after a directory's change are barred too.
-    lost = {*details.phones, *details.phones_at(context.now_ms)}
+    lost = {*details.phones, *details.phones_at(context.now_ms), *details.removed_phones_at(context.now_ms)}
     lost -= {getattr(details, field) for field in PHONES if field in command.kept}
     if lost:
         if working_factors.has_phone(transaction, details):

@@ -121,6 +121,14 @@ class ImportUser(PutUser, frozen=True):
     ACCESS = PutUser.ACCESS
 
 
+class PutUserOfMany(PutUser, frozen=True):
+    """As PutUser, for one of many accounts that a directory has disabled. The disconnects wait for an approval."""
+
+    KIND = 1890
+    SINCE = 15
+    ACCESS = allow(Role.CONNECTOR, effect=Effect.ACCOUNT)
+
+
 class ConfirmPhones(Command, frozen=True):
     """Puts a directory's change of the user's numbers into effect. `phones` are the new ones, as they were shown."""
 

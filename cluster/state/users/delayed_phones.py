@@ -2,6 +2,9 @@
 
 Some directories let users change their own number. So the former numbers stay in effect for a day
 (`UserDetails.phones_at`), unless an operator has seen the new ones and confirmed them, or has entered others.
+
+A number that is removed without a replacement is out of effect at once, since it may be that of a lost phone. If it
+returns within the day, the removal was a mistake, and it needs no delay.
 """
 
 from msgspec.structs import replace
@@ -12,13 +15,15 @@ from cluster.state.core.context import Context
 from cluster.state.core.results import RESULT_OK, Code, Refused, Result
 from cluster.state.core.store import Transaction
 from cluster.state.users.commands import ConfirmPhones
-from cluster.state.users.records import NOBODY, USER_DETAILS, UserDetails, existing_user
+from cluster.state.users.records import NOBODY, USER_DETAILS, USERS, UserDetails, existing_user
 
 
 def with_delay(before: UserDetails, after: UserDetails, context: Context, *, by_connector: bool) -> UserDetails:
     """Delay numbers that a connector changes. An operator's or the user's own take effect immediately."""
     if (after.phone, after.backup_phone) == (before.phone, before.backup_phone):
         return after
+    if by_connector and context.command_version >= features.REMOVED_PHONES:
+        return _after_directory_change(before, after, context.now_ms)
     if by_connector:
         in_effect = before.phones_at(context.now_ms)
         if after.phones != in_effect:
@@ -28,6 +33,52 @@ def with_delay(before: UserDetails, after: UserDetails, context: Context, *, by_
         if after.phones != in_effect:
             return replace(after, phones_before=in_effect)
     return without_delay(after)
+
+
+def _after_directory_change(before: UserDetails, after: UserDetails, now_ms: int) -> UserDetails:
+    """Delay the new numbers, keep those in effect that they replace, and drop the others."""
+    in_effect = before.phones_at(now_ms)
+    returnable = before.removed_phones_at(now_ms)
+    returned = [phone for phone in after.phones if phone in returnable]
+    new = [phone for phone in after.phones if phone not in (*in_effect, *returned) and not after.is_barred(phone)]
+    dropped = [phone for phone in in_effect if phone not in after.phones]
+    replaced = _select_replaced(dropped, len(new), before)
+
+    removed = [phone for phone in dropped if phone not in replaced]
+    still_removed = [phone for phone in returnable if phone not in returned]
+    if removed:  # earlier ones are forgotten, so that no number can return for longer than a day
+        after = replace(after, phones_removed=tuple(removed), phones_removed_ms=now_ms)
+    else:
+        removed_ms = before.phones_removed_ms if still_removed else 0
+        after = replace(after, phones_removed=tuple(still_removed), phones_removed_ms=removed_ms)
+
+    staying = (*(phone for phone in in_effect if phone not in removed), *returned)
+    usable = tuple(phone for phone in after.phones if not after.is_barred(phone))
+    if usable == staying or (returned and not new):
+        return without_delay(after)
+    return replace(after, phones_before=staying, phones_changed_ms=now_ms)
+
+
+def _select_replaced(dropped: list[str], new_count: int, before: UserDetails) -> list[str]:
+    """The dropped numbers that have a replacement.
+
+    If one new number follows two, it replaces the one that an earlier change has dropped. If both went at once, it is
+    unknown which was removed, and neither stays.
+    """
+    if len(dropped) <= new_count:
+        return dropped
+    earlier = [phone for phone in dropped if phone not in before.phones]
+    return earlier if len(earlier) <= new_count else []
+
+
+def end_delayed_removals(transaction: Transaction, now_ms: int) -> None:
+    """Take the numbers out of effect whose removal a release before 0.11.0 is still delaying."""
+    for key in transaction.keys_before(USERS):
+        details = transaction.read(USER_DETAILS, key)
+        if details is not None and details.delayed_until_ms(now_ms):
+            former = (*details.phones_before, "", "")
+            before = without_delay(replace(details, phone=former[0], backup_phone=former[1]))
+            transaction.write(USER_DETAILS, key, _after_directory_change(before, details, details.phones_changed_ms))
 
 
 def without_delay(details: UserDetails) -> UserDetails:

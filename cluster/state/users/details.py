@@ -29,7 +29,15 @@ from cluster.state.staff import protection as staff_protection
 from cluster.state.tokens import account_links
 from cluster.state.users import delayed_phones, former_users, identities, resolver, watched_accounts
 from cluster.state.users.accounts import is_disabled_here, is_enabled_after_leaving, remove_user, rename_user
-from cluster.state.users.commands import ImportUser, InitialPin, MoveUser, Presence, PutReviewedUser, PutUser
+from cluster.state.users.commands import (
+    ImportUser,
+    InitialPin,
+    MoveUser,
+    Presence,
+    PutReviewedUser,
+    PutUser,
+    PutUserOfMany,
+)
 from cluster.state.users.fields import (
     ENABLED,
     FIELDS,
@@ -54,7 +62,7 @@ _initial_pin: Final = msgspec.msgpack.Decoder(InitialPin)
 _WITH_PIN: Final = frozenset({Method.PHONE_CALL, Method.TEXT_MESSAGE, Method.APP})
 
 
-@handles(PutUser, PutReviewedUser, ImportUser)
+@handles(PutUser, PutReviewedUser, ImportUser, PutUserOfMany)
 def put_user(transaction: Transaction, command: PutUser, context: Context) -> Result:
     """Add, change or remove one user.
 

@@ -68,6 +68,9 @@ class UserDetails(Record, frozen=True):
     given_name: str = ""
     family_name: str = ""
     awaits_source: bool = False  # restored, and not yet found in the source again
+    # Numbers that the source has removed without a replacement. They get nothing, but may return without a delay.
+    phones_removed: tuple[str, ...] = ()
+    phones_removed_ms: int = 0
 
     @property
     def other_groups(self) -> str:
@@ -95,6 +98,10 @@ class UserDetails(Record, frozen=True):
         is_new = self.phones_changed_ms and now_ms < self.phones_changed_ms + PHONE_DELAY_MS
         phones = self.phones_before if is_new else self.phones
         return tuple(phone for phone in phones if not self.is_barred(phone)) if self.barred else phones
+
+    def removed_phones_at(self, now_ms: int) -> tuple[str, ...]:
+        """The removed numbers that would be in effect at once if the source had them again."""
+        return self.phones_removed if now_ms < self.phones_removed_ms + PHONE_DELAY_MS else ()
 
     def delayed_until_ms(self, now_ms: int) -> int:
         """When a directory's change of the numbers takes effect; 0 if none waits."""

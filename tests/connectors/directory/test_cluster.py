@@ -22,7 +22,9 @@ class FakeCluster:
         self.added: list[str] = []
         self.waits: list[float] = []
 
-    async def put_people(self, changes: Sequence[PersonChange], *, lease: HeldLease) -> Sequence[WatchwordError | None]:
+    async def put_people(
+        self, changes: Sequence[PersonChange], *, lease: HeldLease, **_: bool
+    ) -> Sequence[WatchwordError | None]:
         assert lease.epoch == 7
         self.now_s += 0.1
         if self.silent:

@@ -8,7 +8,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass, field
 from typing import Any
 
-from connectors.directory.approval import new_waiting
+from connectors.directory.approval import Losses, new_waiting
 from connectors.directory.run_state import Memory, pack_memory
 from connectors.directory.users import Problem, Trouble
 from tests.support.web.in_process import FakeCluster
@@ -317,6 +317,6 @@ class FakeConsoleCluster(FakeCluster):
 
 def a_memory() -> bytes:
     """What the directory connector stores while a run waits."""
-    waiting = new_waiting([str(number) for number in range(130)], NOW_MS)
+    waiting = new_waiting(Losses([str(number) for number in range(130)]), NOW_MS)
     memory = Memory(people=812, ended_ms=NOW_MS, waiting=waiting, leaving=("carl", "dora"))
     return pack_memory(memory.with_problems((Problem("CN=Zoe", Trouble.NO_ADDRESS, "mail"),), anew=True))
