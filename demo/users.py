@@ -11,6 +11,7 @@ from typing import Final
 
 import pyotp
 
+from watchword.access import AccessContext
 from watchword.client import Client
 from watchword.token_calls import StoredToken
 from watchword.v1 import administration_pb2 as administration
@@ -24,6 +25,7 @@ WITHOUT_MAIL = "max"
 NAMES: Final = (*WITH_APP, UNCONFIRMED, INVITED, WITHOUT_MAIL)
 NEWCOMER: Final = "alex"  # the demo page enrolls this user
 PHONE_USERS: Final = "Phone users"  # a local group; the departments are in the directory
+PLUGIN: Final = "dev"  # the key of an application, and the name of its secret
 SAMPLE_PLUGIN: Final = "Sample SSH"  # what the demo calls its plug-in
 VPN_GROUP: Final = "Remote workers"
 VPN_MEMBER = "lena"
@@ -76,7 +78,7 @@ async def make_trouble(client: Client, application: str, name: str, app: pyotp.T
 
     async def type_codes(*codes: str) -> None:
         for code in codes:
-            await client.verify(name, code, application=application, address=ADDRESS)
+            await client.verify(name, code, application=application, address=ADDRESS, access=AccessContext(PLUGIN))
 
     match name:
         case "dora":

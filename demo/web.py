@@ -45,7 +45,7 @@ from demo.files import NAME, ROOT_KEY_FILE, DevelopmentDirectory
 from demo.mail import BOX
 from demo.site import add_missing
 from demo.tour.application import SAMPLES, Sample
-from demo.users import SAMPLE_PLUGIN, VPN_GROUP, VPN_MEMBER, prepare_users
+from demo.users import PLUGIN, SAMPLE_PLUGIN, VPN_GROUP, VPN_MEMBER, prepare_users
 from frontends.site import reading, services
 from tools.nodes.development_layout import LOOPBACK, SIMULATORS
 from tools.output import shown_path
@@ -60,7 +60,6 @@ CLIENT: Final = "7a0c0de0-0000-4000-8000-000000000002"
 STAND_IN_KEY: Final = "development"
 ADDRESSES_FILE: Final = "addresses.json"
 APPS_FILE: Final = "apps.json"
-PLUGIN: Final = "dev"  # the application, and its secret
 LOCKOUT_THRESHOLD: Final = 30
 # The names of secrets:
 CERTIFICATE = "development-certificate"
