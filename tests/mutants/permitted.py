@@ -21,7 +21,7 @@ _OUTSIDER, _WRONG = "an outsider got in", "the review differs"
 # fmt: off
 MUTANTS = (
     *_of(ONLY, f"{_RULES}no_list_of_rules_admits_a_user_outside_the_groups",
-         ("permitted-after-rules", enforcement.verdict_at, "exclusion := ", "exclusion := not verdict.rule and ",
+         ("permitted-after-rules", enforcement.verdict_at, "unknown or ", "unknown or not verdict.rule and ",
           _OUTSIDER),
          ("permitted-possibly", permitted.exclusion_of, "best is Membership.YES", "best", _OUTSIDER)),
     *_of(ONLY, f"{_RULES}a_refusal_counts_no_failure_uses_up_no_code_and_is_in_the_history",

@@ -38,6 +38,7 @@ MUTANTS = (
           "gained by --yes")),
     *_of(REJOIN, f"{_OWN}a_rejoin_keeps_the_devices_of_a_deleted_user",
          ("rejoin-destroys", revocations._compare_tokens, "token_id in restorable", "False", "a device was destroyed")),
-    *_of("a disabled account ends access", f"{_HISTORY}a_leaver_whose_new_name_is_taken_stays_out",
-         ("leaver-not-renamed", cluster.apply, "and each.departs", "and False", "has a disabled account")),
+    *_of("a disabled account ends access",
+         "connectors/directory/test_limits.py::test_an_item_disables_a_user_whose_new_name_is_taken",
+         ("leaver-not-renamed", cluster.apply, "and each.departs", "and False", "still signs in")),
 )

@@ -137,6 +137,16 @@ async def test_an_item_that_disables_its_users_waits(connector):
     assert await connector.enabled() == {*USERS}
 
 
+async def test_an_item_disables_a_user_whose_new_name_is_taken(connector, accounts):
+    await connector.org.add("taken")
+    connector.text = connector.text.replace(
+        "[[items]]", '[[items]]\nname = "off"\nfilter = "(title=off)"\nenabled = false\n[[items]]'
+    )
+    accounts.change(MANY[:1], uid=["taken"], title=["off"])
+    assert (await connector.sync()).problems, "the name was not refused"
+    assert MANY[0] not in await connector.enabled(), "a user whom an item disables still signs in"
+
+
 async def test_many_removed_numbers_wait_for_an_approval(connector, accounts):
     accounts.change(MANY, mobile=[])
     waiting = (await connector.sync()).waiting
