@@ -7,7 +7,7 @@ reduces each message to that. Commit index and acknowledgement never exceed the 
 from __future__ import annotations
 
 from collections.abc import Callable
-from typing import Any
+from typing import Any, Final
 
 from cluster.raft.elections import Elections
 from cluster.raft.entries import stamp_of, unpack
@@ -18,6 +18,9 @@ from cluster.raft.pysyncobj_patches import Core
 from cluster.raft.timestamps import FOLLOWER_LEAD_MS_MAX
 from cluster.raft.wire import Clock, Wire
 from datastore.journal import Journal, JournalEntry
+
+STALLED_S: Final = 5.0
+"""How long a follower may take to apply an entry after it has heard that the entry is committed."""
 
 
 class Follower:
@@ -39,6 +42,9 @@ class Follower:
         self._log_event = log_event
         self.core: Core  # set by the engine, which the core needs first
         self.leader_commit_index: int | None = None  # the highest commit index that a leader has sent since the start
+        self.first_commit_index: int | None = None  # the first one
+        self._awaited_index = 0  # a committed entry, which is replaced by the latest one once it is applied
+        self._awaited_since = 0.0
         self.filled_to = 0  # the index of the last snapshot that a leader began to send
         self._acknowledges: Matched | None = None
         self._heartbeat_s = heartbeat_s
@@ -47,6 +53,16 @@ class Follower:
 
     def record_leader_commit(self, index: int) -> None:
         self.leader_commit_index = max(self.leader_commit_index or 0, index)
+        if self.first_commit_index is None:
+            self.first_commit_index = index
+        if self.core.applied_index >= self._awaited_index:
+            self._awaited_index = index
+            self._awaited_since = self._clock.monotonic()
+
+    def is_stalled(self) -> bool:
+        """Whether a committed entry is overdue, as when this member hears a leader that doesn't hear it."""
+        is_waiting = self.core.applied_index < self._awaited_index
+        return is_waiting and self._clock.monotonic() - self._awaited_since > STALLED_S
 
     def on_append(self, peer: str, term: int, append: Append) -> None:
         if not self.follow(peer, term):

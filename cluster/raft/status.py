@@ -159,22 +159,30 @@ class StatusReader:
         return self.elections.leader_is_live() if peer == self.core.leader else None
 
     def _is_caught_up(self) -> bool:
+        """Whether the state has all that was committed before this term and this process began, and keeps up.
+
+        A new leader's commit index is old until it has committed an entry of its own term.
+        """
+        applied_index = self.core.applied_index
         if self.core.is_leader:
             opening = self.core.opening_index
-            return opening is not None and self.core.applied_index >= opening
+            return opening is not None and applied_index >= opening
         leader = self.core.leader or self.elections.gone_leader
-        has_heard_leader = leader is not None and self.follower.leader_commit_index is not None
-        return has_heard_leader and not self.is_behind()
+        first_commit_index = self.follower.first_commit_index
+        if leader is None or first_commit_index is None or applied_index < first_commit_index:
+            return False
+        return self.journal.term_at(applied_index) == self.core.term and not self.is_behind()
 
     def is_behind(self) -> bool:
-        """Whether this member lacks more entries than a follower that keeps up.
+        """Whether this member lacks more entries than a follower that keeps up, or has lacked one for longer.
 
         This includes a member that receives a snapshot, which learns of no commits meanwhile, and one whose disk hangs.
         """
         if self.core.is_leader:
             return False
         is_far_behind = self.core.applied_index + LAG_ENTRIES_MAX < (self.follower.leader_commit_index or 0)
-        return is_far_behind or self.core.commit_index < self.follower.filled_to or self.replication.disk_hangs
+        awaits_snapshot = self.core.commit_index < self.follower.filled_to
+        return is_far_behind or awaits_snapshot or self.replication.disk_hangs or self.follower.is_stalled()
 
     def _peer_status(self, peer: str, now: float) -> PeerStatus:
         progress = self.replication.progress.get(peer) if self.core.is_leader else None

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import pytest
 
+from cluster.raft.follower import STALLED_S
 from cluster.raft.messages import CLOCK_WANTED, Append, Heartbeat, PreVote, SnapshotChunk
 from cluster.raft.status import LAG_ENTRIES_MAX
 from tests.raft.stage import EPOCH_MS, START_INDEX, Stage, entries, member
@@ -45,7 +46,43 @@ def test_a_member_that_lacks_few_entries_is_not_behind() -> None:
     assert not stage["b"].engine.is_behind()
     stage.send("a", "b", Append(START_INDEX + LAG_ENTRIES_MAX, 1, START_INDEX + LAG_ENTRIES_MAX, ()), 1)
     assert not stage["b"].engine.is_behind()
+
+
+def test_a_follower_has_caught_up_only_with_an_entry_of_the_current_term() -> None:
+    """After all members have restarted, the new leader's first commit index is that of its data file."""
+    stage = Stage("b", members="abc")
+    log = (*entries(1, b"committed before the restart"), *entries(2, b"the new leader's"))
+    stage.send("a", "b", Append(START_INDEX, 0, START_INDEX, log), 2)
+    stage.settle()
+    assert not stage["b"].engine.status().caught_up, "it is ready with an old state"
+    stage.send("a", "b", Append(START_INDEX + 2, 2, START_INDEX + 2, ()), 2)
+    stage.settle()
     assert stage["b"].engine.status().caught_up
+
+
+def test_a_follower_has_caught_up_only_with_what_was_committed_at_its_start() -> None:
+    stage = Stage("b", members="abc")
+    stage.send("a", "b", Append(START_INDEX, 0, START_INDEX + 2, entries(1, b"first")), 1)
+    stage.settle()
+    assert not stage["b"].engine.status().caught_up, "it is ready with an old state"
+    stage.send("a", "b", Append(START_INDEX + 1, 1, START_INDEX + 3, entries(1, b"second")), 1)
+    stage.settle()
+    assert stage["b"].engine.status().caught_up, "it may lack a few of the later entries"
+
+
+def test_a_follower_that_lacks_one_entry_for_long_is_behind() -> None:
+    """A leader that doesn't hear it goes on sending heartbeats, but no entries."""
+    stage = Stage("b", members="abc")
+    seen = []
+    for _ in range(round(2 * STALLED_S) + 2):
+        stage.send("a", "b", Append(START_INDEX, 0, START_INDEX + 1, ()), 1)
+        stage.run(0.5)
+        seen.append(stage["b"].engine.is_behind())
+    assert not any(seen[:-3])
+    assert seen[-1], "it waits for the entry without a limit"
+    stage.send("a", "b", Append(START_INDEX, 0, START_INDEX + 1, entries(1, b"at last")), 1)
+    stage.settle()
+    assert not stage["b"].engine.is_behind()
 
 
 def test_a_member_that_receives_a_snapshot_is_behind() -> None:
