@@ -17,6 +17,7 @@ from cluster.node.problems import Problem
 from cluster.raft.status import EngineStatus, PeerStatus
 from cluster.services.clients.leases import lease_message
 from cluster.services.clients.refusing_clients import RefusingClients
+from cluster.services.core.node_interfaces import UnavailableCause
 from cluster.services.members.keys import keys_message
 from cluster.state.apply import State
 from cluster.state.clients import reads as client_reads
@@ -81,6 +82,22 @@ class ClusterViews:
 
     def is_cut_off(self) -> bool:
         return self._consensus.engine.is_cut_off()
+
+    def stale_cause(self) -> UnavailableCause | None:
+        """Why this node's state doesn't follow the cluster's; None if it does, or only waits for an election."""
+        consensus = self._consensus
+        if consensus.failed:
+            return UnavailableCause.STOPPED
+        if consensus.replica.out_of_service:
+            return UnavailableCause.OUT_OF_SERVICE
+        if consensus.engine.is_cut_off():
+            return UnavailableCause.NO_QUORUM
+        return UnavailableCause.CATCHING_UP if consensus.engine.is_behind() else None
+
+    def trail_stale_cause(self) -> UnavailableCause | None:
+        """Why this node's audit trail doesn't get the cluster's events; None if it does."""
+        is_stalled = self._consensus.observation.events.is_stalled()
+        return self.stale_cause() or (UnavailableCause.CATCHING_UP if is_stalled else None)
 
     def _is_fit(self) -> bool:
         consensus = self._consensus

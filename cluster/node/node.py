@@ -316,7 +316,7 @@ class Node:
         return TrailReader(
             self._opened.directory / DIRECTORY,
             lambda: self._consensus.state,
-            is_current=lambda: self._views.is_ready() and not self._events.trouble,
+            is_current=lambda: self._views.is_ready() and not self._events.is_stalled(),
         )
 
     def _make_console_service(self) -> ConsoleService:
@@ -353,7 +353,7 @@ class Node:
         app = AppService(self._gateway, passkeys, room, self._clock.wall_ms)
         phones = PhoneServicers(
             challenges,
-            ErrandsService(self._gateway, beginner, room, return_lease),
+            ErrandsService(self._gateway, beginner, room, return_lease, self._views.stale_cause),
             PhonesService(self._gateway, beginner, challenges),
             app,
             StoreAppService(self._gateway, app, self._hashes, self._clock.wall_ms),
@@ -512,7 +512,9 @@ class Node:
                 self._clock.wall_ms,
             ),
             health_servicer=self._health,
-            events=EventsService(self._trail, self._trail.pseudonym_of, node=self._options.name),
+            events=EventsService(
+                self._trail, self._trail.pseudonym_of, self._views.trail_stale_cause, node=self._options.name
+            ),
             backup=BackupService(self._gateway, self._backups),
             people=PeopleService(self._gateway, self._hashes, os.urandom),
             phones=self._phones,

@@ -4,6 +4,9 @@ from cluster.node.clock import NodeClock
 from cluster.node.consensus.members import Members
 from cluster.raft.disk_pace import DiskPace
 from cluster.raft.leadership_transfer import LeadershipTransfer
+from cluster.raft.status import StatusReader
+from cluster.services.audit.events import EventsService
+from cluster.services.challenges.jobs import ErrandsService
 from cluster.state.site.expired_profiles import renew_expired
 from connectors.ldap import open_connection
 from tests.mutants.credentials import editing
@@ -42,6 +45,41 @@ _ROWS = (
         ("revoked_root_is_renewed", renew_expired, " and not client.revoked_ms", ""),
         "state/test_join_codes.py::test_a_renewal_revives_nothing",
         "PERMISSION_DENIED",
+    ),
+    (
+        ("jobs_stay_at_a_stale_node", ErrandsService._go_on, "require_current(self._stale_cause)", "pass"),
+        "services/test_challenges.py::test_jobs_end_at_a_node_that_is_not_current",
+        "the connector stays at this node",
+    ),
+    (
+        ("stale_node_releases_the_lease", ErrandsService.Attend, " and self._stale_cause() is None", ""),
+        "services/test_challenges.py::test_a_connector_that_is_sent_away_keeps_its_lease_and_its_jobs",
+        "FAILED_PRECONDITION",
+    ),
+    (
+        ("events_stay_at_a_stale_node", EventsService._end_if_stale, "require_current(self._stale_cause)", "pass"),
+        "services/test_events.py::test_following_ends_at_a_node_that_is_not_current",
+        "the follower stays at this node",
+    ),
+    (
+        ("stale_node_answers_any_period", EventsService._may_lack_end_of_period, "not any(", "False and any("),
+        "services/test_events.py::test_a_node_that_is_not_current_refuses_a_period_that_it_may_not_have_whole",
+        "DID NOT RAISE",
+    ),
+    (
+        ("unheard_follower_is_current", StatusReader.is_behind, " or self.follower.is_stalled()", ""),
+        "raft/test_status.py::test_a_follower_that_lacks_one_entry_for_long_is_behind",
+        "it waits for the entry without a limit",
+    ),
+    (
+        ("ready_in_an_earlier_term", StatusReader._is_caught_up, "== self.core.term", "is not None"),
+        "raft/test_status.py::test_a_follower_has_caught_up_only_with_an_entry_of_the_current_term",
+        "it is ready with an old state",
+    ),
+    (
+        ("ready_before_the_first_commit", StatusReader._is_caught_up, " or applied_index < first_commit_index", ""),
+        "raft/test_status.py::test_a_follower_has_caught_up_only_with_what_was_committed_at_its_start",
+        "it is ready with an old state",
     ),
 )
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import threading
 from collections.abc import AsyncIterator
+from contextlib import aclosing
 from pathlib import Path
 from random import Random
 from typing import Any
@@ -13,7 +14,7 @@ import pytest
 
 from cluster.node.events.addresses import AddressKey
 from cluster.node.events.blocks import Block
-from cluster.services.audit.event_source import EventBatch, SourceClosed, Wanted
+from cluster.services.audit.event_source import EventBatch, GapRecord, SourceClosed, Wanted
 from cluster.state.core.pseudonyms import Pseudonyms
 from cluster.state.core.records import REQUEST_KEY_BYTES
 from cluster.state.core.results import Reason
@@ -54,6 +55,8 @@ async def test_a_damaged_line_is_left_out(written: Written) -> None:
     path = max(written.path.iterdir())
     path.write_bytes(path.read_bytes().replace(b'"index":3', b'"index":x'))
     assert await written.past() == [2, 4]
+    gaps = [gap async for batch in written.reader.read(Wanted(), limit=10, follow=False) for gap in batch.gaps]
+    assert gaps == [GapRecord(3, 4)]
 
 
 async def test_gaps_are_in_order_and_not_in_a_search_for_a_user(written: Written) -> None:
@@ -214,6 +217,50 @@ async def test_names_are_found_for_present_and_former_users_only(written: Writte
     assert await written.reader.names(asked) == {pseudonyms["alice"]: "alice", pseudonyms["bob"]: "bob"}
     driver.run(ForgetUser("bob"))
     assert await written.reader.names(asked) == {pseudonyms["alice"]: "alice"}
+
+
+async def test_a_new_user_has_a_name_at_once(written: Written) -> None:
+    """With 600 users, the pieces of the table have several each. A deleted user's name moves to another table."""
+    driver = written.driver
+    for number in range(600):
+        name = f"user-{number}"
+        driver.run(AddUser(name))
+        if number % 3 == 0:
+            driver.run(DeleteUser(name))
+        pseudonym = driver.state.pseudonyms.pseudonym_of(name)
+        assert await written.reader.names(frozenset({pseudonym})) == {pseudonym: name}, "a new user has no name"
+    everyone = frozenset(driver.state.pseudonyms.pseudonym_of(f"user-{number}") for number in range(600))
+    assert len(await written.reader.names(everyone)) == 600
+
+
+async def gaps_and_first_index(batches: AsyncIterator[EventBatch]) -> tuple[list[GapRecord], int]:
+    gaps: list[GapRecord] = []
+    while not (batch := await anext(batches)).events:
+        gaps += batch.gaps
+    return gaps, batch.events[0].index
+
+
+@pytest.mark.parametrize("is_following", [False, True])
+async def test_removed_files_are_a_gap(written: Written, is_following: bool) -> None:
+    written.write(sign_in())
+    wanted = Wanted(since_ms=NOW_MS)
+    async with aclosing(written.reader.read(wanted, limit=100, follow=is_following)) as batches:
+        if is_following:
+            assert await next_events(batches, 1) == [2]
+        written.write(*(sign_in() for _ in range(30)))
+        for path in sorted(written.path.iterdir())[:-2]:
+            path.unlink()
+        gaps, first_index = await gaps_and_first_index(batches)
+    assert gaps == [GapRecord(3 if is_following else 1, first_index - 1)], "events are missing without a gap"
+
+
+@pytest.mark.parametrize(("limit", "gaps", "first_index"), [(3, [GapRecord(5, 8)], 9), (7, [], 5)])
+async def test_a_follower_is_told_if_more_than_its_limit_has_happened_since_its_index(
+    written: Written, limit: int, gaps: list[GapRecord], first_index: int
+) -> None:
+    written.write(*(sign_in() for _ in range(10)))
+    async with aclosing(written.reader.read(Wanted(after_index=4), limit=limit, follow=True)) as batches:
+        assert await gaps_and_first_index(batches) == (gaps, first_index)
 
 
 def test_pseudonyms_use_the_key_of_the_current_state(tmp_path: Path) -> None:

@@ -15,7 +15,7 @@ from hypothesis import strategies as st
 from cluster.node.events.lines import Note
 from cluster.node.events.trail import TrailLimits, file_name
 from cluster.node.events.verification import files_of, verify
-from cluster.node.events.writer import EventWriter
+from cluster.node.events.writer import STALLED_S, EventWriter
 from cluster.state.core.results import Event
 from datastore.errors import StorageFailed
 from datastore.files import RealFiles
@@ -255,3 +255,24 @@ def test_a_defect_in_the_thread_is_reported(tmp_path: Path) -> None:
     events.start()
     apply(events, 2)
     assert reported.wait(20)
+
+
+def test_a_write_that_hangs_stalls_the_trail(monkeypatch: pytest.MonkeyPatch) -> None:
+    now_s = 0.0
+    is_writing, disk_works = threading.Event(), threading.Event()
+    events = writer(memory(), DIRECTORY, monotonic=lambda: now_s)
+
+    def hang(*, sync: bool) -> bool:
+        is_writing.set()
+        return disk_works.wait(30)
+
+    monkeypatch.setattr(events, "write_out", hang)
+    events.start()
+    apply(events, 2)
+    assert is_writing.wait(30)
+    assert not events.is_stalled()
+    now_s += STALLED_S + 1
+    assert events.is_stalled()
+    disk_works.set()
+    events.close()
+    assert not events.is_stalled()

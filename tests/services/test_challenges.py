@@ -4,11 +4,13 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import AsyncIterator
+from contextlib import suppress
 
 import grpc
 import pytest
 
 from cluster.services.challenges import jobs as jobs_module
+from cluster.services.core.node_interfaces import UnavailableCause
 from tests.support.services.direct_node import DirectNode
 from tests.support.services.running_server import RunningServer, field_of, reason_of
 from watchword.v1 import administration_pb2 as administration
@@ -205,6 +207,44 @@ async def test_everybody_who_waits_is_told_when_the_connector_dies(
     assert (await anext(free)).lease_free
     refused = await begin(phones, session=b"2" * 16)
     assert refused.advice == authentication.ADVICE_OTHER_METHOD, "no connector is at work"
+
+
+@pytest.mark.parametrize("is_holder", [True, False], ids=["holder", "standby"])
+async def test_jobs_end_at_a_node_that_is_not_current(
+    phones: RunningServer, node: DirectNode, monkeypatch: pytest.MonkeyPatch, is_holder: bool
+) -> None:
+    monkeypatch.setattr(jobs_module, "BEAT_S", 0.01)
+    lease = await acquire(phones, "voice")
+    request = errands.AttendRequest(lease=lease if is_holder else people_pb2.HeldLease(name="voice"))
+    stub = ErrandsStub(phones.channel("caller"))
+    call = stub.Attend(request, timeout=10)
+    await call.read()
+    index = node.state.position.index
+    await call.read()
+    node.stale_cause = UnavailableCause.CATCHING_UP
+    for stream in (call, stub.Attend(request, timeout=10)):
+        while not stream.done():
+            with suppress(grpc.aio.AioRpcError):
+                await stream.read()
+        assert await stream.code() is grpc.StatusCode.UNAVAILABLE, "the connector stays at this node"
+    assert node.state.position.index == index, "neither heartbeats nor the refusal need a log entry"
+
+
+async def test_a_connector_that_is_sent_away_keeps_its_lease_and_its_jobs(
+    phones: RunningServer, node: DirectNode, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(jobs_module, "BEAT_S", 0.01)
+    monkeypatch.setattr(jobs_module, "RENEWAL_S", 0.0)
+    lease = await acquire(phones, "voice")
+    await begin(phones)
+    attending = attend(phones, lease)
+    job = await anext(attending)
+    node.stale_cause = UnavailableCause.NO_QUORUM
+    with pytest.raises(grpc.aio.AioRpcError) as ended:
+        await anext(attending)
+    assert reason_of(ended.value) == "NO_QUORUM"
+    node.stale_cause = None
+    assert await anext(attend(phones, lease)) == job
 
 
 async def test_others_get_nothing_from_a_challenge(phones: RunningServer) -> None:

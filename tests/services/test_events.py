@@ -15,6 +15,7 @@ from grpc import aio
 from cluster.services import limits
 from cluster.services.audit.event_source import EventBatch, EventRecord, GapRecord, SourceClosed, Wanted
 from cluster.services.audit.events import EventsService
+from cluster.services.core.node_interfaces import UnavailableCause
 from cluster.state.core.records import Role
 from cluster.state.users.commands import AddUser
 from tests.support.services.certificates import Authority, client_uri
@@ -73,7 +74,7 @@ async def node() -> DirectNode:
 async def server(authority: Authority, trail: Trail, node: DirectNode) -> AsyncIterator[RunningServer]:
     def services(gate: Any, log: Any) -> Services:
         made = node.services(gate, log)
-        service = EventsService(trail, node.state.pseudonyms.pseudonym_of, write_s=0.3)
+        service = EventsService(trail, node.state.pseudonyms.pseudonym_of, lambda: node.stale_cause, write_s=0.3)
         return replace(made, events=service)
 
     async with run_server(authority, node.roles_of, services) as opened:
@@ -211,6 +212,48 @@ async def test_a_stopping_node_says_how_to_continue(server: RunningServer, trail
         await call.read()
     assert reason_of(refused.value) == "STOPPING"
     assert "after_index" in (refused.value.details() or "")
+
+
+async def test_following_ends_at_a_node_that_is_not_current(
+    server: RunningServer, trail: Trail, node: DirectNode
+) -> None:
+    trail.batches = [EventBatch([event(1)])]
+    call = stub(server).Read(MESSAGE(follow=True), timeout=10)
+    await call.read()
+    node.stale_cause = UnavailableCause.NO_QUORUM
+    # A new stream is refused before its first message, so that the client asks the next node.
+    for stream in (call, stub(server).Read(MESSAGE(follow=True), timeout=10)):
+        with pytest.raises(aio.AioRpcError) as ended:
+            await stream.read()
+        assert ended.value.code() is grpc.StatusCode.UNAVAILABLE, "the follower stays at this node"
+    assert len(await read(server, MESSAGE())) == 1, "a search needs no quorum"
+
+
+async def test_a_follower_of_only_new_events_does_not_move_unawares(
+    server: RunningServer, trail: Trail, node: DirectNode
+) -> None:
+    """Clients repeat a call that has had no message."""
+    call = stub(server).Read(MESSAGE(follow=True, only_new=True), timeout=10)
+    await call.initial_metadata()
+    while not trail.asked:  # noqa: ASYNC110 - the fake has no event for this
+        await asyncio.sleep(0.005)
+    node.stale_cause = UnavailableCause.NO_QUORUM
+    assert await call.read() == events_pb2.ReadEventsResponse()
+    with pytest.raises(aio.AioRpcError):
+        await call.read()
+
+
+async def test_a_node_that_is_not_current_refuses_a_period_that_it_may_not_have_whole(
+    server: RunningServer, trail: Trail, node: DirectNode
+) -> None:
+    node.stale_cause = UnavailableCause.CATCHING_UP
+    with pytest.raises(aio.AioRpcError) as refused:
+        await read(server, MESSAGE(until_ms=1_005))
+    assert reason_of(refused.value) == "CATCHING_UP"
+    assert trail.asked == [(Wanted(since_ms=1_005), 1, False)]
+    assert await read(server, MESSAGE(until_ms=1_005, whole_history=True)) == [], "this answer names what is missing"
+    trail.batches = [EventBatch([event(5)])]
+    assert await read(server, MESSAGE(until_ms=1_005)), "the node has a later event"
 
 
 async def test_a_client_that_does_not_read_is_disconnected(server: RunningServer, trail: Trail) -> None:

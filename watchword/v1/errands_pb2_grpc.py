@@ -56,7 +56,8 @@ class ErrandsServicer(object):
         Without an epoch, the stream ends with one message, `lease_free`, as soon as no connector holds the lease.
 
         An empty message is sent every 2 s, so that a connector notices when the node hangs. If the stream breaks, the node
-        releases the lease after 1.5 s without a renewal, so that another connector can take over.
+        releases the lease after 1.5 s without a renewal, so that another connector can take over. A node that is cut off or
+        falls behind ends the stream with UNAVAILABLE, and leaves the lease alone: attend at another node.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')

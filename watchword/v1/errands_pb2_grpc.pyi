@@ -44,7 +44,8 @@ class ErrandsStub:
     Without an epoch, the stream ends with one message, `lease_free`, as soon as no connector holds the lease.
 
     An empty message is sent every 2 s, so that a connector notices when the node hangs. If the stream breaks, the node
-    releases the lease after 1.5 s without a renewal, so that another connector can take over.
+    releases the lease after 1.5 s without a renewal, so that another connector can take over. A node that is cut off or
+    falls behind ends the stream with UNAVAILABLE, and leaves the lease alone: attend at another node.
     """
     Report: _grpc.UnaryUnaryMultiCallable[_errands_pb2.ReportRequest, _errands_pb2.ReportResponse]
     """Reports the outcome of a job. FAILED_PRECONDITION with LEASE_LOST if the lease epoch has ended; in that case, hang
@@ -61,7 +62,8 @@ class ErrandsAsyncStub(ErrandsStub):
     Without an epoch, the stream ends with one message, `lease_free`, as soon as no connector holds the lease.
 
     An empty message is sent every 2 s, so that a connector notices when the node hangs. If the stream breaks, the node
-    releases the lease after 1.5 s without a renewal, so that another connector can take over.
+    releases the lease after 1.5 s without a renewal, so that another connector can take over. A node that is cut off or
+    falls behind ends the stream with UNAVAILABLE, and leaves the lease alone: attend at another node.
     """
     Report: _aio.UnaryUnaryMultiCallable[_errands_pb2.ReportRequest, _errands_pb2.ReportResponse]  # type: ignore[assignment]
     """Reports the outcome of a job. FAILED_PRECONDITION with LEASE_LOST if the lease epoch has ended; in that case, hang
@@ -81,7 +83,8 @@ class ErrandsServicer(metaclass=_abc_1.ABCMeta):
         Without an epoch, the stream ends with one message, `lease_free`, as soon as no connector holds the lease.
 
         An empty message is sent every 2 s, so that a connector notices when the node hangs. If the stream breaks, the node
-        releases the lease after 1.5 s without a renewal, so that another connector can take over.
+        releases the lease after 1.5 s without a renewal, so that another connector can take over. A node that is cut off or
+        falls behind ends the stream with UNAVAILABLE, and leaves the lease alone: attend at another node.
         """
 
     @_abc_1.abstractmethod

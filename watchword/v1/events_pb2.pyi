@@ -4,8 +4,8 @@ isort:skip_file
 The audit trail: all sign-ins and all changes, each with the client that made the call.
 
 Every node writes its own trail from the replicated log, so you can ask any node. A trail has a gap if the node was
-down and received a snapshot instead of the missing log entries. Answers name these gaps. Reading works without a
-quorum.
+down and received a snapshot instead of the missing log entries. Answers name these gaps. Reading past events works
+without a quorum.
 """
 
 from collections import abc as _abc
@@ -72,7 +72,7 @@ class ReadEventsRequest(_message.Message):
     after_index: _builtins.int
     """Only events after this log index: to continue at another node after a stream has ended. Reset it to 0 when the
     metadata watchword-incarnation changes, and continue by `since_ms`: after a restore or a failover, indexes are used
-    again, so new events would be skipped without an error.
+    again, so new events would be skipped without an error. With `follow`, past events beyond `limit` are named as a gap.
     """
     address: _builtins.str
     """The user's source address, or a network such as 192.0.2.0/24. Nodes before release 0.5.0 find only the exact text of
@@ -354,8 +354,8 @@ class ReadEventsResponse(_message.Message):
 
     @_builtins.property
     def gaps(self) -> _containers.RepeatedCompositeFieldContainer[Global___EventGap]:
-        """Gaps between the events of the previous message and those of this one. Only for past events, and only if the filter
-        has no user and no kinds.
+        """Gaps between the events of the previous message and those of this one. Apart from the one that `after_index`
+        describes, they are named only if the filter has no user and no kinds.
         """
 
     @_builtins.property

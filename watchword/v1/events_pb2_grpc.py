@@ -46,8 +46,9 @@ class EventsServicer(object):
 
     def Read(self, request, context):
         """Returns the latest events that match the filter, oldest first. With `follow`, the call continues with new events
-        until the client ends it. It fails with UNAVAILABLE if the node stops, and with PERMISSION_DENIED if the client
-        loses its role.
+        until the client ends it. It fails with UNAVAILABLE if the node stops, is cut off or falls behind, and with
+        PERMISSION_DENIED if the client loses its role. Without `whole_history`, a node that is cut off or behind also
+        refuses a period whose `until_ms` is after its latest event.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')

@@ -4,8 +4,8 @@ isort:skip_file
 The audit trail: all sign-ins and all changes, each with the client that made the call.
 
 Every node writes its own trail from the replicated log, so you can ask any node. A trail has a gap if the node was
-down and received a snapshot instead of the missing log entries. Answers name these gaps. Reading works without a
-quorum.
+down and received a snapshot instead of the missing log entries. Answers name these gaps. Reading past events works
+without a quorum.
 """
 
 from collections import abc as _abc
@@ -38,8 +38,9 @@ class EventsStub:
     def __new__(cls, channel: _aio.Channel) -> EventsAsyncStub: ...
     Read: _grpc.UnaryStreamMultiCallable[_events_pb2.ReadEventsRequest, _events_pb2.ReadEventsResponse]
     """Returns the latest events that match the filter, oldest first. With `follow`, the call continues with new events
-    until the client ends it. It fails with UNAVAILABLE if the node stops, and with PERMISSION_DENIED if the client
-    loses its role.
+    until the client ends it. It fails with UNAVAILABLE if the node stops, is cut off or falls behind, and with
+    PERMISSION_DENIED if the client loses its role. Without `whole_history`, a node that is cut off or behind also
+    refuses a period whose `until_ms` is after its latest event.
     """
 
 @_typing.type_check_only
@@ -47,8 +48,9 @@ class EventsAsyncStub(EventsStub):
     def __init__(self, channel: _aio.Channel) -> None: ...
     Read: _aio.UnaryStreamMultiCallable[_events_pb2.ReadEventsRequest, _events_pb2.ReadEventsResponse]  # type: ignore[assignment]
     """Returns the latest events that match the filter, oldest first. With `follow`, the call continues with new events
-    until the client ends it. It fails with UNAVAILABLE if the node stops, and with PERMISSION_DENIED if the client
-    loses its role.
+    until the client ends it. It fails with UNAVAILABLE if the node stops, is cut off or falls behind, and with
+    PERMISSION_DENIED if the client loses its role. Without `whole_history`, a node that is cut off or behind also
+    refuses a period whose `until_ms` is after its latest event.
     """
 
 class EventsServicer(metaclass=_abc_1.ABCMeta):
@@ -59,8 +61,9 @@ class EventsServicer(metaclass=_abc_1.ABCMeta):
         context: _ServicerContext,
     ) -> _typing.Union[_abc.Iterator[_events_pb2.ReadEventsResponse], _abc.AsyncIterator[_events_pb2.ReadEventsResponse]]:
         """Returns the latest events that match the filter, oldest first. With `follow`, the call continues with new events
-        until the client ends it. It fails with UNAVAILABLE if the node stops, and with PERMISSION_DENIED if the client
-        loses its role.
+        until the client ends it. It fails with UNAVAILABLE if the node stops, is cut off or falls behind, and with
+        PERMISSION_DENIED if the client loses its role. Without `whole_history`, a node that is cut off or behind also
+        refuses a period whose `until_ms` is after its latest event.
         """
 
 def add_EventsServicer_to_server(servicer: EventsServicer, server: _typing.Union[_grpc.Server, _aio.Server]) -> None: ...

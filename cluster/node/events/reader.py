@@ -1,8 +1,7 @@
 """Reads this node's audit trail for Events and the console: past events with `pages.Search`, and new ones.
 
 Files are read in threads and in small pieces, so that the event loop goes on. Each client that follows the trail reads
-the files at its own speed, so a slow client costs no memory. To replace pseudonyms by names, the pseudonyms of all
-present users are computed.
+the files at its own speed, so a slow client costs no memory.
 """
 
 from __future__ import annotations
@@ -15,7 +14,6 @@ import time
 from collections.abc import AsyncGenerator, Callable, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
-from itertools import chain, islice
 from pathlib import Path
 from typing import Final
 
@@ -23,10 +21,11 @@ from cluster.node.events.addresses import AddressKey, key_of
 from cluster.node.events.blocks import TrailIndex
 from cluster.node.events.earlier_trails import TrailHistory
 from cluster.node.events.imported_trails import file_parts
-from cluster.node.events.lines import LINE_BYTES_MAX, Line, Note, peek
+from cluster.node.events.lines import LINE_BYTES_MAX, WHOLE, Line, Note, peek
 from cluster.node.events.pages import ReadContext, Search, match_line
 from cluster.node.events.scan import raw_lines
 from cluster.node.events.trail import file_name, number_of
+from cluster.node.events.user_names import UserNames
 from cluster.services.audit.event_source import (
     EventBatch,
     EventPage,
@@ -38,17 +37,12 @@ from cluster.services.audit.event_source import (
     Wanted,
 )
 from cluster.state.apply import State
-from cluster.state.core.copy_on_write import FrozenPieces
 from cluster.state.members.origins import origins_of
-from cluster.state.users import former_users
-from cluster.state.users.records import FORMER_USERS, USERS
 
 POLL_S: Final = 0.25
 PAUSE_S: Final = 0.001
 INDEX_PAUSE_S: Final = 0.004  # about as long as indexing a block takes
 PIECE_BYTES: Final = 128 * 1024  # a few milliseconds
-NAMES_A_SLICE: Final = 2_000
-NAMES_AGAIN_S: Final = 10.0
 BATCH_MAX: Final = 1_000
 
 
@@ -59,6 +53,7 @@ class _Cursor:
     key: AddressKey
     number: int
     offset: int
+    index: int = 0  # the log entry of the last line that was read; 0 if it is unknown
     abandoned: bool = False  # the call has ended
 
 
@@ -72,19 +67,16 @@ class TrailReader:
         self,
         directory: Path,
         state: Callable[[], State],
-        monotonic: Callable[[], float] = time.monotonic,
         *,
         is_current: Callable[[], bool] = lambda: True,
     ) -> None:
         self._directory = directory
         self._state = state
-        self._monotonic = monotonic
         self._is_current = is_current
         self._index = TrailIndex(directory)
         self._closed = False
         self._readers = 0
-        self._names: dict[bytes, bytes] = {}  # user names by pseudonym, kept while there are readers
-        self._named_at = float("-inf")
+        self._names = UserNames()  # kept while there are readers
 
     def pseudonym_of(self, user_id: str) -> str:
         """The pseudonym of a user, with the key in the current state: a node that joins has no key at first."""
@@ -99,7 +91,7 @@ class TrailReader:
         self._readers += 1
         try:
             if limit:
-                for batch in await self._read_past_events(wanted, limit, cursor):
+                for batch in await self._read_past_events(wanted, limit, cursor, follow=follow):
                     yield batch
             while follow:
                 if self._closed:
@@ -114,8 +106,7 @@ class TrailReader:
             cursor.abandoned = True
             self._readers -= 1
             if not self._readers:
-                self._names = {}
-                self._named_at = float("-inf")
+                self._names = UserNames()
 
     async def page(self, wanted: Wanted, before: EventPlace | None, limit: int, within_s: float) -> EventPage:
         return await asyncio.to_thread(self._make_history().page, wanted, before, limit, within_s)
@@ -125,22 +116,29 @@ class TrailReader:
         while part := await asyncio.to_thread(next, parts, None):
             yield part
 
-    async def _read_past_events(self, wanted: Wanted, limit: int, cursor: _Cursor) -> list[EventBatch]:
+    async def _read_past_events(self, wanted: Wanted, limit: int, cursor: _Cursor, *, follow: bool) -> list[EventBatch]:
         """The last `limit` events before `cursor`, oldest first, with the gaps among them."""
         notes: list[Line] = []
         reading = ReadContext(
             lambda: cursor.abandoned, (cursor.number, cursor.offset), notes if _wants_gaps(wanted) else None
         )
+        # A follower that continues after an index must learn if more events than its limit have occurred since.
+        searched = limit + 1 if follow and wanted.after_index else limit
+        lost: list[GapRecord] = []
         if wanted.whole_history:
-            page = await asyncio.to_thread(self._make_history(reading).page, wanted, None, limit, math.inf)
+            page = await asyncio.to_thread(self._make_history(reading).page, wanted, None, searched, math.inf)
         else:
             search = Search(self._directory, self._index.summaries, cursor.key, wanted, None, reading=reading)
-            page = await asyncio.to_thread(search.page, limit, math.inf)
-        events = page.events[::-1]
+            page = await asyncio.to_thread(search.page, searched, math.inf)
+            lost = _list_lost_entries(search, page, notes) if _wants_gaps(wanted) else []
+        events = page.events[:limit][::-1]
         after = page.older.entry - 1 if page.older and not page.older.earlier else wanted.after_index
-        gaps = self._list_gaps_since_origin([each for each in reversed(notes) if each.index > after])
+        noted = [GapRecord(each.from_index, each.index) for each in notes if each.index > after]
+        gaps = self._list_gaps_since_origin(sorted((*noted, *lost), key=_last_entry))
+        if len(page.events) > limit:
+            gaps.insert(0, GapRecord(wanted.after_index + 1, page.events[limit].index))
         present: list[EventRecord | GapRecord] = [each for each in events if not each.earlier]
-        batches = _group_into_batches(list(heapq.merge(present, gaps, key=_last_entry)))
+        batches = _group_into_batches(list(heapq.merge(gaps, present, key=_last_entry)))
         if wanted.whole_history:
             earlier = [event for event in events if event.earlier]
             batches.insert(0, EventBatch(earlier, missing=page.missing))
@@ -159,12 +157,12 @@ class TrailReader:
             reading,
         )
 
-    def _list_gaps_since_origin(self, notes: Sequence[Line]) -> list[GapRecord]:
+    def _list_gaps_since_origin(self, gaps: Sequence[GapRecord]) -> list[GapRecord]:
         """Limit gaps to this incarnation's own log entries. The node has not missed those from before it began."""
         state = self._state()
         origin = origins_of(state).get(state.identity.incarnation_counter)
         first = origin.index + 1 if origin else 0
-        return [GapRecord(max(each.from_index, first), each.index) for each in notes if each.index >= first]
+        return [GapRecord(max(gap.from_index, first), gap.to_index) for gap in gaps if gap.to_index >= first]
 
     async def update_index(self) -> None:
         work = self._index.refresh(key_of(self._state()))
@@ -172,23 +170,8 @@ class TrailReader:
             while await asyncio.to_thread(next, work, None):  # noqa: ASYNC110 - a pause for sign-ins
                 await asyncio.sleep(INDEX_PAUSE_S)
 
-    # Names
-
     async def names(self, pseudonyms: frozenset[str]) -> dict[str, str]:
-        wanted = {bytes.fromhex(pseudonym): pseudonym for pseudonym in pseudonyms if _is_hex(pseudonym)}
-        if not wanted.keys() <= self._names.keys() and self._monotonic() - self._named_at >= NAMES_AGAIN_S:
-            state = self._state()
-            tables = state.snapshot().tables  # the thread needs a snapshot; copying a million names is slow
-            users = (*tables[FORMER_USERS.name], *tables[USERS.name])
-            self._names = await asyncio.to_thread(_index_names_by_digest, users, state.pseudonyms.digest)
-            self._named_at = self._monotonic()
-        resolved = ((text, self._names.get(digest)) for digest, text in wanted.items())
-        # Resolve only current or former users: an unknown name typed at sign-in may be anything, even a password.
-        return {
-            text: key.decode()
-            for text, key in resolved
-            if key is not None and former_users.is_named(self._state(), key)
-        }
+        return await self._names.find(self._state(), pseudonyms)
 
     # In threads
 
@@ -205,7 +188,9 @@ class TrailReader:
             size = file.seek(0, os.SEEK_END)
             begin = file.seek(max(0, size - LINE_BYTES_MAX))
             tail = file.read(LINE_BYTES_MAX)
-            return _Cursor(key, numbers[-1], begin + tail.rfind(b"\n") + 1)
+        lines, line_end, _ = tail.rpartition(b"\n")
+        last = peek(lines.rpartition(b"\n")[2])
+        return _Cursor(key, numbers[-1], begin + len(lines) + len(line_end), last.index if last else 0)
 
     def _read_new_events(self, wanted: Wanted, cursor: _Cursor) -> list[EventBatch]:
         """Return the events after `cursor`, and advance it."""
@@ -240,8 +225,10 @@ class TrailReader:
                 cursor.offset = raw.end
                 if needle not in raw.data or (line := peek(raw.data)) is None:
                     continue
-                if line.kind == Note.GAP and _wants_gaps(wanted) and line.index > wanted.after_index:
-                    records.append(GapRecord(line.from_index, line.index))
+                gap = _find_gap(line, cursor.index)
+                cursor.index = line.index
+                if gap is not None and _wants_gaps(wanted) and gap.to_index > wanted.after_index:
+                    records.append(gap)
                 elif record := match_line(line, raw.data, wanted, cursor.key):
                     records.append(record)
         finally:
@@ -252,6 +239,25 @@ class TrailReader:
 def _wants_gaps(wanted: Wanted) -> bool:
     """Whether the answer names gaps between its events, as events.proto describes."""
     return not wanted.pseudonym and not wanted.kinds
+
+
+def _find_gap(line: Line, previous_index: int) -> GapRecord | None:
+    """The gap that a line reveals. A file begins at a later entry if its predecessor was removed before it was read."""
+    if line.kind == Note.GAP:
+        return GapRecord(line.from_index, line.index)
+    if line.kind == Note.BEGIN and 0 < previous_index < line.index:
+        return GapRecord(previous_index + 1, line.index)
+    return None
+
+
+def _list_lost_entries(search: Search, page: EventPage, notes: Sequence[Line]) -> list[GapRecord]:
+    """The gaps of a page that no line notes: those of removed files and damaged lines."""
+    skipped = {WHOLE, *(note.index for note in notes)}  # WHOLE is an open end
+    return [
+        GapRecord(min(search.entry_before(missing) + 1, missing.to_index), missing.to_index)
+        for missing in page.missing
+        if missing.to_index not in skipped
+    ]
 
 
 def _last_entry(record: EventRecord | GapRecord) -> int:
@@ -283,21 +289,3 @@ def _group_into_batches(records: Sequence[EventRecord | GapRecord]) -> list[Even
     if events:
         batches.append(EventBatch(events))
     return batches
-
-
-def _index_names_by_digest(users: FrozenPieces, digest: Callable[[bytes], bytes]) -> dict[bytes, bytes]:
-    """The names of these users by the digests of their pseudonyms. It pauses often, so call it in a thread."""
-    names: dict[bytes, bytes] = {}
-    keys = chain.from_iterable(users)
-    while batch := list(islice(keys, NAMES_A_SLICE)):
-        names.update((digest(key), key) for key in batch)
-        time.sleep(PAUSE_S)
-    return names
-
-
-def _is_hex(text: str) -> bool:
-    try:
-        bytes.fromhex(text)
-    except ValueError:
-        return False
-    return True

@@ -32,6 +32,7 @@ SYNC_S: Final = 1.0
 RETRY_S: Final = 0.5
 RETRY_S_MAX: Final = 16.0
 LOGGED_AGAIN_S: Final = 60.0
+STALLED_S: Final = 5.0
 
 
 class _Item(Protocol):
@@ -120,6 +121,7 @@ class EventWriter:
         self._settled = 0  # those of them that are durable
         self.lines_written = 0
         self.trouble = ""  # why the trail can't be written at the moment
+        self._writing_since: float | None = None  # while the thread is in `write_out`
         self._thread = threading.Thread(target=self._run, name="events", daemon=True)
 
     def start(self) -> None:
@@ -136,6 +138,11 @@ class EventWriter:
     @property
     def durable_index(self) -> int:
         return self._durable.entry
+
+    def is_stalled(self) -> bool:
+        """Whether new events don't reach the files, because the disk has failed or hangs."""
+        since = self._writing_since
+        return bool(self.trouble) or (since is not None and self._monotonic() - since > STALLED_S)
 
     def on_entry_applied(
         self,
@@ -204,7 +211,10 @@ class EventWriter:
                 self._wake.wait(SYNC_S)
                 self._wake.clear()
                 self._closing.wait(self._gather_s)
-                if not self.write_out(sync=self._is_sync_due()):
+                self._writing_since = self._monotonic()
+                is_written = self.write_out(sync=self._is_sync_due())
+                self._writing_since = None
+                if not is_written:
                     self._closing.wait(self._retry_s)
             self.write_out(sync=True)
         except Exception as error:  # noqa: BLE001 - without the thread nothing would write the trail any more

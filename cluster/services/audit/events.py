@@ -22,6 +22,7 @@ from cluster.services.audit.event_source import (
     Wanted,
 )
 from cluster.services.core import fields
+from cluster.services.core.followed_streams import StaleCause, require_current
 from cluster.services.core.gate import current_caller
 from cluster.services.errors import CallError, ErrorKind, invalid
 from cluster.state.core.event_kinds import EVENT_KINDS
@@ -45,12 +46,14 @@ class EventsService(events_pb2_grpc.EventsServicer):
         self,
         source: EventSource,
         pseudonym: Callable[[str], str],
+        stale_cause: StaleCause = lambda: None,
         *,
         node: str = "",
         write_s: float = limits.DOWNLOAD_WRITE_S_MAX,
     ) -> None:
         self._source = source
         self._pseudonym = pseudonym
+        self._stale_cause = stale_cause
         self._node = node
         self._write_s = write_s
 
@@ -62,6 +65,8 @@ class EventsService(events_pb2_grpc.EventsServicer):
             return
         wanted = wanted_events(request, self._pseudonym)
         limit = fields.check_range("limit", request.limit or limits.EVENTS_DEFAULT, 1, limits.EVENTS_MAX)
+        if request.follow or await self._may_lack_end_of_period(wanted):
+            require_current(self._stale_cause)
         caller = current_caller()
         batches = self._source.read(wanted, limit=0 if request.only_new else limit, follow=request.follow)
         try:
@@ -70,9 +75,27 @@ class EventsService(events_pb2_grpc.EventsServicer):
                     # If the client's role was revoked, the stream ends, even while there are no events.
                     caller.authorize()
                     await self._send(batch, context)
+                    if request.follow:
+                        await self._end_if_stale(request, context)
         except SourceClosed:
             advice = "continue at another node, with the last index as after_index"
             raise CallError(ErrorKind.STOPPING, advice=advice) from None
+
+    async def _may_lack_end_of_period(self, wanted: Wanted) -> bool:
+        """Whether the answer may lack the period's last events without saying so. A reader would then skip them."""
+        if not wanted.until_ms or wanted.whole_history or self._stale_cause() is None:
+            return False
+        later = [batch async for batch in self._source.read(Wanted(since_ms=wanted.until_ms), limit=1, follow=False)]
+        return not any(batch.events for batch in later)
+
+    async def _end_if_stale(self, request: events_pb2.ReadEventsRequest, context: Context) -> None:
+        try:
+            require_current(self._stale_cause)
+        except CallError:
+            if request.only_new:
+                # Clients repeat a call that has had no message. That would skip the events since this node fell behind.
+                await self._write(context, events_pb2.ReadEventsResponse())
+            raise
 
     async def _send_files(self, context: Context) -> None:
         async with aclosing(self._source.files()) as parts:

@@ -13,6 +13,7 @@ from cluster.services import limits
 from cluster.services.challenges.challenges import Beginner, challenge_id
 from cluster.services.challenges.waiting_room import WaitingRoom, Watch
 from cluster.services.core import fields
+from cluster.services.core.followed_streams import StaleCause, require_current
 from cluster.services.core.gate import current_caller
 from cluster.services.core.state_gateway import StateGateway
 from cluster.services.errors import CallError, ErrorKind, invalid
@@ -49,11 +50,19 @@ _encode: Final = msgspec.msgpack.Encoder().encode
 
 
 class ErrandsService(errands_pb2_grpc.ErrandsServicer):
-    def __init__(self, gateway: StateGateway, beginner: Beginner, room: WaitingRoom, return_lease: ReturnLease) -> None:
+    def __init__(
+        self,
+        gateway: StateGateway,
+        beginner: Beginner,
+        room: WaitingRoom,
+        return_lease: ReturnLease,
+        stale_cause: StaleCause,
+    ) -> None:
         self._gateway = gateway
         self._beginner = beginner
         self._room = room
         self._return_lease = return_lease
+        self._stale_cause = stale_cause
         self._attending: dict[tuple[str, int], int] = {}  # the number of streams of each lease and epoch
         self._returning: set[asyncio.Task[None]] = set()
 
@@ -63,6 +72,7 @@ class ErrandsService(errands_pb2_grpc.ErrandsServicer):
         name = fields.lease_name(request.lease.name)
         if name not in LEASE_OF.values():
             raise invalid("lease.name", f"must be {' or '.join(sorted(LEASE_OF.values()))}")
+        require_current(self._stale_cause)
         await self._gateway.read_latest_state(context)
         if not request.lease.epoch:
             await self._wait_until_free(name, context)
@@ -76,7 +86,8 @@ class ErrandsService(errands_pb2_grpc.ErrandsServicer):
             self._attending[held] -= 1
             if not self._attending[held]:
                 del self._attending[held]
-                if not self._room.closed:
+                # A connector that this node has sent away keeps its lease, and with it the jobs that wait.
+                if not self._room.closed and self._stale_cause() is None:
                     task = asyncio.get_running_loop().create_task(self._give_back(*held))
                     self._returning.add(task)
                     task.add_done_callback(self._returning.discard)
@@ -121,6 +132,7 @@ class ErrandsService(errands_pb2_grpc.ErrandsServicer):
         current_caller().authorize()
         if self._room.closed:
             raise CallError(ErrorKind.STOPPING, advice="attend at another node, and renew the lease at once")
+        require_current(self._stale_cause)
         try:
             async with asyncio.timeout(limits.STREAM_WRITE_S_MAX):
                 await context.write(job)

@@ -20,7 +20,7 @@ from cluster.services.challenges.waiting_room import WaitingRoom
 from cluster.services.clients.failed_servers import StatusWithReports
 from cluster.services.clients.leases import lease_message
 from cluster.services.core.gate import Gate
-from cluster.services.core.node_interfaces import Unavailable
+from cluster.services.core.node_interfaces import Unavailable, UnavailableCause
 from cluster.services.core.state_gateway import StateGateway
 from cluster.services.members.cluster import ClusterService
 from cluster.services.members.membership import Hosting
@@ -101,6 +101,7 @@ class DirectNode:
         self.events: list[EventRecord] = []
         self.room = WaitingRoom()
         self.is_cut_off = False
+        self.stale_cause: UnavailableCause | None = None
 
     async def propose(self, command: bytes, timeout_s: float, client: str = "") -> Result:
         self.timeouts.append(timeout_s)
@@ -211,7 +212,7 @@ class DirectNode:
         app = AppService(gateway, self.passkeys(gateway), self.room, lambda: self.now_ms)
         return PhoneServicers(
             challenges,
-            ErrandsService(gateway, beginner, self.room, self._return_lease),
+            ErrandsService(gateway, beginner, self.room, self._return_lease, lambda: self.stale_cause),
             PhonesService(gateway, beginner, challenges),
             app,
             StoreAppService(gateway, app, self.hashes, lambda: self.now_ms),
