@@ -5,6 +5,9 @@ its own, and pass them through the same interceptors. Each stays with its call, 
 iteration, and so to the delay of other calls.
 
 Only this module uses private names of grpcio, and any release may change them. So a node first calls `find_failure`.
+
+The takers decode nothing that a client sends: their methods are fixed, and gRPC's core matches them. They also own no
+memory that the core writes to: grpcio keeps that alive until the core has finished, even if a taker is canceled.
 """
 
 # ruff: noqa: SLF001
