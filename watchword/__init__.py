@@ -6,6 +6,7 @@
         accepted = client.verify(user, passcode).accepted
 
 - `Client` calls a cluster from asyncio, and `BlockingClient` from other programs.
+- `EventFollower` follows the audit trail from node to node.
 - `load_profile` reads the file that names the cluster's nodes and the client's certificate.
 - `WatchwordError` is the base class of the exceptions that calls raise.
 - `watchword.v1` has the messages of the contract, generated from `proto/`.
@@ -24,6 +25,8 @@ __all__ = [
     "Challenge",
     "Client",
     "CredentialsError",
+    "EventFollower",
+    "EventPosition",
     "FailedPrecondition",
     "InvalidArgument",
     "NoAnswerInTime",
@@ -53,6 +56,8 @@ _MODULES = {
     "BlockingClient": "watchword.blocking",
     "Challenge": "watchword.challenge",
     "Client": "watchword.client",
+    "EventFollower": "watchword.event_follower",
+    "EventPosition": "watchword.event_follower",
     "Profile": "watchword.profile",
     "Requirement": "watchword.access",
     "Verification": "watchword.verification",
@@ -83,6 +88,7 @@ if TYPE_CHECKING:
         UnsupportedRuntime,
         WatchwordError,
     )
+    from watchword.event_follower import EventFollower, EventPosition
     from watchword.profile import Profile, load_profile
     from watchword.v1.administration_pb2 import TOKEN_TYPE_HOTP, TOKEN_TYPE_TOTP
     from watchword.verification import Verification

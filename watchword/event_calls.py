@@ -15,8 +15,8 @@ class EventCalls(Calls):
     async def read_events(self, request: events.ReadEventsRequest) -> AsyncGenerator[events.ReadEventsResponse, None]:
         """Read events of the first node that answers; proto/watchword/v1/events.proto describes the messages.
 
-        If that node stops, this raises an error. To continue at another node, set `request.after_index`, but reset
-        it after a restore or a failover. Without `follow`, reading takes at most READ_S: a node searches
+        If that node stops, or falls behind while it is followed, this raises `Unavailable`. `EventFollower` then goes
+        on at another node. Without `follow`, reading takes at most READ_S: a node searches
         some 300 MB a second by user or kind.
         """
         timeout_s = None if request.follow else READ_S

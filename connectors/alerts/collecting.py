@@ -15,7 +15,7 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from connectors.alerts.messages import LOCKOUT, RESOLVED, Alert
-from connectors.syslog.trail import Place
+from watchword.event_follower import EventPosition
 
 HOUR_MS: Final = 3_600_000
 LISTED_MAX: Final = 20  # events of one kind in a message; the others are only counted
@@ -26,7 +26,7 @@ Topic = Literal["problems", "events", "lockouts"]
 class Delivered(Struct, frozen=True):
     """What a channel has received. The cluster stores it for the next machine that sends."""
 
-    place: Place  # all events up to here
+    place: EventPosition  # all events up to here
     problems: dict[str, Alert] = {}
     messages: tuple[tuple[int, Topic], ...] = ()  # of the last hour, each with its time
 
@@ -52,7 +52,7 @@ class Batch:
     changes: Mapping[str, Alert]
     listed: list[Alert]
     counts: Counter[str]
-    place: Place
+    place: EventPosition
 
     def alerts(self) -> list[Alert]:
         others = self.counts - Counter(each.kind for each in self.listed)
@@ -86,7 +86,13 @@ class Collector:
         self.delivered = replace(stored, problems=stored.problems | own)
         self.rewind()
 
-    def see_event(self, place: Place, alert: Alert | None, now_ms: int) -> None:
+    def begin_by(self, place: EventPosition) -> None:
+        """Go back to this place if it is earlier, because the first one came from a clock that may be ahead."""
+        if place < self.place:
+            self.place = place
+            self.delivered = replace(self.delivered, place=place)
+
+    def see_event(self, place: EventPosition, alert: Alert | None, now_ms: int) -> None:
         """Note an event of the audit trail, unless this channel has had it. Most events have no alert."""
         if place <= self.place:
             return

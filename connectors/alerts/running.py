@@ -25,9 +25,9 @@ from connectors.certificates import cluster_client
 from connectors.lease import always_under_lease
 from connectors.outgoing import Failover
 from connectors.reporting import report_in_background
-from connectors.syslog.trail import Place, Trail
 from watchword.client import Client
 from watchword.errors import FailedPrecondition, Unavailable, WatchwordError
+from watchword.event_follower import EventFollower, EventPosition, find_start
 from watchword.problems import NO_QUORUM, NODE_AWAY, UNKNOWN, id_of, line_of, needs_attention, severity_of
 from watchword.v1.events_pb2 import EventGap
 from watchword.v1.people_pb2 import HeldLease
@@ -68,7 +68,7 @@ class Alerter:
         self._log = log
         self._wall_ms = wall_ms
         options = configuration.options
-        nothing = Delivered(Place(wall_ms()))
+        nothing = Delivered(EventPosition(wall_ms()))
         self._collectors = {
             name: Collector(nothing, options.collect_s * 1000, options.per_hour) for name in configuration.channels
         }
@@ -211,16 +211,20 @@ class Alerter:
                 collector.rewind()
 
     async def _read(self) -> None:
-        trail = Trail(self._client, min(each.place for each in self._collectors.values()))
         with suppress(Unavailable):
-            async for event in trail.events(self._wall_ms()):
+            for collector in self._collectors.values():
+                collector.begin_by(await find_start(self._client, collector.place))
+            follower = EventFollower(self._client, min(each.place for each in self._collectors.values()))
+            async for event in follower.events():
                 alert: Alert | None
                 if isinstance(event, EventGap):
-                    place = Place(trail.place.at_ms, event.to_index)
+                    place = EventPosition(follower.position.at_ms, event.to_index)
                     entries = f"log entries {event.from_index} to {event.to_index}"
-                    alert = Alert(GAP, f"{entries} were not checked for alerts, because the node was offline then")
+                    alert = Alert(
+                        GAP, f"{entries} were not checked for alerts, because the node's audit trail lacks them"
+                    )
                 else:
-                    place = trail.place
+                    place = follower.position
                     alert = alert_of(event) if causes_alert(event.kind, event.subject) else None
                 for collector in self._collectors.values():
                     collector.see_event(place, alert, self._wall_ms())

@@ -22,11 +22,12 @@ from connectors.certificates import cluster_client
 from connectors.errors import ConfigurationError
 from connectors.outgoing import Failover, problem_of
 from connectors.reporting import report_in_background
+from connectors.syslog.checkpoint import CheckpointWriter, load_checkpoint, store_checkpoint
 from connectors.syslog.configuration import Configuration
 from connectors.syslog.message import event_message, frame_message, gap_message
-from connectors.syslog.trail import Place, Trail
 from watchword.client import Client
 from watchword.errors import Unavailable
+from watchword.event_follower import EventFollower, EventPosition, find_start
 from watchword.v1.events_pb2 import EventGap
 
 SETTLED_S: Final = 5.0
@@ -51,17 +52,18 @@ async def run(configuration: Configuration, log: FilteringBoundLogger) -> NoRetu
     """Send events until canceled. Raises errors that a retry can't fix, such as NotAllowed."""
     path = configuration.checkpoint
     try:
-        sent = Place.load(path) or Place(time.time_ns() // 1_000_000)
-        sent.store(path)
+        sent = load_checkpoint(path) or EventPosition(time.time_ns() // 1_000_000)
+        store_checkpoint(path, sent)
     except (OSError, ValueError) as error:
         raise ConfigurationError(
             f"{path} can't be used as checkpoint",
             advice="the connector must be able to write there; without the file it begins with new events",
         ) from error
+    checkpoint = CheckpointWriter(path, sent)
     server = Failover([configuration.options.server], "syslog")
     async with cluster_client(configuration.profile) as client, report_in_background(client):
         while True:
-            forwarding = Forwarding(client, configuration, log, sent, server)
+            forwarding = Forwarding(client, configuration, log, sent, checkpoint, server)
             try:
                 await forwarding.run()
             except (Unavailable, OSError) as error:  # TimeoutError and ssl.SSLError are OSErrors
@@ -79,7 +81,8 @@ class Forwarding:
         client: Client,
         configuration: Configuration,
         log: FilteringBoundLogger,
-        sent: Place,
+        sent: EventPosition,
+        checkpoint: CheckpointWriter,
         server: Failover[str],
         *,
         monotonic: Callable[[], float] = time.monotonic,
@@ -88,12 +91,13 @@ class Forwarding:
         self._configuration = configuration
         self._log = log
         self.sent = sent
+        self._checkpoint = checkpoint
         self._server = server
         self._monotonic = monotonic
         self._written = 0  # bytes, before encryption
         # the value of `_written` after each event, with its position
-        self._unacknowledged: deque[tuple[int, Place]] = deque()
-        self._settling: deque[tuple[float, Place]] = deque()
+        self._unacknowledged: deque[tuple[int, EventPosition]] = deque()
+        self._settling: deque[tuple[float, EventPosition]] = deque()
         self._has_worked = False
 
     def record_failure(self, error: Unavailable | OSError) -> str:
@@ -120,8 +124,10 @@ class Forwarding:
         return f"{problem}; if it requires a client certificate, set certificate and key"
 
     async def run(self) -> NoReturn:
-        """Raises Unavailable or OSError when the connection or the node is lost."""
+        """Raises Unavailable or OSError when the connection is lost, or no node is current."""
         where = self._configuration
+        self.sent = await find_start(self._client, self.sent)
+        self._checkpoint.update(self.sent)
         async with asyncio.timeout(where.options.timeout_s):
             reader, writer = await asyncio.open_connection(where.host, where.port, ssl=where.tls)
         self._log.info("syslog_connected")
@@ -141,19 +147,22 @@ class Forwarding:
     async def _send(self, writer: asyncio.StreamWriter) -> None:
         options = self._configuration.options
         name = self._configuration.host_name
-        trail = Trail(self._client, self.sent)
-        async for event in trail.events(time.time_ns() // 1_000_000):
+        follower = EventFollower(self._client, self.sent, self._on_interrupted)
+        async for event in follower.events():
             if isinstance(event, EventGap):
                 self._log.warning("events_missing", from_index=event.from_index, to_index=event.to_index)
-                message = frame_message(gap_message(event, trail.place.at_ms, name), options.framing)
+                message = frame_message(gap_message(event, follower.position.at_ms, name), options.framing)
             else:
                 message = frame_message(event_message(event, name, names=options.names), options.framing)
             writer.write(message)
             self._written += len(message)
             async with asyncio.timeout(options.timeout_s):
                 await writer.drain()
-            self._unacknowledged.append((self._written, trail.place))
+            self._unacknowledged.append((self._written, follower.position))
         raise TrailEnded("the node has ended the audit trail's stream")
+
+    def _on_interrupted(self, error: Unavailable) -> None:
+        self._log.warning("events_interrupted", reason=error.reason)
 
     async def _settle(self, writer: asyncio.StreamWriter) -> None:
         """Keep the checkpoint up to date. Raises TimeoutError if the server stops accepting events."""
@@ -177,7 +186,7 @@ class Forwarding:
                 self.sent = self._settling.popleft()[1]
             if self.sent != before:
                 self._has_worked = True
-                self.sent.store(self._configuration.checkpoint)
+            self._checkpoint.update(self.sent)
             if self._has_worked or (not self._written and now_s >= accepted_s):
                 self._server.record_answer(self._configuration.options.server)
 

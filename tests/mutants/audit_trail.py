@@ -8,7 +8,7 @@ import pytest
 import typer
 
 from cluster.node.consensus import observation
-from cluster.node.events import addresses, earlier_trails, pages, verification
+from cluster.node.events import addresses, earlier_trails, pages, reader, user_names, verification
 from cluster.node.restore import period_replay
 from cluster.state.core import event_details, features
 from cluster.state.staff import console
@@ -18,6 +18,7 @@ from tests.raft.remedies import replacing
 from tools.audit import from_backups, tracing
 from tools.nodes import last_trail
 from tools.restore import preparation
+from watchword import event_follower
 
 
 def ignore_chain_values_from_elsewhere(patch: pytest.MonkeyPatch) -> None:
@@ -149,6 +150,30 @@ AUDIT_TRAIL: tuple[Mutant, ...] = (
         ignore_chain_values_from_elsewhere,
         "tools/test_events.py::test_a_chain_value_from_elsewhere_reveals_a_rewritten_trail",
         "the rewritten trail passes",
+    ),
+    _row(
+        "follow_from_a_shortened_answer",
+        editing(event_follower.EventFollower._follow, "if first > before:", "if False:"),
+        "client/test_event_follower.py::test_a_long_backlog_arrives",
+        "events were skipped",
+    ),
+    _row(
+        "begin_by_the_readers_clock",
+        editing(event_follower.find_start, "min([position, *latest[-1:]])", "position"),
+        "client/test_event_follower.py::test_a_clock_that_is_ahead_skips_no_event",
+        "it waits for its own clock",
+    ),
+    _row(
+        "index_names_only_once",
+        editing(user_names.UserNames.find, "if any(", "if not self._names and any("),
+        "node/test_event_reader.py::test_a_new_user_has_a_name_at_once",
+        "a new user has no name",
+    ),
+    _row(
+        "hide_removed_files_from_a_follower",
+        editing(reader._find_gap, "0 < previous_index < line.index", "False"),
+        "node/test_event_reader.py::test_removed_files_are_a_gap",
+        "events are missing without a gap",
     ),
     Mutant(
         "block_for_no_time_by_default",

@@ -89,7 +89,7 @@ class Node(DirectNode):
     def __init__(self, state, clock):
         self.clock, self.entries, self.base_index = clock, [], state.position.index
         super().__init__(state)
-        self.trail, self.problems = asyncio.Queue(), Problems(clock.wall_ms)
+        self.trail, self.has_events, self.problems = [], asyncio.Event(), Problems(clock.wall_ms)
         consensus = SimpleNamespace(
             state=state,
             clock=clock,
@@ -114,7 +114,8 @@ class Node(DirectNode):
         self.entries.append(JournalEntry(pack_groups(self.now_ms, [Group(bytes(16), payload)]), index, 1))
         ((result,),) = self.state.apply(index, 1, self.now_ms, [payload])
         for number, each in enumerate(result.events):
-            self.trail.put_nowait(AuditEvent(kind=each.kind, at_ms=self.now_ms, index=index, number=number))
+            self.trail.append(AuditEvent(kind=each.kind, at_ms=self.now_ms, index=index, number=number))
+            self.has_events.set()
         return result
 
     async def propose(self, command, _timeout_s, _client=""):
@@ -154,8 +155,16 @@ class DirectClient(Client):
         return {"": self._node.cluster_status()}
 
     async def read_events(self, request):
+        trail, until_ms = self._node.trail, request.until_ms or 1 << 62
+        read = len(trail)
+        past = [each for each in trail if request.since_ms <= each.at_ms < until_ms]
+        yield ReadEventsResponse(events=past[-request.limit :])
         while request.follow:
-            yield ReadEventsResponse(events=[await self._node.trail.get()])
+            if read == len(trail):
+                self._node.has_events.clear()
+                await self._node.has_events.wait()
+            new, read = trail[read:], len(trail)
+            yield ReadEventsResponse(events=new)
 
 
 class Stub:

@@ -41,6 +41,11 @@ ANSWER = [
 ]
 
 
+@pytest.fixture
+def _short_timeout(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("watchword.client.TIMEOUT_S", 0.2)
+
+
 def test_tail_prints_a_line_for_each_event_without_control_characters(watchword: Run, node: FakeNode) -> None:
     node.answers["Read"] = list(ANSWER)
     code, out, err = watchword("events", "tail")
@@ -55,17 +60,41 @@ def test_tail_prints_a_line_for_each_event_without_control_characters(watchword:
     assert (request.limit, request.follow, request.only_new) == (20, False, False)
 
 
-def test_tail_follows_and_prints_json(watchword: Run, node: FakeNode) -> None:
-    node.answers["Read"] = [*ANSWER, CallError(ErrorKind.STOPPING)]
-    code, out, err = watchword("events", "tail", "--follow", "--lines", "0", "--json")
-    assert code == 3
-    assert json.loads(err)["error"] == "STOPPING"
+@pytest.mark.usefixtures("_short_timeout")
+def test_tail_follows_after_the_latest_event_and_prints_json(watchword: Run, node: FakeNode) -> None:
+    """The first node that it follows falls behind, and then no node has a quorum for a while."""
+    gap = events.EventGap(from_index=10, to_index=11)
+    nameless = events.AuditEvent(index=12, at_ms=SIGN_IN.at_ms + 1, kind="verify", pseudonym="cd" * 16)
+    later = events.AuditEvent(index=13, at_ms=SIGN_IN.at_ms + 2, kind="verify", user_id="bob")
+    response, no_quorum = events.ReadEventsResponse, CallError(ErrorKind.NO_QUORUM)
+    answers = [
+        [response(events=[SIGN_IN])],
+        [response(events=[SIGN_IN]), response(gaps=[gap], events=[nameless]), no_quorum],
+        *[[no_quorum]] * 10,
+        [response(events=[nameless, later])],
+    ]
+
+    class ByRequest(dict):  # type: ignore[type-arg]
+        def __missing__(self, method: str) -> object:
+            return answers[len(node.asked(method)) - 1]
+
+    node.answers = ByRequest(node.answers)
+    code, out, _ = watchword("events", "tail", "--follow", "--lines", "0", "--json")
+    assert code == 0
     printed = [json.loads(line) for line in out.splitlines()]
-    assert [each["kind"] for each in printed] == ["verify", "verify", "gap", "settings_changed"]
-    assert printed[0]["user_id"] == "alice"
-    assert printed[1]["user_id"] is None
-    (request,) = node.asked("Read")
-    assert (request.follow, request.only_new) == (True, True)
+    assert [(each["kind"], each.get("user_id")) for each in printed] == [
+        ("gap", None),
+        ("verify", None),
+        ("verify", "bob"),
+    ]
+    assert (node.asked("Read")[-1].follow, node.asked("Read")[-1].since_ms) == (True, nameless.at_ms)
+
+
+@pytest.mark.usefixtures("_short_timeout")
+def test_tail_ends_with_the_error_of_the_last_node(watchword: Run, node: FakeNode) -> None:
+    node.answers["Read"] = [CallError(ErrorKind.STOPPING)]
+    code, _, err = watchword("events", "tail", "--follow", "--json")
+    assert (code, json.loads(err)["error"]) == (3, "STOPPING")
 
 
 def test_search_sends_all_options(watchword: Run, node: FakeNode) -> None:

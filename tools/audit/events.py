@@ -18,12 +18,13 @@ from tools.restore.commands import RecoveryKeyFilesOption, StoredBeforeOption
 from tools.session import Command, EndpointOption, Session, command, group
 from tools.short_names import NOT_LOOKED_UP, complete_names
 from tools.times import moment_ms
-from watchword.errors import FailedPrecondition, InvalidArgument, NotFound, one_line
+from watchword.errors import FailedPrecondition, InvalidArgument, NoQuorum, NotFound, one_line
 
 if TYPE_CHECKING:
     from tools.cluster.history import Found, Read
     from tools.restore.restore_keys import RestoreKeys
     from watchword.client import Client
+    from watchword.event_follower import EventPosition
     from watchword.v1 import events_pb2
 
 LINES = 20
@@ -123,16 +124,48 @@ async def tail(
     With --json: one object per line, as described in docs/command-line.md
     """
     from tools.cluster.history import merge_periods, missing_line
+    from watchword.event_follower import EventPosition
     from watchword.v1 import events_pb2
 
-    request = events_pb2.ReadEventsRequest(limit=lines, follow=follow, only_new=lines == 0, whole_history=True)
+    # Even if no past event is shown, the latest one says where the new ones begin.
+    request = events_pb2.ReadEventsRequest(limit=max(lines, 1), whole_history=True)
+    position = EventPosition(0)
     async with session.client(endpoint=endpoint) as client:
         async for response in client.read_events(request):
-            for period in merge_periods((each.since_ms, each.until_ms) for each in response.missing.periods):
-                session.output.note(missing_line(period))
-            for document in (*map(gap_document, response.gaps), *map(build_event_document, response.events)):
-                print(json_text(document, sys.stdout) if session.output.as_json else line_of(document), flush=True)
+            if response.events:
+                position = EventPosition.from_event(response.events[-1])
+            if lines:
+                for period in merge_periods((each.since_ms, each.until_ms) for each in response.missing.periods):
+                    session.output.note(missing_line(period))
+                for document in (*map(gap_document, response.gaps), *map(build_event_document, response.events)):
+                    _print_line(session, document)
+        if follow:
+            await _follow(session, client, position)
     return ExitCode.OK
+
+
+async def _follow(session: Session, client: "Client", position: "EventPosition") -> None:
+    """Print the events after a position, from any node that is current. Without a quorum, wait for one."""
+    from watchword.event_follower import EventFollower
+    from watchword.v1.events_pb2 import EventGap
+
+    follower = EventFollower(client, position)
+    noted_at = None
+    while True:
+        try:
+            async for record in follower.events():
+                document = gap_document(record) if isinstance(record, EventGap) else build_event_document(record)
+                _print_line(session, document)
+        except NoQuorum as error:
+            if noted_at != follower.position:
+                noted_at = follower.position
+                session.output.note(f"waiting for new events: {error.message}")
+        else:
+            return
+
+
+def _print_line(session: Session, document: dict[str, Any]) -> None:
+    print(json_text(document, sys.stdout) if session.output.as_json else line_of(document), flush=True)
 
 
 @command(trail, "search", has_table=True, short_names="never", cls=_Search)

@@ -143,14 +143,16 @@ OF_CONNECTORS: Final = {
     "check_skipped": "Agent: the check of a new configuration was too slow, so the service's start decides.",
     "service_ended": "Agent: a service has ended or could not be started. It will be started again.",
     "service_started": "Agent: a service has started.",
+    "events_interrupted": "The node that sends events has stopped or fallen behind; the connector switches to another"
+    " node.",
     "events_missing": "The queried node's audit trail has a gap: run `watchword events` against another node.",
     "alert_sent": "An alert has been delivered by email or to the webhook.",
     "alert_failed": "An alert or the heartbeat could not be delivered. `watchword alerts test` tries all channels.",
     "syslog_connected": "The syslog server has accepted the connection.",
     "errand_dropped": "A call or text message was abandoned, since another connector now holds the lease.",
     "errand_failed": "A call, text message or push notification failed because of a bug; report it with this line.",
-    "errands_interrupted": "The node that sends jobs has stopped or is not responding; the connector switches to"
-    " another node.",
+    "errands_interrupted": "The node that sends jobs has stopped, has fallen behind or is not responding; the"
+    " connector switches to another node.",
     "report_delayed": "No node has accepted the result of a call or text message yet; the connector retries.",
     "sip_not_started": "The process for calls can't start. Check that no other program uses its `port`.",
     "sip_process_ended": "The process for calls has ended, and its calls with it. It starts again.",

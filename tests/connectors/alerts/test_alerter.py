@@ -346,3 +346,16 @@ async def test_a_consequence_is_only_in_the_json_unless_it_outlasts_its_cause(si
         await site.run(seconds)
     assert [("grant access" in each.text) for _, each in site.email.messages[1:]] == [is_told] * (1 + is_told)
     assert site.webhook.count("resolved") == 2
+
+
+async def test_a_clock_that_is_ahead_at_the_first_start_hides_no_event():
+    site = Site()
+    site.now_ms -= 86_400_000  # the machines have read their clocks
+    site.happens("verify")
+    await site.give_lease(0)
+    await site.run(20)
+    site.happens("settings_changed")
+    await site.run(120)
+    await site.give_lease(None)
+    await site.machines[0].stop_reading()
+    assert len(site.email.messages) == 1

@@ -11,13 +11,14 @@ from typing import Any
 import structlog
 
 from connectors.outgoing import Failover
+from connectors.syslog.checkpoint import CheckpointWriter
 from connectors.syslog.configuration import load_configuration
 from connectors.syslog.running import Forwarding
-from connectors.syslog.trail import Place
 from watchword.errors import Unavailable
+from watchword.event_follower import EventPosition
 from watchword.v1.events_pb2 import AuditEvent, ReadEventsRequest, ReadEventsResponse
 
-START = Place(time.time_ns() // 1_000_000)
+START = EventPosition(time.time_ns() // 1_000_000)
 
 
 class Node:
@@ -25,8 +26,8 @@ class Node:
         self._events = [AuditEvent(at_ms=START.at_ms, index=1 + each, kind="verify") for each in range(count)]
 
     async def read_events(self, request: ReadEventsRequest) -> AsyncGenerator[ReadEventsResponse, None]:
+        yield ReadEventsResponse(events=self._events[-request.limit :])
         if request.follow:
-            yield ReadEventsResponse(events=self._events)
             await asyncio.Event().wait()
 
 
@@ -34,9 +35,10 @@ def forwarding_to(directory: Path, port: int, options: str = "timeout_s = 1", ev
     file = directory / "syslog.toml"
     file.write_text(f'profile = "client.toml"\nserver = "127.0.0.1:{port}"\n{options}')
     node: Any = Node(events)
-    return Forwarding(
-        node, load_configuration(file), structlog.get_logger(), START, Failover([f"127.0.0.1:{port}"], "syslog")
-    )
+    configuration = load_configuration(file)
+    checkpoint = CheckpointWriter(configuration.checkpoint, START)
+    server = Failover([f"127.0.0.1:{port}"], "syslog")
+    return Forwarding(node, configuration, structlog.get_logger(), START, checkpoint, server)
 
 
 async def problem_of(forwarding: Forwarding) -> str:
