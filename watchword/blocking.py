@@ -6,6 +6,7 @@ server may create the client at import, and fork its workers afterward.
 
 import asyncio
 import functools
+import os
 import threading
 from collections.abc import Callable, Coroutine, Sequence
 from concurrent.futures import CancelledError
@@ -44,6 +45,7 @@ class BlockingClient:
         self.client = Client(profile, timeout_s=timeout_s)
         self._closing = threading.Lock()  # held while a call is started, and while the client is closed
         self._closed = False
+        self._process_id: int | None = None  # of the first process that has called or closed the client
         self._running: tuple[asyncio.AbstractEventLoop, threading.Thread] | None = None
 
     def __enter__(self) -> Self:
@@ -56,18 +58,34 @@ class BlockingClient:
 
     def close(self) -> None:
         """Close the connections. Calls in progress in other threads fail. It is safe to call this twice."""
+        if not self._claim_for_this_process():
+            return
         with self._closing:
             if self._closed:
                 return
             self._closed = True
         if self._running is None or not self._running[1].is_alive():
-            return  # it was never used, or only by the process from which this one was forked
+            return
         loop, thread = self._running
         asyncio.run_coroutine_threadsafe(self._shut_down(), loop).result()
         loop.call_soon_threadsafe(loop.stop)
         thread.join()
         runtime.note_ending(thread)
         loop.close()
+
+    def _claim_for_this_process(self) -> bool:
+        """Return False if the client was used before this process was forked. Call it before taking the lock.
+
+        A child inherits the lock as it was, but not the thread that would release it.
+        """
+        if self._process_id is None:
+            self._process_id = os.getpid()
+        return self._process_id == os.getpid()
+
+    def _check_process(self) -> None:
+        runtime.check_process()
+        if not self._claim_for_this_process():
+            raise runtime.forked()
 
     def _get_loop(self) -> asyncio.AbstractEventLoop:
         """Return the client's event loop. The first call starts its thread."""
@@ -86,7 +104,7 @@ class BlockingClient:
     def run(self, coroutine: Coroutine[Any, Any, R]) -> R:
         """Wait for a coroutine that runs in the client's loop."""
         try:
-            runtime.check_process()
+            self._check_process()
             with self._closing:
                 started = asyncio.run_coroutine_threadsafe(coroutine, self._get_loop())
         except WatchwordError:

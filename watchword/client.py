@@ -84,6 +84,7 @@ __all__ = [
 
 TIMEOUT_S = 10.0
 REQUEST_BYTES_MAX = 64 * 1024
+FIRST_STATUS_S = 0.25  # how long a new client waits for the first address of a name before it asks the others
 
 # The requests of sign-ins, which go to a second node if the first is silent. Await has no request ID.
 HEDGED = frozenset(
@@ -189,10 +190,10 @@ class Client(
                 field="timeout",
             )
         self._endpoints = profile.endpoints
-        self._shared_name = SharedName(profile.endpoints, self._switch_endpoints)
+        self._shared_name = SharedName(profile.endpoints, self._switch_endpoints, self._begin_at_quorum)
         files = None if credentials else CredentialFiles(profile)
         credentials = credentials or load_credentials(profile, datetime.now(UTC))
-        self._connections = Connections(credentials, files, self._shared_name.look_up)
+        self._connections = Connections(credentials, files, self._shared_name, timeout_s / 2)
         self._incarnations = IncarnationMemory(profile.incarnation_file)
         self._timeout_s = timeout_s
         self._policy = policy or FailoverPolicy()
@@ -243,10 +244,27 @@ class Client(
         if endpoints != self._endpoints:
             usual = self._endpoints[self._first % len(self._endpoints)]
             self._endpoints = endpoints
-            self._first = endpoints.index(usual) if usual in endpoints else 0
-            self._nearness.start_over(len(endpoints), self._first)
-            for verifier in self._verifiers:
-                verifier.use_endpoints(endpoints, self._first)
+            self._begin_at(endpoints.index(usual) if usual in endpoints else 0)
+
+    def _begin_at(self, first: int) -> None:
+        """Have the next calls, and those of the verifiers, try this endpoint first."""
+        self._first = first
+        self._nearness.start_over(len(self._endpoints), first)
+        for verifier in self._verifiers:
+            verifier.use_endpoints(self._endpoints, first)
+
+    async def _begin_at_quorum(self) -> None:
+        """Find an endpoint with a quorum for the first call. The others are asked only if the first has none."""
+        endpoints = self._endpoints
+        with suppress(TimeoutError):
+            async with asyncio.timeout(FIRST_STATUS_S):
+                if await self._find_quorum([0]) is not None:
+                    return
+        with suppress(TimeoutError):
+            async with asyncio.timeout(2 * FIRST_STATUS_S):
+                index = await self._find_quorum(range(len(endpoints)))
+                if index is not None and endpoints == self._endpoints:
+                    self._begin_at(index)
 
     # Signing in
 
@@ -410,12 +428,21 @@ class Client(
     async def has_quorum(self) -> bool:
         """Whether a node reports a quorum. The first such report counts, so a silent node delays nothing."""
         await self._connections.prepare(self._endpoints)
-        tasks = [asyncio.create_task(self._status_at(index)) for index in range(len(self._endpoints))]
+        return await self._find_quorum(range(len(self._endpoints))) is not None
+
+    async def _find_quorum(self, indexes: Iterable[int]) -> int | None:
+        """Ask these endpoints at once, and return the first that reports a quorum."""
+
+        async def ask(index: int) -> int | None:
+            status = await self._status_at(index)
+            return index if status is not None and status.quorum else None
+
+        tasks = [asyncio.create_task(ask(index)) for index in indexes]
         try:
             for answer in asyncio.as_completed(tasks):
-                if (status := await answer) is not None and status.quorum:
-                    return True
-            return False
+                if (index := await answer) is not None:
+                    return index
+            return None
         finally:
             for task in tasks:
                 task.cancel()
@@ -529,20 +556,25 @@ class Client(
             finally:
                 call.cancel()
 
-        async def ask(stubs: Stubs, _: float) -> tuple[str, AsyncGenerator[Response, None], Response | None]:
+        async def ask(stubs: Stubs, _: float) -> tuple[Stubs, AsyncGenerator[Response, None], Response | None]:
             messages = read(stubs)
-            return stubs.endpoint, messages, await anext(messages, None)
+            return stubs, messages, await anext(messages, None)
 
         attempts_min = max(2, len(self._endpoints))
-        endpoint, rest, message = await self._ask_until_decided(
+        stubs, rest, message = await self._ask_until_decided(
             ask, self._policy, self._timeout_s, attempts_min=attempts_min
         )
         try:
             while message is not None:
                 yield message
                 message = await anext(rest, None)
-        except grpc.aio.AioRpcError as error:
-            raise checked_error(error, endpoint, self._incarnations) from error
+        except grpc.aio.AioRpcError as rpc_error:
+            error = checked_error(rpc_error, stubs.endpoint, self._incarnations)
+            self._report_failure(stubs, error)
+            raise error from rpc_error
+        except (errors.OlderIncarnation, errors.NoAnswerInTime) as unusable:
+            self._report_failure(stubs, unusable)
+            raise
         finally:
             await rest.aclose()
 

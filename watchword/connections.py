@@ -10,7 +10,7 @@ import math
 import os
 import time
 from collections import defaultdict
-from collections.abc import Callable, Iterable
+from collections.abc import Iterable
 from contextlib import suppress
 from typing import Final
 
@@ -19,7 +19,7 @@ from watchword.calls import TIMEOUT_S_MAX, Stubs
 from watchword.credentials import CredentialFiles, Credentials
 from watchword.failover import ReconnectBudget
 from watchword.lookups import lookups
-from watchword.shared_name import name_in
+from watchword.shared_name import SharedName, name_in
 from watchword.transport import grpc_core
 from watchword.transport.choice import uses_grpc_core
 from watchword.transport.interface import Transport
@@ -44,13 +44,17 @@ def _choose_transport() -> Transport:
 class Connections:
     """The connections that a client shares with its copies and its verifiers.
 
-    They get a new certificate when `files` change, or when `use` is called.
+    They get a new certificate when `files` change, or when `use` is called. The first calls wait up to `start_s` for
+    `shared_name` to choose a node.
     """
 
-    def __init__(self, credentials: Credentials, files: CredentialFiles | None, on_new: Callable[[], None]) -> None:
+    def __init__(
+        self, credentials: Credentials, files: CredentialFiles | None, shared_name: SharedName, start_s: float
+    ) -> None:
         self.credentials = credentials
         self.files = files
-        self._on_new = on_new
+        self._shared_name = shared_name
+        self._start_s = start_s
         self._open_channel = _choose_transport()
         # The event loop and the process that have made the connections.
         self._loop: asyncio.AbstractEventLoop | None = None
@@ -77,6 +81,7 @@ class Connections:
         The first call also finds out whether DNS answers for those of `endpoints` that could do without it.
         """
         self.check()
+        await self._shared_name.wait_for_start(self._start_s)
         if not self._current:
             remembered_names = [name for name in map(name_in, endpoints) if lookups.recall(name)]
             if remembered_names:
@@ -101,7 +106,7 @@ class Connections:
         if endpoint not in self._current:
             self._loop = asyncio.get_running_loop()
             self._process_id = os.getpid()
-            self._on_new()
+            self._shared_name.look_up()
             self._current[endpoint] = Stubs(endpoint, self._open_channel(endpoint, self.credentials))
         return self._current[endpoint]
 

@@ -1,15 +1,9 @@
 """The client's calls for connectors that place calls, and send text and push messages."""
 
-import asyncio
 from collections.abc import AsyncGenerator, Collection
+from contextlib import aclosing
 
-import grpc
-import grpc.aio
-
-from watchword import errors
 from watchword.calls import Calls
-from watchword.grpc_errors import RETRIED, preferred
-from watchword.incarnation import checked_error
 from watchword.v1 import errands_pb2 as errands
 from watchword.v1 import people_pb2 as people
 from watchword.v1.challenges_pb2 import Outcome
@@ -26,41 +20,18 @@ class ErrandCalls(Calls):
 
         Raises:
             FailedPrecondition: with reason LEASE_LOST if the epoch has ended.
-            Unavailable: no node responds, or the one that did has stopped or is silent.
+            Unavailable: no node responds, or the one that did has stopped, has fallen behind or is silent.
         """
-        failures: list[errors.Unavailable] = []
-        for endpoint, stubs in self._endpoints_in_order():
-            call = stubs.errands.Attend(errands.AttendRequest(lease=lease), metadata=self._incarnations.report)
-            began = False
-            try:
-                async with asyncio.timeout(self._policy.attempt_s_max) as silence:
-                    metadata = await call.initial_metadata()
-                    self._incarnations.check(metadata, endpoint)
-                    began = True
-                    loop = asyncio.get_running_loop()
-                    silence.reschedule(loop.time() + SILENCE_S)
-                    async for errand in call:
-                        silence.reschedule(None)
-                        if errand.challenge_id or errand.lease_free:
-                            yield errand
-                        silence.reschedule(loop.time() + SILENCE_S)
-            except TimeoutError:
-                failures.append(errors.NoAnswerInTime(f"{endpoint} did not answer in time"))
-            except errors.OlderIncarnation as older:
-                failures.append(older)
-            except grpc.aio.AioRpcError as rpc_error:
-                error = checked_error(rpc_error, endpoint, self._incarnations)
-                if rpc_error.code() not in RETRIED or not isinstance(error, errors.Unavailable):
-                    raise error from rpc_error
-                failures.append(error)
-            else:
-                return
-            finally:
-                call.cancel()
-            self._report_failure(stubs, failures[-1])
-            if began:
-                break
-        raise preferred(failures)
+        request = errands.AttendRequest(lease=lease)
+        jobs = self._read_stream(
+            lambda stubs: stubs.errands.Attend(request, metadata=self._incarnations.report),
+            self._policy.attempt_s_max,
+            SILENCE_S,
+        )
+        async with aclosing(jobs):
+            async for job in jobs:
+                if job.challenge_id or job.lease_free:
+                    yield job
 
     async def report(
         self,

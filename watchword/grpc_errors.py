@@ -218,6 +218,8 @@ def _explain_cause(details: Details, endpoint: str, no_address: str) -> tuple[st
                 f"no connection to {endpoint} (it closes new connections at once)",
                 "check that the node is running, and look for connections_full in its log",
             )
+        case Cause.STREAM_REFUSED:
+            return f"{endpoint} refused the call, because its connection has too many", "make fewer calls at a time"
         case Cause.CONNECTION_REFUSED | Cause.OTHER:
             return (
                 f"no connection to {endpoint} ({_shorten_message(details.message)})",

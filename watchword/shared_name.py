@@ -2,11 +2,13 @@
 
 gRPC stays with one of a name's addresses for as long as the connection lasts, even if that node has lost its quorum. So
 each address becomes a further endpoint, `NAME:PORT at ADDRESS`, whose certificate must still have the name.
+
+A node without a quorum keeps a call waiting for an election. So a new client first finds an address with a quorum.
 """
 
 import asyncio
 import time
-from collections.abc import Callable, Sequence
+from collections.abc import Awaitable, Callable, Sequence
 from concurrent.futures import Future
 from typing import Final
 
@@ -14,6 +16,7 @@ from watchword.lookups import host_of, is_address, lookups
 from watchword.profile import ENDPOINTS_MAX
 
 AGAIN_S: Final = 10.0  # the least time between two lookups
+FIRST_LOOKUP_S: Final = 0.3  # after this, a new client begins with the name alone
 _AT: Final = " at "
 
 
@@ -45,13 +48,38 @@ def name_in(endpoint: str) -> str:
 
 
 class SharedName:
-    """Looks up the name in the background, and passes all endpoints to `use`. `listed` are those of the profile."""
+    """Looks up the name in the background, and passes all endpoints to `use`. `listed` are those of the profile.
 
-    def __init__(self, listed: tuple[str, ...], use: Callable[[tuple[str, ...]], None]) -> None:
+    If the name has several addresses, `choose_first` runs once before the first call.
+    """
+
+    def __init__(
+        self,
+        listed: tuple[str, ...],
+        use: Callable[[tuple[str, ...]], None],
+        choose_first: Callable[[], Awaitable[None]],
+    ) -> None:
         self.listed = listed
         self._use = use
+        self._choose_first = choose_first
+        self._has_several_addresses = False
+        self._start_task: asyncio.Task[None] | None = None
         self._lookup_task: asyncio.Task[None] | None = None
         self._next_s = 0.0
+
+    async def wait_for_start(self, timeout_s: float) -> None:
+        """Wait until the endpoint for the first calls is chosen. Later calls don't wait."""
+        if self._start_task is None and len(self.listed) == 1 and name_in(self.listed[0]):
+            self._start_task = asyncio.get_running_loop().create_task(self._start())
+        if self._start_task is not None and not self._start_task.done():
+            await asyncio.wait({self._start_task}, timeout=timeout_s)
+
+    async def _start(self) -> None:
+        self.look_up()
+        if self._lookup_task is not None:
+            await asyncio.wait({self._lookup_task}, timeout=FIRST_LOOKUP_S)
+        if self._has_several_addresses:
+            await self._choose_first()
 
     def look_up(self) -> None:
         """Start a lookup if one is due. Call it in the event loop, before the first connection and after failures."""
@@ -69,8 +97,9 @@ class SharedName:
 
     async def close(self) -> None:
         self._next_s = float("inf")
-        if self._lookup_task is not None and self._lookup_task.cancel():
-            await asyncio.wait({self._lookup_task})
+        for task in (self._start_task, self._lookup_task):
+            if task is not None and task.cancel():
+                await asyncio.wait({task})
 
     async def _use_addresses(self, endpoint: str, lookup: Future[None]) -> None:
         await asyncio.wrap_future(lookup)
@@ -79,4 +108,5 @@ class SharedName:
         addresses = sorted(each for each in resolved if (":" in each) == (":" in resolved[0]))[: ENDPOINTS_MAX - 1]
         further = [f"{endpoint}{_AT}{address}" for address in addresses] if len(addresses) > 1 else []
         if self.listed == (endpoint,):
+            self._has_several_addresses = bool(further)
             self._use((endpoint, *further))

@@ -1,5 +1,6 @@
 """The blocking client has the same answers and errors, in any thread."""
 
+import os
 import re
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
@@ -66,3 +67,19 @@ def test_closing_ends_waiting_calls_of_other_threads(fake_cluster: FakeCluster) 
     with pytest.raises(errors.Unavailable, match="closed"):
         client.verify("alice", "1")
     client.close()
+
+
+def test_a_forked_child_never_waits_for_its_parents_lock(
+    fake_cluster: FakeCluster, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """Another thread of the parent was beginning a call during the fork."""
+    [node] = fake_cluster.start(1)
+    node.answers["Verify"] = [authentication.VerifyResponse()]
+    with BlockingClient(fake_cluster.profile()) as client, ThreadPoolExecutor(1) as child:
+        client.verify("alice", "123456")
+        with monkeypatch.context() as in_child, client._closing:
+            in_child.setattr(os, "getpid", lambda: -1)
+            error = child.submit(client.verify, "alice", "123456").exception(timeout=10)
+            child.submit(client.close).result(timeout=10)
+    assert isinstance(error, errors.Unavailable)
+    assert error.not_sent

@@ -11,6 +11,7 @@ from h2.settings import SettingCodes
 from hyperframe.frame import DataFrame, PingFrame
 
 from tests.support.client.scripted_peer import OK, RESPONSE, ScriptedPeer, goaway, new_exchange
+from watchword.grpc_errors import error_of
 from watchword.transport import connection, wire
 from watchword.transport.call import Call, Invocation
 from watchword.transport.interface import STREAM_WINDOW_BYTES
@@ -99,6 +100,26 @@ def test_the_status_after_a_reset(peer, error_code, now, code):
     assert exchange.status.code is code
 
 
+@pytest.mark.parametrize("has_answered", [False, True])
+def test_a_refused_stream_was_not_sent(peer, has_answered):
+    exchange = peer.begin()
+    if has_answered:
+        peer.respond(exchange)
+    peer.h2.reset_stream(exchange.stream_id, ErrorCodes.REFUSED_STREAM)
+    peer.settle()
+    error = error_of(new_call()._error_for(exchange.status), "node:7400")
+    assert error.not_sent is not has_answered
+    assert error.advice == "make fewer calls at a time"
+
+
+@pytest.mark.parametrize("message", [b"no such user ", b" no such user"])
+def test_a_space_around_a_status_message_closes_no_connection(peer, message):
+    peer.h2.config.normalize_outbound_headers = peer.h2.config.validate_outbound_headers = False
+    failing, other = peer.begin(), peer.begin()
+    peer.respond(failing, [*RESPONSE, (b"grpc-status", b"5"), (b"grpc-message", message)], is_last=True)
+    assert (failing.status.code, other.status) == (StatusCode.NOT_FOUND, None)
+
+
 @pytest.mark.parametrize(("http_status", "code"), [(b"503", StatusCode.UNAVAILABLE), (b"302", StatusCode.UNKNOWN)])
 @pytest.mark.parametrize("is_last", [True, False])
 def test_an_error_of_http_is_never_ok(peer, http_status, code, is_last):
@@ -183,6 +204,22 @@ async def test_a_response_counts_only_if_it_is_whole_alone_and_ok(peer, data, tr
         await outcome(data, trailers)
 
 
+async def test_each_part_that_a_slow_reader_takes_lets_the_node_send_another(peer):
+    """A node gives up on a reader whose window stays closed for two minutes."""
+    part = wire.with_prefix(bytes(64 * 1024 - wire.PREFIX_BYTES))
+    headers = wire.request_headers("node:7400", "/watchword.v1.Backup/Create")
+    call = Call(Invocation(headers, b"", None, bytes, bytes, lambda _: None), lambda _: None)
+    call.attach(connection_to(peer))
+    peer.settle()
+    peer.respond(call._exchange)
+    peer.send(call._exchange, part * (STREAM_WINDOW_BYTES // len(part)))
+    for _ in range(3):
+        await call.read()
+        peer.settle()
+        assert peer.h2.local_flow_control_window(call._exchange.stream_id) == len(part), "the window stays closed"
+        peer.send(call._exchange, part)
+
+
 async def test_requests_wait_while_the_socket_is_full(peer):
     socket, full = Socket(), connection_to(peer)
     full.connection_made(socket)
@@ -201,6 +238,7 @@ async def test_a_peer_that_pings_without_reading_loses_its_connection(peer, monk
     full.pause_writing()
     for _ in range(100):
         full.data_received(PingFrame(opaque_data=bytes(8)).serialize())
+        await asyncio.sleep(0)
     assert socket.is_aborted
     assert len(socket.buffer) < 1100
 
@@ -211,6 +249,7 @@ async def test_a_forked_child_neither_writes_to_the_socket_nor_closes_it(peer, m
     inherited.connection_made(socket)
     call = new_call()
     call.attach(inherited)
+    await asyncio.sleep(0)  # the connection may write again
     socket.buffer.clear()
     with monkeypatch.context() as in_child:
         in_child.setattr(os, "getpid", lambda: -1)

@@ -1,5 +1,6 @@
 """A profile with one DNS name for all nodes. The name is localhost, which the C core resolves to the first node."""
 
+import asyncio
 import socket
 from contextlib import nullcontext
 from itertools import chain, repeat
@@ -47,6 +48,44 @@ async def test_a_call_leaves_a_node_that_keeps_its_connection(fake_cluster, monk
         assert (await client.verify("alice", "123456")).accepted
         assert first.asked("Verify")[0] == second.asked("Verify")[0]
         assert [*await client.get_statuses()] == [*profile.endpoints]
+
+
+@pytest.mark.parametrize("status", [GetStatusResponse(), HANG], ids=["no quorum", "silent"])
+@pytest.mark.parametrize("is_stream", [False, True])
+async def test_a_new_client_begins_at_an_address_with_a_quorum(fake_cluster, monkeypatch, status, is_stream):
+    """A node without a quorum would keep the sign-in waiting for an election."""
+    first, second, profile = two_nodes(fake_cluster)
+    first.answers["GetStatus"] = [status]
+    second.answers["GetStatus"] = [GetStatusResponse(quorum=True)]
+    record(monkeypatch, "127.0.0.1", "127.0.0.2")
+    monkeypatch.setattr(shared_name, "FIRST_LOOKUP_S", 10.0)  # the machine may be busy
+    monkeypatch.setattr("watchword.client.FIRST_STATUS_S", 1.0)
+    async with Client(profile, timeout_s=30) as client, client.stream() as verifier:
+        assert (await (verifier if is_stream else client).verify("alice", "alice")).accepted
+    assert (first.asked("Verify"), first.streams) == ([], 0), "the node without a quorum got the sign-in"
+    async with Client(profile, timeout_s=30) as client:
+        assert await client.has_quorum()
+
+
+@pytest.mark.long
+@pytest.mark.timed
+async def test_a_new_client_signs_in_within_a_second(fake_cluster, monkeypatch):
+    first, second, profile = two_nodes(fake_cluster)
+    first.answers["Verify"] = [HANG]
+    second.answers["GetStatus"] = [GetStatusResponse(quorum=True)]
+    record(monkeypatch, "127.0.0.1", "127.0.0.2")
+    async with asyncio.timeout(1), Client(profile) as client:
+        assert (await client.verify("alice", "123456")).accepted
+
+
+async def test_a_new_client_asks_no_other_address_if_the_first_has_a_quorum(fake_cluster, monkeypatch):
+    first, second, profile = two_nodes(fake_cluster)
+    first.answers["GetStatus"] = [GetStatusResponse(quorum=True)]
+    record(monkeypatch, "127.0.0.1", "127.0.0.2")
+    monkeypatch.setattr("watchword.client.FIRST_STATUS_S", 10.0)
+    async with Client(profile, timeout_s=30) as client:
+        await client.get_status()
+    assert second.requests == []
 
 
 async def test_two_attempts_fail_while_the_addresses_become_known(fake_cluster, monkeypatch):

@@ -8,7 +8,9 @@ from tests.support.client.fake_cluster import HANG
 from watchword import errors
 from watchword.client import Client
 from watchword.v1.backup_pb2 import CreateBackupResponse, ExportTokensResponse
+from watchword.v1.errands_pb2 import Errand
 from watchword.v1.events_pb2 import ReadEventsRequest, ReadEventsResponse
+from watchword.v1.people_pb2 import HeldLease
 
 STREAMS = {
     "Read": (lambda client: client.read_events(ReadEventsRequest()), ReadEventsResponse(file_data=b"1")),
@@ -45,6 +47,15 @@ async def test_nothing_is_retried_after_the_first_message(fake_cluster, method):
         with pytest.raises(errors.NoQuorum):
             await anext(stream)
     assert sum(len(node.asked(method)) for node in fake_cluster.nodes) == 1
+
+
+async def test_jobs_come_from_the_next_node_if_the_first_is_not_current(fake_cluster):
+    job = Errand(challenge_id="ab", attempt=1)
+    stale, current = fake_cluster.start(2)
+    stale.answers["Attend"] = [NO_QUORUM]
+    current.answers["Attend"] = [Errand(), job]
+    async with Client(fake_cluster.profile(), random=lambda: 0.0) as client:
+        assert [each async for each in client.attend(HeldLease(name="texts", epoch=1))] == [job]
 
 
 async def test_each_endpoint_is_asked_even_after_the_timeout(fake_cluster):

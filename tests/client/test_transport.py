@@ -3,6 +3,7 @@
 import asyncio
 import gc
 import logging
+import socket
 import threading
 import time
 from contextlib import aclosing
@@ -170,6 +171,17 @@ async def test_streams_survive_a_blocked_event_loop_at_an_impatient_node(fake_cl
         time.sleep(3)  # noqa: ASYNC251 - the test blocks the loop on purpose
         await waiting
         assert len([part async for part in backup]) == 4
+
+
+@only_h2
+async def test_a_broken_connection_writes_nothing_to_the_log(fake_cluster, node, caplog):
+    """The socket fails at a write, as after a node was killed, while many calls begin."""
+    async with Client(fake_cluster.profile(), timeout_s=30) as client:
+        await client.get_status()
+        (stubs,) = client._connections._current.values()
+        stubs.channel._channel._dialer._connection._transport.get_extra_info("socket").shutdown(socket.SHUT_WR)
+        await asyncio.gather(*(client.get_status() for _ in range(20)))
+    assert [record.getMessage() for record in caplog.records if record.levelno >= logging.WARNING] == []
 
 
 async def test_a_message_over_the_limit_ends_the_call(fake_cluster, node):

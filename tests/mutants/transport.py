@@ -2,6 +2,8 @@
 
 from tests.mutants.credentials import editing
 from tests.mutants.mutant import Mutant, Test
+from watchword.blocking import BlockingClient
+from watchword.client import Client
 from watchword.transport import call, connection, h2_channel, session, tls, wire
 
 _SESSION = "client/test_session.py::test_"
@@ -31,7 +33,7 @@ _ROWS = (
         "GOAWAY has ended",
     ),
     (
-        ("opens_the_window_after_goaway", session.Session.request_more, "if self.takes_calls", "if True"),
+        ("opens_the_window_after_goaway", session.Session.request_more, "self.takes_calls or", "True or"),
         f"{_SESSION}after_goaway_the_window_opens_only_when_the_node_needs_it",
         "may have closed its socket",
     ),
@@ -54,6 +56,36 @@ _ROWS = (
         ("streams_in_the_callers_loop", h2_channel.H2Channel.unary_stream, "_begin_in_background", "_dialer.begin"),
         f"{_TRANSPORT}streams_survive_a_blocked_event_loop_at_an_impatient_node[h2]",
         "NoConnection",
+    ),
+    (
+        ("refuses_a_space_in_a_status", session.Session.__init__, "inbound_headers=False", "inbound_headers=True"),
+        f"{_SESSION}a_space_around_a_status_message_closes_no_connection",
+        "UNAVAILABLE",
+    ),
+    (
+        ("believes_a_late_refusal", session._status_after_reset, "exchange.initial_metadata is None", "True"),
+        f"{_SESSION}a_refused_stream_was_not_sent",
+        "assert True is not True",
+    ),
+    (
+        ("starves_a_slow_reader", call.Call._note_taken, "self._taken_bytes += size", "pass"),
+        f"{_SESSION}each_part_that_a_slow_reader_takes_lets_the_node_send_another",
+        "the window stays closed",
+    ),
+    (
+        ("writes_on_to_a_broken_socket", connection.Connection.flush, "not self._has_written and ", ""),
+        f"{_TRANSPORT}a_broken_connection_writes_nothing_to_the_log",
+        "socket.send",
+    ),
+    (
+        ("takes_its_parents_lock", BlockingClient._claim_for_this_process, "self._process_id == os.getpid()", "True"),
+        "client/test_blocking.py::test_a_forked_child_never_waits_for_its_parents_lock[h2]",
+        "TimeoutError",
+    ),
+    (
+        ("begins_without_a_quorum", Client._begin_at_quorum, "self._begin_at(index)", "pass"),
+        "client/test_shared_name.py::test_a_new_client_begins_at_an_address_with_a_quorum",
+        "the node without a quorum got the sign-in",
     ),
 )
 

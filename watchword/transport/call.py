@@ -12,7 +12,7 @@ from grpc.aio import EOF, Metadata
 from watchword.transport import wire
 from watchword.transport.connection import Connection
 from watchword.transport.interface import CallFailed
-from watchword.transport.session import Exchange
+from watchword.transport.session import WINDOW_STEP_BYTES, Exchange
 from watchword.transport.tracing import EndSpan
 from watchword.transport.wire import Headers, Status
 
@@ -40,6 +40,7 @@ class Call:
         self._on_end = on_end
         self._connection: Connection | None = None
         self._changed = asyncio.Event()
+        self._taken_bytes = 0  # since the node was last told
         self._deadline_timer: asyncio.TimerHandle | None = None
         deadline = None
         if invocation.timeout_s is not None:
@@ -86,6 +87,7 @@ class Call:
             try:
                 message = wire.take_message(exchange.received)
                 if message is not None:
+                    self._note_taken(wire.PREFIX_BYTES + len(message))
                     return self._invocation.decode(message)
             except wire.UnusableMessage as unusable:
                 raise self._reject(unusable.status) from None
@@ -141,6 +143,14 @@ class Call:
     def _continue_sending(self) -> None:
         if self._connection is not None:
             self._connection.session.continue_sending(self._exchange)
+            self._connection.flush()
+
+    def _note_taken(self, size: int) -> None:
+        """Let the node replace what the caller has taken, without waiting until all that has arrived is read."""
+        self._taken_bytes += size
+        if self._taken_bytes >= WINDOW_STEP_BYTES and self._connection is not None:
+            self._taken_bytes = 0
+            self._connection.session.request_more(self._exchange, len(self._exchange.received))
             self._connection.flush()
 
     async def _wait_for_more(self) -> None:

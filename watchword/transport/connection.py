@@ -26,6 +26,7 @@ class Connection(asyncio.Protocol):
         self._process_id = os.getpid()
         self._transport: asyncio.Transport | None = None
         self._is_socket_full = False
+        self._has_written = False  # in this iteration of the event loop
         self._is_ready_or_closed = asyncio.Event()
         self._heard_at = 0.0
         self._watcher: asyncio.Task[None] | None = None
@@ -60,15 +61,20 @@ class Connection(asyncio.Protocol):
                 self._loop.call_soon_threadsafe(self.close)
 
     def flush(self) -> None:
-        """Send what the session has to send, or close the socket if the session is over."""
+        """Send what the session has to send, or close the socket if the session is over.
+
+        It writes once in each iteration of the event loop, and leaves the rest to the next one. A TLS transport learns
+        of a broken socket a few iterations late, and asyncio logs a warning from the fifth write in between.
+        """
         transport = self._transport
         if transport is None or not self._is_usable_here():
             return
-        while not transport.is_closing():
+        if not self._has_written and not transport.is_closing():
             data = self.session.data_to_send(self._loop.time(), with_requests=not self._is_socket_full)
-            if not data:
-                break
-            transport.write(data)
+            if data:
+                self._has_written = True
+                self._loop.call_soon(self._flush_again)
+                transport.write(data)
         if self._is_socket_full and transport.get_write_buffer_size() > UNSENT_BYTES_MAX:
             self.session.close("the peer does not read what it is sent")
         if self.session.close_reason:
@@ -78,6 +84,10 @@ class Connection(asyncio.Protocol):
                 self._watcher.cancel()
         if self.session.is_ready or self.session.close_reason:
             self._is_ready_or_closed.set()
+
+    def _flush_again(self) -> None:
+        self._has_written = False
+        self.flush()
 
     def _is_usable_here(self) -> bool:
         return os.getpid() == self._process_id and not self._loop.is_closed()

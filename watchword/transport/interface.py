@@ -58,6 +58,7 @@ class Cause(Enum):
     NO_ADDRESS = auto()
     CONNECTION_REFUSED = auto()
     CLOSED_AT_ONCE = auto()  # before the TLS handshake had ended
+    STREAM_REFUSED = auto()  # the connection has too many calls in progress
     CERTIFICATE_EXPIRED = auto()
     CERTIFICATE_NOT_YET_VALID = auto()
     CERTIFICATE_NOT_TRUSTED = auto()
@@ -65,7 +66,7 @@ class Cause(Enum):
 
 @dataclass(frozen=True, slots=True)
 class Failure:
-    """What a transport knows about a failed call. `not_sent` means that the call never had a connection."""
+    """What a transport knows about a failed call. `not_sent`: it never had a connection, or its stream was refused."""
 
     cause: Cause = Cause.OTHER
     not_sent: bool = False

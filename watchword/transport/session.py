@@ -2,8 +2,9 @@
 
 Every call that is added ends with exactly one status, at the latest when the session closes.
 
-Memory is bounded by flow control. A node may send STREAM_WINDOW_BYTES on a stream, and gets more only when the caller
-waits for a message that is not complete. So a call holds at most one window and one message, whatever the node does.
+Memory is bounded by flow control. A node may send STREAM_WINDOW_BYTES on a stream, and gets more as the caller takes
+messages, or waits for one that is not complete. So a call holds at most one window and one message, whatever the node
+does.
 """
 
 import logging
@@ -22,13 +23,15 @@ from h2.exceptions import H2Error
 from h2.settings import SettingCodes, Settings
 
 from watchword.transport import wire
-from watchword.transport.interface import STREAM_WINDOW_BYTES
+from watchword.transport.interface import STREAM_WINDOW_BYTES, Cause, Failure
 from watchword.transport.wire import Headers, MetadataPairs, Status
 
 FRAME_BYTES_MAX: Final = 16 * 1024  # the default of HTTP/2, without the frame's header
 HEADERS_BYTES_MAX: Final = 64 * 1024
 # The connection's window is always refilled, so that a stream which nobody reads holds up no other one.
 CONNECTION_WINDOW_BYTES: Final = 1024 * 1024 * 1024
+# A node gives up on a stream whose window stays closed, so even a slow caller must reopen it often.
+WINDOW_STEP_BYTES: Final = 32 * 1024
 BURST_BYTES: Final = 64 * 1024  # `data_to_send` stops after this much of the requests
 
 _FRAME_HEADER_BYTES: Final = 9  # three bytes of length, the type, the flags, and four bytes of stream ID
@@ -38,7 +41,6 @@ _STREAM_ID_MAX: Final = 2**31 - 1
 _CLOCK_RESOLUTION_S: Final = 0.002  # uvloop counts in milliseconds
 _NODE_IS_CLOSING: Final = "the node is closing the connection"
 _RESET_CODES: Final[dict[int, StatusCode]] = {
-    ErrorCodes.REFUSED_STREAM: StatusCode.UNAVAILABLE,
     ErrorCodes.CANCEL: StatusCode.CANCELLED,
     ErrorCodes.ENHANCE_YOUR_CALM: StatusCode.RESOURCE_EXHAUSTED,
 }
@@ -83,7 +85,10 @@ class Session:
         self._open: dict[int, Exchange] = {}
         self._sending: dict[int, Exchange] = {}  # the open ones that have something to send
         # `wire` makes valid headers, and checking them again would slow down every call.
-        configuration = H2Configuration(validate_outbound_headers=False, normalize_outbound_headers=False)
+        # gRPC allows a status message that begins or ends with a space, for which h2 would close the connection.
+        configuration = H2Configuration(
+            validate_outbound_headers=False, normalize_outbound_headers=False, validate_inbound_headers=False
+        )
         self._h2 = H2Connection(configuration)
         settings = {
             SettingCodes.ENABLE_PUSH: 0,
@@ -108,8 +113,8 @@ class Session:
         if exchange.stream_id in self._open:
             self._sending[exchange.stream_id] = exchange
 
-    def request_more(self, exchange: Exchange) -> None:
-        """Let the node send more, since the caller has taken all complete messages.
+    def request_more(self, exchange: Exchange, unread_bytes: int = 0) -> None:
+        """Let the node send one window, less `unread_bytes`. Those are 0 if the caller waits for a message.
 
         After GOAWAY, the window opens only when it is used up. A node closes its socket once it has written everything.
         If a frame of ours arrived after that, TCP would reset the connection, and drop the rest of a download.
@@ -118,8 +123,9 @@ class Session:
             return
         with self._using_h2():
             window = self._h2.remote_flow_control_window(exchange.stream_id)
-            if window <= (STREAM_WINDOW_BYTES // 2 if self.takes_calls else 0):
-                self._h2.increment_flow_control_window(STREAM_WINDOW_BYTES - window, exchange.stream_id)
+            increment = STREAM_WINDOW_BYTES - unread_bytes - window
+            if increment >= WINDOW_STEP_BYTES and (self.takes_calls or window == 0):
+                self._h2.increment_flow_control_window(increment, exchange.stream_id)
 
     def abandon(self, exchange: Exchange, status: Status) -> None:
         """End a call with a status of our own, and cancel it at the node."""
@@ -300,5 +306,9 @@ def _status_after_reset(exchange: Exchange, error_code: int, now: float) -> Stat
     """Return the status of a call whose stream the node has reset. A node also does that at the call's deadline."""
     if exchange.deadline is not None and now >= exchange.deadline - _CLOCK_RESOLUTION_S:
         return wire.DEADLINE_EXCEEDED
+    if error_code == ErrorCodes.REFUSED_STREAM:
+        # RFC 9113, section 8.7: the node has not processed the request. One that has begun to answer is not believed.
+        failure = Failure(Cause.STREAM_REFUSED, not_sent=exchange.initial_metadata is None)
+        return Status(StatusCode.UNAVAILABLE, "the node refused the stream", failure=failure)
     code = _RESET_CODES.get(error_code, StatusCode.INTERNAL)
     return Status(code, f"the node reset the stream with the HTTP/2 error {int(error_code)}")

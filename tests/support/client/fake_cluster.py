@@ -23,6 +23,7 @@ from watchword.v1 import (
     challenges_pb2,
     cluster_pb2,
     console_pb2,
+    errands_pb2,
     events_pb2,
     people_pb2,
     phones_pb2,
@@ -31,6 +32,7 @@ from watchword.v1 import (
 
 MODULES = (
     *(authentication_pb2, administration_pb2, backup_pb2, challenges_pb2, cluster_pb2, events_pb2, console_pb2),
+    errands_pb2,
     people_pb2,
     phones_pb2,
     site_pb2,
