@@ -11,35 +11,17 @@ from contextlib import ExitStack, contextmanager, suppress
 
 import pytest
 
-from tests.dependencies.lab import DESK, SERVERS, WAIT_S, Lab, kill, send
+from tests.dependencies.lab import DESK, SERVERS, WAIT_S, kill, send
 from tests.dependencies.servers import DOMAIN, SILENT_PORT
 from tests.support.debian_packages import program
 from tests.support.end_to_end.running import wait_for
-from tests.support.faults.network import programs, run
+from tests.support.faults.network import run
 
 pytestmark = [pytest.mark.long, pytest.mark.timed, pytest.mark.timeout(1500)]
 
 TIMEOUTS_S = {"dns": 1.0, "ldap": 3.0, "radius": 2.0, "node": 2.5}  # the defaults
 ROLES = ("leader", "follower")
 DAY_S = 86_400
-
-
-@pytest.fixture(scope="module")
-def built(tmp_path_factory):
-    programs()
-    with Lab(tmp_path_factory.mktemp("dependencies")) as lab:
-        lab.build()
-        lab.until_healed()
-        yield lab
-
-
-@pytest.fixture
-def lab(built):
-    yield built
-    built.network.heal()
-    for each in built.machines:
-        each.set_faults()
-    built.until_healed()
 
 
 def after_grace(kind="node"):

@@ -75,7 +75,7 @@ _ROWS = (
     (
         ("writes_on_to_a_broken_socket", connection.Connection.flush, "not self._has_written and ", ""),
         f"{_TRANSPORT}a_broken_connection_writes_nothing_to_the_log",
-        "socket.send",
+        "WARNING +asyncio",
     ),
     (
         ("takes_its_parents_lock", BlockingClient._claim_for_this_process, "self._process_id == os.getpid()", "True"),
