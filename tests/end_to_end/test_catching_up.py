@@ -5,13 +5,17 @@ from __future__ import annotations
 import asyncio
 import signal
 from collections.abc import Callable
+from contextlib import suppress
 from itertools import count
 from random import randbytes
 
 import pytest
 
+from tests.support.end_to_end.clients import profile_of
 from tests.support.end_to_end.running import WAIT_S, Cluster, code, enrol
-from watchword.errors import WatchwordError
+from watchword.client import Client
+from watchword.errors import Unavailable, WatchwordError
+from watchword.failover import FailoverPolicy
 from watchword.v1.administration_pb2 import TOKEN_TYPE_HOTP, AddTokenRequest
 
 Start = Callable[..., Cluster]
@@ -83,3 +87,35 @@ async def test_generations_and_journal_stay_bounded(start: Start) -> None:
     names = {path.name for path in cluster.node(1).iterdir()}
     assert len([name for name in names if name.startswith("mfa.data") and not name.endswith(".tmp")]) == 3
     assert cluster.stop(signal.SIGINT) == 0, "SIGINT, as Ctrl-C sends it"
+
+
+@pytest.mark.long
+async def test_a_client_keeps_its_role_when_all_nodes_restart(start: Start, caplog: pytest.LogCaptureFixture) -> None:
+    """The client is in no data file, so each node knows it only once it has applied its journal again."""
+    cluster = start()
+    profile = await asyncio.to_thread(profile_of, cluster, "shop", "frontend")
+    await cluster.until_serving(1, 2, 3)
+    answered: set[str] = set()
+
+    async def keep_asking(endpoint: str) -> None:
+        eager = FailoverPolicy(backoff_first_s=0.005, backoff_s_max=0.005)
+        async with Client(profile.at(endpoint), policy=eager) as client:
+            while True:
+                with suppress(Unavailable):
+                    await client.get_status()
+                    answered.add(endpoint)
+                await asyncio.sleep(0.05)
+
+    async with asyncio.TaskGroup() as tasks:
+        asking = [tasks.create_task(keep_asking(endpoint)) for endpoint in profile.endpoints]
+        for _ in range(4):
+            for number in (1, 2, 3):
+                cluster.kill(number)
+            await asyncio.gather(*(asyncio.to_thread(cluster.restart, number) for number in (1, 2, 3)))
+            answered.clear()
+            async with asyncio.timeout(WAIT_S):
+                while len(answered) < len(asking):  # noqa: ASYNC110 - other tasks fill it
+                    await asyncio.sleep(0.05)
+        for task in asking:
+            task.cancel()
+    assert [record.getMessage() for record in caplog.records if record.name == "asyncio"] == []
