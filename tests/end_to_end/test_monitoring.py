@@ -218,7 +218,7 @@ async def test_following_a_trail_shows_a_sign_in_and_ends_with_the_node(start: S
     await asyncio.to_thread(tail.says, "verify ACCEPT ACCEPTED alice")
     assert cluster.up.end() == 0
     assert await asyncio.to_thread(tail.wait) == 3
-    assert "stopping" in tail.output
+    assert "no connection to" in tail.output, "it has looked for another node"
     assert "user_added alice by developer" in tail.output
 
 
