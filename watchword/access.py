@@ -4,7 +4,7 @@ from dataclasses import dataclass, field
 from typing import Final
 
 from watchword.methods import ALL
-from watchword.results import AlwaysTrue
+from watchword.results import WithoutTruthValue
 
 ALL_METHODS: Final = ALL
 
@@ -42,7 +42,7 @@ class AccessContext:
 
 
 @dataclass(frozen=True, slots=True)
-class Requirement(AlwaysTrue):
+class Requirement(WithoutTruthValue):
     """What a user must do to sign in, as `Client.assess` returns it. The default is to give any second factor.
 
     - `kind`: "SECOND_FACTOR" (ask for one of `methods`); "ACCEPT" (grant access); "DENY"; "LOCKED"; "NO_FACTOR" (the

@@ -4,7 +4,7 @@ from collections.abc import Iterable
 from dataclasses import dataclass
 from typing import Any
 
-from watchword.results import AlwaysTrue
+from watchword.results import WithoutTruthValue
 from watchword.v1 import authentication_pb2 as authentication
 from watchword.v1 import challenges_pb2 as challenges
 from watchword.v1 import people_pb2 as people
@@ -12,7 +12,7 @@ from watchword.verification import name_of
 
 
 @dataclass(frozen=True, slots=True)
-class Challenge(AlwaysTrue):
+class Challenge(WithoutTruthValue):
     """A sign-in by call, text message or app approval, as `Client.begin` and `Client.await_` return it.
 
     - `accepted`: grant access only if this is true.

@@ -140,7 +140,10 @@ class Unexpected(WatchwordError):
 
 
 class TruthWarning(RuntimeWarning):
-    """A program has tested the result of a sign-in, which is always true, instead of its `accepted`."""
+    """Raised when a program tests the truth of a sign-in's result instead of its `accepted`.
+
+    It is a defect of the program, so `except WatchwordError` doesn't catch it. No filter for warnings suppresses it.
+    """
 
 
 def one_line(text: str) -> str:

@@ -4,13 +4,13 @@ from dataclasses import dataclass
 
 from watchword.access import AccessContext
 from watchword.calls import Calls
-from watchword.results import AlwaysTrue
+from watchword.results import WithoutTruthValue
 from watchword.v1 import authentication_pb2 as authentication
 from watchword.verification import Verification, describe_client, text, verification_of
 
 
 @dataclass(frozen=True, slots=True, repr=False)
-class MsChapVerification(AlwaysTrue):
+class MsChapVerification(WithoutTruthValue):
     """The decision, and what the device needs after an acceptance.
 
     - `authenticator_response`: the 20 bytes after "S=" (RFC 2759, section 8.7).

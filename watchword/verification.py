@@ -5,12 +5,12 @@ from typing import Any
 
 from watchword import errors
 from watchword.access import AccessContext
-from watchword.results import AlwaysTrue
+from watchword.results import WithoutTruthValue
 from watchword.v1 import authentication_pb2 as authentication
 
 
 @dataclass(frozen=True, slots=True)
-class Verification(AlwaysTrue):
+class Verification(WithoutTruthValue):
     """The cluster's decision on a sign-in.
 
     - `accepted`: grant access only if this is true.

@@ -9,6 +9,7 @@ from cluster.state.rules import requirements
 from cluster.state.sign_in import authentication
 from cluster.state.site import programs
 from tests.mutants.directory import _of
+from watchword.results import WithoutTruthValue
 
 OWN = "a program's credential decides its application"
 NO_PASSWORD = "without a password, a program only checks codes"
@@ -36,5 +37,8 @@ MUTANTS = (
     *_of(NO_PASSWORD, f"{_TEST}without_a_password_failures_count_apart",
          ("program-locks-everywhere", authentication._decide_and_record, " or lacks_password(context)", "",
           "a stranger can")),
+    *_of("a program can't take a rejection for an acceptance",
+         "client/test_results.py::test_no_result_has_a_truth_value_even_if_warnings_are_ignored",
+         ("program-tests-result", WithoutTruthValue.__bool__, "raise TruthWarning(", "return bool(", "DID NOT RAISE")),
 )
 # fmt: on

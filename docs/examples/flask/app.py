@@ -2,15 +2,13 @@
 
 import json
 import secrets
-import warnings
 from pathlib import Path
 
 from flask import Flask, flash, redirect, render_template_string, request, session
 from werkzeug.security import check_password_hash
 
-from watchword import AccessContext, BlockingClient, InvalidArgument, TruthWarning, WatchwordError, load_profile
+from watchword import AccessContext, BlockingClient, InvalidArgument, WatchwordError, load_profile
 
-warnings.simplefilter("error", TruthWarning)
 app = Flask(__name__)
 app.config["SESSION_COOKIE_SAMESITE"] = "Lax"
 app.config.from_prefixed_env()  # FLASK_SECRET_KEY signs the session, which ties a challenge to its user

@@ -7,7 +7,6 @@ import pytest
 
 from watchword import BlockingClient, load_profile
 
-pytestmark = pytest.mark.filterwarnings("error::watchword.TruthWarning")
 SECRET = "GEZDGNBVGY3TQOJQGEZDGNBVGY3TQOJQ"  # from RFC 4226
 FIRST_CODE = "755224"
 
