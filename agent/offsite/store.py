@@ -112,8 +112,11 @@ class Store:
 
         rclone must not take the ETag for the file's MD5, which it isn't in a bucket that encrypts by KMS. It still
         sends Content-MD5, with which the server checks the contents before it stores them.
+
+        From 256 MiB on, rclone 1.64 and later would copy in several threads, and then read the stored file's headers,
+        which the writer may not do. The upload would count as failed, and be repeated.
         """
-        flags = ("--no-check-dest", "--ignore-checksum")
+        flags = ("--no-check-dest", "--ignore-checksum", "--multi-thread-streams=0")
         self._run("copyto", *flags, str(file), f"{self._remote}/{name}", timeout_s=timeout_s)
 
     def is_down(self) -> bool:

@@ -76,6 +76,10 @@ _ROWS = (
         ("site", "a_wrong_table_is_refused", "the site file was accepted"),
     ),
     (
+        ("offsite_read_a_large_upload", ACCESS, Store.put, ', "--multi-thread-streams=0"', ""),
+        ("uploads", "a_current_rclone_stores_a_large_file_without_reading_it", "StoreFailed"),
+    ),
+    (
         ("offsite_never_try_to_delete", ACCESS, Store.weakness, 'return "the account can delete files"', "pass"),
         ("servers", "an_account_that_can_destroy_files_is_noticed", "goes unnoticed"),
     ),

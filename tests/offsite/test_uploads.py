@@ -10,6 +10,7 @@ from agent.offsite.pauses import UploadPauses
 from agent.offsite.store import Store
 from cluster.node.logs import make_logger
 from frontends.site.offsite import OffsiteOptions
+from tests.support.conda_packages import conda_program
 from tests.support.debian_packages import program
 from tests.support.offsite.folders import Folder, fetch
 from tests.support.offsite.minio import BUCKET, SECRET, minio_server
@@ -40,6 +41,17 @@ def test_a_bucket_that_encrypts_by_kms_gets_a_file_once_and_checks_its_contents(
     assert "BadDigest" in raised.value.detail
     assert not raised.value.may_be_stored
     assert bucket.names == [name]
+
+
+def test_a_current_rclone_stores_a_large_file_without_reading_it(bucket, tmp_path, monkeypatch):
+    rclone = conda_program("rclone", "1.73")
+    monkeypatch.setattr("agent.offsite.store.rclone_path", lambda: rclone)
+    with Store(bucket.access(), tmp_path) as store:
+        large = tmp_path / "large.backup"
+        with large.open("wb") as file:
+            file.truncate(257 << 20)
+        store.put(large, large.name)
+    assert bucket.names == [large.name]
 
 
 @pytest.mark.long

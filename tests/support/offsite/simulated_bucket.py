@@ -72,6 +72,20 @@ class _Handler(BaseHTTPRequestHandler):
         self.end_headers()
         self.wfile.write(body)
 
+    def do_POST(self):
+        """Begin or complete an upload in parts. Only its name is kept."""
+        url = urlsplit(self.path)
+        self.rfile.read(int(self.headers.get("Content-Length", 0)))
+        if "uploadId" not in url.query:
+            self.answer(200, b"<InitiateMultipartUploadResult><UploadId>1</UploadId></InitiateMultipartUploadResult>")
+            return
+        insort(self.server.names, url.path[len("/bucket/") :])
+        self.answer(200, b'<CompleteMultipartUploadResult><ETag>"0-1"</ETag></CompleteMultipartUploadResult>')
+
+    def do_HEAD(self):
+        """The manual's policy doesn't let the writer read."""
+        self.answer(403, b"")
+
     def do_PUT(self):
         name = urlsplit(self.path).path[len("/bucket/") :]
         bucket = self.server
@@ -80,8 +94,9 @@ class _Handler(BaseHTTPRequestHandler):
         if self.headers["Content-MD5"] not in (None, b64encode(digest).decode()):
             self.answer(400, b"<Error><Code>BadDigest</Code></Error>")
             return
-        bucket.contents[name] = contents
-        insort(bucket.names, name)
+        if "uploadId" not in urlsplit(self.path).query:
+            bucket.contents[name] = contents
+            insort(bucket.names, name)
         self.send_response(bucket.status_after_storing)
         self.send_header("ETag", f'"{(digest[::-1] if bucket.encrypts_by_kms else digest).hex()}"')
         self.send_header("Content-Length", "0")
