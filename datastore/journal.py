@@ -26,7 +26,7 @@ from datastore.journal_output import (
     is_reset,
 )
 from datastore.journal_recovery import RecoveredLog, recover, remove_unfinished, segment_sequences
-from datastore.segment import DEFAULT_LIMITS, HardState, JournalEntry, JournalLimits, segment_name
+from datastore.segment import DEFAULT_LIMITS, SCHEMA, HardState, JournalEntry, JournalLimits, segment_name
 from datastore.wrapping import KeyRing, Random
 
 __all__ = ["Journal", "JournalEntry", "JournalLimits", "PendingSync"]
@@ -75,7 +75,9 @@ class Journal:
         self._segments = log.segments
         last_sequence = log.segments[-1].sequence if log.segments else 0
         self._output = SegmentOutput(files, directory)
-        self._sealer = ChangeSealer(identity, log.member_id, keys, random, limits, last_sequence, log.last, hard_state)
+        self._sealer = ChangeSealer(
+            identity, log.member_id, keys, random, limits, last_sequence, log.last, hard_state, log.schema
+        )
         self._waiting: list[Change] = []
         self._pending: PendingSync | None = None
         self._cut_index: int | None = None  # the lowest truncation point during the sync in progress
@@ -97,6 +99,7 @@ class Journal:
         base_index: int,
         base_term: int,
         limits: JournalLimits = DEFAULT_LIMITS,
+        schema: int = SCHEMA,
     ) -> "Journal":
         """Creates the journal of a new member. Its log begins after the entry (base_index, base_term).
 
@@ -108,7 +111,7 @@ class Journal:
             if segment_sequences(files, directory):
                 raise AlreadyExists(directory)
             remove_unfinished(files, directory)
-            log = RecoveredLog(member_id=member_id, base_index=base_index, base_term=base_term)
+            log = RecoveredLog(member_id=member_id, base_index=base_index, base_term=base_term, schema=schema)
             journal = cls(files, directory, identity, keys, random, limits, lock, log)
             journal._queue_change(Base(base_index, base_term, reset=True))
             journal.sync()
@@ -127,7 +130,7 @@ class Journal:
         random: Random,
         limits: JournalLimits = DEFAULT_LIMITS,
     ) -> "Journal":
-        """Reads and verifies the whole journal. New records will go into a new segment.
+        """Reads and verifies the whole journal. New records will go into a new segment, with the last one's schema.
 
         Raises JournalLost, Damaged, WrongKey, NewerFormat, ForeignFile, InsecurePermissions, InUse or StorageFailed.
         Nothing was changed then.
@@ -232,6 +235,12 @@ class Journal:
         """Begins a new segment under other keys. The log stays the same."""
         self._sealer.keys = keys
         self._queue_change(Base(self.last_index, self.last_term, reset=False))
+
+    def raise_schema(self, schema: int) -> None:
+        """Begins a new segment with this schema, unless the journal has reached it. The log stays the same."""
+        if schema > self._sealer.schema:
+            self._sealer.schema = schema
+            self._queue_change(Base(self.last_index, self.last_term, reset=False))
 
     def rebuild(self, after_index: int, aside: str) -> None:
         """Writes the entries after `after_index` from memory to one new segment, since older segments are damaged.

@@ -85,7 +85,7 @@ class _Step:
 class ChangeSealer:
     """Seals changes. Starts a new segment at startup, when the open one is full, and after a truncation.
 
-    `keys` may be replaced at any time. The next segment is sealed under the new keys.
+    `keys` and `schema` may be replaced at any time. They apply from the next segment on.
     """
 
     def __init__(
@@ -98,11 +98,13 @@ class ChangeSealer:
         last_sequence: int,
         last: tuple[int, int],
         hard_state: HardState,
+        schema: int,
     ) -> None:
         self._identity = identity
         self._member_id = member_id
         self._limits = limits
         self.keys = keys
+        self.schema = schema
         self._random = random
         self._sequence = last_sequence
         self._index, self._term = last
@@ -164,8 +166,8 @@ class ChangeSealer:
         """Begin a new segment with its header and the current term and vote, and add that step to `steps`."""
         self._sequence += 1
         place = SegmentPlace(self._member_id, self._sequence, reset, self._index, self._term)
-        header = segment_header(self._identity, place, self.keys, self._random)
-        self._sealer = SegmentSealer(header, self.keys.active)
+        header = segment_header(self._identity, place, self.keys, self._random, self.schema)
+        self._sealer = SegmentSealer(header, self.keys.active, self._random)
         hard_state_record = self._sealer.seal(pack_hard_state(self._hard_state))
         steps.append(_Step(segment_name(self._sequence), [header.raw, hard_state_record]))
         self._segment = Segment(self._sequence, self._index, self.keys.active.number, self._sealer.records)

@@ -34,6 +34,7 @@ class RecoveredLog:
     entries: list[JournalEntry] = field(default_factory=list)
     hard_state: HardState | None = None
     segments: list[Segment] = field(default_factory=list)
+    schema: int = SCHEMA  # of the last segment
 
     @property
     def last(self) -> tuple[int, int]:
@@ -98,7 +99,7 @@ def _replay_segments(
 ) -> tuple[RecoveredLog, int | None]:
     """The log, and the offset of a torn tail in the last segment."""
     _check_sequence(directory, segments)
-    log = RecoveredLog(member_id=segments[0].place.member_id)
+    log = RecoveredLog(member_id=segments[0].place.member_id, schema=segments[-1].stored.header.schema)
     torn_at = None
     for opened in segments:
         torn_at = _replay_segment(log, opened, keys, last=opened is segments[-1])

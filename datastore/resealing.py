@@ -58,7 +58,7 @@ def reseal_data_file(
 
 
 def reseal_segment(files: Files, path: str, identity: Identity, keys: KeyRing, random: Random, pause: Pause) -> None:
-    """Reseals a finished journal segment under the active key of the ring.
+    """Reseals a finished journal segment under the active key of the ring. It keeps its schema.
 
     Does nothing if the segment is gone, since a snapshot may have replaced the log.
     """
@@ -68,8 +68,8 @@ def reseal_segment(files: Files, path: str, identity: Identity, keys: KeyRing, r
         return
     check_header(path, stored.header, KIND_JOURNAL, SCHEMA, identity)
     key = open_data_key(path, stored.header, keys)
-    new_header = segment_header(identity, place_of(path, stored.header), keys, random)
-    sealer = SegmentSealer(new_header, keys.active)
+    new_header = segment_header(identity, place_of(path, stored.header), keys, random, stored.header.schema)
+    sealer = SegmentSealer(new_header, keys.active, random)
     parts = [
         new_header.raw,
         *(sealer.seal(plain) for plain in iterate_with_pauses(_plain_records(path, stored, key, data), pause)),

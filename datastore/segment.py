@@ -1,8 +1,11 @@
 """One segment of the journal: its position in the log, and the codec of its records (development/format.md, "Journal").
 
-A record is `length u32 | CRC-32 of the four length bytes u32 | AES-256-GCM ciphertext and tag`. `length` is that of the
-ciphertext and the tag. The nonce is the record's number in the segment. The associated data is the header's checksum
-and that number. Without the CRC a flipped bit in the length could look like a torn tail.
+A record is `length u32 | CRC-32 of the four length bytes u32 | nonce | AES-256-GCM ciphertext and tag`. `length`
+counts all after the CRC. The associated data is the header's checksum and the record's number in the segment. Without
+the CRC a flipped bit in the length could look like a torn tail.
+
+The nonce is random. A virtual machine that is resumed twice from a snapshot with memory continues the same segment
+twice, with the same key and the same numbers. In schema 1, the nonce is the number, and is not stored.
 """
 
 import struct
@@ -19,7 +22,9 @@ from datastore.errors import Damaged
 from datastore.header import KIND_JOURNAL, UNPACK_LIMITS, Header, Identity, StoredHeader, new_header
 from datastore.wrapping import TAG_BYTES, DataKey, KeyRing, Random, derive
 
-SCHEMA = 1
+SCHEMA = 2
+COUNTER_SCHEMA = 1  # the only one that releases up to 0.10.0 read
+NONCE_BYTES = 12
 SECTOR_BYTES = 512
 FRAME = struct.Struct(">II")
 _LENGTH = struct.Struct(">I")
@@ -94,10 +99,12 @@ def unpack_record(plain: bytes) -> JournalEntry | HardState | None:
     return None
 
 
-def segment_header(identity: Identity, place: SegmentPlace, keys: KeyRing, random: Random) -> StoredHeader:
+def segment_header(
+    identity: Identity, place: SegmentPlace, keys: KeyRing, random: Random, schema: int = SCHEMA
+) -> StoredHeader:
     """The header of a new segment. Its salt gives the segment a key of its own."""
     attributes = msgpack.packb([bytes.fromhex(place.member_id), place.sequence, place.reset, place.index, place.term])
-    return new_header(identity, KIND_JOURNAL, SCHEMA, keys, random, attributes)
+    return new_header(identity, KIND_JOURNAL, schema, keys, random, attributes)
 
 
 def place_of(path: str, header: Header) -> SegmentPlace:
@@ -116,9 +123,11 @@ def _cipher(stored: StoredHeader, key: DataKey) -> AESGCM:
 class SegmentSealer:
     """Seals the records of one segment, in order. `size_bytes` is the length of the file so far."""
 
-    __slots__ = ("_checksum", "_encrypt", "_number", "size_bytes")
+    __slots__ = ("_checksum", "_encrypt", "_has_random_nonces", "_number", "_random", "size_bytes")
 
-    def __init__(self, stored: StoredHeader, key: DataKey) -> None:
+    def __init__(self, stored: StoredHeader, key: DataKey, random: Random) -> None:
+        self._has_random_nonces = stored.header.schema != COUNTER_SCHEMA
+        self._random = random
         self._encrypt = _cipher(stored, key).encrypt
         self._checksum = stored.checksum
         self._number = 0
@@ -130,9 +139,13 @@ class SegmentSealer:
         return self._number
 
     def seal(self, plain: bytes) -> bytes:
-        number = self._number.to_bytes(12, "big")
+        number = self._number.to_bytes(NONCE_BYTES, "big")
         self._number += 1
-        sealed = self._encrypt(number, plain, self._checksum + number)
+        if self._has_random_nonces:
+            nonce = self._random(NONCE_BYTES)  # drawn only now: a supply in memory would be part of a snapshot
+            sealed = nonce + self._encrypt(nonce, plain, self._checksum + number)
+        else:
+            sealed = self._encrypt(number, plain, self._checksum + number)
         length = _LENGTH.pack(len(sealed))
         self.size_bytes += FRAME.size + len(sealed)
         return b"".join((length, _LENGTH.pack(zlib.crc32(length)), sealed))
@@ -154,6 +167,7 @@ def read_records(path: str, stored: StoredHeader, key: DataKey, data: bytes, las
     """
     decrypt = _cipher(stored, key).decrypt
     checksum = stored.checksum
+    stored_nonce_bytes = 0 if stored.header.schema == COUNTER_SCHEMA else NONCE_BYTES
     size = len(data)
     number = 0
     offset = len(stored.raw)
@@ -166,16 +180,18 @@ def read_records(path: str, stored: StoredHeader, key: DataKey, data: bytes, las
         length, check = FRAME.unpack_from(data, offset)
         start = offset + FRAME.size
         end = offset + FRAME.size + length
-        if zlib.crc32(view[offset : offset + 4]) != check or length < TAG_BYTES:
+        if zlib.crc32(view[offset : offset + 4]) != check or length < stored_nonce_bytes + TAG_BYTES:
             is_zeroed = is_zero_filled(offset, start, zeros_from)
             yield _mark_torn_tail(path, offset, last and is_zeroed, f"the length of record {number} does not verify")
             return
         if end > size:
             yield _mark_torn_tail(path, offset, last, f"the file ends within record {number}")
             return
-        counter = number.to_bytes(12, "big")
+        counter = number.to_bytes(NONCE_BYTES, "big")
+        ciphertext_start = start + stored_nonce_bytes
+        nonce = data[start:ciphertext_start] if stored_nonce_bytes else counter
         try:
-            plain = decrypt(counter, view[start:end], checksum + counter)
+            plain = decrypt(nonce, view[ciphertext_start:end], checksum + counter)
         except InvalidTag:
             is_zeroed = is_zero_filled(offset, end, zeros_from)
             yield _mark_torn_tail(path, offset, last and is_zeroed, f"record {number} does not verify")

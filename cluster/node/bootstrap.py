@@ -22,6 +22,7 @@ from cluster.node.certificates.x509 import (
 )
 from cluster.node.directory import DATA_FILE, journal_directory
 from cluster.node.progress import OnProgress, no_progress
+from cluster.node.storage.journal_schema import journal_schema_for
 from cluster.node.storage.state_file import write_snapshot
 from cluster.state.apply import State
 from cluster.state.clients.records import IssuingKey
@@ -127,7 +128,15 @@ def write_state(
     path = str(directory / DATA_FILE)
     write_snapshot(files, path, identity, keys, random, state.snapshot(), now_ms, on_progress=on_progress)
     Journal.create(
-        files, journal_directory(directory), identity, member_id, keys, random, position.index, position.term
+        files,
+        journal_directory(directory),
+        identity,
+        member_id,
+        keys,
+        random,
+        position.index,
+        position.term,
+        schema=journal_schema_for(state),
     ).close()
     files.sync_directory(str(directory))
 

@@ -126,8 +126,10 @@ def records_of(parsed: Parsed, kek: bytes, last: bool) -> list[bytes]:
             assert last
             break
         number, end = len(plains).to_bytes(12, "big"), at + 8 + length
+        sealed = data[at + 8 : end]
+        nonce, ciphertext = (sealed[:12], sealed[12:]) if parsed.fields["schema"] == 2 else (number, sealed)
         try:
-            plains.append(cipher.decrypt(number, data[at + 8 : end], parsed.header[-32:] + number))
+            plains.append(cipher.decrypt(nonce, ciphertext, parsed.header[-32:] + number))
         except InvalidTag:
             if last and torn(data, at, end):
                 break

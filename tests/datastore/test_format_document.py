@@ -10,6 +10,7 @@ from datastore.datafile import Position, write_data_file
 from datastore.errors import StorageFailed
 from datastore.journal import Journal, JournalEntry, JournalLimits, PendingSync
 from datastore.keys import KeyRing, key_text, new_kek, passphrase_text
+from datastore.segment import COUNTER_SCHEMA, SCHEMA
 from tests.datastore import format_decoder
 from tests.datastore.format_decoder import decode_archive, decode_data_file, decode_journal, kek_of, parse_header
 from tests.support.datastore.memory_files import MemoryFiles
@@ -77,7 +78,7 @@ async def test_a_journal_is_as_documented() -> None:
     files.make_directory("/node")
     keys = KeyRing.generate(new_kek(chance.randbytes), chance.randbytes)
     limits = JournalLimits(segment_bytes_max=4_000)
-    journal = Journal.create(files, JOURNAL, IDENTITY, MEMBER, keys, chance.randbytes, 10, 3, limits)
+    journal = Journal.create(files, JOURNAL, IDENTITY, MEMBER, keys, chance.randbytes, 10, 3, limits, COUNTER_SCHEMA)
     kek = kek_of(key_text(keys.kek))
 
     def agree(log: Journal) -> None:
@@ -90,6 +91,8 @@ async def test_a_journal_is_as_documented() -> None:
 
     agree(journal)
     for term in range(4, 10):
+        if term == 7:
+            journal.raise_schema(SCHEMA)
         journal.set_term(term, MEMBER if term % 2 else None)
         for _ in range(8):
             journal.append(JournalEntry(chance.randbytes(150), journal.last_index + 1, term))

@@ -224,7 +224,7 @@ async def test_a_segment_that_follows_another_log_is_damage(
 def segment_of(place: SegmentPlace, keys: KeyRing, randbytes: Random, plains: list[bytes]) -> bytes:
     """A correctly sealed segment with any records."""
     stored = segment_header(IDENTITY, place, keys, randbytes)
-    sealer = SegmentSealer(stored, keys.active)
+    sealer = SegmentSealer(stored, keys.active, randbytes)
     return stored.raw + b"".join(sealer.seal(plain) for plain in plains)
 
 

@@ -13,6 +13,7 @@ from msgspec.structs import replace
 
 from cluster.node.restore import folder_check
 from cluster.node.scrub.detection import DamageDetector
+from cluster.node.storage import journal_schema
 from cluster.raft.agreement import Agreement, DigestVerdict
 from cluster.raft.dispatch import Dispatcher
 from cluster.raft.elections import Elections
@@ -33,9 +34,10 @@ from connectors.imports.tokens.formats import xml_text
 from connectors.imports.users.import_run import UserImport
 from connectors.mail import outbox
 from datastore import sealed, segment
+from datastore.journal import Journal
 from frontends.password.directories import Directories
 from frontends.password.directory import Directory
-from tests.mutants.credentials import apps_as_passkeys, both
+from tests.mutants.credentials import apps_as_passkeys, both, editing
 from tests.mutants.mutant import Mutant, Test
 from tests.raft.remedies import nothing, replacing
 from tests.simulation.restore_mutants import listen_to_another_incarnation
@@ -203,6 +205,27 @@ PROMISES: tuple[Mutant, ...] = (
         seal_each_segment_under_the_same_key,
         "datastore/test_journal_damage.py::test_what_follows_a_torn_end_is_sealed_under_another_key",
         "no two segments share a key",
+    ),
+    _row(
+        "count_the_nonces_of_the_journal",
+        "no nonce is used twice",
+        editing(segment.SegmentSealer.seal, "self._random(NONCE_BYTES)", "number"),
+        "datastore/test_journal_nonces.py::test_a_segment_that_is_continued_twice_from_the_same_memory_reveals_nothing",
+        "a nonce was repeated",
+    ),
+    _row(
+        "keep_the_journals_schema_after_an_upgrade",
+        "no nonce is used twice",
+        replacing(Journal, "raise_schema", nothing),
+        "node/test_file_keys.py::test_the_journal_gets_random_nonces_only_when_no_earlier_release_can_return",
+        "still counted",
+    ),
+    _row(
+        "raise_the_journals_schema_at_once",
+        "a site can go back while its version is held",
+        replacing(journal_schema, "RANDOM_NONCES_SINCE", 0),
+        "node/test_file_keys.py::test_the_journal_gets_random_nonces_only_when_no_earlier_release_can_return",
+        "can't read the journal",
     ),
     _row(
         "say_that_a_majority_answers",

@@ -18,10 +18,10 @@ from cluster.node.problems import Problems
 from cluster.node.storage.data_files import DataFiles
 from cluster.node.storage.opened_node import open_node
 from cluster.state.core.codec import pack, pack_group
-from cluster.state.core.commands import Barrier, Command
+from cluster.state.core.commands import VERSION, Barrier, Command
 from cluster.state.core.results import Code, Result
 from cluster.state.members import reads as member_reads
-from cluster.state.members.commands import RotateKeys
+from cluster.state.members.commands import RaiseVersion, RotateKeys
 from cluster.state.members.key_rotation import rotation
 from cluster.state.members.records import KeyRotation
 from cluster.state.members.versions import ReportMember
@@ -166,12 +166,14 @@ def sealed_files(files: MemoryFiles) -> list[str]:
     return names + [f"{directory}/{name}" for name in files.list(directory) if name.endswith(".journal")]
 
 
-def new_disk(seed: int = 1) -> MemoryFiles:
+def new_disk(seed: int = 1, *, command_version: int = VERSION) -> MemoryFiles:
     files = MemoryFiles(random.Random(seed))
     randbytes = random.Random(seed + 1).randbytes
     files.make_directory("/node")
     keys = KeyRing.generate(OLD, randbytes)
-    write_state(files, DIRECTORY, IDENTITY, new_state(), MEMBER, keys, randbytes, START_MS)
+    write_state(
+        files, DIRECTORY, IDENTITY, new_state(command_version=command_version), MEMBER, keys, randbytes, START_MS
+    )
     return files
 
 
@@ -191,6 +193,27 @@ def used_node(seed: int = 1, *keks: KeyEncryptionKey) -> Machine:
 
 def start(files: MemoryFiles, *keks: KeyEncryptionKey) -> Machine:
     return Machine(files, *keks)
+
+
+def journal_schemas(files: MemoryFiles) -> list[int]:
+    return [header_of(files, path).schema for path in sorted(sealed_files(files)) if path.endswith(".journal")]
+
+
+def test_the_journal_gets_random_nonces_only_when_no_earlier_release_can_return() -> None:
+    machine = Machine(new_disk(command_version=14), OLD)
+    machine.work()
+    machine.settle(3)
+    assert set(journal_schemas(machine.files)) == {1}, "release 0.10.0 can't read the journal"
+    assert machine.run(RaiseVersion(15), NODE).code is Code.OK
+    machine.settle(3)
+    assert journal_schemas(machine.files) == [1, 1, 2], "the nonces are still counted"
+    machine.stop()
+    again = start(machine.files, OLD)
+    assert again.state.running_digest == machine.state.running_digest
+
+
+def test_a_new_cluster_has_random_nonces_from_its_start() -> None:
+    assert journal_schemas(new_disk()) == [2]
 
 
 def test_a_new_data_key_is_used_by_journal_and_data_file_and_reported() -> None:

@@ -22,6 +22,7 @@ from cluster.node.key_ring import lacks_current_kek, ring_of
 from cluster.node.offload import Offload
 from cluster.node.problems import Problems
 from cluster.node.storage.data_files import DataFiles
+from cluster.node.storage.journal_schema import journal_schema_for
 from cluster.node.storage.opened_node import OpenedNode
 from cluster.state.apply import State
 from cluster.state.core.results import Result
@@ -104,12 +105,13 @@ class FileKeys:
         self._next_at = -math.inf
 
     def tick(self) -> None:
-        """Use the keys that the cluster wants, and take the next step toward files that need no others."""
+        """Use the schema and the keys that the cluster wants, and take a step toward files that need no other keys."""
         now = self._monotonic()
         state = self._state()
         if now < self._next_at or not state.position.index:
             return
         self._next_at = now + INTERVAL_S
+        self._journal.raise_schema(journal_schema_for(state))
         wanted = rotation(state)
         is_kek_missing = lacks_current_kek(wanted, self._held)
         self._set_problem(KEK_MISSING, _describe_missing_kek(wanted) if is_kek_missing else None)

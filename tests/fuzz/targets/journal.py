@@ -70,7 +70,7 @@ def _segments(data: bytes) -> list[bytes]:
 
 def _begin(sequence: int, reset: bool, index: int, term: int) -> tuple[StoredHeader, SegmentSealer]:
     stored = segment_header(IDENTITY, SegmentPlace(MEMBER, sequence, reset, index, term), KEYS, fixed_random)
-    return stored, SegmentSealer(stored, KEYS.active)
+    return stored, SegmentSealer(stored, KEYS.active, fixed_random)
 
 
 def _record(plain: bytes) -> bytes:
