@@ -27,7 +27,7 @@ class ClientOptions(Struct, frozen=True, forbid_unknown_fields=True):
     allow_plain: bool = False
     code_digits: Literal[0, 6, 8] = 6
     method_in_password: bool = False
-    referrals: bool = True
+    referrals: bool = False
     phones: bool = True
     timeout_s: Annotated[float, Meta(ge=5, le=120)] = 60.0
     remember_s: Annotated[int, Meta(ge=0, le=30)] = 0

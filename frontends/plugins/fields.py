@@ -4,7 +4,7 @@ import json
 import re
 from collections.abc import Mapping
 from ipaddress import ip_address
-from urllib.parse import unquote, unquote_plus
+from urllib.parse import unquote_plus
 
 from starlette.exceptions import HTTPException
 from starlette.requests import Request
@@ -47,13 +47,12 @@ async def fields_of(request: Request) -> dict[str, str]:
 def decode_field(value: str, decode_twice: bool | None, user_agent: str) -> str:
     """Apply the client's option `decode_twice` to a value. The Java plug-ins encode it once more than a form needs.
 
-    A configuration without the option must keep working, so percent escapes are decoded then. A plus sign becomes a
-    space only if Java has evidently encoded the value: `tom+ops` and `tom ops` are two users.
+    Without the option, a value is decoded only if one of those plug-ins has evidently encoded it. For any other
+    program, `%61nna` and `anna` are two users.
     """
-    if decode_twice is not None:
-        return unquote_plus(value) if decode_twice else value
-    is_java = _ENCODED_BY_JAVA.fullmatch(value) and ("%" in value or _JAVA_PLUGIN.search(user_agent))
-    return unquote_plus(value) if is_java else unquote(value)
+    if decode_twice is None:
+        decode_twice = bool(_JAVA_PLUGIN.search(user_agent) and _ENCODED_BY_JAVA.fullmatch(value))
+    return unquote_plus(value) if decode_twice else value
 
 
 def user_of(fields: Mapping[str, str], domains: Domains) -> str:

@@ -50,7 +50,6 @@ class Calls:
         self._domains = Domains(options.domains, options.domain_aliases)
         self._sign_in = PluginRequests(site, options)
         self._log = site.log
-        self._warned: set[str] = set()  # the clients that need the option `decode_twice`
         if self._domains.ambiguous:
             self._log.warning("ambiguous_domains", domains=", ".join(sorted(self._domains.ambiguous)))
 
@@ -82,17 +81,13 @@ class Calls:
             )
 
     async def _fields(self, client: PluginClient, request: Request) -> dict[str, str]:
-        """The decoded fields. Logs one warning for a client whose user names are decoded twice without the option."""
+        """The decoded fields."""
         options = client.options
         sent = await fields_of(request)
         if options.first_factor and not options.decode_twice:  # a password may look like an escape
             return sent
         user_agent = request.headers.get("user-agent", "")
-        fields = {name: decode_field(value, options.decode_twice, user_agent) for name, value in sent.items()}
-        if options.decode_twice is None and fields.get("user") != sent.get("user") and options.name not in self._warned:
-            self._warned.add(options.name)
-            self._log.warning("decode_twice_not_set", name=options.name)
-        return fields
+        return {name: decode_field(value, options.decode_twice, user_agent) for name, value in sent.items()}
 
     async def _answer(
         self, client: PluginClient, request: Request, fields: dict[str, str], address: str

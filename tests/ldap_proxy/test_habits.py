@@ -141,11 +141,12 @@ def test_only_the_deleted_password_loses_its_code(name, form, encoding):
     assert rewrite_for_directory(modify("süß,123456", "süß,123456"), bound) == modify("süß", "süß,123456")
 
 
-@pytest.mark.parametrize("referrals", [True, False])
-async def test_referrals_can_be_left_out(start, referrals):
-    async with start(referrals=referrals) as proxy:
+@pytest.mark.parametrize("options", [{"referrals": True}, {"referrals": False}, {}], ids=["on", "off", "unset"])
+async def test_referrals_are_left_out_unless_they_are_turned_on(start, options):
+    referrals = options.get("referrals", False)
+    async with start(**options) as proxy:
         result, output = await ldapsearch(proxy, f"ldaps://127.0.0.1:{proxy.port}", "-x")
-        assert (result, "far.invalid" in output, ALICE in output) == (0, referrals, True)
+        assert (result, "far.invalid" in output, ALICE in output) == (0, referrals, True), "wrong referrals"
         result = await (await proxy.connect()).ask(messages.compare("cn=x,ou=far,dc=example", "cn", "x"))
         assert result == (Code.REFERRAL if referrals else Code.NO_SUCH_OBJECT)
 

@@ -168,6 +168,13 @@ GATEWAYS: tuple[Mutant, ...] = (
         "tom ops",
     ),
     _row(
+        "decode_the_escapes_of_any_plugin",
+        ONE_USER,
+        editing(service.decode_field, "_JAVA_PLUGIN.search(user_agent)", '"%" in value'),
+        "plugins/test_plugins.py::test_names_are_decoded_twice_only_for_plugins_that_encode_twice",
+        "%61nna",
+    ),
+    _row(
         "let_every_front_end_exempt_networks",
         "exemptions need their role",
         replacing(exemptions, "_may_exempt_networks", lambda *_: True),

@@ -77,6 +77,8 @@ LDAP_PROXY = (
          ("critical", requests._decide_extended_request, "each.is_critical", "False", "was ignored"), file=HABITS),
     *_of("unknown_and_known_users_are_refused_alike",
          ("known-name", responses.bind_result, 'why == "wrong_password"', "False", "told apart"), file=HABITS),
+    *_of("referrals_are_left_out_unless_they_are_turned_on[unset]",
+         ("any-referral", responses.filter_frames, "if referrals and ", "if ", "wrong referrals"), file=HABITS),
     *_of("the_port_selects_the_application",
          ("any-port", Configuration.application_at, "each.options.port in ports", "True", "another port"), file=HABITS),
     *_of("other_repetitions_count",

@@ -100,9 +100,6 @@ def test_a_form_may_have_either_encoding(door: Door) -> None:
         ({"user": "alice", "realm": "other.example"}, "alice@other.example"),
         ({"user": "alice", "realm": "unknown"}, r"unknown\alice"),
         ({"user": "alice@corp.example", "realm": "corp"}, "alice@corp.example"),
-        ({"user": "alice%40corp.example"}, "alice@corp.example"),  # the Java plug-ins
-        ({"user": "J%C3%B6rg+Meier"}, "Jörg Meier"),
-        ({"user": "J%C3%B6rg%20Meier@corp.example"}, "Jörg Meier@corp.example"),  # FreeRADIUS
         ({"user": "alice+test@corp.example"}, "alice+test@corp.example"),
     ],
 )
@@ -340,7 +337,12 @@ def test_only_a_refusal_is_reported_as_declined(tmp_path: Path, advice: str, sta
     ("option", "agent", "sent", "user"),
     [
         ("", "privacyidea-cp/3.8", "tom+ops", "tom+ops"),
+        ("", "privacyidea-cp/3.8", "%61nna", "%61nna"),
+        ("", "simpleSAMLphp", "%61nna@corp.example", "%61nna@corp.example"),
         ("", "privacyIDEA-Keycloak/1.5", "tom+ops", "tom ops"),
+        ("", "privacyIDEA-Keycloak/1.5", "J%C3%B6rg+Meier%40corp.example", "Jörg Meier@corp.example"),
+        ("", "privacyIDEA-Keycloak/1.5", "%61nna@corp.example", "%61nna@corp.example"),  # Java would encode the @
+        ("decode_twice = true", "FreeRADIUS", "J%C3%B6rg%20Meier@corp.example", "Jörg Meier@corp.example"),
         ("", "privacyIDEA-Shibboleth/1.2.0 ShibbolethIdP/5", "tom%2Bops", "tom+ops"),
         ("decode_twice = true", "other", "tom+ops", "tom ops"),
         ("decode_twice = true", "other", "tom%2Bops%40corp.example", "tom+ops@corp.example"),
@@ -352,11 +354,9 @@ def test_names_are_decoded_twice_only_for_plugins_that_encode_twice(
     tmp_path: Path, option: str, agent: str, sent: str, user: str
 ) -> None:
     door = Door(tmp_path, tables=TABLES.replace('name = "adfs"', f'name = "adfs"\n{option}'))
-    for _ in range(2):
-        fields = {"user": sent, "pass": CODE}
-        door.web.client.post(f"/v/{SECRET}/validate/check", data=fields, headers={"user-agent": agent})
+    fields = {"user": sent, "pass": CODE}
+    door.web.client.post(f"/v/{SECRET}/validate/check", data=fields, headers={"user-agent": agent})
     assert door.cluster.asked[0]["user"] == user
-    assert door.web.log.getvalue().count("decode_twice_not_set") == (not option and sent != user)
 
 
 @pytest.mark.parametrize("fields", [{"user": r"LAB\alice"}, {"user": "alice", "realm": "lab"}])
