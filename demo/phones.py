@@ -10,7 +10,7 @@ import multiprocessing
 import os
 from dataclasses import dataclass, field
 from multiprocessing.synchronize import Event
-from typing import TYPE_CHECKING, Any, Final
+from typing import TYPE_CHECKING, Any
 
 from demo.calls import has_calls
 from demo.files import DevelopmentDirectory
@@ -21,8 +21,6 @@ from watchword.v1.phones_pb2 import Country
 
 if TYPE_CHECKING:
     from demo.tour.routes import Demo
-
-SMPP: Final = "development-sms"  # the name of a secret
 
 
 @dataclass(slots=True)
@@ -47,17 +45,23 @@ class DevelopmentPhones(DevelopmentProgram):
 
     async def prepare(self, client: Client) -> dict[str, Any]:
         """Complete the site, and allow the country of the simulated numbers."""
-        from demo.site import add_missing
+        from demo.site import SMPP_SECRET, add_missing
 
         center = self.place.layout.sms_center
-        smpp = {"host": center.host, "port": center.port, "system_id": "watchword", "password": f"secret:{SMPP}"}
+        smpp = {
+            "host": center.host,
+            "port": center.port,
+            "tls": False,
+            "system_id": "watchword",
+            "password": f"secret:{SMPP_SECRET}",
+        }
         tables = {
             "calls": {"trunk": [{"server": str(self.place.layout.sip_trunk), "caller_id": "+493023125000"}]},
             "texts": {"sender": "Watchword", "smpp": smpp},
         }
         if not has_calls():
             del tables["calls"]
-        await add_missing(client, tables, {SMPP: lambda: b"any"})  # the simulated SMS center accepts any password
+        await add_missing(client, tables, {SMPP_SECRET: lambda: b"any"})  # the simulator accepts any password
         if not any(country.country == "DE" for country in (await client.get_phones()).countries):
             await client.set_countries([Country(country="DE", calls=True, texts=True, home=True)])
         return {}

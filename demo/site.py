@@ -7,6 +7,8 @@ from tools.site import changes
 from watchword.client import Client
 from watchword.v1.site_pb2 import GetSiteResponse
 
+SMPP_SECRET = "development-sms"  # noqa: S105 - the name of a secret
+
 
 async def add_missing(client: Client, wanted: reading.Tables, secrets: Mapping[str, Callable[[], bytes]]) -> None:
     """Store a revision with the tables and applications that are missing, if there are any. Raises WatchwordError.
@@ -29,6 +31,7 @@ async def add_missing(client: Client, wanted: reading.Tables, secrets: Mapping[s
 
 async def store(client: Client, site: GetSiteResponse, text: str, secrets: Mapping[str, Callable[[], bytes]]) -> None:
     """Store the text as the next revision, if it differs. `secrets` is as for `add_missing`. Raises WatchwordError."""
+    text = _with_plain_simulator(text)
     if text == site.file.decode(errors="replace"):
         return
     needed = services.needs_of(services.validate_site_file(text.encode()))["uses"].keys()
@@ -36,3 +39,13 @@ async def store(client: Client, site: GetSiteResponse, text: str, secrets: Mappi
     for name in sorted((needed & secrets.keys()) - stored):
         await client.set_secret(name, secrets[name](), 0)
     await changes.activate(client, text, site.revision)
+
+
+def _with_plain_simulator(text: str) -> str:
+    """The simulated SMS center has no TLS. A directory from release 0.10.0 or earlier doesn't say so."""
+    tables = reading.parse_site_file(text.encode())
+    smpp = tables.get("texts", {}).get("smpp", {})
+    if smpp.get("password") != f"{reading.PREFIX}{SMPP_SECRET}" or "tls" in smpp:
+        return text
+    smpp["tls"] = False
+    return texts.with_tables(text, tables)

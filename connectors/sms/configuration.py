@@ -84,7 +84,7 @@ def _provider(options: Options | AccountOptions, base: Path, timeout_s: float) -
 
 def _smpp(smpp: SmppOptions, base: Path, timeout_s: float) -> Callable[[], Provider]:
     if smpp.ca_file and not smpp.tls:
-        raise ConfigurationError("smpp.ca_file has no effect without TLS", advice="set smpp.tls = true")
+        raise ConfigurationError("smpp.ca_file has no effect without TLS", advice="remove smpp.tls = false")
     hosts = tuple(_host(each, smpp.port) for each in ([smpp.host] if isinstance(smpp.host, str) else smpp.host))
     tls = make_trust_context(smpp.ca_file, base, "smpp.ca_file") if smpp.tls else None
     password = read_secret(smpp.password, base, "smpp.password", PASSWORD_BYTES_MAX)

@@ -31,7 +31,7 @@ class SmppOptions(Struct, frozen=True, forbid_unknown_fields=True):
     port: Annotated[int, Meta(ge=1, le=65_535)] = 2775
     system_type: SmppString = ""
     service_type: SmppString = ""
-    tls: bool = False
+    tls: bool = True
     ca_file: str = ""
     bind: Literal["transceiver", "transmitter", "separate"] = "transceiver"
     enquire_link_s: Annotated[float, Meta(ge=1, le=3600)] = 30.0

@@ -16,6 +16,7 @@ RECONNECT_S: Final = 1.0
 REFUSED_PAUSE_S: Final = 5.0  # providers lock accounts that keep binding with a wrong password
 UNBIND_S: Final = 1.0
 SHOWN_S: Final = 600.0  # how long the status names a host that failed, after another one has taken over
+WITHOUT_TLS: Final = "if this port has no TLS, write tls = false in the table smpp"
 
 
 @dataclass(frozen=True, slots=True)
@@ -119,6 +120,32 @@ class Connection:
             self._writer.write(Pdu(Command.GENERIC_NACK, Status.ESME_RINVCMDID, pdu.sequence).encode())
 
 
+async def _connect(
+    host: Host, tls: ssl.SSLContext | None, deadline: float
+) -> tuple[asyncio.StreamReader, asyncio.StreamWriter]:
+    """Open a connection before the event loop's time `deadline`. Raises ServerFailed or OSError.
+
+    The handshake is a step of its own, so that its failure can name the option. A message center without TLS may answer
+    it with a PDU, close the connection, or wait silently for the rest of what it takes for a long PDU.
+    """
+    try:
+        async with asyncio.timeout_at(deadline):
+            reader, writer = await asyncio.open_connection(host.name, host.port)
+    except UnicodeError:
+        raise ServerFailed("this is not a valid host name") from None
+    if tls is None:
+        return reader, writer
+    try:
+        async with asyncio.timeout_at(deadline):
+            await writer.start_tls(tls, server_hostname=host.name)
+    except BaseException as error:
+        writer.transport.abort()
+        if isinstance(error, OSError) and not isinstance(error, ssl.SSLCertVerificationError):
+            raise ServerFailed(f"the TLS handshake failed; {WITHOUT_TLS}") from error
+        raise
+    return reader, writer
+
+
 class Session:
     """One bind, of the kind `command`, at the first host that accepts it."""
 
@@ -179,7 +206,7 @@ class Session:
             started_s = time.monotonic()
             self._pause_s = RECONNECT_S
             try:
-                host, connection = await self._hosts.ask(self._bind, self._access.timeout_s)
+                host, connection = await self._hosts.ask(self._bind, None)
             except NoServerAnswered:
                 self._has_tried.set()
                 await asyncio.sleep(self._pause_s)
@@ -193,14 +220,13 @@ class Session:
             await asyncio.sleep(started_s + RECONNECT_S - time.monotonic())
 
     async def _bind(self, host: Host) -> tuple[Host, Connection]:
-        """Connect to an SMPP server and bind. Raises ServerFailed or OSError."""
+        """Connect to an SMPP server and bind, within the timeout. Raises ServerFailed or OSError."""
+        deadline = asyncio.get_running_loop().time() + self._access.timeout_s
+        reader, writer = await _connect(host, self._access.tls, deadline)
+        connection = Connection(reader, writer, self._on_message)
         try:
-            streams = await asyncio.open_connection(host.name, host.port, ssl=self._access.tls)
-        except UnicodeError:
-            raise ServerFailed("this is not a valid host name") from None
-        connection = Connection(*streams, self._on_message)
-        try:
-            response = await connection.request(self._command, self._access.bind_body, self._access.timeout_s)
+            async with asyncio.timeout_at(deadline):
+                response = await connection.request(self._command, self._access.bind_body, self._access.timeout_s)
         except BaseException:
             connection.close()
             raise

@@ -157,7 +157,9 @@ def _resolve_references(value: Any, kind: inspect.Type, place: str, route: _Rout
         if isinstance(choice, inspect.StructType) and isinstance(value, dict):
             types = {field.name: field.type for field in choice.fields}
             given = {"proxy": proxy, **value} if proxy and "proxy" in types else value
-            inner = _route_in({key: item for key, item in given.items() if key in types}, route)
+            # An option that is on by default counts as written, so that turning it off changes the route.
+            turned_on = {field.name: True for field in choice.fields if field.default is True}
+            inner = _route_in(turned_on | {key: item for key, item in given.items() if key in types}, route)
             return {
                 key: _resolve_references(item, types[key], f"{place}.{key}", inner, proxy) if key in types else item
                 for key, item in given.items()

@@ -105,7 +105,8 @@ async def test_sms_providers_are_reached_and_get_no_text(prober: Prober, closed:
 
     async with MessageCenter.open("127.0.0.1", lambda *text: texts.append(text)) as center:
         hosts = f'["127.0.0.1:{center.port}", "127.0.0.1:{closed}"]'
-        site = f'[texts]\nsender = "Corp"\nsmpp = {{host = {hosts}, system_id = "a", password = "secret:password"}}'
+        table = f'host = {hosts}, system_id = "a", password = "secret:password", tls = false'
+        site = f'[texts]\nsender = "Corp"\nsmpp = {{{table}}}'
         assert await prober.states(site, password=b"smpp-pw") == ["ok", "failed"]
     assert texts == []
     async with await asyncio.start_server(answer, "127.0.0.1", 0) as server:

@@ -235,6 +235,14 @@ def test_a_stored_password_cannot_be_sent_elsewhere(secret, path, value):
     assert wanted - bound, "the password goes elsewhere without being entered again"
 
 
+def test_an_smpp_password_keeps_the_use_that_earlier_releases_have_stored():
+    with_tls = ["texts.smpp.password at smsc.example with tls = true, ca_file = secret:ca.pem"]
+    assert needs(WHOLE)["uses"]["smpp"] == with_tls
+    assert needs(changed({"texts.smpp.tls": True}))["uses"]["smpp"] == with_tls
+    plain = changed({"texts.smpp.tls": False, "texts.smpp.ca_file": None})
+    assert needs(plain)["uses"]["smpp"] == ["texts.smpp.password at smsc.example"]
+
+
 def test_other_changes_need_no_password():
     site = {"directory.servers": ["ldaps://dc2.corp.example"], "mail.server.timeout_s": 5, "calls.port": 5070}
     bound = needs(WHOLE)["uses"]

@@ -6,7 +6,7 @@ import asyncio
 import ssl
 import time
 from collections.abc import AsyncIterator
-from contextlib import asynccontextmanager
+from contextlib import asynccontextmanager, closing, suppress
 from pathlib import Path
 
 import pytest
@@ -59,8 +59,10 @@ class Connector:
 
 
 @asynccontextmanager
-async def connected(directory: Path, port: int, options: str = "", top: str = "") -> AsyncIterator[Connector]:
-    connector = Connector(smpp.smpp_file(directory, [port], options, top))
+async def connected(
+    directory: Path, port: int, options: str = "", top: str = "", *, is_plain: bool = True
+) -> AsyncIterator[Connector]:
+    connector = Connector(smpp.smpp_file(directory, [port], options, top, is_plain=is_plain))
     connector.accounts.open()
     try:
         yield connector
@@ -273,17 +275,38 @@ async def test_the_bind_is_as_the_provider_dictates(tmp_path: Path, bind: str, c
     (tmp_path / "smsc-ca.pem").write_bytes(authority.certificate_pem)
     tls.load_cert_chain(tmp_path / "server.pem")
     async with smpp.message_center(tls) as center:
-        options = f'system_type = "OTP"\nbind = "{bind}"\ntls = true\n'
-        async with connected(tmp_path, center.port, f'{options}ca_file = "smsc-ca.pem"') as connector:
+        options = f'system_type = "OTP"\nbind = "{bind}"\n'
+        async with connected(tmp_path, center.port, f'{options}ca_file = "smsc-ca.pem"', is_plain=False) as connector:
             assert (await connector.send()).fate is Fate.ACCEPTED
             await until(lambda: len(center.binds) == len(commands))
             assert connector.account.takes_replies is (bind != "transmitter")
         assert smpp.UNBIND in center.commands
         (tmp_path / "other-ca.pem").write_bytes(Authority().certificate_pem)
-        async with connected(tmp_path, center.port, f'{options}ca_file = "other-ca.pem"') as connector:
+        async with connected(tmp_path, center.port, f'{options}ca_file = "other-ca.pem"', is_plain=False) as connector:
             assert (await connector.send()).fate is Fate.REFUSED
             assert "certificate is not trusted" in connector.account.route().error
+            assert "tls = false" not in connector.account.route().error
         assert sorted(center.binds) == [(command, [b"ww", b"Twelve-chars", b"OTP"]) for command in commands]
+
+
+@pytest.mark.parametrize("reaction", ["waits", "closes", "answers"])
+async def test_a_center_without_tls_gets_no_password_by_default(tmp_path: Path, reaction: str) -> None:
+    received = bytearray()
+
+    async def serve(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+        with closing(writer), suppress(OSError, asyncio.CancelledError):
+            received.extend(await reader.read(4096))
+            if reaction == "answers":
+                writer.write(smpp.pdu(smpp.RESPONSE, 2, 0, b""))
+            if reaction != "closes":
+                received.extend(await reader.read())
+
+    async with await asyncio.start_server(serve, "127.0.0.1", 0) as server:
+        port = server.sockets[0].getsockname()[1]
+        async with connected(tmp_path, port, top="timeout_s = 1", is_plain=False) as connector:
+            await until(lambda: received and "127.0.0.1" in connector.account.route().error)
+            assert b"Twelve-chars" not in received, "the password was sent in plain text"
+            assert "write tls = false" in connector.account.route().error
 
 
 @pytest.mark.parametrize(

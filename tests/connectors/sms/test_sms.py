@@ -180,7 +180,7 @@ def heard(centre: tuple[int, Any]) -> dict[str, str]:
 
 
 def smpp_file(directory: Path, port: int, password: str = "secret") -> Path:
-    text = f'host = "127.0.0.1"\nport = {port}\nsystem_id = "watchword"\npassword = "file:password"'
+    text = f'host = "127.0.0.1"\nport = {port}\nsystem_id = "watchword"\npassword = "file:password"\ntls = false'
     return configuration_file(directory, f'profile = "client.toml"\nsender = "+4930231250"\n[smpp]\n{text}', password)
 
 

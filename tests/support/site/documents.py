@@ -99,7 +99,7 @@ server = {host = "smtp.example.org", user = "watchword", password = "secret:smtp
 
 [texts]
 sender = "Example"
-smpp = {host = "smsc.example", system_id = "id", password = "secret:smpp", tls = true, ca_file = "secret:ca.pem"}
+smpp = {host = "smsc.example", system_id = "id", password = "secret:smpp", ca_file = "secret:ca.pem"}
 
 [[texts.account]]
 countries = ["DE"]

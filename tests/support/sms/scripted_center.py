@@ -132,7 +132,9 @@ def configuration_file(directory: Path, text: str, password: str = "Twelve-chars
     return directory / "texts.toml"
 
 
-def smpp_file(directory: Path, ports: list[int], smpp: str = "", top: str = "") -> Path:
+def smpp_file(directory: Path, ports: list[int], smpp: str = "", top: str = "", *, is_plain: bool = True) -> Path:
+    if is_plain:
+        smpp = f"tls = false\n{smpp}"
     hosts = [f"127.0.0.1:{port}" for port in ports]
     table = f'[smpp]\nhost = {hosts}\nsystem_id = "ww"\npassword = "file:password"\n{smpp}'
     return configuration_file(directory, f'profile = "client.toml"\nsender = "+493023125500"\n{top}\n{table}')
