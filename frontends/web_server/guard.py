@@ -8,10 +8,11 @@ import re
 import time
 from collections.abc import Callable, Iterable, Sequence
 from ipaddress import IPv6Address, ip_address
+from urllib.parse import quote
 
 from starlette.datastructures import Headers, MutableHeaders
 from starlette.requests import cookie_parser
-from starlette.responses import JSONResponse, Response
+from starlette.responses import JSONResponse, RedirectResponse, Response
 from starlette.types import ASGIApp, Message, Receive, Scope, Send
 from structlog.typing import FilteringBoundLogger
 
@@ -28,11 +29,14 @@ BODY_S_MAX = 10.0
 GETS_PER_POST = 10  # a page also loads styles, scripts and images
 WARNING_PAUSE_S = 60.0
 PORT = re.compile(r":[0-9]{1,5}\Z")
+FORWARDED_PROTOCOL = re.compile(r'(?:\A|;)\s*proto="?(\w+)', re.IGNORECASE)  # RFC 7239
 UNLOGGED = frozenset({"health", "static"})  # load balancers ask twice a second
 PROXY_HEADERS = ("forwarded", "via", "x-real-ip", "x-forwarded-host", "x-forwarded-proto", "x-ms-proxy")
+PLAIN_HTTP = "plain_http"
 MESSAGES = {  # for programs
     "other_network": "the caller's IP address is not in the option `networks`",
     "unlisted_proxy": "a proxy has forwarded the request that is not in `proxies`, or that sends no X-Forwarded-For",
+    PLAIN_HTTP: "the proxy reports that this request came by plain HTTP; use https://, and replace any key that it had",
 }
 HEADERS = {
     "content-security-policy": POLICY,
@@ -122,12 +126,14 @@ class Guard:
         headers = Headers(scope=scope)
         cookies = cookie_parser(headers.get("cookie", ""))
         languages.choose(cookies.get(languages.COOKIE, ""), headers.get("accept-language", ""))
-        host, is_proxy = self._sender(scope, headers)
+        peer = self._peer_of(scope, headers)
+        host, is_proxy = self._sender(peer, headers)
         scope["client"] = ("" if host is None else str(host), 0)
         scope[IS_OWN_ADDRESS] = not is_proxy
         if self._is_behind_proxy:
             scope["scheme"] = "https"
         try:
+            self._check_encryption(scope, peer, headers)
             self._check_network(scope, host, is_proxy=is_proxy)
             if scope["method"] in {"GET", "HEAD"}:
                 self._check_rate(scope, self._gets, "too_many_gets")
@@ -143,14 +149,13 @@ class Guard:
             return
         await self._app(scope, receive, send)
 
-    def _sender(self, scope: Scope, headers: Headers) -> tuple[Host | None, bool]:
+    def _sender(self, peer: Host | None, headers: Headers) -> tuple[Host | None, bool]:
         """Return the user's IP address, and whether it seems to be that of a proxy which hides the user.
 
         It is the last address that a trusted proxy saw, since any client can send `X-Forwarded-For`.
         """
-        seen = [each.strip() for line in headers.getlist("x-forwarded-for") for each in line.split(",")]
-        peer = "".join(seen[-1:] if self._is_behind_proxy else (scope.get("client") or ())[:1])
-        host = _host_of(peer)
+        seen = _list_values(headers, "x-forwarded-for")
+        host = peer
         seen = seen[:-1] if self._is_behind_proxy else seen
         has_proxy_header = not self._is_listed(host) and any(name in headers for name in PROXY_HEADERS)
         while seen and self._is_listed(host):
@@ -161,11 +166,24 @@ class Guard:
                 self._log.warning("forwarded_for_unreadable", proxy=str(proxy))
         return host, has_proxy_header or bool(seen) or self._is_listed(host)
 
+    def _peer_of(self, scope: Scope, headers: Headers) -> Host | None:
+        """The IP address that has connected to this machine. Our own HAProxy adds it to X-Forwarded-For."""
+        if self._is_behind_proxy:
+            return _host_of("".join(_list_values(headers, "x-forwarded-for")[-1:]))
+        client = scope.get("client")
+        return _host_of(client[0]) if client else None
+
     def _is_listed(self, host: Host | None) -> bool:
         return host is not None and any(host in network for network in self._proxies)
 
     def _service_of(self, scope: Scope) -> WebService | None:
         return next((service for pattern, service in self._routes if pattern.match(scope["path"])), None)
+
+    def _check_encryption(self, scope: Scope, peer: Host | None, headers: Headers) -> None:
+        """A proxy may take plain HTTP, and forward it with TLS. Only a health check holds no secret."""
+        if self._is_listed(peer) and _is_marked_as_plain(headers) and scope["path"] != "/health":
+            text = said("This connection isn’t encrypted. Use an address that begins with https://.")
+            raise Refused(403, PLAIN_HTTP, said("Request blocked"), text)
 
     def _check_network(self, scope: Scope, host: Host | None, *, is_proxy: bool) -> None:
         """A proxy in a private network would otherwise let the whole internet in."""
@@ -209,7 +227,23 @@ class Guard:
                 return refusal(why.status, why.reason, MESSAGES.get(why.reason) or why.reason.replace("_", " "))
         if scope["path"].startswith(self._programs):
             return JSONResponse({"error": why.reason}, why.status)
+        if why.reason == PLAIN_HTTP and scope["method"] in {"GET", "HEAD"}:
+            url = f"{self._base}/{quote(scope['path'].removeprefix('/'))}?{scope['query_string'].decode('latin-1')}"
+            return RedirectResponse(url.removesuffix("?"), 307)
         return self._pages.problem(why.status, why.title, why.text)
+
+
+def _list_values(headers: Headers, name: str) -> list[str]:
+    """The values of a header to which each proxy may append one."""
+    return [value.strip() for line in headers.getlist(name) for value in line.split(",")]
+
+
+def _is_marked_as_plain(headers: Headers) -> bool:
+    """Whether the first proxy says that the user's own connection had no TLS."""
+    protocols = _list_values(headers, "x-forwarded-proto")[:1]
+    for element in _list_values(headers, "forwarded")[:1]:
+        protocols += FORWARDED_PROTOCOL.findall(element)
+    return "http" in map(str.lower, protocols)
 
 
 def _host_of(text: str) -> Host | None:

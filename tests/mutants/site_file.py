@@ -6,6 +6,7 @@ from jinja2 import Environment
 
 from agent import plans
 from connectors.mail import templates
+from connectors.sms import smpp_session
 from frontends.radius import dictionary_lines
 from frontends.site import folders, reading, schema, services
 from frontends.web_server.guard import Guard
@@ -220,5 +221,26 @@ SITE_FILE = (
         editing(Guard._check_network, "if is_proxy or ", "if "),
         Test("tests/web/test_guard.py::test_a_service_with_networks_answers_only_users_there"),
         "the networks decide wrongly",
+    ),
+    Mutant(
+        "site_serves_plain_http",
+        "secrets are encrypted unless the file says otherwise",
+        editing(Guard._check_encryption, "_is_marked_as_plain(headers)", "False"),
+        Test("tests/web/test_guard.py::test_what_a_listed_proxy_marks_as_plain_http_reaches_no_page"),
+        "the protocol decides wrongly",
+    ),
+    Mutant(
+        "site_smpp_without_tls",
+        "secrets are encrypted unless the file says otherwise",
+        editing(smpp_session._connect, "if tls is None", "if True"),
+        Test("tests/connectors/sms/test_smpp.py::test_a_center_without_tls_gets_no_password_by_default"),
+        "sent in plain text",
+    ),
+    Mutant(
+        "site_turns_tls_off_for_a_stored_password",
+        "secrets are encrypted unless the file says otherwise",
+        editing(reading._resolve_references, "turned_on | ", ""),
+        Test("tests/site/test_guards.py::test_a_stored_password_cannot_be_sent_elsewhere"),
+        "without being entered again",
     ),
 )

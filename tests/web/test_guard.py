@@ -98,6 +98,53 @@ def test_a_service_with_networks_answers_only_users_there(
     assert site.client.get("/all", headers=headers).status_code == 200
 
 
+@pytest.mark.parametrize(
+    ("proxy", "headers", "is_plain"),
+    [
+        ("127.0.0.1", {"x-forwarded-proto": "http"}, True),
+        ("127.0.0.1", {"x-forwarded-proto": "HTTP, https"}, True),
+        ("127.0.0.1", {"forwarded": 'for=198.51.100.1;Proto="http", for=10.0.0.1;proto=https'}, True),
+        ("127.0.0.1", {"x-forwarded-proto": "https, http"}, False),
+        ("127.0.0.1", {"forwarded": "proto=https;for=198.51.100.1"}, False),
+        ("127.0.0.1", {}, False),
+        ("192.0.2.1", {"x-forwarded-proto": "http"}, False),
+    ],
+)
+def test_what_a_listed_proxy_marks_as_plain_http_reaches_no_page(
+    tmp_path: Path, proxy: str, headers: dict[str, str], is_plain: bool
+) -> None:
+    services = (SERVICE, WebService("all", (Route("/all", staff),)))
+    site = web(tmp_path, f'proxies = ["{proxy}"]', services=services)
+    headers = headers | {"x-forwarded-for": "198.51.100.1", "host": "elsewhere.example.test"}
+    page = site.client.get("/all?a=b%20c", headers=headers)
+    form = site.post("/own", FORM, OWN | headers)
+    call = site.post("/v/secret/check", FORM, headers)
+    statuses = [page.status_code, form.status_code, call.status_code]
+    assert statuses == ([307, 403, 403] if is_plain else [200, 200, 200]), "the protocol decides wrongly"
+    assert site.client.get("/health", headers=headers).status_code == 200
+    if is_plain:
+        assert page.headers["location"] == f"{BASE}/all?a=b%20c"
+        assert call.json() == {"error": "plain_http"}
+        assert site.log.getvalue().count("plain_http") == 3
+
+
+def test_behind_haproxy_the_mark_of_a_listed_proxy_counts_too(tmp_path: Path) -> None:
+    site = web(tmp_path)
+    guard = Guard(
+        PlainTextResponse("here"),
+        base=BASE,
+        services=(),
+        pages=site.site.pages,
+        proxies=[ip_network("192.0.2.1")],
+        posts_per_second=10,
+        log=site.site.log,
+        is_behind_proxy=True,
+    )
+    for peer, status in (("192.0.2.1", 307), ("192.0.2.2", 200)):
+        headers = {"x-forwarded-for": f"198.51.100.1, {peer}", "x-forwarded-proto": "http"}
+        assert Browser(guard).get("/", headers=headers).status_code == status
+
+
 def test_every_answer_has_the_security_headers(tmp_path: Path) -> None:
     site = web(tmp_path, services=(SERVICE,))
     for answer in (

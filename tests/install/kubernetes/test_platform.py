@@ -148,6 +148,12 @@ def test_a_user_enrolls_through_traefik(admin, authority):
     admin.until_healthy()
 
 
+def test_the_controller_serves_nothing_over_plain_http(admin):
+    curl = f"curl -s -m 20 -o /dev/null -w '%{{http_code}}' --resolve {HOST}:80:{CONTROLLER}"
+    for path in ("/", "/console", API):
+        assert admin.attempt(f"ip netns exec staff {curl} http://{HOST}{path}").stdout == "404", path
+
+
 def test_a_stranger_with_a_replaced_address_gets_no_console(admin):
     assert_closed_to_strangers(admin)  # kube-proxy puts an address of the pods' network in the stranger's place
     assert status_for(admin, "staff", "/console") == 403

@@ -20,7 +20,7 @@ metadata: {name: traefik, namespace: traefik}
 spec:
   type: LoadBalancer
   selector: {app.kubernetes.io/name: traefik}
-  ports: [{port: 443, targetPort: 8443}]
+  ports: [{name: web, port: 80, targetPort: 8000}, {name: websecure, port: 443, targetPort: 8443}]
 ---
 apiVersion: v1
 kind: Pod
@@ -35,6 +35,7 @@ spec:
         - /program/traefik
         - --global.checknewversion=false
         - --global.sendanonymoususage=false
+        - --entrypoints.web.address=:8000
         - --entrypoints.websecure.address=:8443
         - --entrypoints.websecure.http.tls=true
         - --providers.kubernetesingress
