@@ -116,9 +116,10 @@ def replace_certificate(file: Path, chain: bytes) -> None:
         ) from error
 
 
-def profile_text(endpoints: Sequence[str], name: str) -> str:
-    """Format the profile. Its paths are relative, so that the directory can be moved."""
-    fields = {"endpoints": list(endpoints), "ca_file": CA, "certificate_file": f"{name}.pem", "key_file": f"{name}.key"}
+def profile_text(endpoints: Sequence[str], name: str, key_file: str = "") -> str:
+    """Format the profile. Except for a given `key_file`, its paths are relative, so that the directory can be moved."""
+    key_file = key_file or f"{name}.key"
+    fields = {"endpoints": list(endpoints), "ca_file": CA, "certificate_file": f"{name}.pem", "key_file": key_file}
     return "".join(f"{field} = {msgspec.json.encode(value).decode()}\n" for field, value in fields.items())
 
 

@@ -38,7 +38,7 @@ def join_line() -> str:
     for name, file in _credentials().items():
         if name == KEK:
             return f"watchword node join --dir /var/lib/watchword/node --address HOST:7400 --write-kek {file}"
-    return "watchword node join --dir NODE_DIR --address HOST:PORT"
+    return "watchword node join --dir NODE_DIR --address HOST:PORT --write-kek FILE"
 
 
 def start_command(kek_source: str) -> str | None:

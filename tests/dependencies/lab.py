@@ -106,7 +106,17 @@ class Lab(ExitStack):
             if each.number == 1:
                 self.must("init", *place, "--write-kek", self.folder / "kek.key", host=1)
             else:
-                self.must("node", "join", *place, "--token", self.must("node", "invite")["token"], host=each.number)
+                kek = self.folder / f"kek-{each.number}.key"
+                self.must(
+                    "node",
+                    "join",
+                    *place,
+                    "--write-kek",
+                    kek,
+                    "--token",
+                    self.must("node", "invite")["token"],
+                    host=each.number,
+                )
             # `init` would listen on all addresses, and so never need its own name.
             each.config.write_text(re.sub(r"(?m)^listen = .*", "", each.config.read_text()))
             each.start_node()

@@ -33,6 +33,13 @@ class Machines:
     def node(self, number: int) -> Path:
         return self.directory / f"node-{number}"
 
+    def kek(self, number: int) -> Path:
+        return self.directory / f"kek-{number}.key"
+
+    def kek_options(self, number: int) -> list[str]:
+        """A machine that joins again still has its key."""
+        return ["--kek" if self.kek(number).exists() else "--write-kek", str(self.kek(number))]
+
     def run(self, *arguments: str, stdin: str = "", profile: bool = True) -> tuple[int, str, str]:
         """Run one command line; returns exit code, standard output and standard error."""
         environment = {**os.environ}
@@ -56,7 +63,8 @@ class Machines:
         return answer
 
     def init(self) -> None:
-        self.answer("init", "--dir", str(self.node(1)), "--address", self.address(1), "--name", "machine-1")
+        place = ["--dir", str(self.node(1)), "--address", self.address(1), "--name", "machine-1"]
+        self.answer("init", *place, *self.kek_options(1))
         self.serve(1)
 
     def invite(self, *options: str) -> str:
@@ -65,7 +73,8 @@ class Machines:
 
     def join_arguments(self, number: int, *options: str) -> list[str]:
         place = ["--dir", str(self.node(number)), "--address", self.address(number), "--name", f"machine-{number}"]
-        return ["node", "join", "--token", "-", *place, *options]
+        kek = [] if "--kek" in options else self.kek_options(number)
+        return ["node", "join", "--token", "-", *place, *kek, *options]
 
     def join(self, number: int, *options: str) -> dict[str, Any]:
         return self.answer(*self.join_arguments(number, *options), stdin=self.invite())

@@ -30,7 +30,15 @@ def output_of(*arguments):
 @pytest.fixture
 def port(tmp_path):
     port = free_ports()
-    output_of("init", "--dir", str(tmp_path / "node"), "--address", f"127.0.0.1:{port}")
+    output_of(
+        "init",
+        "--dir",
+        str(tmp_path / "node"),
+        "--address",
+        f"127.0.0.1:{port}",
+        "--write-kek",
+        str(tmp_path / "kek.key"),
+    )
     return port
 
 

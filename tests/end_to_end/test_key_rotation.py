@@ -81,7 +81,7 @@ async def test_data_key_and_key_encryption_key_while_users_sign_in(machines: Mac
     key = tmp_path / "next.key"
     made = machines.answer("key", "new", str(key))
     assert (await refused(machines, "key", "new", str(key)))["exit_code"] == 2, "an existing key file is not replaced"
-    shutil.copy(machines.node(1) / "kek.key", tmp_path / "old.key")
+    shutil.copy(machines.kek(1), tmp_path / "old.key")
     shutil.copy(machines.node(1) / "mfa.data", tmp_path / "before.backup")
     async with machines.client() as client, signing_in(client, *"abcd") as accepted:
         first = await asyncio.to_thread(machines.answer, "key", "rotate")

@@ -20,6 +20,7 @@ def test_a_node_starts_without_its_name_or_waits_for_it(tmp_path: Path) -> None:
     hosts.write_text("127.0.0.1 localhost\n")
     isolated = ["unshare", "--net", "--mount", "sh", "-c", ISOLATED, "sh", program("ip", "iproute2"), str(hosts)]
     init = [*COMMAND, "init", "--dir", str(config.parent), "--address", "vpn-1.example:7400"]
+    init += ["--write-kek", str(config.parent.with_name("kek.key"))]
     subprocess.run(init, check=True, capture_output=True, timeout=WAIT_S)
 
     def serve() -> Process:

@@ -138,7 +138,9 @@ async def test_names_survive_a_failover_and_a_rejoin_and_can_still_be_removed(ma
 @pytest.mark.timed
 async def test_front_ends_know_one_address_only(machines: Machines) -> None:
     start = ["--dir", str(machines.node(1)), "--address", machines.address(1), "--name", "machine-1"]
-    await asyncio.to_thread(machines.answer, "init", *start, "--host", SHARED, "--host", "vpn.example")
+    await asyncio.to_thread(
+        machines.answer, "init", *start, *machines.kek_options(1), "--host", SHARED, "--host", "vpn.example"
+    )
     await asyncio.to_thread(machines.serve, 1)
     for number, options in ((2, ("--host", SHARED)), (3, ())):
         await asyncio.to_thread(machines.join, number, *options)

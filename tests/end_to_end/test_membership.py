@@ -78,8 +78,30 @@ def test_what_bad_input_gets(machines: Machines, tmp_path: Path) -> None:
     refused("is not a join token", *join, stdin="wwjoin2-abc")
     refused("damaged", *join, stdin=token[:-20])
     refused("damaged", *join, stdin=token[:100] + ("A" if token[100] != "A" else "B") + token[101:])
-    refused("not empty", "node", "join", "--token", "-", "--dir", str(machines.node(1)), "--address", "127.0.0.7:9")
-    taken = ["node", "join", "--token", "-", "--dir", str(machines.node(number)), "--name", "seven", "--address"]
+    refused(
+        "not empty",
+        "node",
+        "join",
+        "--token",
+        "-",
+        "--dir",
+        str(machines.node(1)),
+        "--address",
+        "127.0.0.7:9",
+        *machines.kek_options(1),
+    )
+    taken = [
+        "node",
+        "join",
+        *machines.kek_options(number),
+        "--token",
+        "-",
+        "--dir",
+        str(machines.node(number)),
+        "--name",
+        "seven",
+        "--address",
+    ]
     address = machines.address(machines.running[1])
     refused("another node already has", *taken, address, "--without-address-check", code=1)
     refused(f"can't listen on --address {address}: address already in use", *taken, address)

@@ -86,6 +86,7 @@ def join(cluster: Cluster, number: int) -> None:
     port = int(cluster.profile.endpoints[0].rpartition(":")[2])
     addresses = {"address": number - 1, "peer-address": number + 5, "metrics-address": number + 11}
     options = [f"--{name}=127.0.0.1:{port + place}" for name, place in addresses.items()]
+    options += ["--kek", str(cluster.directory / "kek.key")]
     place = cluster.node(number)
     run(cluster, "node", "join", "--token", "-", "--dir", place, "--name", f"node-{number}", *options, stdin=token)
     process = Process("serve", "--config", str(place / "watchword.toml"))

@@ -16,7 +16,16 @@ def machines(tmp_path_factory):
     with closing(Machines(tmp_path_factory.mktemp("machines"))) as machines:
         first, backups = machines.node(1), machines.directory / "backups"
         backups.mkdir(mode=0o700)
-        machines.answer("init", "--dir", str(first), "--address", machines.address(1), "--name", "machine-1")
+        machines.answer(
+            "init",
+            "--dir",
+            str(first),
+            "--address",
+            machines.address(1),
+            "--name",
+            "machine-1",
+            *machines.kek_options(1),
+        )
         with (first / "watchword.toml").open("a") as file:  # with a short journal, new nodes get a snapshot
             file.write(f'\n[backups]\ndirectory = "{backups}"\n')
             file.write("[snapshots]\njournal_bytes = 65536\ntail_bytes = 65536\ngenerations = 1\n")
@@ -93,7 +102,7 @@ def test_a_running_node_passes_all_its_trails_on(machines, traced):
 
 
 def test_the_backups_answer_without_a_cluster(machines, traced):
-    key = shutil.copy(machines.node(1) / "kek.key", machines.directory)
+    key = shutil.copy(machines.kek(1), machines.directory / "kek.key")
     machines.close()
     shutil.rmtree(machines.node(1))
     backups = ("--backups", str(machines.directory / "backups"))

@@ -87,7 +87,16 @@ def test_the_locations_of_removed_machines_do_not_pile_up():
 
 
 def test_init_writes_the_location_and_a_wrong_one_is_refused(tmp_path):
-    words = ["init", "--dir", str(tmp_path / "node"), "--address", "127.0.0.1:7400", "--location"]
+    words = [
+        "init",
+        "--write-kek",
+        str(tmp_path / "kek"),
+        "--dir",
+        str(tmp_path / "node"),
+        "--address",
+        "127.0.0.1:7400",
+        "--location",
+    ]
     assert (run([*words, 'East"']), run([*words, "east"])) == (2, 0)
     path = tmp_path / "node" / "watchword.toml"
     assert load_configuration(path).options.location == "east"

@@ -9,13 +9,17 @@ from tests.mutants.credentials import editing
 from tests.mutants.mutant import Mutant, Test
 from tools.container import admitting, layout, peers
 from tools.nodes import join_codes as code_tool
+from tools.nodes import joining as new_nodes
 
 CODE = "a join code admits only what it states"
 SECRET = "a join code's secret goes only to its cluster"
 ROOT = "a node's operator ends with the node"
 ONCE = "a cluster is founded exactly once"
 LISTED = "containers admit only their listed peers"
+KEYS = "a copy of a node's directory has no key that opens it"
 
+_NEW = "tools/test_new_nodes"
+_DEFAULT_PLACE = 'write_kek := write_kek or directory.with_name("kek.key")'
 _STATE, _TOOL, _CONTAINER = "state/test_join_codes", "tools/test_join_codes", "tools/test_container"
 _FOUNDS = "only_the_first_peer_founds_and_only_if_all_are_empty_and_there_are_no_backups"
 _SAME_SECRET = "peers_answer_only_with_the_same_secret_and_key"
@@ -100,6 +104,18 @@ _ROWS = (
     (
         ("replace_a_running_member", LISTED, admitting.member_to_replace, "!= NODE_ROLE_UNREACHABLE", "is None"),
         (_CONTAINER, "only_a_silent_member_is_replaced", "DID NOT RAISE"),
+    ),
+    (
+        ("choose_a_place_for_the_key", KEYS, new_nodes.choose_kek_file, "write_kek is not None", _DEFAULT_PLACE),
+        (_NEW, "the_key_needs_a_place_outside_of_the_node", "no place was required"),
+    ),
+    (
+        ("write_the_key_into_the_node", KEYS, new_nodes._check_outside, "if place", "if False and place"),
+        (_NEW, "the_key_needs_a_place_outside_of_the_node", "no place was required"),
+    ),
+    (
+        ("take_any_key_directory", KEYS, new_nodes.init_command, "if not (", "if False and not ("),
+        (_NEW, "the_other_keys_need_an_existing_directory_outside_of_the_node", "the directory was taken"),
     ),
     (
         ("admit_without_the_key", LISTED, peers.peer_context, "derive(kek.key)", 'derive(b"key")'),

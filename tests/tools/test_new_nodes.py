@@ -15,6 +15,7 @@ from cluster.state.core.names import Address
 from tests.support.end_to_end.running import free_ports
 from tools.main import run
 from tools.nodes.joining import options_of, try_addresses
+from watchword.profile import load_profile
 
 
 def test_a_missing_key_file_is_wrong_use(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
@@ -76,8 +77,43 @@ def test_a_name_that_resolves_to_loopback_is_refused_if_the_node_listens_on_it(
     with pytest.raises(AddressError, match=r"vpn-2 is 127\.0\.1\.1 on this machine.*correct /etc/hosts.*not used"):
         try_addresses(options_of(tmp_path / "node", "vpn-2:7400", "n", "vpn-2b:7401", None).node)
     addresses = ["--address", "vpn-1:7400", "--peer-address", "vpn-1b:7401"]
-    assert run(["init", "--dir", str(tmp_path / "node"), *addresses]) == 0, "a cluster of one node may use it"
+    assert run(["init", "--dir", str(tmp_path / "node"), "--write-kek", str(tmp_path / "kek"), *addresses]) == 0, (
+        "a cluster of one node may use it"
+    )
     assert "vpn-1 is 127.0.1.1 on this machine" in capsys.readouterr().err
     warned = check_port("client_address", Address("vpn-1", 7400), running=False)
     assert (warned.verdict, "correct /etc/hosts" in warned.text) == (Verdict.WARN, True)
     assert explain_loopback(Address("localhost", 7400)) is None
+
+
+@pytest.mark.parametrize("command", [["init"], ["node", "join", "--token", "unused"]], ids=["init", "join"])
+@pytest.mark.parametrize("kek", ["", "node/kek.key", "link/kek.key"])
+def test_the_key_needs_a_place_outside_of_the_node(tmp_path, capsys, command, kek):
+    (tmp_path / "node").mkdir()
+    (tmp_path / "link").symlink_to("node")
+    place = ["--write-kek", str(tmp_path / kek)] if kek else []
+    code = run([*command, "--dir", str(tmp_path / "node"), "--address", "127.0.0.1:7400", *place, "--json"])
+    printed = capsys.readouterr()
+    assert (code, json.loads(printed.out or printed.err).get("field")) == (2, "write-kek"), "no place was required"
+    assert not any((tmp_path / "node").iterdir())
+
+
+@pytest.mark.parametrize("key_directory", ["", "usb"])
+def test_init_leaves_only_the_nodes_own_key_in_its_directory(tmp_path, capsys, key_directory):
+    (tmp_path / "usb").mkdir()
+    node = tmp_path / "node"
+    words = ["init", "--dir", str(node), "--address", "127.0.0.1:7400", "--write-kek", str(tmp_path / "kek"), "--json"]
+    assert run([*words, "--key-dir", str(tmp_path / key_directory)] if key_directory else words) == 0
+    made = json.loads(capsys.readouterr().out)
+    assert [file.name for file in node.rglob("*.key")] == ["node.key"]
+    for key in (Path(made["root_key"]), load_profile(made["profile"]).key_file):
+        assert (key.parent, key.stat().st_mode & 0o777) == (tmp_path / key_directory, 0o600)
+
+
+@pytest.mark.parametrize("key_directory", ["node", "missing"])
+def test_the_other_keys_need_an_existing_directory_outside_of_the_node(tmp_path, capsys, key_directory):
+    (tmp_path / "node").mkdir()
+    places = ["--write-kek", str(tmp_path / "kek"), "--key-dir", str(tmp_path / key_directory)]
+    code = run(["init", "--dir", str(tmp_path / "node"), "--address", "127.0.0.1:7400", *places])
+    assert (code, "--key-dir" in capsys.readouterr().err) == (2, True), "the directory was taken"
+    assert [file.name for file in tmp_path.rglob("*")] == ["node"]

@@ -82,7 +82,7 @@ def test_a_key_that_the_unit_does_not_name_stays_a_file(
 def test_the_command_for_the_next_machine_fits_the_service(key: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     assert service.join_line().endswith(f"--address HOST:7400 --write-kek {key}")
     monkeypatch.setattr(service, "UNITS", (key,))
-    assert service.join_line() == "watchword node join --dir NODE_DIR --address HOST:PORT"
+    assert service.join_line() == "watchword node join --dir NODE_DIR --address HOST:PORT --write-kek FILE"
 
 
 def test_a_key_is_never_written_over_another(tmp_path: Path, node: Path, key: Path, watchword: Run) -> None:

@@ -34,12 +34,13 @@ def test_backups_work_after_kubernetes_has_applied_fsgroup(tmp_path, monkeypatch
     assert {each.stat().st_mode & 0o777 for each in (volume, outside)} == {0o770}
 
 
-def test_a_node_is_created_on_a_new_volume_but_only_once(tmp_path, capsys):
+def test_a_node_is_created_on_a_new_volume_but_only_once(tmp_path, tmp_path_factory, capsys):
     (tmp_path / "lost+found").mkdir()
     words = ["init", "--dir", str(tmp_path), "--address", "127.0.0.1:7400", "--name", "one"]
-    assert run(words) == 0
+    kek = str(tmp_path_factory.mktemp("keys") / "kek.key")
+    assert run([*words, "--write-kek", kek]) == 0
     assert f"{tmp_path}/node/watchword.toml" in capsys.readouterr().out
-    assert run(words) == 2
+    assert run([*words, "--kek", kek]) == 2
 
 
 def test_setup_says_where_a_volume_belongs(tmp_path):

@@ -279,7 +279,7 @@ class Container:
         if step is Step.FOUND and not self._options.directory.exists():
             self._host.finish()
             (layout.agent / NEW_SITE).touch()
-            cluster = joining.create_first_node(self._options, layout.kek, with_profile=False)
+            cluster = joining.create_first_node(self._options, joining.KekFile(layout.kek.absolute()))
             self._log.info("cluster_created", cluster=cluster.identity.cluster_id)
         return "; ".join([step.value, *(reply for reply in replies if isinstance(reply, str))])
 
@@ -295,7 +295,8 @@ class Container:
                 if isinstance(reply, Answer) and reply.joined:
                     joined = JoinResponse.FromString(reply.joined)
                     self._host.finish()  # a restore may have been interrupted before it had a node
-                    joining.write_joined(making, joined, self._options, self._usable_secret.kek.key, self._layout.kek)
+                    kek_file = joining.KekFile(self._layout.kek.absolute())
+                    joining.write_joined(making, joined, self._options, self._usable_secret.kek.key, kek_file)
                     self._log.info("cluster_joined", cluster=joined.cluster_id, member=joined.member_id)
                     break
                 reasons.append(reply if isinstance(reply, str) else reply.refusal)

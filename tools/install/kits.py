@@ -22,6 +22,7 @@ from frontends.site import reading, texts
 from frontends.site.credentials import all_clients
 from tools.install import kit_file, kit_offsite
 from tools.install.kit_file import KEK, RECOVERY_KEY, ROOT_KEY, Kit
+from tools.nodes.joining import root_key_name
 from tools.output import Output
 from tools.prompt import is_interactive, read_secret
 from tools.site import changes
@@ -95,8 +96,8 @@ async def create(
     # The key of a root that `watchword authority replace` has made is never stored.
     if not replaced and former is not None and ROOT_KEY in former.files:
         files[ROOT_KEY] = former.files[ROOT_KEY]
-    elif not replaced and (host.node / ROOT_KEY).exists():
-        files[ROOT_KEY] = (host.node / ROOT_KEY).read_bytes()
+    elif not replaced and (root_key := await _find_root_key(client, host)) is not None:
+        files[ROOT_KEY] = root_key.read_bytes()
     if reader is not None:
         files[kit_offsite.FILE] = msgspec.json.encode(reader)
     name = f"{CLIENT_PREFIX}{time.strftime('%Y%m%d', time.gmtime())}-{os.urandom(2).hex()}"
@@ -110,6 +111,13 @@ async def create(
     known.offsite_url = reader.access.options.url if reader else ""
     await client.record_kit(known)
     return Made(host.kit, passphrase, recipient, ROOT_KEY in files)
+
+
+async def _find_root_key(client: Client, host: Host) -> Path | None:
+    """The root CA's key, if it is still where `setup` or `init` has written it."""
+    cluster_id = (await client.get_status()).cluster_id
+    places = (host.node / ROOT_KEY, host.etc / root_key_name(cluster_id))
+    return next((place for place in places if place.exists()), None)
 
 
 def _recipient_in(files: dict[str, bytes]) -> str:
@@ -168,9 +176,10 @@ async def verify(client: Client, host: Host, path: Path, output: Output) -> list
     for other in await all_clients(client):
         if other.name.startswith(CLIENT_PREFIX) and other.name != kit.client and not other.revoked_ms:
             await client.revoke_client(other.name)
-    root_key = host.node / ROOT_KEY
-    is_kept = root_key.exists() and root_key.read_bytes() == kit.files.get(ROOT_KEY)
-    removed = [each for each, is_removed in ((host.kit, host.kit.exists()), (root_key, is_kept)) if is_removed]
+    removed = [host.kit] if host.kit.exists() else []
+    root_key = await _find_root_key(client, host)
+    if root_key is not None and root_key.read_bytes() == kit.files.get(ROOT_KEY):
+        removed.append(root_key)
     for file in removed:
         file.unlink()
     return removed

@@ -140,10 +140,19 @@ def init(
     kek: Annotated[
         Path | None,
         typer.Option(
-            help="An existing key-encryption key. Default: a new one in NODE_DIR.", metavar="FILE", show_default=False
+            help="An existing key-encryption key, instead of --write-kek.", metavar="FILE", show_default=False
         ),
     ] = None,
     write_kek: WriteKekOption = None,
+    key_directory: Annotated[
+        Path | None,
+        typer.Option(
+            "--key-dir",
+            help="Where to write the keys of the root CA and the operator. Default: beside the key-encryption key.",
+            metavar="DIR",
+            show_default=False,
+        ),
+    ] = None,
 ) -> int:
     """Create the first node of a new production cluster.
 
@@ -151,14 +160,17 @@ def init(
     roles. The node is not started; the next steps are printed. When run as root, the files are given to the owner of
     NODE_DIR's parent directory.
 
+    Either --write-kek or --kek is required, so that a copy of NODE_DIR has no key that opens it.
+
     With --json: {"name", "member_id", "cluster_id", "config", "profile", "root_key", "kek"}
 
-    For example: watchword init --dir /var/lib/watchword/node --address 192.0.2.1:7400
+    For example: watchword init --dir node --address 192.0.2.1:7400 --write-kek kek.key
     """
-    from tools.nodes.joining import init_command, options_of
+    from tools.nodes.joining import choose_kek_file, init_command, options_of
 
-    options = options_of(directory, address, name, peer_address, metrics_address, hosts or (), write_kek, location)
-    return init_command(options, kek, session.output)
+    options = options_of(directory, address, name, peer_address, metrics_address, hosts or (), location)
+    kek_file = choose_kek_file(directory, kek, write_kek)
+    return init_command(options, kek_file, key_directory, session.output)
 
 
 @command(nodes, "invite")
@@ -178,7 +190,7 @@ async def invite(
 ) -> ExitCode:
     """Print a single-use token that lets a machine join.
 
-    Keep it secret until it is used. On the new machine, run: watchword node join --dir NODE_DIR --address HOST:PORT
+    Keep it secret until it is used. On the new machine, run `watchword node join`, and enter it there.
 
     With --json: {"token", "expires"}
     """
@@ -213,7 +225,7 @@ async def join(
     kek: Annotated[
         Path | None,
         typer.Option(
-            help="The cluster's key-encryption key. Default: the cluster sends it, and it is written to NODE_DIR.",
+            help="The cluster's key-encryption key. With --write-kek instead, the cluster sends it.",
             metavar="FILE",
             show_default=False,
         ),
@@ -230,19 +242,20 @@ async def join(
     """Create a node on this machine and add it to a cluster.
 
     Then start it with `watchword serve`. It becomes a voter once it has received the cluster's data. If `join` is
-    interrupted, run it again with the same token and options.
+    interrupted, run it again with the same token and options. Either --write-kek or --kek is required.
 
     Exit codes: 1 if the token is used or expired, or if another node has the name or an address; nothing was changed.
 
     With --json: {"name", "member_id", "cluster_id", "config", "kek"}
     """
-    from tools.nodes.joining import join_command, options_of
+    from tools.nodes.joining import choose_kek_file, join_command, options_of
 
-    options = options_of(directory, address, name, peer_address, metrics_address, hosts or (), write_kek, location)
+    options = options_of(directory, address, name, peer_address, metrics_address, hosts or (), location)
+    kek_file = choose_kek_file(directory, kek, write_kek)
     return await join_command(
         secret_argument(token, "token"),
         options,
-        kek,
+        kek_file,
         session.output,
         tries_addresses=not without_address_check,
     )

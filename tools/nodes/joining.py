@@ -22,7 +22,7 @@ from agent.machine.client_files import key_pem, profile_text, request_of
 from agent.machine.ownership import hand_over
 from cluster.node import bootstrap
 from cluster.node.certificates.listening_sockets import explain_loopback, try_listening
-from cluster.node.certificates.x509 import identity_of, node_identity
+from cluster.node.certificates.x509 import client_identity, identity_of, issue_client, node_identity
 from cluster.node.clock import system_wall_ms
 from cluster.node.errors import NodeError
 from cluster.services import limits
@@ -62,7 +62,6 @@ from watchword.errors import (
 from watchword.profile import Profile
 from watchword.v1.members_pb2 import JoinResponse
 
-KEK_FILE = "kek.key"
 ROOT_KEY_FILE = "root.key"
 PROFILE_FILE = "client.toml"
 OPERATOR = "operator"
@@ -76,7 +75,14 @@ class Options:
 
     directory: Path
     node: bootstrap.NewNode
-    kek_file: Path  # absolute; where a new key, or the one that the cluster sends, is written
+
+
+@dataclass(frozen=True, slots=True)
+class KekFile:
+    """Where the node's key-encryption key is. `path` is absolute, and outside of the node's directory."""
+
+    path: Path
+    is_new: bool = False  # a generated key, or the one that the cluster sends, is written there
 
 
 def options_of(
@@ -86,7 +92,6 @@ def options_of(
     peer: str | None,
     metrics: str | None,
     hosts: Sequence[str] = (),
-    write_kek: Path | None = None,
     location: str | None = None,
 ) -> Options:
     """Validate and combine the options. Raises InvalidArgument."""
@@ -119,8 +124,31 @@ def options_of(
     # Different hosts are a deliberate choice of networks, which listening on all addresses would undo.
     if not is_loopback(client.host) and node.metrics and client.host == node.peer.host == node.metrics.host:
         node = replace(node, listen=ALL_ADDRESSES)
-    directory = directory.absolute()
-    return Options(directory, node, write_kek.absolute() if write_kek else directory / KEK_FILE)
+    return Options(directory.absolute(), node)
+
+
+def choose_kek_file(directory: Path, kek: Path | None, write_kek: Path | None) -> KekFile:
+    """The file that --kek or --write-kek names. Raises InvalidArgument."""
+    if write_kek is not None:
+        _check_outside(write_kek, directory, "write-kek")
+        check_kek_place(write_kek.absolute(), kek)
+        return KekFile(write_kek.absolute(), is_new=True)
+    if kek is not None:
+        return KekFile(kek.absolute())
+    raise InvalidArgument(
+        "the key-encryption key needs a place outside of the node's directory",
+        field="write-kek",
+        advice="add --write-kek FILE to create the file, such as /etc/watchword/kek.key, or --kek FILE if it exists",
+    )
+
+
+def _check_outside(place: Path, directory: Path, option: str) -> None:
+    if place.resolve().is_relative_to(directory.resolve()):
+        raise InvalidArgument(
+            f"--{option} is in the node's directory, so every copy of the data would have the key",
+            field=option,
+            advice="choose a place outside of it, such as in /etc/watchword",
+        )
 
 
 def checked_location(text: str | None) -> str:
@@ -155,18 +183,14 @@ def _address(option: str, text: str) -> Address:
     return address
 
 
-def check_places(options: Options, given_kek: Path | None) -> None:
-    """Raises InvalidArgument unless the node's directory and the key's file can be made."""
-    directory = options.directory
-    kek_file = options.kek_file
+def _check_directory(directory: Path) -> None:
+    """Raises InvalidArgument unless the node's directory can be made."""
     if directory.exists() and (not directory.is_dir() or any(directory.iterdir())):
         raise InvalidArgument(
             f"{directory} is not empty", field="dir", advice="name a new directory with --dir NODE_DIR"
         )
     if not directory.parent.is_dir():
         raise InvalidArgument(f"there is no directory {directory.parent}", field="dir", advice="make it first")
-    if kek_file.parent != directory:
-        check_kek_place(kek_file, given_kek)
 
 
 def check_kek_place(kek_file: Path, given_kek: Path | None) -> None:
@@ -187,21 +211,38 @@ def check_kek_place(kek_file: Path, given_kek: Path | None) -> None:
 # The first node
 
 
-def init_command(options: Options, kek_file: Path | None, output: Output) -> int:
+def init_command(options: Options, kek_file: KekFile, key_directory: Path | None, output: Output) -> int:
     """Make the node's files, print what to do next, and return the exit code."""
-    check_places(options, kek_file)
+    _check_directory(options.directory)
+    key_directory = (key_directory or kek_file.path.parent).absolute()
+    _check_outside(key_directory, options.directory, "key-dir")
+    if not (key_directory.is_dir() and os.access(key_directory, os.W_OK)):
+        raise InvalidArgument(
+            f"the keys of the root CA and the operator can't be written to {key_directory}",
+            field="key-dir",
+            advice="name an existing, writable directory with --key-dir DIR",
+        )
     try:
-        return _init(options, kek_file, output)
+        return _init(options, kek_file, key_directory, output)
     except (NodeError, DatastoreError) as error:
         return print_files_error(error, output)
 
 
-def create_first_node(options: Options, kek_file: Path | None, *, with_profile: bool = True) -> bootstrap.NewCluster:
-    """Write the files of a new cluster's only node. Raises NodeError or DatastoreError."""
+def root_key_name(cluster_id: str) -> str:
+    """The file of the root CA's key, in a directory that several clusters may share."""
+    return f"root-{cluster_id[:8]}.key"
+
+
+def create_first_node(options: Options, kek_file: KekFile, key_directory: Path | None = None) -> bootstrap.NewCluster:
+    """Write the files of a new cluster's only node. Raises NodeError or DatastoreError.
+
+    `key_directory` gets the keys of the root CA and of the first operator. A container has no such place: it gets no
+    profile, and keeps the root CA's key on its volume until a recovery kit has it.
+    """
     files = RealFiles()
     directory = options.directory
     now_ms = system_wall_ms()
-    kek = given_kek(kek_file) if kek_file else new_kek(os.urandom)
+    kek = new_kek(os.urandom) if kek_file.is_new else given_kek(kek_file.path)
     cluster = bootstrap.new_cluster([options.node], {OPERATOR: (Role.OPERATOR, Role.FRONTEND)}, os.urandom, now_ms)
     (member_id,) = cluster.members
     making = directory.with_name(f".{directory.name}.making-{os.getpid()}")
@@ -209,18 +250,33 @@ def create_first_node(options: Options, kek_file: Path | None, *, with_profile: 
     try:
         keys = KeyRing.generate(kek, os.urandom)
         bootstrap.write_first_files(files, making, cluster, member_id, keys, os.urandom, now_ms)
-        write_file(files, making / ROOT_KEY_FILE, cluster.root.key_pem)
-        if with_profile:
-            bootstrap.write_client_files(files, making, cluster, OPERATOR, now_ms)
-            write_file(files, making / PROFILE_FILE, profile_text([str(options.node.client)], OPERATOR).encode())
+        if key_directory is None:
+            write_file(files, making / ROOT_KEY_FILE, cluster.root.key_pem)
+        else:
+            write_file(files, key_directory / root_key_name(cluster.identity.cluster_id), cluster.root.key_pem)
+            _write_first_profile(making, key_directory, cluster, options.node, now_ms)
+            files.sync_directory(str(key_directory))
         _finish(files, making, options, kek, kek_file)
     finally:
         shutil.rmtree(making, ignore_errors=True)
     return cluster
 
 
-def _init(options: Options, kek_file: Path | None, output: Output) -> int:
-    cluster = create_first_node(options, kek_file)
+def _write_first_profile(
+    making: Path, key_directory: Path, cluster: bootstrap.NewCluster, node: bootstrap.NewNode, now_ms: int
+) -> None:
+    """Write the operator's profile and certificate to `making`, and its key to `key_directory`."""
+    files = RealFiles()
+    cluster_id = cluster.identity.cluster_id
+    credential = issue_client(cluster.issuing, client_identity(cluster_id, OPERATOR), now_ms)
+    key_file = key_directory / f"{OPERATOR}-{cluster_id[:8]}.key"
+    write_file(files, key_file, credential.key_pem)
+    write_file(files, making / f"{OPERATOR}.pem", credential.chain_pem)
+    write_file(files, making / PROFILE_FILE, profile_text([str(node.client)], OPERATOR, str(key_file)).encode())
+
+
+def _init(options: Options, kek_file: KekFile, key_directory: Path, output: Output) -> int:
+    cluster = create_first_node(options, kek_file, key_directory)
     directory = options.directory
     (member_id,) = cluster.members
     document = {
@@ -229,11 +285,10 @@ def _init(options: Options, kek_file: Path | None, output: Output) -> int:
         "cluster_id": cluster.identity.cluster_id,
         "config": str(directory / bootstrap.CONFIGURATION_FILE),
         "profile": str(directory / PROFILE_FILE),
-        "root_key": str(directory / ROOT_KEY_FILE),
-        "kek": str(kek_file.absolute() if kek_file else options.kek_file),
+        "root_key": str(key_directory / root_key_name(cluster.identity.cluster_id)),
+        "kek": str(kek_file.path),
     }
     output.answer(document, *_next_steps(document, start_line(options, kek_file)))
-    _advise_on_kek(options, kek_file, output)
     if not options.node.listen and (why := explain_loopback(options.node.client)) is not None:
         output.note(f"{why} before another node joins")
     return ExitCode.OK
@@ -262,10 +317,10 @@ def _next_steps(made: dict[str, str], start: str) -> list[str]:
 
 
 async def join_command(
-    token_text: str, options: Options, kek_file: Path | None, output: Output, *, tries_addresses: bool = True
+    token_text: str, options: Options, kek_file: KekFile, output: Output, *, tries_addresses: bool = True
 ) -> ExitCode:
     token = join_token.decode(token_text)
-    check_places(options, kek_file)
+    _check_directory(options.directory)
     try:
         if tries_addresses:
             try_addresses(options.node)
@@ -286,8 +341,8 @@ def try_addresses(node: bootstrap.NewNode) -> None:
             try_listening(address, option, f"the token was not used; {advice}", everywhere=bool(node.listen))
 
 
-async def _join(token: join_token.JoinToken, options: Options, kek_file: Path | None, output: Output) -> ExitCode:
-    kek = given_kek(kek_file) if kek_file else None
+async def _join(token: join_token.JoinToken, options: Options, kek_file: KekFile, output: Output) -> ExitCode:
+    kek = None if kek_file.is_new else given_kek(kek_file.path)
     making = options.directory.with_name(f".{options.directory.name}.joining")
     is_new = begin_joining(making)
     try:
@@ -306,13 +361,13 @@ async def _join(token: join_token.JoinToken, options: Options, kek_file: Path | 
     return ExitCode.OK
 
 
-def _print_joined(answer: JoinResponse, options: Options, kek_file: Path | None, output: Output) -> None:
+def _print_joined(answer: JoinResponse, options: Options, kek_file: KekFile, output: Output) -> None:
     document = {
         "name": options.node.name,
         "member_id": answer.member_id,
         "cluster_id": answer.cluster_id,
         "config": str(options.directory / bootstrap.CONFIGURATION_FILE),
-        "kek": str(kek_file.absolute() if kek_file else options.kek_file),
+        "kek": str(kek_file.path),
     }
     others = len(answer.members) - 1
     output.answer(
@@ -324,7 +379,6 @@ def _print_joined(answer: JoinResponse, options: Options, kek_file: Path | None,
     )
     if others == 1:
         output.note("a cluster of two nodes survives the loss of none: add a third one")
-    _advise_on_kek(options, kek_file, output)
 
 
 def begin_joining(making: Path) -> bool:
@@ -384,7 +438,7 @@ def write_joined(
     answer: JoinResponse,
     options: Options,
     kek: KeyEncryptionKey,
-    kek_file: Path | None,
+    kek_file: KekFile,
 ) -> None:
     """Write the files beside the key in `making`, and rename it to the node's directory."""
     write_member(making, answer, kek)
@@ -441,18 +495,15 @@ def _check_path(kek_file: Path) -> None:
         )
 
 
-def _key_source(options: Options, kek_file: Path | None) -> str:
+def _key_source(options: Options, kek_file: KekFile) -> str:
     """How the node's configuration names the key."""
-    if kek_file is None and options.kek_file.parent == options.directory:
-        return f"file:{options.kek_file.name}"
-    return service.key_source((kek_file or options.kek_file).absolute(), options.directory)
+    return service.key_source(kek_file.path, options.directory)
 
 
-def _finish(files: RealFiles, making: Path, options: Options, kek: KeyEncryptionKey, kek_file: Path | None) -> None:
+def _finish(files: RealFiles, making: Path, options: Options, kek: KeyEncryptionKey, kek_file: KekFile) -> None:
     """Write the configuration and, if it is new, the key. Then move the directory into place."""
-    beside = options.kek_file.parent == options.directory
-    if kek_file is None:
-        write_kek_file(files, str(making / options.kek_file.name if beside else options.kek_file), key_text(kek))
+    if kek_file.is_new:
+        write_kek_file(files, str(kek_file.path), key_text(kek))
     text = bootstrap.configuration_text(options.node, _key_source(options, kek_file))
     write_file(files, making / bootstrap.CONFIGURATION_FILE, text.encode())
     hand_over(making, options.directory.parent)
@@ -461,16 +512,8 @@ def _finish(files: RealFiles, making: Path, options: Options, kek: KeyEncryption
     bootstrap.rename_into_place(files, making, options.directory)
 
 
-def start_line(options: Options, kek_file: Path | None) -> str:
+def start_line(options: Options, kek_file: KekFile) -> str:
     """Return the command that starts the new node, indented for output."""
     config = str(options.directory / bootstrap.CONFIGURATION_FILE)
     started = service.start_command(_key_source(options, kek_file))
     return f"    {started or command_line('serve', '--config', config)}"
-
-
-def _advise_on_kek(options: Options, kek_file: Path | None, output: Output) -> None:
-    if kek_file is None and options.kek_file.parent == options.directory:
-        output.note(
-            f"{options.kek_file} decrypts all data, and is on the same disk. Move it to another file system or into a"
-            " systemd credential, and change kek in watchword.toml"
-        )

@@ -80,13 +80,14 @@ class Share:
         backups = '[backups]\ndirectory = "/mnt/backups"\narchive_interval_s = 1\nschedule_s = 40'
         self.writer.run(f"""
             install -d -o 740 -g 740 /run/home
-            {WATCHWORD} init --dir /run/home/node --address 127.0.0.1:7400 --name node-1
+            {WATCHWORD} init --dir /run/home/node --address 127.0.0.1:7400 --name node-1 --write-kek /run/home/kek.key
+            chown 740:740 /run/home/kek.key
             echo {shlex.quote(backups)} >>/run/home/node/watchword.toml
             {AS_WATCHWORD} {WATCHWORD} serve --config /run/home/node/watchword.toml >/run/node.log 2>&1 &
         """)
         wait_for(lambda: self.count_in_log("backup_written"), "the first backup", 300, pause_s=1)
         self.writer.run(f"{shlex.quote(sys.executable)} -c {shlex.quote(SIGNING_IN)} >/run/sign-ins 2>&1 &")
-        key = self.writer.run("cat /run/home/node/kek.key")
+        key = self.writer.run("cat /run/home/kek.key")
         self.reader.run(f"umask 077; printf %s {shlex.quote(key)} >/run/kek.key")
 
     def count_in_log(self, pattern):

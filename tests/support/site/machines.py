@@ -78,7 +78,8 @@ class Site:
             first.start_node()
             for each in others:
                 each.directory.mkdir()
-                self.run("node", "join", "--token", "-", *self.place(each), stdin=self.run("node", "invite")["token"])
+                token = self.run("node", "invite")["token"]
+                self.run("node", "join", "--token", "-", *self.place(each), "--kek", self.kek, stdin=token)
                 each.start_node()
                 wait_for(lambda each=each: self._votes(each), f"{each.name} to vote")
             for each in self.machines:
