@@ -1,6 +1,6 @@
 """Turns what the cluster delivers into the files of a machine's programs. It is pure, and trusts no site file."""
 
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from pathlib import PurePath
 from typing import Final
 
@@ -33,7 +33,23 @@ class Plan:
 def plans_of(delivery: Delivery, machine: MachineOptions, kept: PurePath) -> list[Plan]:
     """The programs, without their certificates. `kept`: for files that outlast a restart. Raises SiteError."""
     tables = services.validate_site_file(delivery.file)
-    return [plan_of(each, delivery) for each in services.programs_of(tables, delivery.services, machine, kept)]
+    programs = services.programs_of(tables, delivery.services, machine, kept)
+    return [plan_of(_without_undelivered_directory(program, delivery), delivery) for program in programs]
+
+
+def _without_undelivered_directory(program: services.Program, delivery: Delivery) -> services.Program:
+    """Leave out directories that OpenID Connect needs only by default, if their secrets were not delivered.
+
+    A revision that release 0.10.0 or an earlier one has stored doesn't give those secrets to this service. Only the
+    applications without `first_factor` then refuse sign-ins, and the machine's other services run.
+    """
+    oidc = program.options.get("oidc", {})
+    needed = {reference.name for reference in references_in(oidc.get("ldap"))}
+    is_delivered = needed <= {secret.name for secret in delivery.secrets}
+    if is_delivered or any(client.get("first_factor") == "directory" for client in oidc["clients"]):
+        return program
+    remaining = {option: value for option, value in oidc.items() if option != "ldap"}
+    return replace(program, options=program.options | {"oidc": remaining})
 
 
 def plan_of(program: services.Program, delivery: Delivery) -> Plan:

@@ -16,7 +16,7 @@ from starlette.requests import Request
 from starlette.responses import Response
 from starlette.routing import Route
 
-from cluster.state.site.declarations import DISCONNECTING
+from cluster.state.site.declarations import DISCONNECTING, first_factor_of
 from cluster.state.site.peers import has_plain_peers, is_plain_url, wrong_details
 from cluster.state.site.records import (
     EDITABLE_KINDS,
@@ -266,7 +266,7 @@ class ApplicationPages:
             fixed_peers=KINDS_WITH_FIXED_PEERS,
             is_removable=options["kind"] not in KINDS_WITHOUT_REMOVAL,
             password=options.get("password", "passcode"),
-            first_factor=options.get("first_factor"),
+            first_factor=first_factor_of(options),
             entity_ids=options.get("entity_ids", ()),
             servers=servers,
             published=published,

@@ -119,8 +119,8 @@ PROBLEMS: Final[Mapping[str, Plain]] = {
         said("View phone status"),
         "/phones",
     ),
-    "no_first_factor": Plain(
-        said("%(subject)s signs users in without a password."),
+    "no_password_check": Plain(
+        said("Users may be unable to sign in to %(subject)s, because no directory checks their passwords."),
         said("With “watchword site edit”, set its first_factor to “directory”, or to “application” if it checks one."),
     ),
     "saml_certificate_expiring": Plain(

@@ -27,7 +27,7 @@ class OidcClient:
     def needs_pkce(self, uri: str) -> bool:
         """Any app on a device can claim a scheme, and can extract a secret from the real app.
 
-        Without `first_factor`, PKCE also keeps out ordinary applications, at which nobody would check a password.
+        Without `first_factor`, PKCE also keeps out ordinary applications, at which nobody might check a password.
         """
         return not self.secret or self.options.first_factor is None or has_own_scheme(uri)
 

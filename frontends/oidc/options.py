@@ -53,6 +53,11 @@ class OidcClientOptions(Struct, frozen=True, forbid_unknown_fields=True):
     def key(self) -> str:
         return self.application_key or self.id
 
+    @property
+    def has_default_first_factor(self) -> bool:
+        """Whether the application doesn't say who checks the password, so that Watchword does."""
+        return self.first_factor is None and not self.password_checked
+
     def __post_init__(self) -> None:
         if self.passwordless and self.first_factor != "directory":
             raise ValueError('passwordless needs first_factor = "directory"')

@@ -49,6 +49,7 @@ PUSH = f"{ISSUER}/push"
 END_SESSION = f"{ISSUER}/logout"
 CLAIMS = ("iss", "sub", "aud", "exp", "iat", "auth_time", "nonce", "acr", "amr", "sid", *user_claims.NAMES)
 UNMET = "unmet_authentication_requirements"
+NO_DIRECTORY = "Watchword has no directory to check the password; an operator must set the application's first_factor"
 
 
 def oidc_service(options: OidcOptions, site: WebSite) -> WebService:
@@ -96,6 +97,7 @@ class OidcPages:
             site.log.warning("ambiguous_domains", domains=", ".join(sorted(self._domains.ambiguous)))
         self._signing_keys = SigningKeys.load(options.signing_keys, site.directory, "oidc.signing_keys", site.now_s)
         self._flow = SignInFlow(site, "oidc", ANSWER, options.ldap, self._domains)
+        self._has_directory = bool(options.ldap)
         self._codes = Codes(site.forms, site.cluster)
         self._acrs = AcrValues(options, site.sign_ins)
         self.origins = browser_origins(self._clients.values())
@@ -155,7 +157,10 @@ class OidcPages:
             )
         except OidcRefusal as why:
             return self._refuse(why, why.error, why.text, why.sent)
-        name = wanted.user or (wanted.subject if self._clients[wanted.client].options.subject == "name" else "")
+        client = self._clients[wanted.client].options
+        if client.has_default_first_factor and not self._has_directory:
+            return self._refuse(wanted, "access_denied", NO_DIRECTORY)
+        name = wanted.user or (wanted.subject if client.subject == "name" else "")
         if self._has_first_factor(wanted):
             return await self._start(request, wanted, "", name)
         return await self._ask(request, wanted, name) if name else self._ask_for_name(wanted)
@@ -205,7 +210,9 @@ class OidcPages:
     def _has_first_factor(self, wanted: OidcRequest) -> bool:
         """Whether Watchword asks for the first factor of this application."""
         client = self._clients.get(wanted.client)
-        return client is not None and client.options.first_factor == "directory"
+        if client is None:
+            return False
+        return client.options.first_factor == "directory" or client.options.has_default_first_factor
 
     async def _start(self, request: Request, wanted: OidcRequest, user: str, typed: str) -> Response:
         client = self._clients[wanted.client].options

@@ -205,8 +205,11 @@ def _offer(
     has_directory = may_check and _takes(written, kind, checks_passwords=True)
     if not (has_directory or _takes(written, kind)):
         return None
-    shared = uses_with()
     checking = {"first_factor": "directory"} if kind in WEB_KINDS else {"password": "ldap"}
+    shared = uses_with(first_factor="application") if kind == "oidc" else uses_with()
+    with_editable = tables | {"applications": written.get("applications", {})}
+    if kind == "oidc" and services.checks_passwords_by_default(with_editable):
+        shared = uses_with(**checking)  # the cluster can't tell that such an application needs the directory
     directory = uses_with(**checking) if has_directory else None
     need = Need(tuple(map(Role, services.roles_of(service, tables))), tuple(sorted(shared)))
     is_needed = any(each["kind"] == kind for each in tables["applications"].values())

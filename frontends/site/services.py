@@ -10,7 +10,7 @@ from msgspec import Struct
 
 from cluster.state.core.records import Role
 from cluster.state.site import certificate_names
-from cluster.state.site.declarations import BY_COMMAND, CONNECTORS, LOOK, ROUTES, SERVICE_OF
+from cluster.state.site.declarations import BY_COMMAND, CONNECTORS, LOOK, ROUTES, SERVICE_OF, has_default_first_factor
 from cluster.state.site.permitted_option import OPTION as PERMITTED
 from cluster.state.site.permitted_option import WrongOption
 from cluster.state.site.records import CONTENT_BYTES_MAX, GENERATED, SERVICE_ROLES, SIGNING_KEYS, saml_key_of
@@ -64,7 +64,7 @@ def validate_site_file(data: bytes) -> Tables:
     """
     tables = tables_in(data)
     _check_applications(tables)
-    _check_directories(tables)
+    _check_directories(tables, needs_ids=any(map(_asks_first_factor, tables["applications"].values())))
     _check_networks(tables)
     _check_node_names(tables)
     _check_look(tables)
@@ -158,7 +158,7 @@ def _check_applications(tables: Tables) -> None:
         if (
             application["kind"] == "plugin"
             and _asks_first_factor(application)
-            and not _has_synchronized_passwords(tables)
+            and not has_synchronized_passwords(tables)
         ):
             advice = "add the table [directory] with [[directory.items]]"
             raise SiteError(f"{place}.first_factor: this needs a synchronized directory", advice=advice)
@@ -179,12 +179,14 @@ def _claim_network(name: str, options: Tables, network: str, holders: dict[str, 
     holders[name] = options
 
 
-def _check_directories(tables: Tables) -> None:
-    """Which options a directory needs depends on whether it is synchronized, and whether it checks passwords."""
+def _check_directories(tables: Tables, *, needs_ids: bool) -> None:
+    """Which options a directory needs depends on whether it is synchronized, and whether it checks passwords.
+
+    `needs_ids`: a sign-in page checks passwords, for which it looks up accounts' permanent IDs.
+    """
     is_asked = any("ldap" in {each.get("password"), each["kind"]} for each in tables["applications"].values()) or any(
         tables[each].get("ask_password", True) for each in ("portal", "console") if each in tables
     )
-    needs_ids = any(map(_asks_first_factor, tables["applications"].values()))
     taken: dict[str, str] = {}
     for name, table in directories_in(tables).items():
         place = name.replace("directory-", "directories.", 1)
@@ -421,7 +423,8 @@ def _web(tables: Tables, pages: Collection[str], machine: MachineOptions) -> Tab
             {"id": name, "name": name, **each, "application_key": name} for name, each in _applications(tables, "oidc")
         ]
         options["oidc"] = {**tables.get("oidc", {}), "clients": clients, "signing_keys": _keys(SIGNING_KEYS["oidc"])}
-        if any(map(_asks_first_factor, clients)) and (ldap := account_checks(tables)):
+        asks_password = any(map(_asks_first_factor, clients)) or checks_passwords_by_default(tables)
+        if asks_password and (ldap := account_checks(tables)):
             options["oidc"]["ldap"] = ldap
     if "saml" in pages:
         options["saml"] = _saml(tables)
@@ -491,12 +494,26 @@ def account_checks(tables: Tables) -> list[Tables]:
     return _password_checks({"directories": searching})
 
 
-def _has_synchronized_passwords(tables: Tables) -> bool:
+def has_synchronized_passwords(tables: Tables) -> bool:
     return any(each.get("items") and each.get("check_passwords", True) for each in directories_in(tables).values())
 
 
 def _asks_first_factor(application: Tables) -> bool:
     return application.get("first_factor") == "directory"
+
+
+def checks_passwords_by_default(tables: Tables) -> bool:
+    """Whether an OpenID Connect application leaves the password to the directories by default, and they can check it.
+
+    If they can't, the file is still valid, and only that application's sign-ins are refused.
+    """
+    if not any(map(has_default_first_factor, tables["applications"].values())):
+        return False
+    try:
+        _check_directories(tables, needs_ids=True)
+    except SiteError:
+        return False
+    return has_synchronized_passwords(tables)
 
 
 def _synchronizations(tables: Tables) -> Iterator[Program]:

@@ -126,6 +126,7 @@ def test_the_web_program_reloads_its_certificates_and_warns_before_they_expire(s
         [[oidc.clients]]
         id = "wiki"
         name = "Wiki"
+        first_factor = "application"
         secret = "file:secret"
         redirect_uris = ["https://wiki.example.org/back"]
     """)

@@ -111,7 +111,16 @@ def test_web_takes_over_earlier_secrets_and_keeps_them_and_all_edits(start: Star
 
     cluster = start("--web")
     check_secrets()
-    wiki = run(cluster, "application", "add", "wiki", "--oidc", "https://wiki.example.org/back")
+    wiki = run(
+        cluster,
+        "application",
+        "add",
+        "wiki",
+        "--oidc",
+        "https://wiki.example.org/back",
+        "--first-factor",
+        "application",
+    )
     assert fetched(wiki["discovery"])["issuer"] == wiki["issuer"]
     edited = asyncio.run(site()).replace(b"mailto:watchword@", b"mailto:operator@")
     (tmp_path / "site.toml").write_bytes(edited)

@@ -19,8 +19,9 @@ from frontends.sign_in.sessions import Passwords
 from frontends.sign_in.sign_in import SignInAddress
 from frontends.web import first_factor as pages
 from tests.support.first_factor.directory import connector, id_of, ldap, passkey_of
-from tests.support.first_factor.wiki import CAFE, LET_IN, Wiki, is_in, is_prompt, says
+from tests.support.first_factor.wiki import CAFE, LET_IN, UNSTATED, Wiki, is_in, is_prompt, says
 from tests.support.node.new_member import MEMBER
+from tests.support.oidc.flow import TABLES, Flow, answer_in
 from tests.support.radius.openldap import PASSWORD, SERVICE_PASSWORD, UMLAUTS
 from tests.support.rules.examples import WIKI, rule
 from watchword.browser_calls import SignInDescription
@@ -61,6 +62,25 @@ def binds(monkeypatch):
 
     monkeypatch.setattr(Session, "bind", recording)
     return sent
+
+
+async def test_an_application_that_states_nothing_asks_for_the_password(org, wiki):
+    await org.manage(oidc=["unstated"], portal=[])
+    await org.add("asmith")
+    page = await wiki.arrive("unstated", hint="asmith")
+    assert 'type="password"' in page.text, LET_IN
+    page = await wiki.send(page, user="asmith", password=UMLAUTS)
+    assert is_in(await wiki.send(page, code=org.code("asmith")))
+
+
+def test_without_a_directory_only_an_application_that_states_nothing_is_refused(tmp_path):
+    flow = Flow.of(tmp_path, TABLES + UNSTATED)
+    refused = flow.authorize(client_id="unstated")
+    assert refused.status_code == 303, LET_IN
+    assert answer_in(refused)["error"] == "access_denied"
+    assert "first_factor" in answer_in(refused)["error_description"]
+    assert "no directory" in flow.web.log.getvalue()
+    assert flow.code()
 
 
 async def test_strangers_get_two_binds_and_the_owner_signs_in(org, wiki, binds):

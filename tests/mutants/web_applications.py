@@ -4,14 +4,17 @@ from cluster.state.site import applications
 from cluster.state.site.kept_options import SamlChoices
 from frontends import web_applications
 from frontends.oidc.clients import OidcClient
+from frontends.oidc.service import OidcPages
 from frontends.oidc.tokens import Tokens
 from frontends.saml.options import SamlClientOptions
 from tests.mutants.credentials import editing
 from tests.mutants.mutant import Mutant, Test
 from tools.site import commands, interruptions
+from tools.site.applications import _with_first_factor
 
 GUARDS = "a sign-in ends where its application expects it, under the identity that the application knows"
 _URLS, _METADATA, _HOST = "oidc/test_return_urls", "saml/test_metadata", "site/test_host_name"
+_FLOW = "first_factor/test_flow"
 _USERINFO = "oidc/test_ordinary_applications", "userinfo_refuses_a_user_who_has_lost_access", "application was told"
 
 # fmt: off
@@ -22,6 +25,12 @@ MUTANTS = tuple(
          _URLS, "only_https_loopback_and_the_schemes_of_apps_are_return_urls", "it was accepted"),
         ("scheme-without-pkce", OidcClient.needs_pkce, " or has_own_scheme(uri)", "",
          _URLS, "an_apps_own_scheme_needs_pkce_even_with_a_secret", "it was accepted"),
+        ("no-password-by-default", OidcPages._has_first_factor, " or client.options.has_default_first_factor", "",
+         _FLOW, "an_application_that_states_nothing_asks_for_the_password", "it was let in"),
+        ("default-without-directory", OidcPages.oidc_authorize, "not self._has_directory", "False",
+         _FLOW, "without_a_directory_only_an_application_that_states_nothing_is_refused", "it was let in"),
+        ("added-without-directory", _with_first_factor, "not has_synchronized_passwords(tables)", "False",
+         "first_factor/test_site", "without_a_directory_the_command_requires_the_option", "it was let in"),
         ("userinfo-unchecked", Tokens._stands, "if not access.user", "if True", *_USERINFO),
         ("userinfo-namesake", Tokens._stands, "access.holder, access.generation", "'', 0", *_USERINFO),
         ("guessed-index", SamlClientOptions.reply_url, "len(found) == 1", "found",

@@ -62,9 +62,10 @@ def test_what_the_service_would_refuse_is_no_valid_site(more, place):
 
 
 async def test_new_applications_get_an_hour_and_the_console_keeps_it(desk):
-    assert await desk.cluster.command("application", "add", "wiki", "--oidc", "http://wiki.example.org/") == 2
-    assert await desk.cluster.command("application", "add", "wiki", "--oidc", BACK) == 0
-    assert await desk.cluster.command("application", "add", "notes", "--oidc", APP, "--public") == 0
+    own = ("--first-factor", "application")
+    assert await desk.cluster.command("application", "add", "wiki", "--oidc", "http://wiki.example.org/", *own) == 2
+    assert await desk.cluster.command("application", "add", "wiki", "--oidc", BACK, *own) == 0
+    assert await desk.cluster.command("application", "add", "notes", "--oidc", APP, "--public", *own) == 0
     await desk.send(await desk.get(f"{EDIT}?kind=oidc"), EDIT, name="shop", peers=BACK)
     await desk.send(await desk.get(f"{EDIT}?name=wiki"), EDIT, name="The Wiki", first_factor="application")
     stored = await desk.applications()

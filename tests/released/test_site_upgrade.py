@@ -54,6 +54,7 @@ timeout_s = 30
 kind = "oidc"
 redirect_uris = ["{back}"]
 secret = "secret:wiki"
+first_factor = "application"
 """
 RULES = """
 [[rules]]
@@ -251,7 +252,7 @@ async def upgrade(site, users, release, folder):
         await check_results(users, site.machines)
 
     await step(compare_commands, release)
-    assert await asyncio.to_thread(problems, site) == {"no_first_factor"}
+    assert not await asyncio.to_thread(problems, site)
     await step(upgrade_agent, first)
     await step(upgrade_node, first)
     site.program = release
@@ -266,7 +267,7 @@ async def upgrade(site, users, release, folder):
     await step(apply_what_is_shown)
     await step(Site.run, "application", "add", "switch", "--radius", "192.0.2.1")
     await step(upgrade_agent, third)
-    await asyncio.to_thread(wait_for, lambda: problems(site) == {"no_first_factor"}, "only the wiki's warning")
+    await asyncio.to_thread(wait_for, lambda: not problems(site), "a site without problems")
 
 
 async def test_a_site_keeps_its_sign_ins_through_the_upgrade_and_a_restore(tmp_path):

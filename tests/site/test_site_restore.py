@@ -165,7 +165,8 @@ def configure(site, outside, tmp_path, ldap, mail):
     )
     assert applied.returncode == 0, applied.stderr
     outside.vpn = site.run("application", "add", "vpn", "--radius", "127.0.0.1")["secret"]
-    outside.wiki = site.run("application", "add", "wiki", "--oidc", BACK, "--subject", "name")["secret"]
+    second_factor_only = ("--first-factor", "application", "--subject", "name")
+    outside.wiki = site.run("application", "add", "wiki", "--oidc", BACK, *second_factor_only)["secret"]
 
 
 def readable(site, *more):
@@ -237,6 +238,5 @@ async def scenario(site, tmp_path, ldap, mail):
     await outside.all_sign_in()
     ldap.change(person("carla"))
     await until(lambda: is_welcomed("ben", min(mails + 1, 3)), "the directory's new user")
-    await asyncio.to_thread(site.run, "acknowledge", "no_first_factor:wiki")
     status = await asyncio.to_thread(site.command, "status")
     assert status.stdout.startswith("Healthy"), status.stderr

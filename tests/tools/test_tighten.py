@@ -68,7 +68,7 @@ directory = {items = [{kind = "container"}], check_passwords = false}
 directories.other = {}
 [applications]
 vpn = {kind = "radius"}
-wiki = {kind = "oidc"}
+wiki = {kind = "oidc", first_factor = "application"}
 mail = {kind = "oidc", first_factor = "directory"}
 adfs = {kind = "plugin", password_checked = true}
 logon = {kind = "plugin"}

@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Annotated, Any, Final
 
 import typer
 
-from cluster.state.site.declarations import KINDS
+from cluster.state.site.declarations import KINDS, has_default_first_factor
 from tools.completion import application_names
 from tools.output import ExitCode, Output
 from tools.scopes import warn_of_groups
@@ -33,6 +33,7 @@ NameArgument = Annotated[
 TRIES: Final = 8  # when other operators change the site at the same time
 # Of each kind, the option that says which program it is.
 PEERS: Final = {name: each.peers for name, each in KINDS.items()} | {"saml": "entity_ids"}
+FIRST_FACTOR_HELP: Final = "With --oidc: who checks the password. Default: directory; required if the site has none."
 SUBJECT_HELP: Final = "With --oidc: what identifies users. Default: permanent_id, but see the setting subject_by_name."
 NAME_ID_HELP: Final = "With --saml: what identifies users. Default: name, unless the metadata asks for another."
 SHARED_HELP: Final = "With --saml or --oidc: share one sign-in with other such applications. Not for VPNs."
@@ -105,7 +106,7 @@ async def add(
     service_account: Annotated[
         list[str] | None, _multiple("NAME", "With --ldap: a name that binds without a second factor, such as a DN.")
     ] = None,
-    first_factor: Annotated[FirstFactor | None, typer.Option(help="With --oidc: who checks the password.")] = None,
+    first_factor: Annotated[FirstFactor | None, typer.Option(help=FIRST_FACTOR_HELP)] = None,
     passwordless: Annotated[bool, typer.Option("--passwordless", help="Also accept a passkey alone.")] = False,
     single_sign_on: Annotated[bool, typer.Option("--single-sign-on", help=SHARED_HELP)] = False,
     subject: Annotated[Subject | None, typer.Option(help=SUBJECT_HELP, show_default=False)] = None,
@@ -150,7 +151,7 @@ async def add(
             _add_application,
             client,
             name,
-            lambda tables: _new_options(name, kind, peers, tables) | further,
+            lambda tables: _with_first_factor(_new_options(name, kind, peers, tables) | further, tables),
             secret,
             session.output,
         )
@@ -223,7 +224,6 @@ async def _report_added(
     session.output.answer(document, f"Enter this in {name}.{once}", *_lines(document))
     for note in notes:
         session.output.note(note)
-    changes.warn_without_password(text, session.output, name)
     if failure is not None:
         raise failure
     return ExitCode.OK
@@ -293,6 +293,22 @@ def _new_options(name: str, kind: str, peers: list[str], tables: dict[str, Any])
     directories += tables.get("directories", {}).values()
     has_passwords = any(each.get("check_passwords", True) for each in directories)
     return options | ({"password": "ldap"} if kind == "radius" and has_passwords else {})
+
+
+def _with_first_factor(options: dict[str, Any], tables: dict[str, Any]) -> dict[str, Any]:
+    """Write the default of OpenID Connect out, since a machine that is not yet upgraded would ask for no password."""
+    from frontends.site.services import has_synchronized_passwords
+
+    if not has_default_first_factor(options):
+        return options
+    if not has_synchronized_passwords(tables):
+        raise InvalidArgument(
+            "no directory is synchronized, so --oidc needs --first-factor",
+            field="first-factor",
+            advice="add --first-factor application if the application checks passwords itself,"
+            " or --first-factor directory for local users with a passkey or a PIN",
+        )
+    return options | {"first_factor": FirstFactor.DIRECTORY.value}
 
 
 async def _store_new(client: "Client", name: str, secret: str) -> None:

@@ -9,7 +9,7 @@ from urllib.parse import urlsplit
 
 import msgspec
 
-from cluster.services.problems.applications import without_password
+from cluster.services.problems.applications import default_password_checks_in
 from cluster.services.site.new_options import new_options
 from cluster.services.site.secret_values import generated_value
 from cluster.state.core import features
@@ -83,9 +83,12 @@ async def check_new_options(client: Client, text: str) -> None:
         raise FailedPrecondition(f"{min(added)} is new, and {why}", reason="CLUSTER_VERSION", advice=advice)
 
 
-def warn_without_password(text: str, output: Output, only: str = "") -> None:
-    for warning in without_password(text.encode()):
-        if only in {"", warning.subject}:
+def warn_without_password(text: str, output: Output) -> None:
+    """Name the applications whose sign-ins are refused, because no directory checks their passwords."""
+    checks = default_password_checks_in(text.encode())
+    if checks.applications:
+        secrets = services.needs_of(services.validate_site_file(text.encode()))["secrets"]["oidc"]
+        for warning in checks.find_problems(secrets):
             output.note(f"warning: {warning.text}")
 
 

@@ -4,7 +4,7 @@ from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence
 from typing import Final, NamedTuple
 
 from cluster.services.rules.applications import checks_password
-from cluster.state.site.declarations import DISCONNECTING
+from cluster.state.site.declarations import DISCONNECTING, first_factor_of
 from frontends.oidc.options import is_phishing_resistant
 from frontends.site.credentials import all_clients
 from frontends.site.reading import Tables, parse_site_file
@@ -68,7 +68,7 @@ async def _applications_with_acr(client: Client, _output: Output) -> list[Affect
     names = [
         name
         for name, each in site.get("applications", {}).items()
-        if values and each["kind"] == "oidc" and each.get("first_factor") != "directory"  # that needs a passkey already
+        if values and each["kind"] == "oidc" and first_factor_of(each) != "directory"  # that needs a passkey already
     ]
     text = f"These applications no longer get {', '.join(values)} for a code, a call or an approval:"
     return _affected_if_any(text, names) + await _not_checked(client, ROLE_FRONTEND)

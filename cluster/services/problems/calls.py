@@ -13,7 +13,7 @@ from cluster.services.core.slices import run_in_slices
 from cluster.services.core.state_gateway import StateGateway
 from cluster.services.errors import invalid
 from cluster.services.problems import destinations, floating, front_ends, host_name, nodes, own_accounts
-from cluster.services.problems.applications import without_password
+from cluster.services.problems.applications import DefaultPasswordChecks, default_password_checks_in
 from cluster.services.problems.break_in import BreakInProblem, missing_kit
 from cluster.services.problems.listing import Listing, all_problems
 from cluster.services.site.file_facts import WebFacts, web_facts_in
@@ -23,7 +23,7 @@ from cluster.state.site import revisions, upgrades
 from cluster.state.site.acknowledgments import DAYS_MAX, ID_BYTES_MAX
 from cluster.state.site.commands import AcknowledgeProblem
 from cluster.state.site.contents import content_of
-from cluster.state.site.records import PROBLEM_BYTES_MAX, REVISIONS, Parts
+from cluster.state.site.records import NEEDS, PROBLEM_BYTES_MAX, REVISIONS, Parts
 from watchword.machines import is_silent
 from watchword.problems import MACHINE_PROBLEMS_MAX, UNKNOWN, notice, of_node, warning
 from watchword.v1 import problems_pb2 as messages
@@ -46,6 +46,7 @@ class SiteWithProblems(SiteWithBreakIn):
         self._file: Parts = ()
         self._of_file: list[messages.SiteProblem] = []
         self._own_accounts: list[own_accounts.OwnAccount] = []
+        self._password_checks = DefaultPasswordChecks()
         self._web = WebFacts()
         self._holders = floating.Holders()
         self._front_ends = front_ends.FrontEnds()
@@ -59,10 +60,15 @@ class SiteWithProblems(SiteWithBreakIn):
         if parts != self._file:
             file = content_of(state, parts)
             self._of_file, self._web = await asyncio.to_thread(
-                lambda: ([*without_password(file), *destinations.warn_of_unconfirmed(file)], web_facts_in(file))
+                lambda: ([*destinations.warn_of_unconfirmed(file)], web_facts_in(file))
             )
             self._own_accounts = await asyncio.to_thread(own_accounts.own_accounts_in, file)
+            self._password_checks = await asyncio.to_thread(default_password_checks_in, file)
             self._file = parts
+
+    def _find_unchecked_passwords(self) -> list[messages.SiteProblem]:
+        need = self._gateway.state.read(NEEDS, b"oidc")
+        return self._password_checks.find_problems(need.secrets if need else ())
 
     def _find_lasting_problems(self, found: ListMachinesResponse) -> list[messages.SiteProblem]:
         """The problems that count only after some time."""
@@ -78,7 +84,7 @@ class SiteWithProblems(SiteWithBreakIn):
         reported = [each for report in self._reported.values() for each in report]
         status = self._source.cluster_status()
         state = self._gateway.state
-        of_file = [*self._of_file]
+        of_file = [*self._of_file, *self._find_unchecked_passwords()]
         of_file += host_name.problems(self._web.address, state.settings, found)
         with suppress(ValueError):  # a node that joins has no certificate of the CA yet
             of_file += nodes.find_authority_problems(

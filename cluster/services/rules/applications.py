@@ -15,7 +15,7 @@ from cluster.state.rules.requirements import FrontEnd, Requirement
 from cluster.state.sessions.records import Proof
 from cluster.state.settings.records import OathPin, Settings
 from cluster.state.sign_in.records import BYPASSES, PINS
-from cluster.state.site.declarations import WITH_SIGN_IN_PAGE
+from cluster.state.site.declarations import WITH_SIGN_IN_PAGE, first_factor_of
 from cluster.state.users.records import NOBODY, USER_DETAILS
 from watchword.gateway_exemptions import NO_EXEMPTIONS, GatewayExemptions
 from watchword.methods import standard_name
@@ -75,7 +75,7 @@ def checks_password(options: Options) -> bool:
         case "radius":
             return bool(options.get("password", "passcode") != "passcode")
         case "plugin" | "oidc" | "program":
-            return bool(options.get("password_checked")) or options.get("first_factor") == "directory"
+            return bool(options.get("password_checked")) or first_factor_of(options) == "directory"
     return True
 
 

@@ -7,6 +7,7 @@ from collections.abc import Callable, Mapping
 from typing import Any, Final
 
 from cluster.services.rules.applications import Options
+from cluster.state.site.declarations import first_factor_of
 
 _CHECKED_HERE: Final = ("ldap", "radius", "relay")
 
@@ -37,4 +38,8 @@ LOOSENS: Final[Mapping[str, Callable[[Any, Any], bool]]] = {
 
 def list_loosened_options(before: Options, after: Options) -> list[str]:
     """`before` is empty for a new application, and `after` for a removed one."""
-    return [option for option, loosens in LOOSENS.items() if after and loosens(before.get(option), after.get(option))]
+    if not after:
+        return []
+    before = {**before, "first_factor": first_factor_of(before)}
+    after = {**after, "first_factor": first_factor_of(after)}
+    return [option for option, loosens in LOOSENS.items() if loosens(before.get(option), after.get(option))]

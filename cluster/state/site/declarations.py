@@ -144,3 +144,14 @@ def drop_unconfirmed(tables: dict[str, Any]) -> dict[str, Any]:
 def has_pages_without_console(services: Collection[str]) -> bool:
     """Whether a machine with these services serves the host name of `[web]`, but is not trusted with the console."""
     return "console" not in services and not ROUTES.keys().isdisjoint(services)
+
+
+def has_default_first_factor(application: Mapping[str, Any]) -> bool:
+    """Whether an OpenID Connect application doesn't say who checks the password, so that Watchword does."""
+    is_stated = application.get("first_factor") or application.get("password_checked")
+    return application.get("kind") == "oidc" and not is_stated
+
+
+def first_factor_of(application: Mapping[str, Any]) -> str | None:
+    """An application's option `first_factor`, or its default."""
+    return "directory" if has_default_first_factor(application) else application.get("first_factor")

@@ -26,6 +26,7 @@ CLIENTS = "".join(
         ("codes", 'passwordless = true\nmethods = ["code"]'),
     )
 )
+UNSTATED = f'[[oidc.clients]]\nid = "unstated"\nname = "Wiki"\nsecret = "file:wiki"\nredirect_uris = ["{flow.BACK}"]\n'
 
 
 @dataclass
@@ -38,7 +39,7 @@ class Wiki:
     def of(cls, folder: Path, cluster: Any, ldap: str, password: str, **options: Any) -> "Wiki":
         flow.oidc_files(folder)
         written(folder / "reader", password)
-        tables = f'posts_per_second = 1000\n[oidc]\nsigning_keys = ["file:oidc.pem"]\n{CLIENTS}'
+        tables = f'posts_per_second = 1000\n[oidc]\nsigning_keys = ["file:oidc.pem"]\n{CLIENTS}{UNSTATED}'
         tables += f'[oidc.ldap]\npassword = "file:reader"\ntimeout_s = 30\n{ldap}'
         return cls(web(folder, tables, cluster, **options).client.app)
 

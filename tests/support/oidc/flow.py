@@ -32,10 +32,12 @@ domains = {{ corp = "corp.example" }}
 id = "wiki"
 name = "The Wiki"
 secret = "file:wiki"
+first_factor = "application"
 redirect_uris = ["{BACK}", "https://wiki.example.org/other?a=1"]
 [[oidc.clients]]
 id = "phone"
 name = "A phone's app"
+first_factor = "application"
 redirect_uris = ["http://127.0.0.1:7777/"]
 """
 
