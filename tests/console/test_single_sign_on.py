@@ -22,7 +22,8 @@ async def shared(desk):
 
 @pytest.mark.parametrize("kind", ARGUMENTS)
 async def test_the_command_has_a_flag(desk, kind):
-    assert await desk.cluster.command("application", "add", "plain", *ARGUMENTS[kind]) == 0
+    first_factor = ("--first-factor", "directory")
+    assert await desk.cluster.command("application", "add", "plain", *ARGUMENTS[kind], *first_factor) == 0
     assert await desk.cluster.command("application", "add", "wiki", *ARGUMENTS[kind], "--single-sign-on") == 0
     assert await shared(desk) == {"wiki": "directory"}
 

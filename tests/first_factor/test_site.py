@@ -77,14 +77,14 @@ async def test_commands_and_status_warn_while_no_directory_checks_the_password(o
         assert [WARNING in each for each in await password_problems(org)] == ([] if line else [True])
 
 
-async def test_status_names_a_revision_of_an_earlier_release_until_it_is_applied_again(org, tmp_path, monkeypatch):
+async def test_status_names_a_revision_of_an_earlier_release_until_the_option_is_set(org, tmp_path, monkeypatch):
     await org.operator.set_secret("reader", b"a password", 0)
     with monkeypatch.context() as earlier:
         earlier.setattr(services, "checks_passwords_by_default", lambda _tables: False)
         await changes.activate(org.operator, WIKI + DIRECTORY, 0)
     (problem,) = await password_problems(org)
     assert "wiki may refuse sign-ins" in problem
-    (tmp_path / "site.toml").write_text(WIKI + DIRECTORY)
+    (tmp_path / "site.toml").write_text(COMPLETE + DIRECTORY)
     assert await org.command("site", "apply", str(tmp_path / "site.toml")) == 0
     assert not await password_problems(org)
 

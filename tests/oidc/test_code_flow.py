@@ -149,7 +149,9 @@ def test_a_question_that_can_not_be_answered(flow: Flow, changes: dict[str, str]
 
 def test_what_is_missing(flow: Flow) -> None:
     assert answer_in(flow.authorize(("response_type",)))["error"] == "invalid_request"
-    assert answer_in(flow.authorize(("code_challenge", "code_challenge_method")))["error"] == "invalid_request"
+    public = {"client_id": "phone", "redirect_uri": "http://127.0.0.1:7777/"}
+    without_pkce = flow.authorize(("code_challenge", "code_challenge_method"), **public)
+    assert answer_in(without_pkce)["error"] == "invalid_request"
     answer = answer_in(flow.answer(flow.authorize(("state", "nonce")), code=CODE))
     assert "state" not in answer
     assert "nonce" not in claims_of(flow, flow.token(answer["code"]).json()["id_token"])

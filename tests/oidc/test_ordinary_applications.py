@@ -35,7 +35,7 @@ GROUPS = 'groups = ["directory:R&D <Zürich>", "directory:Admins", "local:Pilots
 CLIENTS = {
     "wiki": f'secret = "file:wiki"\nfirst_factor = "directory"\nsubject = "permanent_id"\n{GROUPS}',
     "public": 'first_factor = "directory"',
-    "earlier": 'secret = "file:wiki"',
+    "earlier": 'secret = "file:wiki"\npassword_checked = true',
     "hour": 'secret = "file:wiki"\nfirst_factor = "directory"\ntoken_lifetime_s = 3600',
 }
 NO_PKCE = {"code_challenge": "", "code_challenge_method": ""}

@@ -31,7 +31,7 @@ def test_only_https_loopback_and_the_schemes_of_apps_are_return_urls():
 
 def test_an_apps_own_scheme_needs_pkce_even_with_a_secret(tmp_path):
     tables = TABLES.replace(BACK, APP).replace("http://127.0.0.1:7777/", APP)
-    flow = Flow.of(tmp_path, tables.replace('id = "wiki"', 'id = "wiki"\nfirst_factor = "application"'))
+    flow = Flow.of(tmp_path, tables)
     flow.question["redirect_uri"] = APP
     assert flow.authorize(("code_challenge", "code_challenge_method")).status_code == 303, "it was accepted"
     assert answer_in(flow.authorize(response_mode="form_post"))["error"] == "invalid_request"

@@ -278,9 +278,10 @@ def test_the_minority_leaves_when_two_of_three_agree(differing: str) -> None:
 def test_another_incarnation_or_a_borrowed_name_is_refused() -> None:
     stage = Stage("ab", "abc")
     stage.run(2.0)
-    packet = next(packet for packet in stage.network if (packet.sender, packet.to) == ("a", "c"))
+    packet = next(packet for packet in stage.network if packet.to == "c")
+    other = "b" if packet.sender == "a" else "a"
     with pytest.raises(FrameRefused, match="in the name of another member"):
-        stage["b"].engine.receive(member("c"), packet.data)
+        stage[other].engine.receive(member("c"), packet.data)
     foreign = Stage("a", "abc")
     sender = foreign["a"].engine._dispatcher.sender
     object.__setattr__(sender, "incarnation", "2" * 32)

@@ -80,8 +80,7 @@ async def test_the_console_writes_the_first_factor_and_keeps_the_subject(desk):
             peers=(await desk.applications())[name]["redirect_uris"][0],
             first_factor="application",
         )
-        if first_factor:  # the console asks before it turns off the check of the password
-            await desk.send(asked, "/application/edit")
+        await desk.send(asked, "/application/edit")  # the console asks before it turns off the check of the password
         assert await written(name) == ["application", subject]
 
 

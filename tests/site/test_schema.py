@@ -170,7 +170,7 @@ SECRETS = {
     "portal": {*PASSWORD_CHECKS, *OF_PAGES, "watchword.web-state"},
     "api": {*OF_PAGES, "watchword.api-state"},
     "console": {*PASSWORD_CHECKS, *OF_PAGES, "watchword.console-state"},
-    "oidc": {*OF_PAGES, "wiki", "watchword.oidc-key", "watchword.oidc-state"},
+    "oidc": {*PASSWORD_CHECKS, *OF_PAGES, "wiki", "watchword.oidc-key", "watchword.oidc-state"},
     "saml": {*PASSWORD_CHECKS, *OF_PAGES, "watchword.saml-key.gate", "watchword.saml-state"},
     "plugins": {*OF_PAGES, "adfs", "watchword.plugins-state"},
     "entra": {*OF_PAGES, "people", "watchword.entra-key", "watchword.signing-state"},
