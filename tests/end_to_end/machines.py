@@ -73,7 +73,7 @@ class Machines:
 
     def join_arguments(self, number: int, *options: str) -> list[str]:
         place = ["--dir", str(self.node(number)), "--address", self.address(number), "--name", f"machine-{number}"]
-        kek = [] if any(option.startswith("--kek") for option in options) else self.kek_options(number)
+        kek = [] if "--kek" in options else self.kek_options(number)
         return ["node", "join", "--token", "-", *place, *kek, *options]
 
     def join(self, number: int, *options: str) -> dict[str, Any]:

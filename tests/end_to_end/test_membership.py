@@ -112,7 +112,7 @@ def test_what_bad_input_gets(machines: Machines, tmp_path: Path) -> None:
     kek = tmp_path / "kek"
     kek.write_text("watchword-kek 1\n")
     kek.chmod(0o600)
-    refused("no usable key-encryption key", *join, "--kek", str(kek))
+    refused("no usable key-encryption key", *machines.join_arguments(number, "--kek", str(kek)))
     code_, _, err = machines.run("node", "remove", "nobody")
     assert (code_, "there is no node nobody" in err) == (1, True)
     code_, _, err = machines.run("node", "transfer", "nobody")

@@ -26,7 +26,7 @@ MUTANTS = (
          ("review-no-later-rule", overlaps.Overlaps._find_result_overlaps, "other > place and", "False and", _UNNAMED)),
     *_of(REVIEW, f"{_SITE}the_options_of_both_sides_count",
          ("review-old-options", dry_run._application, "side.applications.get", "other.applications.get", _MISSED),
-         ("review-no-options", loosening.list_loosened_options, "if after and", "if False and", _MISSED)),
+         ("review-no-options", loosening.list_loosened_options, "if not after", "if True", _MISSED)),
     *_of(REVIEW, f"{_SITE}exempt_networks_count_as_at_the_gateway",
          ("review-trusted-only", comparing.Comparison._situations, "one.exempt_networks", "False", _MISSED)),
     *_of(REVIEW, f"{_RULES}a_gateways_options_admit_more_where_a_rule_stops_matching",
