@@ -4,15 +4,19 @@ import os
 import quopri
 import socket
 import textwrap
+from unittest.mock import AsyncMock
 
 import pytest
 
 from agent.machine import sealing
+from agent.machine.host import Host
 from cluster.services.problems.site import find_kit_problems
 from tests.support.debian_packages import packages, program
 from tests.support.end_to_end.running import Process, free_ports, wait_for
-from tools.install import kit_file
+from tools.install import kit_file, kits
+from tools.nodes import joining
 from watchword.errors import FailedPrecondition, InvalidArgument
+from watchword.v1.cluster_pb2 import GetStatusResponse
 from watchword.v1.site_pb2 import ListMachinesResponse, RecoveryKit
 
 KIT = kit_file.Kit("recovery-kit-1", {"kek.key": b"the secret key"})
@@ -114,3 +118,16 @@ def test_a_sealed_key_opens_only_with_its_tpm(new_host, tmp_path, monkeypatch):
     finally:
         for each in tpms:
             each.close()
+
+
+async def test_a_kit_finds_the_root_key_that_init_has_written_and_no_other(tmp_path):
+    host = Host(tmp_path)
+    host.etc.mkdir(parents=True)
+    host.node.parent.mkdir(parents=True)
+    options = joining.options_of(host.node, "127.0.0.1:7400", None, None, None)
+    cluster = joining.create_first_node(options, joining.KekFile(host.etc / "kek.key", is_new=True), host.etc)
+    client = AsyncMock()
+    client.get_status.return_value = GetStatusResponse(cluster_id=cluster.identity.cluster_id)
+    assert (await kits._find_root_key(client, host)).read_bytes() == cluster.root.key_pem
+    client.get_status.return_value = GetStatusResponse(cluster_id="another")
+    assert await kits._find_root_key(client, host) is None
