@@ -65,7 +65,7 @@ HISTORIES = (
         without.install_a_snapshot_behind_the_commit,
         "hazard 20",
         "went back|SafetyViolation",
-        Simulation(emphasis={"duplication": 0.3, "isolate_leader": 1.5}, first=73),
+        Simulation(emphasis={"duplication": 0.3, "isolate_leader": 1.5}, first=89),
     ),
     HistoryMutant(
         without.count_a_vote_twice,
@@ -81,7 +81,7 @@ HISTORIES = (
     HistoryMutant(without.hear_a_holder_whose_epoch_is_over, "epoch of a lease", "was renewed under epoch"),
     HistoryMutant(without.give_an_epoch_twice, "epoch of a lease", "was used before|was renewed under epoch"),
     HistoryMutant(without.leave_a_recovery_code_where_it_is, "recovery code spent", "accepted a code that was spent"),
-    HistoryMutant(without.take_a_wrong_pin_for_right, "PIN", "with a wrong PIN"),
+    HistoryMutant(without.take_a_wrong_pin_for_right, "PIN", "with a wrong PIN", Simulation(first=1)),
     HistoryMutant(without.decide_by_a_pin_that_was_changed, "PIN", "with a wrong PIN"),
     HistoryMutant(without.let_two_in_by_one_invitation, "invitation used once", "admitted two machines"),
     HistoryMutant(
@@ -110,7 +110,7 @@ HISTORIES = (
         restoring.leave_gaps,
         "archive gap",
         "nothing bridges them|nothing can be restored",
-        restored("archive", 0.6, first=4),
+        restored("archive", 0.6, first=21),
     ),
     HistoryMutant(restoring.leave_the_journal_out, "restore: journal replayed", "had entries up to", restored("node")),
     HistoryMutant(
