@@ -31,7 +31,7 @@ def test_only_https_loopback_and_the_schemes_of_apps_are_return_urls():
 
 def test_an_apps_own_scheme_needs_pkce_even_with_a_secret(tmp_path):
     tables = TABLES.replace(BACK, APP).replace("http://127.0.0.1:7777/", APP)
-    flow = Flow.of(tmp_path, tables.replace('id = "wiki"', 'id = "wiki"\nfirst_factor = "application"'))
+    flow = Flow.of(tmp_path, tables)
     flow.question["redirect_uri"] = APP
     assert flow.authorize(("code_challenge", "code_challenge_method")).status_code == 303, "it was accepted"
     assert answer_in(flow.authorize(response_mode="form_post"))["error"] == "invalid_request"
@@ -62,9 +62,10 @@ def test_what_the_service_would_refuse_is_no_valid_site(more, place):
 
 
 async def test_new_applications_get_an_hour_and_the_console_keeps_it(desk):
-    assert await desk.cluster.command("application", "add", "wiki", "--oidc", "http://wiki.example.org/") == 2
-    assert await desk.cluster.command("application", "add", "wiki", "--oidc", BACK) == 0
-    assert await desk.cluster.command("application", "add", "notes", "--oidc", APP, "--public") == 0
+    own = ("--first-factor", "application")
+    assert await desk.cluster.command("application", "add", "wiki", "--oidc", "http://wiki.example.org/", *own) == 2
+    assert await desk.cluster.command("application", "add", "wiki", "--oidc", BACK, *own) == 0
+    assert await desk.cluster.command("application", "add", "notes", "--oidc", APP, "--public", *own) == 0
     await desk.send(await desk.get(f"{EDIT}?kind=oidc"), EDIT, name="shop", peers=BACK)
     await desk.send(await desk.get(f"{EDIT}?name=wiki"), EDIT, name="The Wiki", first_factor="application")
     stored = await desk.applications()
