@@ -76,7 +76,9 @@ from cluster.state.sign_in import continuations, retries, tallies
 from cluster.state.site import machines, programs
 from cluster.state.staff import access_changes
 from cluster.state.staff import console as staff_console
-from cluster.state.tokens import restorable_tokens
+from cluster.state.tokens import restorable_tokens, token_ids
+from cluster.state.tokens.commands import RestoreToken
+from cluster.state.tokens.records import TOKENS
 from cluster.state.users import deleted_users, former_users
 
 __all__ = ["DamagedState", "NewerCommand", "NewerState", "Position", "Snapshot", "State", "client_prefix"]
@@ -169,6 +171,7 @@ class State:
         "_counted",
         "_identity",
         "_keys",
+        "_may_have_stray_ids",
         "_now_ms",
         "_persons",
         "_position",
@@ -200,6 +203,7 @@ class State:
         # The last entry that the archive needs at once. These are not stored either.
         self.changed_index = position.index
         self.changed_ms = position.stamp_ms
+        self._may_have_stray_ids = False  # see `token_ids`; it only saves a search that would find nothing
         self._requests = requests
         self.pseudonyms = Pseudonyms(store.read_single(REQUEST_KEY).key)
         self._rule_list: RuleList | None = None
@@ -228,13 +232,14 @@ class State:
     def _load_into(
         cls, store: Store, position: LogPositionLike, records: Iterable[Record], vocabulary: CommandRegistry
     ) -> "State":
-        requests = fill_store(store, records, frozenset((REQUESTS, CLIENTS)))
+        filled = fill_store(store, records, frozenset((REQUESTS, CLIENTS)))
         memory = RequestMemory(store.read_single(REQUEST_KEY).key)
-        for record in requests:
+        for record in filled.foreign_records:
             memory.insert(*record)
         memory.check()
         own_position = Position(position.index, position.term, position.stamp_ms, position.running_digest)
         state = cls(own_position, store, memory, vocabulary)
+        state._may_have_stray_ids = filled.has_stray_ids
         if state.identity.command_version > vocabulary.version:
             known = f"and this program knows commands up to {vocabulary.version}"
             raise NewerState(f"is of a cluster at command version {state.identity.command_version}, {known}")
@@ -348,6 +353,9 @@ class State:
         groups = _unpack_groups(index, group_payloads, self.vocabulary.version)
         now_ms = self._advance_time(index, term, stamp_ms)
         results = [self._apply_group(issued_ms, group, now_ms) for issued_ms, group in groups]
+        if self._may_have_stray_ids and self._identity.command_version >= features.UNIQUE_TOKEN_IDS:
+            token_ids.drop_stray_ids(self._store)
+            self._may_have_stray_ids = False
         if self._counted:
             tallies.commit_counts(self._store, self._counted, now_ms, self._identity.command_version)
             self._counted.clear()
@@ -474,6 +482,8 @@ class State:
                 self.changed_ms = now_ms
             if self._identity.command_version >= features.TALLIES:
                 tallies.count_sign_ins(self._counted, transaction, result.events, self._identity.command_version)
+            if isinstance(command, RestoreToken) and self.read_packed(TOKENS, command.token_id.encode()) is not None:
+                self._may_have_stray_ids = True
             self._store.commit(transaction.writes)
             if transaction.touches_unpacked:
                 self._refresh_caches()

@@ -95,6 +95,7 @@ from cluster.state.tokens.records import (
     Token,
     TokenType,
 )
+from cluster.state.tokens.token_ids import VERSION_WITH_STRAY_IDS
 from cluster.state.users.group_methods import GROUPS_MAX
 from cluster.state.users.records import (
     BINDINGS,
@@ -186,10 +187,10 @@ def _check_members(state: State) -> Iterator[Violation]:
         yield Violation(FORMER_MEMBERS.name, "a removed member is still a member")
 
 
-def _check_user(_state: State, key: bytes, user: User) -> str | None:
+def _check_user(state: State, key: bytes, user: User) -> str | None:
     if not is_user_id(key) or not _is_text(key):
         return "a user id is empty, too long or not UTF-8"
-    if len(set(user.token_ids)) < len(user.token_ids):
+    if len(set(user.token_ids)) < len(user.token_ids) and state.identity.command_version != VERSION_WITH_STRAY_IDS:
         return "a user has the same token twice"
     return None
 
@@ -199,7 +200,9 @@ def _check_deleted_user(_state: State, _key: bytes, deleted: DeletedUser) -> str
     restorable_tables = {table.name for table in USER_TABLES if table.of_user is RESTORED}
     if USERS.name not in tables or not tables <= restorable_tables:
         return "a deleted user has no account, or a record that must not be restored"
-    is_own = all(each.token is None or each.token.user_id == deleted.user_id for each in deleted.devices)
+    # A stray ID may have brought another user's passkey here, which is never restored: see `token_ids`.
+    tokens = (each.token for each in deleted.devices if each.token and each.token.type is not TokenType.PASSKEY)
+    is_own = all(token.user_id == deleted.user_id for token in tokens)
     return None if is_own else "a deleted user has another user's token"
 
 
@@ -219,7 +222,8 @@ def _check_token(state: State, key: bytes, token: Token) -> str | None:
 
 def _check_restorable_token(state: State, _key: bytes, kept: RestorableToken) -> str | None:
     is_present = state.read_packed(TOKENS, kept.token_id.encode()) is not None
-    return "a token is both present and deleted" if is_present else None
+    # At command version 14, a passkey can get the ID of a kept token without codes: see `token_ids`.
+    return "a token is both present and deleted" if is_present and kept.token.type.has_codes else None
 
 
 def _check_failures(_state: State, _key: bytes, failures: Failures) -> str | None:

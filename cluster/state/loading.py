@@ -8,18 +8,19 @@ from collections import defaultdict
 from collections.abc import Iterable, Sequence
 from itertools import groupby, islice
 from operator import itemgetter
-from typing import Any, Final
+from typing import Any, Final, NamedTuple
 
 import msgspec
 
 from cluster.state.core.copy_on_write import CopyOnWriteDict
 from cluster.state.core.errors import DamagedState, NewerState
 from cluster.state.core.names import serial_key
-from cluster.state.core.store import SINGLE, TABLES, Store
+from cluster.state.core.store import IDENTITY, SINGLE, TABLES, Store
 from cluster.state.settings.declarations import settings_out_of_range
 from cluster.state.settings.records import SETTINGS
+from cluster.state.tokens import token_ids
 from cluster.state.tokens.records import SERIAL_NUMBERS, TOKENS
-from cluster.state.users.records import USERS
+from cluster.state.users.records import USERS, User
 
 Record = tuple[str, bytes, bytes]  # table, key, packed value
 Columns = tuple[list[bytes], list[bytes]]  # the keys of a table, and the packed values
@@ -27,11 +28,15 @@ Columns = tuple[list[bytes], list[bytes]]  # the keys of a table, and the packed
 AT_ONCE: Final = 1_000
 
 
-def fill_store(store: Store, records: Iterable[Record], foreign: frozenset[str]) -> list[Record]:
-    """Fill empty tables with these records. Returns those of the `foreign` tables, which a store does not hold.
+class Filled(NamedTuple):
+    """`foreign_records` are those of the tables that a store does not hold. `has_stray_ids`: see `token_ids`."""
 
-    Raises NewerState or DamagedState.
-    """
+    foreign_records: list[Record]
+    has_stray_ids: bool
+
+
+def fill_store(store: Store, records: Iterable[Record], foreign: frozenset[str]) -> Filled:
+    """Fill empty tables with these records, except those of the `foreign` tables. Raises NewerState or DamagedState."""
     columns: defaultdict[str, Columns] = defaultdict(lambda: ([], []))
     foreign_records: list[Record] = []
     owners = _OwnershipCheck()
@@ -62,7 +67,7 @@ def fill_store(store: Store, records: Iterable[Record], foreign: frozenset[str])
     if (setting := settings_out_of_range(store.read_single(SETTINGS))) is not None:
         raise DamagedState(SETTINGS.name, f"{setting} is out of range")
     owners.check(store)
-    return foreign_records
+    return Filled(foreign_records, owners.has_stray_ids)
 
 
 def _decode_records(name: str, keys: Iterable[bytes], values: Iterable[bytes]) -> list[Any]:
@@ -90,13 +95,11 @@ class _OwnershipCheck:
         self._by_users = 0
         self._by_tokens = 0
         self._without_user = 0
+        self.has_stray_ids = False
 
     def add(self, name: str, keys: Sequence[bytes], records: Sequence[Any]) -> None:
         if name == USERS.name:
-            pairs = [
-                (token_id.encode(), key) for key, user in zip(keys, records, strict=True) for token_id in user.token_ids
-            ]
-            self._by_users += sum(map(hash, pairs))
+            self._by_users += _hash_listed_tokens(zip(keys, records, strict=True))
         elif name == TOKENS.name:
             pairs = [(key, token.user_id.encode()) for key, token in zip(keys, records, strict=True) if token.user_id]
             self._by_tokens += sum(map(hash, pairs))
@@ -104,6 +107,9 @@ class _OwnershipCheck:
 
     def check(self, store: Store) -> None:
         """Check that users, tokens and serial numbers are consistent. Raises DamagedState."""
+        version = store.read_single(IDENTITY).command_version
+        if self._by_users != self._by_tokens and version == token_ids.VERSION_WITH_STRAY_IDS:
+            self._discount_stray_ids(store)
         if self._by_users != self._by_tokens:
             raise DamagedState(TOKENS.name, "users and tokens do not belong together")
         numbered_without_user = 0
@@ -116,3 +122,15 @@ class _OwnershipCheck:
                     numbered_without_user += 1
         if numbered_without_user != self._without_user:
             raise DamagedState(TOKENS.name, "a token has neither a user nor a serial number")
+
+    def _discount_stray_ids(self, store: Store) -> None:
+        for key, corrected in token_ids.list_users_without_stray_ids(store):
+            stored = store.read(USERS, key)
+            assert stored is not None, "it has just been read"
+            self._by_users += _hash_listed_tokens([(key, corrected)]) - _hash_listed_tokens([(key, stored)])
+            self.has_stray_ids = True
+
+
+def _hash_listed_tokens(users: Iterable[tuple[bytes, User]]) -> int:
+    pairs = [(token_id.encode(), key) for key, user in users for token_id in user.token_ids]
+    return sum(map(hash, pairs))

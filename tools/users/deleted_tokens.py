@@ -28,6 +28,7 @@ SKIPPED: Final = {
     "break_in": "a break-in is open",
     "user_deleted": "the user was deleted; run `watchword user restore` first",
     "serial_taken": "another token has its serial number",
+    "id_taken": "a present passkey has its ID; find out who has added that one",
     "passkey_domain": "the passkey belongs to a former passkey_domain",
     "too_many_tokens": "the user has tokens_per_user_max tokens",
     "staff": "the user is a staff member; restore it by its ID",

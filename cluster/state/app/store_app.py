@@ -21,11 +21,13 @@ from cluster.state.app.records import (
     Answered,
     AppDevice,
 )
+from cluster.state.core import features
 from cluster.state.core.command_registry import handles
 from cluster.state.core.context import Context
 from cluster.state.core.results import Code, Reason, Refused, Result
 from cluster.state.core.store import SINGLE, Transaction
 from cluster.state.sessions import own_rights
+from cluster.state.tokens import token_ids
 from cluster.state.tokens.commands import TOKEN_ID_RANDOM_BYTES
 from cluster.state.tokens.lifecycle import give_to_user
 from cluster.state.tokens.passkeys import digest_of
@@ -57,6 +59,8 @@ def enroll(transaction: Transaction, command: EnrollStoreApp, context: Context) 
             raise Refused(Code.STALE, "generated")
         transaction.write(STORE_APP_KEY, SINGLE, context.generated)
     token_id = serial_of(command.digest)
+    if context.command_version >= features.UNIQUE_TOKEN_IDS and token_ids.is_taken(transaction, token_id, context):
+        raise Refused(Code.ALREADY_EXISTS, "secret")
     token = Token(
         user_id=activation.user_id,
         type=TokenType.STORE_APP,

@@ -135,3 +135,4 @@ CODES_BY_SECRET: Final = 14  # used codes also follow an assignment, and a secre
 
 # Version 15, release 0.11.0
 SITE_OPTIONS_AFTER_0_10: Final = 15  # the site file may have options that release 0.10.0 doesn't know
+UNIQUE_TOKEN_IDS: Final = 15  # no token gets the ID of a deleted one that is still kept

@@ -14,7 +14,7 @@ from cluster.state.core.store import IDENTITY, SINGLE, Transaction
 from cluster.state.sign_in import attempts, long_locks
 from cluster.state.sign_in.failures import count_failure
 from cluster.state.sign_in.records import SECOND_PROOF_FAILURES
-from cluster.state.tokens import code_search, deleted_tokens, device_trust, restorable_tokens, used_codes
+from cluster.state.tokens import code_search, deleted_tokens, device_trust, restorable_tokens, token_ids, used_codes
 from cluster.state.tokens.commands import (
     TOKEN_ID_RANDOM_BYTES,
     AddToken,
@@ -74,7 +74,7 @@ def new_token(transaction: Transaction, command: AddToken, context: Context) -> 
     if len(context.generated) < TOKEN_ID_RANDOM_BYTES:
         raise Refused(Code.INVALID_ARGUMENT, "generated")
     token_id = b32encode(context.generated[:TOKEN_ID_RANDOM_BYTES]).decode("ascii").lower()
-    if transaction.read_packed(TOKENS, token_id.encode()) is not None:
+    if token_ids.is_taken(transaction, token_id, context):
         raise Refused(Code.ALREADY_EXISTS, "token_id")
     used = command if isinstance(command, AddUsedToken) else None
     token = Token(
@@ -234,6 +234,11 @@ def erase_token(transaction: Transaction, command: EraseToken, context: Context)
     if kept is None:
         return delete_token(transaction, command, context)
     restorable_tokens.erase_secret(transaction, kept.token)
+    if context.command_version >= features.UNIQUE_TOKEN_IDS and token_ids.is_taken(transaction, kept.token_id, context):
+        # Several passkeys have got this ID at command version 14.
+        restorable_tokens.erase_id(transaction, kept.token_id)
+        if transaction.read_packed(TOKENS, kept.token_id.encode()) is not None:
+            return delete_token(transaction, command, context)
     # The name of a deleted user may belong to somebody else by now.
     user_id = kept.token.user_id if restorable_tokens.has_its_user(transaction, kept) else ""
     return context.user_result("token_erased", user_id, command.token_id)

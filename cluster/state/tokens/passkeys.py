@@ -31,7 +31,7 @@ from cluster.state.settings.records import SETTINGS
 from cluster.state.sign_in import attempts, failure_budget
 from cluster.state.sign_in.commands import PasskeyFacts, VerifyPasskey
 from cluster.state.sign_in.records import ADDRESS_BYTES_MAX, APPLICATION_BYTES_MAX, Attempt
-from cluster.state.tokens import account_links, device_trust, provenance
+from cluster.state.tokens import account_links, device_trust, provenance, token_ids
 from cluster.state.tokens.commands import TOKEN_ID_RANDOM_BYTES, DeletePasskeys
 from cluster.state.tokens.lifecycle import give_to_user, remove_token
 from cluster.state.tokens.records import PASSKEYS, TOKENS, AddedBy, Token, TokenStatus, TokenType
@@ -208,7 +208,7 @@ def store_passkey(
     if not 0 < len(passkey.credential) <= CREDENTIAL_BYTES_MAX:
         raise Refused(Code.INVALID_ARGUMENT, "passkey")
     token_id = token_id_of(credential_id_of(passkey.credential))
-    if transaction.read_packed(TOKENS, token_id.encode()) is not None:
+    if token_ids.is_taken(transaction, token_id, context):
         raise Refused(Code.ALREADY_EXISTS, "secret")
     token = Token(
         user_id=user_id,

@@ -127,6 +127,12 @@ def erase_secret(transaction: Transaction, token: Token) -> None:
         transaction.delete(RESTORABLE_TOKENS, key)
 
 
+def erase_id(transaction: Transaction, token_id: str) -> None:
+    """Erase all deleted tokens with this ID."""
+    for key in transaction.find(RESTORABLE_TOKENS, token_id_term(token_id)):
+        transaction.delete(RESTORABLE_TOKENS, key)
+
+
 def follow_lost_phone(transaction: Transaction, user_id: str) -> None:
     """Erase the deleted tokens of a user who reports a loss. Nobody can tell which of them were on the lost device.
 

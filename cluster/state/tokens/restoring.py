@@ -4,6 +4,7 @@ from enum import StrEnum
 
 from cluster.state.app.records import APP_DEVICES
 from cluster.state.break_in import exposure
+from cluster.state.core import features
 from cluster.state.core.command_registry import handles
 from cluster.state.core.context import Context, Reads
 from cluster.state.core.names import serial_key
@@ -24,6 +25,7 @@ class RestoreObstacle(StrEnum):
     BREAK_IN = "break_in"
     USER_DELETED = "user_deleted"
     SERIAL_TAKEN = "serial_taken"
+    ID_TAKEN = "id_taken"
     PASSKEY_DOMAIN = "passkey_domain"
     TOO_MANY_TOKENS = "too_many_tokens"
     # These two don't stop an operator who has chosen the token by its ID.
@@ -42,7 +44,10 @@ def restore_token(transaction: Transaction, command: RestoreToken, context: Cont
         raise Refused(Code.NOT_FOUND, "deleted_token")
     if context.now_ms >= restorable_tokens.restorable_until_ms(transaction, kept):
         raise Refused(Code.NOT_FOUND, "deleted_token")
-    if obstacle_to(transaction, kept, is_chosen_by_id=command.is_chosen_by_id):
+    obstacle = obstacle_to(transaction, kept, is_chosen_by_id=command.is_chosen_by_id)
+    if obstacle is RestoreObstacle.ID_TAKEN and context.command_version < features.UNIQUE_TOKEN_IDS:
+        obstacle = None
+    if obstacle:
         raise Refused(Code.FAILED_PRECONDITION, "not_restorable")
 
     transaction.delete(RESTORABLE_TOKENS, restorable_tokens.key_of(kept))
@@ -73,7 +78,10 @@ def obstacle_to(reads: Reads, kept: RestorableToken, *, is_chosen_by_id: bool) -
         return RestoreObstacle.PASSKEY_DOMAIN
     if len(user.token_ids) >= settings.tokens_per_user_max:
         return RestoreObstacle.TOO_MANY_TOKENS
-    return None if is_chosen_by_id else _reason_to_choose_by_id(reads, kept)
+    if not is_chosen_by_id and (reason := _reason_to_choose_by_id(reads, kept)):
+        return reason
+    # This comes last, since command version 14 knows only the others.
+    return RestoreObstacle.ID_TAKEN if reads.read_packed(TOKENS, kept.token_id.encode()) is not None else None
 
 
 def _reason_to_choose_by_id(reads: Reads, kept: RestorableToken) -> RestoreObstacle | None:

@@ -286,7 +286,9 @@ class _DeletedUsersTable(Table[DeletedUser]):
 def _terms_of_deleted(_key: bytes, packed: bytes) -> set[bytes]:
     deleted = DELETED_USERS.decode(packed)
     accounts = [account_term(deleted.account)] if deleted.account else []
-    return {deleted.user_id.encode(), *accounts, *(each.fingerprint for each in deleted.devices)}
+    fingerprints = [device.fingerprint for device in deleted.devices]
+    token_ids = [token_id_term(device.token_id) for device in deleted.devices if device.token is not None]
+    return {deleted.user_id.encode(), *accounts, *fingerprints, *token_ids}
 
 
 def token_id_term(token_id: str) -> bytes:

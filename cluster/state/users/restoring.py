@@ -5,6 +5,7 @@ from msgspec.structs import replace
 from cluster.state.app.records import APP_DEVICES
 from cluster.state.browsers.records import REVOKED
 from cluster.state.clients import connectors
+from cluster.state.core import features
 from cluster.state.core.command_registry import handles
 from cluster.state.core.context import Context, Reads
 from cluster.state.core.results import Code, Refused, Result
@@ -14,7 +15,7 @@ from cluster.state.rules import memberships, named_users
 from cluster.state.settings.records import SETTINGS
 from cluster.state.sign_in.records import PINS
 from cluster.state.staff.records import STAFF
-from cluster.state.tokens import used_codes
+from cluster.state.tokens import token_ids, used_codes
 from cluster.state.tokens.records import PASSKEYS, TOKENS, TokenStatus, TokenType
 from cluster.state.users import accounts, deleted_users, former_ties, former_users, resolver
 from cluster.state.users.commands import RestoreUser
@@ -115,13 +116,13 @@ def _put_back(transaction: Transaction, deleted: DeletedUser, deleted_ms: int, c
     for name, packed in deleted.records:
         transaction.write_packed(TABLES[name], key, packed)
     user = existing_user(transaction, deleted.user_id)
-    token_ids = tuple(
+    restored_ids = tuple(
         device.token_id
         for device in deleted.devices
         if _put_device(transaction, deleted.user_id, device, deleted_ms, context)
     )
-    if token_ids != user.token_ids:
-        transaction.write(USERS, key, replace(user, token_ids=token_ids, had_token=True))
+    if restored_ids != user.token_ids:
+        transaction.write(USERS, key, replace(user, token_ids=restored_ids, had_token=True))
         lost.append(Lost.DEVICES)
     if (binding := transaction.read(BINDINGS, key)) is not None:
         if transaction.read_packed(BOUND_USERS, binding.account.encode()) is None:
@@ -143,8 +144,12 @@ def _put_device(transaction: Transaction, user_id: str, device: KeptDevice, dele
         if present is None or present.user_id:
             return False
         token = replace(present, user_id=user_id)
-    elif present is not None or (token.type is TokenType.PASSKEY and token.domain != settings.passkey_domain):
+    elif token_ids.is_taken(transaction, device.token_id, context):
         return False
+    if token.type is TokenType.PASSKEY and token.domain != settings.passkey_domain:
+        return False
+    if token.user_id != user_id and context.command_version >= features.UNIQUE_TOKEN_IDS:
+        return False  # the user had a stray ID
     transaction.write(TOKENS, key, used_codes.bring_back(transaction, token, deleted_ms, context))
     if token.type is TokenType.PASSKEY:
         transaction.write(PASSKEYS, key, True)
