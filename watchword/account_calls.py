@@ -27,7 +27,10 @@ class AccountCalls(Calls):
             return await self._call(lambda stubs: stubs.administration.ShowLink, request)
 
     async def report_lost(self, user_id: str, *, keep: Iterable[str] = (), request_id: str | None = None) -> None:
-        """Revoke everything that a lost phone gives access to. `keep`: token ids, "phone" and "backup_phone"."""
+        """Revoke everything that a lost phone gives access to.
+
+        `keep`: token ids, "phone", "backup_phone", and the numbers in the user's `phone_delay`.
+        """
         request = accounts.ReportLostRequest(
             request_id=self._request_id(request_id),
             user_id=text("user_id", user_id),
@@ -36,10 +39,12 @@ class AccountCalls(Calls):
         with newer_call():
             await self._call(lambda stubs: stubs.administration.ReportLost, request)
 
-    async def release_phones(self, user_id: str, *, request_id: str | None = None) -> None:
-        """Allow calls and text messages again to the numbers that `report_lost` barred."""
+    async def release_phones(self, user_id: str, *, phones: Iterable[str] = (), request_id: str | None = None) -> None:
+        """Allow calls and text messages again to the numbers that `report_lost` barred, or only to `phones`."""
         request = accounts.ReleasePhonesRequest(
-            request_id=self._request_id(request_id), user_id=text("user_id", user_id)
+            request_id=self._request_id(request_id),
+            user_id=text("user_id", user_id),
+            phones=[text("phones", phone) for phone in phones],
         )
         with newer_call():
             await self._call(lambda stubs: stubs.administration.ReleasePhones, request)

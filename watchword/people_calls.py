@@ -32,10 +32,12 @@ class PlannedChange(_PlannedTuple):
     `disconnects`: the user would be disconnected at an application.
     `old_values`: the values that would be replaced. Nodes before release 0.10.0 report none.
     `phone_stays_delayed`: the change repeats a directory's phone number that is not in effect yet.
+    `stays_disabled`: an import asks for an enabled user, whom others have disabled or deleted.
     """
 
     old_values: people.Person | None = None
     phone_stays_delayed: bool = False
+    stays_disabled: bool = False
 
 
 class PeopleCalls(Calls):
@@ -53,16 +55,19 @@ class PeopleCalls(Calls):
         request_id: str | None = None,
         approves_disconnects: bool = False,
         is_import: bool = False,
+        revive: bool = False,
     ) -> Sequence[WatchwordError | None]:
         """Add and change up to CHANGES_MAX users, independently of each other.
 
         Returns one element for each change, in the same order: None if it was made, or else the error.
         With `approves_disconnects`, an operator's changes are not held to the setting `disconnects_max`.
-        With that or `is_import`, new phone numbers are announced only to users who have `notify`.
+        With that or `is_import`, new phone numbers are announced only to users who have `notify`. An import
+        enables only users whom an import has disabled, and adds deleted users as disabled, unless `revive` is set.
         """
         request = people.PutPeopleRequest(request_id=self._request_id(request_id), changes=changes, lease=lease)
         request.approves_disconnects = approves_disconnects
         request.is_import = is_import
+        request.revive = revive
         return _refusals_in(await self._call(lambda stubs: stubs.people.PutPeople, request))
 
     async def check_people(
@@ -78,10 +83,15 @@ class PeopleCalls(Calls):
         return [(each.error, each.effect) for each in await self.plan_people(changes, lease=lease)]
 
     async def plan_people(
-        self, changes: Sequence[people.PersonChange], *, lease: people.HeldLease | None = None
+        self,
+        changes: Sequence[people.PersonChange],
+        *,
+        lease: people.HeldLease | None = None,
+        is_import: bool = False,
+        revive: bool = False,
     ) -> Sequence[PlannedChange]:
         """Return the error, the effect and the changed fields that each change would have. Changes nothing."""
-        request = people.PutPeopleRequest(changes=changes, lease=lease)
+        request = people.PutPeopleRequest(changes=changes, lease=lease, is_import=is_import, revive=revive)
         response = await self._call(lambda stubs: stubs.people.CheckPeople, request)
         return [
             _planned_change_of(result, error)
@@ -190,6 +200,7 @@ def _planned_change_of(result: people.PersonResult, error: WatchwordError | None
     if result.HasField("old_values"):
         planned.old_values = result.old_values
     planned.phone_stays_delayed = result.phone_stays_delayed
+    planned.stays_disabled = result.stays_disabled
     return planned
 
 

@@ -46,11 +46,16 @@ class TokenCalls(Calls):
         last_step: int | None = None,
         drift_steps: int = 0,
         serial: str = "",
+        hardware: bool | None = None,
+        revive: bool = False,
         request_id: str | None = None,
     ) -> administration.AddTokenResponse:
         """Enroll an authenticator. The response's `uri` contains the secret; no later call shows it.
 
-        With a `serial` number, `user_id` may be empty, and the token is added unassigned.
+        With a `serial` number, `user_id` may be empty, and the token is added unassigned. `hardware` says whether
+        it is a hardware token or an app: `report_lost` disables a token of unknown kind.
+
+        Raises FailedPrecondition (SECRET_REVOKED) for a secret that was lost or deleted for good, without `revive`.
         """
         request = administration.AddTokenRequest(
             request_id=self._request_id(request_id),
@@ -65,6 +70,8 @@ class TokenCalls(Calls):
             last_step=last_step,
             drift_steps=drift_steps,
             serial=text("serial", serial),
+            hardware=hardware,
+            revive=revive,
         )
         return await self._call(lambda stubs: stubs.administration.AddToken, request)
 
@@ -78,7 +85,7 @@ class TokenCalls(Calls):
         except AlreadyExists:
             return True
         except FailedPrecondition:
-            pass  # the user has the maximum number of tokens
+            pass  # the user has the maximum number of tokens, or the secret is revoked
         return False
 
     async def list_tokens(self, user_id: str) -> Sequence[administration.Token]:

@@ -21,7 +21,7 @@ from cluster.services.settings.settings import SettingsAdministration
 from cluster.services.sign_in.sign_ins import SignIns
 from cluster.services.tokens.codes import CodeAdministration
 from cluster.services.tokens.deleted_tokens import DeletedTokenAdministration
-from cluster.services.tokens.enrollment import account_label, add_token_command, provisioning_uri
+from cluster.services.tokens.enrollment import account_label, add_token_command, provisioning_uri, with_kind_and_revival
 from cluster.services.tokens.tokens import TokenAdministration
 from cluster.services.users.accounts import AccountAdministration
 from cluster.services.users.deleted_users import DeletedUserAdministration
@@ -31,6 +31,7 @@ from cluster.services.views import add_user_status, attempt_message, token_messa
 from cluster.state.settings.records import Rules
 from cluster.state.sign_in import reads as sign_in_reads
 from cluster.state.sign_in.attempts import locked_anywhere_until_ms
+from cluster.state.tokens import commands as token_commands
 from cluster.state.tokens import reads as token_reads
 from cluster.state.tokens.code_search import used_up_until_ms
 from cluster.state.tokens.commands import (
@@ -146,9 +147,7 @@ class AdministrationService(
         return messages.UnlockUserResponse()
 
     async def AddToken(self, request: messages.AddTokenRequest, context: Context) -> messages.AddTokenResponse:
-        command = add_token_command(request)
-        if isinstance(command, PutToken) and self._gateway.state.identity.command_version >= AddNumberedToken.SINCE:
-            command = AddNumberedToken(*astuple(command))
+        command = self._add_token_command(request)
         generated = self._random_bytes(add_token_random_bytes(command.algorithm))
         result = await self._gateway.propose_or_raise(command, request.request_id, context, generated)
         token = token_reads.token_with_secret(self._gateway.state, result.token_id)
@@ -159,11 +158,18 @@ class AdministrationService(
         return messages.AddTokenResponse(token_id=result.token_id, uri=uri)
 
     async def CheckToken(self, request: messages.AddTokenRequest, context: Context) -> messages.CheckTokenResponse:
-        command = add_token_command(request)
         await self._gateway.read_latest_state(context)
+        command = self._add_token_command(request)
         generated = self._random_bytes(add_token_random_bytes(command.algorithm))
         raise_if_refused(self._gateway.dry_run(command, generated), subject_of(command))
         return messages.CheckTokenResponse()
+
+    def _add_token_command(self, request: messages.AddTokenRequest) -> token_commands.AddToken:
+        command = add_token_command(request)
+        version = self._gateway.state.identity.command_version
+        if isinstance(command, PutToken) and version >= AddNumberedToken.SINCE:
+            command = AddNumberedToken(*astuple(command))
+        return with_kind_and_revival(command, request, version)
 
     async def ConfirmToken(
         self, request: messages.ConfirmTokenRequest, context: Context

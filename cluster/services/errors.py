@@ -322,6 +322,12 @@ class ErrorKind(Enum):
         "see who: `watchword token list --serial NUMBER`; unassign it with `watchword token unassign NUMBER`",
         "serial",
     )
+    SECRET_REVOKED = _precondition(
+        "a token with this secret was reported lost, or deleted for good",
+        "use a new secret; if nobody else can have this one, add it with `watchword token add --revive` or"
+        " `watchword token import --revive`",
+        "secret",
+    )
     NEW_PIN = _precondition(
         "the new PIN was used before, or is a part of the user's phone number",
         "choose another PIN",

@@ -123,6 +123,7 @@ def token_message(token: TokenView) -> administration_pb2.Token:
         added_by=accounts_pb2.AddedBy.ValueType(token.added_by),
         approved=token.approved,
         linked=token.linked,
+        hardware=token.is_hardware if token.serial else None,
     )
 
 

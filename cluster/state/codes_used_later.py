@@ -85,6 +85,7 @@ class LaterTokenUse:
       be read. Each of these has skipped counters, and may have used the codes that follow them.
     - `unproven` is the same for data that may be forged.
     - `exposed` has the tables and keys that mark the later secrets after a break-in.
+    - `deleted` has the keys in DELETED_TOKENS of the later deletions, so that no import brings their secrets back.
     """
 
     stamp_ms: int = 0
@@ -96,6 +97,7 @@ class LaterTokenUse:
     unread: int = 0
     unproven: LaterTokenUse | None = None
     exposed: set[tuple[str, bytes]] = field(default_factory=set)
+    deleted: set[bytes] = field(default_factory=set)
 
     def follow(self, later: State, restored: State) -> None:
         """Collect how a later state differs from the restored one, and all that is applied to it from now on."""
@@ -107,6 +109,7 @@ class LaterTokenUse:
             packed = later.read_packed(USED_CODES, key)
             if packed is not None and packed != restored.read_packed(USED_CODES, key):
                 self._note_record(key, USED_CODES.decode(packed))
+        self.deleted.update(key for key in later.keys(DELETED_TOKENS) if not restored.read_packed(DELETED_TOKENS, key))
         later.vocabulary = later.vocabulary.with_wrapped_handlers(lambda handler: self._watch(handler, restored_tokens))
 
     def count_jumps(self, restored: int, new: int) -> int:
@@ -123,6 +126,8 @@ class LaterTokenUse:
                     self._note_token(transaction, key, TOKENS.decode(packed), restored_tokens)
                 elif table == USED_CODES.name and packed is not None:
                     self._note_record(key, USED_CODES.decode(packed))
+                elif table == DELETED_TOKENS.name and packed is not None:
+                    self.deleted.add(key)
             return result
 
         return handle

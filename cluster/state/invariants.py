@@ -95,7 +95,7 @@ from cluster.state.tokens.records import (
     Token,
     TokenType,
 )
-from cluster.state.tokens.token_ids import VERSION_WITH_STRAY_IDS
+from cluster.state.tokens.token_ids import can_have_stray_ids
 from cluster.state.users.group_methods import GROUPS_MAX
 from cluster.state.users.records import (
     BINDINGS,
@@ -190,7 +190,7 @@ def _check_members(state: State) -> Iterator[Violation]:
 def _check_user(state: State, key: bytes, user: User) -> str | None:
     if not is_user_id(key) or not _is_text(key):
         return "a user id is empty, too long or not UTF-8"
-    if len(set(user.token_ids)) < len(user.token_ids) and state.identity.command_version != VERSION_WITH_STRAY_IDS:
+    if len(set(user.token_ids)) < len(user.token_ids) and not can_have_stray_ids(state.identity.command_version):
         return "a user has the same token twice"
     return None
 

@@ -108,7 +108,7 @@ class _OwnershipCheck:
     def check(self, store: Store) -> None:
         """Check that users, tokens and serial numbers are consistent. Raises DamagedState."""
         version = store.read_single(IDENTITY).command_version
-        if self._by_users != self._by_tokens and version == token_ids.VERSION_WITH_STRAY_IDS:
+        if self._by_users != self._by_tokens and token_ids.can_have_stray_ids(version):
             self._discount_stray_ids(store)
         if self._by_users != self._by_tokens:
             raise DamagedState(TOKENS.name, "users and tokens do not belong together")

@@ -70,7 +70,7 @@ from cluster.state.sign_in.records import (
 )
 from cluster.state.site.acknowledgments import ACKNOWLEDGMENTS
 from cluster.state.site.records import MACHINE_REPORTS, MACHINES
-from cluster.state.tokens.records import COUNTER_MAX, TOKENS, USED_CODES, Token, TokenStatus, TokenType
+from cluster.state.tokens.records import COUNTER_MAX, DELETED_TOKENS, TOKENS, USED_CODES, Token, TokenStatus, TokenType
 from cluster.state.tokens.used_codes import UNPROVEN_CODES_MAX, UNPROVEN_STEPS_MAX, merge_records
 from cluster.state.users import deleted_users
 from cluster.state.users.records import DELETED_USERS, RESTORABLE_TOKENS
@@ -213,6 +213,7 @@ class _StateConverter:
 
         # The records that are collected.
         self._used_codes = merge_later_records(self._proven, self._unproven)
+        self._deleted_later = later.deleted | (later.unproven.deleted if later.unproven else set())
         self._former_members: dict[bytes, FormerMember] = {}
         self._request_counts: Counter[bytes] = Counter()
         self._codes_by_user: defaultdict[bytes, list[RecoveryCodes]] = defaultdict(list)  # those that are closed
@@ -243,7 +244,9 @@ class _StateConverter:
             TOKENS.name: self._convert_token,
             USED_CODES.name: self._convert_used_codes_record,
             # These only gain a record.
-            **{table.name: partial(_keep_record, table.name) for table in (BOUND_NAMES, ORIGINS, TRIAL)},
+            **{
+                table.name: partial(_keep_record, table.name) for table in (BOUND_NAMES, DELETED_TOKENS, ORIGINS, TRIAL)
+            },
             # The only member is a new one. It starts with a new data key, under the key that the restore was given.
             MEMBER_REPORTS.name: _drop_record,
             KEY_ROTATIONS.name: _drop_record,
@@ -295,6 +298,9 @@ class _StateConverter:
             yield CLOSED_CODES.name, key, _encode(codes[-CLOSED_CODES_KEPT:])
         for key, record in self._used_codes.items():
             yield USED_CODES.name, key, USED_CODES.encode(record)
+        for key in sorted(self._deleted_later):
+            if self._state.read_packed(DELETED_TOKENS, key) is None:
+                yield DELETED_TOKENS.name, key, DELETED_TOKENS.encode(True)
         for key, count in self._request_counts.items():
             yield CLIENTS, key, count.to_bytes(_NUMBER_BYTES, "big")
 

@@ -6,7 +6,7 @@ import pytest
 
 from cluster.state.core import features
 from cluster.state.sign_in.commands import Verify
-from cluster.state.tokens.commands import DeleteToken, PutToken
+from cluster.state.tokens.commands import DeleteToken, PutClassifiedToken
 from cluster.state.tokens.records import TOKENS, TokenType
 from cluster.state.users.commands import AddUser
 from datastore.keys import new_kek
@@ -26,7 +26,9 @@ class Site(RestoredSite):
             self.commit(AddUser(name))
 
     def put(self, user_id, counter=0, serial=""):
-        command = PutToken(user_id, TokenType.HOTP, period_s=0, counter=counter, secret=SECRET, serial=serial)
+        command = PutClassifiedToken(
+            user_id, TokenType.HOTP, period_s=0, counter=counter, secret=SECRET, serial=serial, revives=True
+        )
         return self.commit(command, generated=self.chance.randbytes(30)).value
 
     def counter_of(self, token_id):

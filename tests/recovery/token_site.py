@@ -17,7 +17,7 @@ from cluster.state.tokens.commands import (
     AssignToken,
     DeleteToken,
     EraseToken,
-    PutToken,
+    PutClassifiedToken,
     ReportLost,
     RestoreToken,
     ResyncToken,
@@ -205,7 +205,7 @@ class TokenSite(RestoredSite):
     # What operators do
 
     def _put(self, device, user_id, serial, counter=0, secret=None):
-        command = PutToken(
+        command = PutClassifiedToken(
             user_id,
             device.type,
             digits=8,
@@ -213,6 +213,7 @@ class TokenSite(RestoredSite):
             counter=counter,
             secret=secret or device.secret + bytes(self.chance.choice((0, 0, 1))),  # HMAC ignores a last zero byte
             serial=serial,
+            revives=True,  # used codes must stay used even then
         )
         self.commit(command, generated=self.chance.randbytes(30))
 

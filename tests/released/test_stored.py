@@ -48,9 +48,18 @@ def site_in(shown: str) -> dict:
     return tables | {"revision": tables["revision"].split("-")[::2]}
 
 
-def check_deleted_token(stored: StoredCluster, user: str, secret: str, used_codes: int) -> None:
-    """A token that the release has deleted is added again. It refuses its used codes, and accepts the next one."""
-    stored.answer("token", "add", user, "--type", "hotp", "--secret", secret)
+def check_deleted_token(
+    stored: StoredCluster, user: str, secret: str, used_codes: int, *, is_kept: bool = False
+) -> None:
+    """A token that the release has deleted needs --revive, unless it is kept. It then refuses its used codes."""
+    add = ("token", "add", user, "--type", "hotp", "--secret", secret)
+    wait_for(lambda: stored.answer("status")["command_version"] == VERSION, "the rise of the command version")
+    exit_code, out, err = stored.run(*add)
+    if is_kept:
+        assert exit_code == 0, err
+    else:
+        assert "was reported lost, or deleted for good" in out + err
+        stored.answer(*add, "--revive")
     token = pyotp.HOTP(secret)
     for counter in range(used_codes):
         assert stored.verify(user, token.at(counter)) == "REJECT", f"code {counter} was used before the deletion"
@@ -130,7 +139,7 @@ def test_a_stored_cluster_opens_whole_and_everybody_signs_in(stored: StoredClust
     if (stored.directory / "kim.json").exists():
         check_deleted_token(stored, "kim", pyotp.parse_uri(stored.stored("kim")["uri"]).secret, used_codes=3)
     elif COMMAND_VERSIONS[version] >= 13:
-        check_deleted_token(stored, "erin", DELETED_SECRET, used_codes=1)
+        check_deleted_token(stored, "erin", DELETED_SECRET, used_codes=1, is_kept=COMMAND_VERSIONS[version] >= 14)
 
     if (stored.directory / "lea.json").exists():  # it was deleted during a break-in
         assert stored.run("token", "restore", stored.stored("lea")["token_id"], "--yes")[0] != 0

@@ -33,6 +33,10 @@ async def test_a_check_names_tokens_that_were_deleted(operator: Administrator) -
     await operator("AddUser", user_id="anna")
     assert await were_deleted() == [True, False, True], "a token with a serial number outlives its user"
     await operator("PutTokens", tokens=wanted)
+    assert await were_deleted() == [True, False, True], "they are revoked"
+    for request in wanted:
+        request.revive = True
+    await operator("PutTokens", tokens=wanted)
     assert await were_deleted() == [False] * 3
 
 

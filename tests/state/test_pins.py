@@ -11,7 +11,7 @@ from cluster.state.settings.records import Settings
 from cluster.state.sign_in import reads as sign_in_reads
 from cluster.state.sign_in.commands import ChangePin, PinGenerated, PinSplit, SetPin, Verify, VerifyPin
 from cluster.state.sign_in.records import PINS
-from cluster.state.tokens.commands import AddToken
+from cluster.state.tokens.commands import AddToken, ReviveToken
 from cluster.state.tokens.records import TokenType
 from cluster.state.users import reads as user_reads
 from cluster.state.users.commands import DeleteUser, PutUser
@@ -108,7 +108,7 @@ def test_a_version_of_a_pin_is_never_given_again(desk: Desk) -> None:
     desk.driver.run(DeleteUser("anna"))
     desk.pins.clear()
     desk.driver.add_user("anna")
-    desk.driver.add_hotp("anna")
+    desk.driver.add(ReviveToken("anna", TokenType.HOTP, period_s=0, secret=SECRET))
     assert desk.driver.state.read(PINS, b"anna") is None
     desk.set_pin("anna", "1357")
     assert desk.verify("anna", "1357" + hotp(0), version=old).code is Code.STALE

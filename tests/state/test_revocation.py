@@ -13,6 +13,7 @@ from cluster.state.tokens.commands import (
     DeleteToken,
     DisableToken,
     EnableToken,
+    PutClassifiedToken,
     PutToken,
     ReleasePhones,
     ReportLost,
@@ -104,7 +105,7 @@ def with_lost_phone():
 
 def test_a_lost_phone_gives_nothing():
     cluster = with_lost_phone()
-    hardware = PutToken("anna", TokenType.HOTP, period_s=0, secret=bytes(20), serial="S1")
+    hardware = PutClassifiedToken("anna", TokenType.HOTP, period_s=0, secret=bytes(20), serial="S1", hardware=True)
     kept = cluster.ok(hardware, generated=b"s" * 30).token_id
     salt, codes = bytes(16), draw(b"codes", 11)
     cluster.ok(IssueRecoveryCodes("anna"), generated=salt + b"".join(fingerprint(each, salt) for each in codes[:10]))

@@ -12,7 +12,7 @@ from cluster.state.tokens.commands import (
     AddToken,
     AssignToken,
     DeleteToken,
-    PutToken,
+    PutClassifiedToken,
     ReportLost,
     ResyncToken,
     UnassignToken,
@@ -26,8 +26,14 @@ from tests.support.state.fixtures import FRONTEND, SECRET, hotp
 
 class Site(Accounts):
     def put(self, period_s=0, user_id="anna", secret=SECRET, **more):
-        command = PutToken(
-            user_id, TokenType.TOTP if period_s else TokenType.HOTP, period_s=period_s, secret=secret, **more
+        """Import a token with --revive, as the manual's cure does."""
+        command = PutClassifiedToken(
+            user_id,
+            TokenType.TOTP if period_s else TokenType.HOTP,
+            period_s=period_s,
+            secret=secret,
+            revives=True,
+            **more,
         )
         self.token = self.ok(command, generated=self.draw(30)[::-1]).token_id
         return self.state.read(TOKENS, self.token.encode())

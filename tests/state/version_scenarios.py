@@ -2,6 +2,7 @@
 
 import msgspec
 
+from cluster.state.app.commands import EnrollStoreApp, IssueActivation
 from cluster.state.apply import State
 from cluster.state.break_in.commands import ChangeBreakIn, Step
 from cluster.state.browsers.commands import EndCause, EndWebSession, FinishWithSession, FirstProof
@@ -37,16 +38,29 @@ from cluster.state.site.records import (
     LaterFileFacts,
     Program,
 )
-from cluster.state.tokens.commands import AssignToken, DeleteToken, PutToken, ResyncToken, UnassignToken
+from cluster.state.tokens.commands import (
+    AssignToken,
+    DeleteToken,
+    EraseToken,
+    PutToken,
+    ReportLost,
+    RestoreToken,
+    ResyncToken,
+    UnassignToken,
+)
 from cluster.state.tokens.records import TokenType
 from cluster.state.users.commands import (
     AccountState,
+    BlockUser,
     DeleteUser,
     DisableUser,
     EnableUser,
+    ImportUser,
     PutUser,
     ReportAccounts,
+    RestoreUser,
     SetLocal,
+    UnblockUser,
 )
 from cluster.state.users.fields import POSSIBLY
 from cluster.state.users.identities import permanent_id
@@ -463,6 +477,50 @@ def a_secret_with_a_zero_byte_is_deleted(site):
     site.ok(DeleteToken(site.add_hotp("anna", SECRET + bytes(1))))
 
 
+def a_passkey_is_overwritten(site):
+    site.ok(SetSettings((("deleted_users_days", 30), ("keep_deleted_tokens", 1))))
+    site.user("anna")
+    site.user("ben")
+    credential = site.credential()
+    token_id = site.add_passkey(site.by_code("anna"), credential).token_id
+    site.ok(DeleteToken(token_id))
+    deleted_ms = site.state.position.stamp_ms
+    assert site.add_passkey(site.by_code("ben"), credential + b" of ben").token_id == token_id
+    site.ok(RestoreToken(token_id, deleted_ms, is_chosen_by_id=True))
+    site.ok(DeleteUser("ben"))
+    site.ok(RestoreUser("ben"))
+
+
+def a_passkey_with_the_id_of_a_kept_one_is_erased(site):
+    site.ok(SetSettings((("deleted_users_days", 30), ("keep_deleted_tokens", 1))))
+    site.user("anna")
+    credential = site.credential()
+    site.ok(DeleteToken(site.add_passkey(site.by_code("anna"), credential).token_id))
+    site.ok(EraseToken(site.add_passkey(site.by_code("anna"), credential).token_id))
+
+
+def an_activation_code_is_issued_twice(site):
+    site.user("anna")
+    digest = site.draw(28)
+    for public_key in (b"first key", b"second key"):
+        site.ok(IssueActivation("anna"), generated=digest)
+        site.ok(EnrollStoreApp(digest, public_key), client=CLIENTS[Role.RELAY], generated=b"server's key")
+        site.ok(BlockUser("anna", 60, "ends the code"))
+        site.ok(UnblockUser("anna"))
+
+
+def a_lost_phone_is_imported_again(site):
+    site.ok(SetSettings((("deleted_users_days", 30),)))
+    site.user("anna")
+    site.ok(DeleteUser("anna"))
+    site.ok(ImportUser("anna", values=(("phone", PHONE),)))
+    site.add_hotp("anna")
+    site.ok(PutToken("anna", TokenType.HOTP, period_s=0, secret=b"h" * 20, serial="S1"), generated=bytes(30))
+    site.run(ReportLost("anna", (PHONE,)))
+    site.ok(ReportLost("anna"))
+    site.add_hotp("anna")
+
+
 SCENARIOS = {  # by the version of the cluster in which they run
     7: (
         a_machine_without_services_takes_the_turn,
@@ -524,6 +582,12 @@ SCENARIOS = {  # by the version of the cluster in which they run
         a_used_token_is_advanced,
         a_used_token_is_unassigned,
         a_secret_with_a_zero_byte_is_deleted,
+    ),
+    14: (
+        a_passkey_is_overwritten,
+        a_passkey_with_the_id_of_a_kept_one_is_erased,
+        an_activation_code_is_issued_twice,
+        a_lost_phone_is_imported_again,
     ),
 }
 

@@ -29,6 +29,7 @@ GRANTING_NOTHING = """api_key_revoked application_dropped application_removed ba
     member_removed offline_key_deleted offline_key_refused password_spraying permitted_groups_waiting phone_lost
     phone_tried problem_acknowledged reach_limited refusals_limited retention_shortened rule_reported rules_waiting
     secret_removed secret_retired sign_in_reported site_check_requested sync_requested token_deleted token_disabled
+    token_classified
     token_numbered token_renamed token_unassigned user_blocked user_disabled user_disconnected user_left user_locked
     web_session_ended many_tokens_deleted token_erased"""
 

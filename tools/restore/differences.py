@@ -39,7 +39,8 @@ _IRRELEVANT_BECAUSE: Final = {
     "programs report them again": """authority_holders connectors directory_reports disconnect_holds group_lists
         group_names last_backup last_drill last_offsite_drill leases lockout_policies machine_reports reviewed_groups
         backup_folders backup_request watched_accounts""",
-    "they follow from users, devices and rules": """bound_names bound_users deleted_tokens passkeys rule_entries
+    "they follow from users, devices and rules": """bound_names bound_users deleted_tokens passkeys revoked_secrets
+        rule_entries
         serial_numbers used_codes""",
     "`revocations.py` compares the site file itself, and who may enter": """access_changed application_index
         permitted_groups revision_bindings site_head site_kept_secrets site_parts site_programs site_revisions

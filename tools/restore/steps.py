@@ -80,7 +80,7 @@ def check_result(prepared: PreparedRestore, plan: RestorePlan, restoration: Rest
         yield (
             f"an import after the recovery point has advanced the counter of the token {imported[0]}"
             f"{count_rest(tuple(imported))}, and these codes stay skipped; if that import was wrong, delete the tokens"
-            " and import them again"
+            " and import them again with --revive"
         )
     if ahead := restoration.closed.ahead:
         yield (

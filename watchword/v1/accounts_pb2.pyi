@@ -70,7 +70,9 @@ class ReportLostRequest(_message.Message):
     user_id: _builtins.str
     @_builtins.property
     def keep(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
-        """The factors that are known to be safe and are kept: token ids, "phone" and "backup_phone"."""
+        """The factors that are known to be safe and are kept: token ids, "phone" and "backup_phone". From command version 15
+        on, also the numbers in the user's `phone_delay`.
+        """
 
     def __init__(
         self,
@@ -108,17 +110,25 @@ class ReleasePhonesRequest(_message.Message):
 
     REQUEST_ID_FIELD_NUMBER: _builtins.int
     USER_ID_FIELD_NUMBER: _builtins.int
+    PHONES_FIELD_NUMBER: _builtins.int
     request_id: _builtins.str
     user_id: _builtins.str
+    @_builtins.property
+    def phones(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
+        """Only these of the user's `barred_phones`; empty means all. Leaving some barred needs command version 15, and nodes
+        before release 0.11.0 ignore this field.
+        """
+
     def __init__(
         self,
         *,
         request_id: _builtins.str = ...,
         user_id: _builtins.str = ...,
+        phones: _abc.Iterable[_builtins.str] | None = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["request_id", b"request_id", "user_id", b"user_id"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["phones", b"phones", "request_id", b"request_id", "user_id", b"user_id"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 

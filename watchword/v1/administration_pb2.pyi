@@ -498,6 +498,7 @@ class Token(_message.Message):
     APPROVED_FIELD_NUMBER: _builtins.int
     SYNCABLE_FIELD_NUMBER: _builtins.int
     LINKED_FIELD_NUMBER: _builtins.int
+    HARDWARE_FIELD_NUMBER: _builtins.int
     token_id: _builtins.str
     user_id: _builtins.str
     """Empty if the token is unassigned."""
@@ -516,7 +517,7 @@ class Token(_message.Message):
     counter: _builtins.int
     """The counter of the next expected code; 0 for TOTP."""
     serial: _builtins.str
-    """The serial number that the vendor printed on the token; empty for authenticator apps."""
+    """The serial number that the vendor or another server gave the token; often empty for authenticator apps."""
     name: _builtins.str
     """The user's name for the device; often empty."""
     passkey_domain: _builtins.str
@@ -529,6 +530,8 @@ class Token(_message.Message):
     """Whether a passkey can be synced (WebAuthn's "backup eligible"). Absent for passkeys from before release 0.4.0."""
     linked: _builtins.bool
     """Whether a passkey is linked to its user's directory account, and so may replace that password."""
+    hardware: _builtins.bool
+    """Whether a token with a serial number is hardware or an app; absent if that is unknown. Others are never hardware."""
     @_builtins.property
     def app(self) -> _app_pb2.AppDevice:
         """Present only for the passkey of the Watchword app."""
@@ -556,13 +559,19 @@ class Token(_message.Message):
         approved: _builtins.bool = ...,
         syncable: _builtins.bool | None = ...,
         linked: _builtins.bool = ...,
+        hardware: _builtins.bool | None = ...,
     ) -> None: ...
-    _HasFieldArgType: _TypeAlias = _typing.Literal["_syncable", b"_syncable", "app", b"app", "syncable", b"syncable"]  # noqa: Y015
+    _HasFieldArgType: _TypeAlias = _typing.Literal["_hardware", b"_hardware", "_syncable", b"_syncable", "app", b"app", "hardware", b"hardware", "syncable", b"syncable"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["_syncable", b"_syncable", "added_by", b"added_by", "algorithm", b"algorithm", "app", b"app", "approved", b"approved", "counter", b"counter", "created_ms", b"created_ms", "digits", b"digits", "drift_steps", b"drift_steps", "last_used_ms", b"last_used_ms", "linked", b"linked", "name", b"name", "passkey_domain", b"passkey_domain", "period", b"period", "serial", b"serial", "state", b"state", "syncable", b"syncable", "synced", b"synced", "token_id", b"token_id", "type", b"type", "user_id", b"user_id"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["_hardware", b"_hardware", "_syncable", b"_syncable", "added_by", b"added_by", "algorithm", b"algorithm", "app", b"app", "approved", b"approved", "counter", b"counter", "created_ms", b"created_ms", "digits", b"digits", "drift_steps", b"drift_steps", "hardware", b"hardware", "last_used_ms", b"last_used_ms", "linked", b"linked", "name", b"name", "passkey_domain", b"passkey_domain", "period", b"period", "serial", b"serial", "state", b"state", "syncable", b"syncable", "synced", b"synced", "token_id", b"token_id", "type", b"type", "user_id", b"user_id"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    _WhichOneofReturnType__hardware: _TypeAlias = _typing.Literal["hardware"]  # noqa: Y015
+    _WhichOneofArgType__hardware: _TypeAlias = _typing.Literal["_hardware", b"_hardware"]  # noqa: Y015
     _WhichOneofReturnType__syncable: _TypeAlias = _typing.Literal["syncable"]  # noqa: Y015
     _WhichOneofArgType__syncable: _TypeAlias = _typing.Literal["_syncable", b"_syncable"]  # noqa: Y015
+    @_typing.overload
+    def WhichOneof(self, oneof_group: _WhichOneofArgType__hardware) -> _WhichOneofReturnType__hardware | None: ...
+    @_typing.overload
     def WhichOneof(self, oneof_group: _WhichOneofArgType__syncable) -> _WhichOneofReturnType__syncable | None: ...
 
 Global___Token: _TypeAlias = Token  # noqa: Y015
@@ -913,6 +922,8 @@ class AddTokenRequest(_message.Message):
     LAST_STEP_FIELD_NUMBER: _builtins.int
     DRIFT_STEPS_FIELD_NUMBER: _builtins.int
     SERIAL_FIELD_NUMBER: _builtins.int
+    HARDWARE_FIELD_NUMBER: _builtins.int
+    REVIVE_FIELD_NUMBER: _builtins.int
     request_id: _builtins.str
     user_id: _builtins.str
     type: Global___TokenType.ValueType
@@ -934,9 +945,15 @@ class AddTokenRequest(_message.Message):
     """
     drift_steps: _builtins.int
     serial: _builtins.str
-    """The serial number of a hardware token: 1 to 64 letters, digits or any of . _ : / - Serial numbers are unique. If
+    """The token's serial number: 1 to 64 letters, digits or any of . _ : / - Serial numbers are unique. If
     one is given, user_id may be empty, and the token is added unassigned.
     """
+    hardware: _builtins.bool
+    """With `serial`: whether the token is hardware or an app. ReportLost leaves hardware alone, deletes an app, and
+    disables a token of unknown kind. It also sets the kind of an existing token. Ignored before command version 15.
+    """
+    revive: _builtins.bool
+    """Add the token even if its secret was reported lost or deleted for good. Not for the console."""
     def __init__(
         self,
         *,
@@ -952,19 +969,25 @@ class AddTokenRequest(_message.Message):
         last_step: _builtins.int | None = ...,
         drift_steps: _builtins.int = ...,
         serial: _builtins.str = ...,
+        hardware: _builtins.bool | None = ...,
+        revive: _builtins.bool = ...,
     ) -> None: ...
-    _HasFieldArgType: _TypeAlias = _typing.Literal["_counter", b"_counter", "_last_step", b"_last_step", "_secret", b"_secret", "counter", b"counter", "last_step", b"last_step", "secret", b"secret"]  # noqa: Y015
+    _HasFieldArgType: _TypeAlias = _typing.Literal["_counter", b"_counter", "_hardware", b"_hardware", "_last_step", b"_last_step", "_secret", b"_secret", "counter", b"counter", "hardware", b"hardware", "last_step", b"last_step", "secret", b"secret"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["_counter", b"_counter", "_last_step", b"_last_step", "_secret", b"_secret", "algorithm", b"algorithm", "counter", b"counter", "digits", b"digits", "drift_steps", b"drift_steps", "last_step", b"last_step", "pending", b"pending", "period", b"period", "request_id", b"request_id", "secret", b"secret", "serial", b"serial", "type", b"type", "user_id", b"user_id"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["_counter", b"_counter", "_hardware", b"_hardware", "_last_step", b"_last_step", "_secret", b"_secret", "algorithm", b"algorithm", "counter", b"counter", "digits", b"digits", "drift_steps", b"drift_steps", "hardware", b"hardware", "last_step", b"last_step", "pending", b"pending", "period", b"period", "request_id", b"request_id", "revive", b"revive", "secret", b"secret", "serial", b"serial", "type", b"type", "user_id", b"user_id"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     _WhichOneofReturnType__counter: _TypeAlias = _typing.Literal["counter"]  # noqa: Y015
     _WhichOneofArgType__counter: _TypeAlias = _typing.Literal["_counter", b"_counter"]  # noqa: Y015
+    _WhichOneofReturnType__hardware: _TypeAlias = _typing.Literal["hardware"]  # noqa: Y015
+    _WhichOneofArgType__hardware: _TypeAlias = _typing.Literal["_hardware", b"_hardware"]  # noqa: Y015
     _WhichOneofReturnType__last_step: _TypeAlias = _typing.Literal["last_step"]  # noqa: Y015
     _WhichOneofArgType__last_step: _TypeAlias = _typing.Literal["_last_step", b"_last_step"]  # noqa: Y015
     _WhichOneofReturnType__secret: _TypeAlias = _typing.Literal["secret"]  # noqa: Y015
     _WhichOneofArgType__secret: _TypeAlias = _typing.Literal["_secret", b"_secret"]  # noqa: Y015
     @_typing.overload
     def WhichOneof(self, oneof_group: _WhichOneofArgType__counter) -> _WhichOneofReturnType__counter | None: ...
+    @_typing.overload
+    def WhichOneof(self, oneof_group: _WhichOneofArgType__hardware) -> _WhichOneofReturnType__hardware | None: ...
     @_typing.overload
     def WhichOneof(self, oneof_group: _WhichOneofArgType__last_step) -> _WhichOneofReturnType__last_step | None: ...
     @_typing.overload
@@ -1506,8 +1529,8 @@ class DeletedToken(_message.Message):
     by: _builtins.str
     """Who has deleted the token, as `client` in an event."""
     obstacle: _builtins.str
-    """Why it can't be restored now, or empty: "break_in", "user_deleted", "serial_taken", "passkey_domain",
-    "too_many_tokens", "staff" or "enrolled_again". Later releases may add words.
+    """Why it can't be restored now, or empty: "break_in", "user_deleted", "serial_taken", "id_taken",
+    "passkey_domain", "too_many_tokens", "staff" or "enrolled_again". Later releases may add words.
     """
     @_builtins.property
     def token(self) -> Global___Token:

@@ -396,6 +396,7 @@ class AdministrationServicer(object):
 
     def AddToken(self, request, context):
         """Enrolls an authenticator. The uri in the response contains the secret, which no later response does.
+        FAILED_PRECONDITION with the reason SECRET_REVOKED, if a token with this secret was lost or deleted for good.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')
@@ -557,8 +558,8 @@ class AdministrationServicer(object):
         raise NotImplementedError('Method not implemented!')
 
     def ReportLost(self, request, context):
-        """For a lost or stolen phone: deletes the user's devices without a serial number, recovery codes and bypass; bars the
-        user's phone numbers; and ends the user's sessions, links and activation codes.
+        """For a lost or stolen phone: deletes the user's apps, passkeys, recovery codes and bypass; disables the tokens that
+        may be apps or hardware; bars the user's phone numbers; and ends the user's sessions, links and activation codes.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')

@@ -74,7 +74,9 @@ class AdministrationStub:
     SelectUsers: _grpc.UnaryUnaryMultiCallable[_identities_pb2.SelectUsersRequest, _identities_pb2.SelectUsersResponse]
     """Lists the names of the users who need an operator's attention in some respect, in order."""
     AddToken: _grpc.UnaryUnaryMultiCallable[_administration_pb2.AddTokenRequest, _administration_pb2.AddTokenResponse]
-    """Enrolls an authenticator. The uri in the response contains the secret, which no later response does."""
+    """Enrolls an authenticator. The uri in the response contains the secret, which no later response does.
+    FAILED_PRECONDITION with the reason SECRET_REVOKED, if a token with this secret was lost or deleted for good.
+    """
     CheckToken: _grpc.UnaryUnaryMultiCallable[_administration_pb2.AddTokenRequest, _administration_pb2.CheckTokenResponse]
     """Fails exactly if AddToken would fail now, with the same error. Changes nothing."""
     PutTokens: _grpc.UnaryUnaryMultiCallable[_administration_pb2.PutTokensRequest, _administration_pb2.PutTokensResponse]
@@ -135,8 +137,8 @@ class AdministrationStub:
     ForgetBrowser: _grpc.UnaryUnaryMultiCallable[_browsers_pb2.ForgetBrowserRequest, _browsers_pb2.ForgetBrowserResponse]
     """Forgets a remembered browser, so that the user is asked for the second factor there. Also succeeds if it is unknown."""
     ReportLost: _grpc.UnaryUnaryMultiCallable[_accounts_pb2.ReportLostRequest, _accounts_pb2.ReportLostResponse]
-    """For a lost or stolen phone: deletes the user's devices without a serial number, recovery codes and bypass; bars the
-    user's phone numbers; and ends the user's sessions, links and activation codes.
+    """For a lost or stolen phone: deletes the user's apps, passkeys, recovery codes and bypass; disables the tokens that
+    may be apps or hardware; bars the user's phone numbers; and ends the user's sessions, links and activation codes.
     """
     ReleasePhones: _grpc.UnaryUnaryMultiCallable[_accounts_pb2.ReleasePhonesRequest, _accounts_pb2.ReleasePhonesResponse]
     """Allows calls and text messages to the user's barred numbers again."""
@@ -202,7 +204,9 @@ class AdministrationAsyncStub(AdministrationStub):
     SelectUsers: _aio.UnaryUnaryMultiCallable[_identities_pb2.SelectUsersRequest, _identities_pb2.SelectUsersResponse]  # type: ignore[assignment]
     """Lists the names of the users who need an operator's attention in some respect, in order."""
     AddToken: _aio.UnaryUnaryMultiCallable[_administration_pb2.AddTokenRequest, _administration_pb2.AddTokenResponse]  # type: ignore[assignment]
-    """Enrolls an authenticator. The uri in the response contains the secret, which no later response does."""
+    """Enrolls an authenticator. The uri in the response contains the secret, which no later response does.
+    FAILED_PRECONDITION with the reason SECRET_REVOKED, if a token with this secret was lost or deleted for good.
+    """
     CheckToken: _aio.UnaryUnaryMultiCallable[_administration_pb2.AddTokenRequest, _administration_pb2.CheckTokenResponse]  # type: ignore[assignment]
     """Fails exactly if AddToken would fail now, with the same error. Changes nothing."""
     PutTokens: _aio.UnaryUnaryMultiCallable[_administration_pb2.PutTokensRequest, _administration_pb2.PutTokensResponse]  # type: ignore[assignment]
@@ -263,8 +267,8 @@ class AdministrationAsyncStub(AdministrationStub):
     ForgetBrowser: _aio.UnaryUnaryMultiCallable[_browsers_pb2.ForgetBrowserRequest, _browsers_pb2.ForgetBrowserResponse]  # type: ignore[assignment]
     """Forgets a remembered browser, so that the user is asked for the second factor there. Also succeeds if it is unknown."""
     ReportLost: _aio.UnaryUnaryMultiCallable[_accounts_pb2.ReportLostRequest, _accounts_pb2.ReportLostResponse]  # type: ignore[assignment]
-    """For a lost or stolen phone: deletes the user's devices without a serial number, recovery codes and bypass; bars the
-    user's phone numbers; and ends the user's sessions, links and activation codes.
+    """For a lost or stolen phone: deletes the user's apps, passkeys, recovery codes and bypass; disables the tokens that
+    may be apps or hardware; bars the user's phone numbers; and ends the user's sessions, links and activation codes.
     """
     ReleasePhones: _aio.UnaryUnaryMultiCallable[_accounts_pb2.ReleasePhonesRequest, _accounts_pb2.ReleasePhonesResponse]  # type: ignore[assignment]
     """Allows calls and text messages to the user's barred numbers again."""
@@ -423,7 +427,9 @@ class AdministrationServicer(metaclass=_abc_1.ABCMeta):
         request: _administration_pb2.AddTokenRequest,
         context: _ServicerContext,
     ) -> _typing.Union[_administration_pb2.AddTokenResponse, _abc.Awaitable[_administration_pb2.AddTokenResponse]]:
-        """Enrolls an authenticator. The uri in the response contains the secret, which no later response does."""
+        """Enrolls an authenticator. The uri in the response contains the secret, which no later response does.
+        FAILED_PRECONDITION with the reason SECRET_REVOKED, if a token with this secret was lost or deleted for good.
+        """
 
     @_abc_1.abstractmethod
     def CheckToken(
@@ -616,8 +622,8 @@ class AdministrationServicer(metaclass=_abc_1.ABCMeta):
         request: _accounts_pb2.ReportLostRequest,
         context: _ServicerContext,
     ) -> _typing.Union[_accounts_pb2.ReportLostResponse, _abc.Awaitable[_accounts_pb2.ReportLostResponse]]:
-        """For a lost or stolen phone: deletes the user's devices without a serial number, recovery codes and bypass; bars the
-        user's phone numbers; and ends the user's sessions, links and activation codes.
+        """For a lost or stolen phone: deletes the user's apps, passkeys, recovery codes and bypass; disables the tokens that
+        may be apps or hardware; bars the user's phone numbers; and ends the user's sessions, links and activation codes.
         """
 
     @_abc_1.abstractmethod

@@ -402,14 +402,18 @@ class PutPeopleRequest(_message.Message):
     LEASE_FIELD_NUMBER: _builtins.int
     APPROVES_DISCONNECTS_FIELD_NUMBER: _builtins.int
     IS_IMPORT_FIELD_NUMBER: _builtins.int
+    REVIVE_FIELD_NUMBER: _builtins.int
     request_id: _builtins.str
     """At most 56 visible ASCII characters. Each change gets a request id that consists of this one and its position."""
     approves_disconnects: _builtins.bool
     """Only for operators: the setting disconnects_max doesn't hold back the disconnects that these changes cause."""
     is_import: _builtins.bool
     """The changes come from an import, so new phone numbers are announced only to users who have `notify`.
-    `approves_disconnects` implies this.
+    An import enables a user only if an import was the last to disable that user, and adds a deleted user as disabled.
+    `approves_disconnects` and `revive` imply this.
     """
+    revive: _builtins.bool
+    """Only for operators, without a lease and not in the console: the import may enable any user."""
     @_builtins.property
     def changes(self) -> _containers.RepeatedCompositeFieldContainer[Global___PersonChange]: ...
     @_builtins.property
@@ -424,10 +428,11 @@ class PutPeopleRequest(_message.Message):
         lease: Global___HeldLease | None = ...,
         approves_disconnects: _builtins.bool = ...,
         is_import: _builtins.bool = ...,
+        revive: _builtins.bool = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _typing.Literal["lease", b"lease"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["approves_disconnects", b"approves_disconnects", "changes", b"changes", "is_import", b"is_import", "lease", b"lease", "request_id", b"request_id"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["approves_disconnects", b"approves_disconnects", "changes", b"changes", "is_import", b"is_import", "lease", b"lease", "request_id", b"request_id", "revive", b"revive"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
@@ -444,6 +449,7 @@ class PersonResult(_message.Message):
     DISCONNECTS_FIELD_NUMBER: _builtins.int
     OLD_VALUES_FIELD_NUMBER: _builtins.int
     PHONE_STAYS_DELAYED_FIELD_NUMBER: _builtins.int
+    STAYS_DISABLED_FIELD_NUMBER: _builtins.int
     exists: _builtins.bool
     """Only from CheckPeople: whether there is such a user already. Absent if an older node answers."""
     unchanged: _builtins.bool
@@ -454,6 +460,8 @@ class PersonResult(_message.Message):
     """The change repeats a phone number, or its removal, that is not in effect yet. That ends no delay: see
     Administration.ConfirmPhones.
     """
+    stays_disabled: _builtins.bool
+    """Only from CheckPeople: the import asks for an enabled user, whom others have disabled or deleted."""
     @_builtins.property
     def error(self) -> _status_pb2.Status:
         """The error with which this change failed, with code and details. Absent if the change was made."""
@@ -476,10 +484,11 @@ class PersonResult(_message.Message):
         disconnects: _builtins.bool = ...,
         old_values: Global___Person | None = ...,
         phone_stays_delayed: _builtins.bool = ...,
+        stays_disabled: _builtins.bool = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _typing.Literal["_exists", b"_exists", "error", b"error", "exists", b"exists", "old_values", b"old_values"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["_exists", b"_exists", "changed_fields", b"changed_fields", "disconnects", b"disconnects", "error", b"error", "exists", b"exists", "old_values", b"old_values", "phone_stays_delayed", b"phone_stays_delayed", "unchanged", b"unchanged"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["_exists", b"_exists", "changed_fields", b"changed_fields", "disconnects", b"disconnects", "error", b"error", "exists", b"exists", "old_values", b"old_values", "phone_stays_delayed", b"phone_stays_delayed", "stays_disabled", b"stays_disabled", "unchanged", b"unchanged"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     _WhichOneofReturnType__exists: _TypeAlias = _typing.Literal["exists"]  # noqa: Y015
     _WhichOneofArgType__exists: _TypeAlias = _typing.Literal["_exists", b"_exists"]  # noqa: Y015

@@ -846,6 +846,8 @@ class Self(_message.Message):
     PIN_LENGTH_MIN_FIELD_NUMBER: _builtins.int
     PHONE_FIELD_NUMBER: _builtins.int
     BACKUP_PHONE_FIELD_NUMBER: _builtins.int
+    PHONE_BARRED_FIELD_NUMBER: _builtins.int
+    BACKUP_PHONE_BARRED_FIELD_NUMBER: _builtins.int
     PHONE_METHODS_FIELD_NUMBER: _builtins.int
     METHOD_FIELD_NUMBER: _builtins.int
     METHODS_FIELD_NUMBER: _builtins.int
@@ -879,6 +881,9 @@ class Self(_message.Message):
     phone: _builtins.str
     """The last digits of the phones ("…4711"); empty if there is none."""
     backup_phone: _builtins.str
+    phone_barred: _builtins.bool
+    """Whether these numbers were reported lost, and so get no calls or text messages."""
+    backup_phone_barred: _builtins.bool
     method: _people_pb2.Method.ValueType
     """The preferred method, and those that the user can choose from."""
     language: _builtins.str
@@ -941,6 +946,8 @@ class Self(_message.Message):
         pin_length_min: _builtins.int = ...,
         phone: _builtins.str = ...,
         backup_phone: _builtins.str = ...,
+        phone_barred: _builtins.bool = ...,
+        backup_phone_barred: _builtins.bool = ...,
         phone_methods: _abc.Iterable[_people_pb2.Method.ValueType] | None = ...,
         method: _people_pb2.Method.ValueType = ...,
         methods: _abc.Iterable[_people_pb2.Method.ValueType] | None = ...,
@@ -959,7 +966,7 @@ class Self(_message.Message):
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _typing.Literal["may", b"may"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["approval_needed_for", b"approval_needed_for", "backup_phone", b"backup_phone", "browsers", b"browsers", "confirmed", b"confirmed", "devices", b"devices", "display_name", b"display_name", "exposed", b"exposed", "has_mail", b"has_mail", "has_pin", b"has_pin", "language", b"language", "may", b"may", "method", b"method", "methods", b"methods", "needs_pin", b"needs_pin", "needs_portal_pin", b"needs_portal_pin", "needs_second_proof", b"needs_second_proof", "phone", b"phone", "phone_methods", b"phone_methods", "pin_due", b"pin_due", "pin_length_min", b"pin_length_min", "proof", b"proof", "recovery_codes", b"recovery_codes", "second_proofs", b"second_proofs", "sign_ins", b"sign_ins", "until_ms", b"until_ms", "user_id", b"user_id", "uses_gateway", b"uses_gateway", "web_sessions", b"web_sessions"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["approval_needed_for", b"approval_needed_for", "backup_phone", b"backup_phone", "backup_phone_barred", b"backup_phone_barred", "browsers", b"browsers", "confirmed", b"confirmed", "devices", b"devices", "display_name", b"display_name", "exposed", b"exposed", "has_mail", b"has_mail", "has_pin", b"has_pin", "language", b"language", "may", b"may", "method", b"method", "methods", b"methods", "needs_pin", b"needs_pin", "needs_portal_pin", b"needs_portal_pin", "needs_second_proof", b"needs_second_proof", "phone", b"phone", "phone_barred", b"phone_barred", "phone_methods", b"phone_methods", "pin_due", b"pin_due", "pin_length_min", b"pin_length_min", "proof", b"proof", "recovery_codes", b"recovery_codes", "second_proofs", b"second_proofs", "sign_ins", b"sign_ins", "until_ms", b"until_ms", "user_id", b"user_id", "uses_gateway", b"uses_gateway", "web_sessions", b"web_sessions"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 

@@ -404,7 +404,10 @@ class SelfService(self_service_pb2_grpc.SelfServiceServicer):
         method = Method(request.method)
         command = TryOwnPhone(key, number, _PLACES[request.place], method, language(request.language))
         result = await self._beginner.begin(command, request_context_of(request.request_id, context), lambda: (number,))
-        return self._challenges.response_to_begin(result, "", method)
+        response = self._challenges.response_to_begin(result, "", method)
+        if result.reason in {Reason.METHOD_NOT_ALLOWED, Reason.COUNTRY_CLOSED}:  # the user has signed in, and may know
+            response.reason = authentication.Reason.ValueType(result.reason)
+        return response
 
     async def ConfirmPhone(
         self, request: messages.ConfirmPhoneRequest, context: Context

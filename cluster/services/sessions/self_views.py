@@ -57,6 +57,8 @@ def self_message(state: State, session: Session) -> messages.Self:
         pin_length_min=state.settings.pin_length_min,
         phone=last_digits(details.phone) if details.phone else "",
         backup_phone=last_digits(details.backup_phone) if details.backup_phone else "",
+        phone_barred=details.is_barred(details.phone),
+        backup_phone_barred=details.is_barred(details.backup_phone),
         phone_methods=map(people_pb2.Method.ValueType, own_details.test_methods(state, details, now_ms)),
         method=people_pb2.Method.ValueType(
             working_factors.method_to_ask_first(state, key, details) or Method.OATH_TOKEN
@@ -99,7 +101,7 @@ def device_message(token: TokenView, *, waits: bool = False) -> messages.Device:
     if token.type is TokenType.PASSKEY:
         type_ = messages.DEVICE_TYPE_PASSKEY
     else:
-        is_app = token.type is TokenType.STORE_APP or (token.type is TokenType.TOTP and not token.serial)
+        is_app = token.is_hardware is False
         type_ = messages.DEVICE_TYPE_APP if is_app else messages.DEVICE_TYPE_HARDWARE
     return messages.Device(
         token_id=token.token_id,

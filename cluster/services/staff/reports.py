@@ -89,7 +89,7 @@ def _method(token: TokenView) -> str:
     elif token.type is TokenType.PASSKEY:
         kind = "passkey"
     else:
-        kind = f"hardware token {token.serial}" if token.serial else "authenticator app"
+        kind = "authenticator app" if token.is_hardware is False else f"hardware token {token.serial}"
     return f"{kind} ({token.name})" if token.name else kind
 
 
@@ -103,7 +103,10 @@ def _status(state: State, user: UserView, now_ms: int) -> str:
 
 
 def _device(token: TokenView) -> str:
-    kind = "passkey" if token.type is TokenType.PASSKEY else f"hardware {token.serial}" if token.serial else "app"
+    if token.type is TokenType.PASSKEY:
+        kind = "passkey"
+    else:
+        kind = "app" if token.is_hardware is False else f"hardware {token.serial}"
     return f"{kind} ({token.name})" if token.name else kind
 
 

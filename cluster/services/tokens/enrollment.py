@@ -9,7 +9,16 @@ from cluster.services import limits
 from cluster.services.core import fields
 from cluster.services.errors import invalid
 from cluster.state.core.context import Reads
-from cluster.state.tokens.commands import AddToken, AddUsedToken, PutToken
+from cluster.state.tokens.commands import (
+    AddToken,
+    AddUsedToken,
+    ImportClassifiedToken,
+    ImportToken,
+    PutClassifiedToken,
+    PutToken,
+    ReviveToken,
+    is_from_import,
+)
 from cluster.state.tokens.records import TOKENS, Token, TokenType
 from cluster.state.users.records import USERS
 from factors.otp import DIGITS, Algorithm
@@ -64,6 +73,22 @@ def put_token_command(request: administration_pb2.AddTokenRequest) -> PutToken:
         raise invalid("secret", "must not be empty")
     command = add_token_command(request)
     return command if isinstance(command, PutToken) else PutToken(**asdict(command))
+
+
+def with_kind_and_revival(command: AddToken, request: administration_pb2.AddTokenRequest, version: int) -> AddToken:
+    """Return the command that also carries the request's `hardware` and `revive`, if the cluster's version has one.
+
+    Earlier versions refuse no revoked secret, and leave the kind unknown. Raises CallError (INVALID_ARGUMENT).
+    """
+    if request.hardware and not request.serial:
+        raise invalid("hardware", "needs a serial number")
+    hardware = request.hardware if request.serial and request.HasField("hardware") else None
+    if version < PutClassifiedToken.SINCE or (hardware is None and not request.revive):
+        return command
+    if isinstance(command, PutToken):
+        kind = ImportClassifiedToken if isinstance(command, ImportToken) else PutClassifiedToken
+        return kind(**asdict(command), hardware=hardware, revives=request.revive, is_import=is_from_import(command))
+    return ReviveToken(**asdict(command))
 
 
 def _secret(request: administration_pb2.AddTokenRequest) -> bytes:

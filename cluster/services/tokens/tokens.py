@@ -16,7 +16,7 @@ from cluster.services.core.paging import decode_page_token, encode_page_token
 from cluster.services.core.refusals import error_of_result, status_of_element
 from cluster.services.core.state_gateway import StateGateway
 from cluster.services.errors import CallError, ErrorKind, invalid
-from cluster.services.tokens.enrollment import put_token_command
+from cluster.services.tokens.enrollment import put_token_command, with_kind_and_revival
 from cluster.services.views import token_message
 from cluster.state.core.names import STAFF_USER, client_prefix
 from cluster.state.core.results import Result
@@ -89,7 +89,11 @@ class TokenAdministration(administration_pb2_grpc.AdministrationServicer):
     def _token_command(self, token: messages.AddTokenRequest) -> PutToken:
         command = put_token_command(token)
         staff = client_prefix(self._gateway.state.identity.cluster_id) + STAFF_USER
-        return ImportToken(**asdict(command)) if current_caller().identity.startswith(staff) else command
+        if current_caller().identity.startswith(staff):
+            command = ImportToken(**asdict(command))
+        extended = with_kind_and_revival(command, token, self._gateway.state.identity.command_version)
+        assert isinstance(extended, PutToken), "it was one before"
+        return extended
 
     def _token_result(self, command: PutToken, result: Result, token_id: str) -> messages.TokenResult:
         refused = error_of_result(result, command.serial)

@@ -22,9 +22,10 @@ from cluster.state.sessions.records import LINKS
 from cluster.state.staff import approvals as staff_approvals
 from cluster.state.staff.commands import ApproveDevices, DecideChange
 from cluster.state.staff.records import STAFF, WAITING_CHANGES, WaitingChange
-from cluster.state.tokens.commands import ReleasePhones, ReportLost
+from cluster.state.tokens.commands import ReleaseChosenPhones, ReleasePhones, ReportLost
 from cluster.state.users.commands import ConfirmPhones
 from cluster.state.users.fields import PHONE_CHARACTERS_MAX, PHONES
+from cluster.state.users.reads import get_details
 from watchword.v1 import accounts_pb2 as messages
 from watchword.v1 import administration_pb2_grpc, browsers_pb2
 
@@ -70,9 +71,14 @@ class AccountAdministration(administration_pb2_grpc.AdministrationServicer):
     async def ReleasePhones(
         self, request: messages.ReleasePhonesRequest, context: Context
     ) -> messages.ReleasePhonesResponse:
-        await self._gateway.propose_or_raise(
-            ReleasePhones(fields.user_id(request.user_id)), request.request_id, context
-        )
+        user_id = fields.user_id(request.user_id)
+        command = ReleasePhones(user_id)
+        if phones := _names("phones", list(request.phones)):
+            state = await self._gateway.read_latest_state(context)
+            are_all = set(get_details(state, user_id).barred) <= set(phones)
+            if not are_all or state.identity.command_version >= ReleaseChosenPhones.SINCE:
+                command = ReleaseChosenPhones(user_id, phones)
+        await self._gateway.propose_or_raise(command, request.request_id, context)
         return messages.ReleasePhonesResponse()
 
     async def ConfirmPhones(
@@ -133,7 +139,7 @@ def _approvals(state: State, keys: list[bytes]) -> Generator[None, None, list[me
 
 
 def _names(field: str, names: list[str]) -> tuple[str, ...]:
-    """Token ids or names of fields, sorted. Raises CallError (INVALID_ARGUMENT)."""
+    """Token ids, phone numbers or names of fields, sorted. Raises CallError (INVALID_ARGUMENT)."""
     if len(names) > NAMED_MAX:
         raise invalid(field, f"must have at most {NAMED_MAX} entries")
     return tuple(sorted(fields.visible_ascii(field, name, NAMED_MAX) for name in names))

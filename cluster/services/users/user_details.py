@@ -46,7 +46,7 @@ from cluster.state.sessions import links
 from cluster.state.sessions.records import LINKS
 from cluster.state.settings.records import OathPin
 from cluster.state.sign_in import working_factors
-from cluster.state.users import local_groups
+from cluster.state.users import local_groups, revoked_users
 from cluster.state.users import reads as user_reads
 from cluster.state.users.commands import (
     ImportUser,
@@ -55,6 +55,8 @@ from cluster.state.users.commands import (
     Presence,
     PutReviewedUser,
     PutUser,
+    ReviveReviewedUser,
+    ReviveUser,
     SetMembership,
 )
 from cluster.state.users.details import changed_fields
@@ -90,10 +92,7 @@ class PeopleService(people_pb2_grpc.PeopleServicer):
         request_id = fields.visible_ascii("request_id", request.request_id, limits.USERS_REQUEST_ID_CHARACTERS_MAX)
         until = asyncio.get_running_loop().time() + budget_s(context.time_remaining)
         lease = lease_of(request)
-        version = self._gateway.state.identity.command_version
-        kind = ImportUser if request.is_import and version >= ImportUser.SINCE else PutUser
-        if request.approves_disconnects and version >= PutReviewedUser.SINCE:
-            kind = PutReviewedUser
+        kind = self._kind_of(request)
         answers = [
             self._put(change, f"{request_id}.{place}", lease, until, kind)
             for place, change in enumerate(request.changes)
@@ -104,11 +103,12 @@ class PeopleService(people_pb2_grpc.PeopleServicer):
         _check_count(request)
         lease = lease_of(request)
         await self._gateway.read_latest_state(context)
+        kind = self._kind_of(request)
         results = []
         for place, change in enumerate(request.changes):
             if place and place % CHECKED_AT_ONCE == 0:
                 await asyncio.sleep(0)
-            results.append(self._check(change, lease))
+            results.append(self._check(change, lease, kind))
         return messages.PutPeopleResponse(results=results)
 
     async def SetMembership(self, request: SetMembershipRequest, context: Context) -> SetMembershipResponse:
@@ -121,16 +121,30 @@ class PeopleService(people_pb2_grpc.PeopleServicer):
         await self._gateway.propose_or_raise(command, request.request_id, context)
         return SetMembershipResponse()
 
-    def _command(self, change: messages.PersonChange, lease: tuple[str, int]) -> PutUser:
+    def _kind_of(self, request: messages.PutPeopleRequest) -> type[PutUser]:
+        """The command for the request's changes, as far as the cluster's version has it."""
+        if request.revive and request.HasField("lease"):
+            raise invalid("revive", "is not for connectors")
+        version = self._gateway.state.identity.command_version
+        if request.revive and version >= ReviveUser.SINCE:
+            return ReviveReviewedUser if request.approves_disconnects else ReviveUser
+        if request.approves_disconnects and version >= PutReviewedUser.SINCE:
+            return PutReviewedUser
+        return ImportUser if (request.is_import or request.revive) and version >= ImportUser.SINCE else PutUser
+
+    def _command(self, change: messages.PersonChange, lease: tuple[str, int], kind: type[PutUser]) -> PutUser:
         """Until all nodes are upgraded, a newer name is ignored, so that files with such a column still import."""
         for name in PERSONAL_NAMES:
             if self._gateway.state.identity.command_version < FIELDS[name].since:
                 change.person.ClearField(name)
-        return details_command(change, lease)
+        command = details_command(change, lease)
+        return command if isinstance(command, MoveUser) else kind(*astuple(command))
 
-    def _check(self, change: messages.PersonChange, lease: tuple[str, int]) -> messages.PersonResult:
+    def _check(
+        self, change: messages.PersonChange, lease: tuple[str, int], kind: type[PutUser]
+    ) -> messages.PersonResult:
         try:
-            command = self._command(change, lease)
+            command = self._command(change, lease, kind)
             result, transaction = self._gateway.dry_run_with_writes(command)
         except CallError as error:
             return details_result(error)
@@ -144,6 +158,7 @@ class PeopleService(people_pb2_grpc.PeopleServicer):
         answer.disconnects = transaction is not None and queue.is_added_to(transaction)
         if transaction is not None and result.code is Code.OK:
             answer.phone_stays_delayed = self._stays_delayed(command, transaction)
+            answer.stays_disabled = revoked_users.is_left_disabled(self._gateway.state, transaction, command)
         return answer
 
     def _old_values(self, user_id: str, changed: Collection[str]) -> messages.Person:
@@ -180,9 +195,7 @@ class PeopleService(people_pb2_grpc.PeopleServicer):
     ) -> messages.PersonResult:
         """Apply one change and return its result."""
         try:
-            command = self._command(change, lease)
-            if not isinstance(command, MoveUser):
-                command = kind(*astuple(command))
+            command = self._command(change, lease, kind)
             before_ms = user_reads.get_details(self._gateway.state, command.user_id).phones_changed_ms
             result = Result(Code.STALE)
             for attempt in range(TRIES_MAX):

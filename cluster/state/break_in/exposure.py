@@ -70,7 +70,7 @@ def kind_of(break_in: BreakIn, token: Token) -> Kind | None:
         return None
     if not token.type.has_codes:
         return Kind.PASSKEYS if token.created_ms >= break_in.began_ms else None
-    return Kind.HARDWARE if token.serial or token.type is TokenType.HOTP else Kind.APPS
+    return Kind.HARDWARE if token.is_hardware is not False or token.type is TokenType.HOTP else Kind.APPS
 
 
 def _credentials(

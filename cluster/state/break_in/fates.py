@@ -55,7 +55,8 @@ TABLES_BY_FATE: Final[Mapping[Fate | tuple[Kind, ...], str]] = {
         logon_tries members notice_mails origins page_factors passkeys password_changes password_tries
         recent_addresses refusal_events refusals released_disconnects reviewed_groups revoked_sign_ins self_enrolled
         serial_numbers signed_in site_head spraying tallies trial unwelcomed user_mails waiting_changes
-        long_lock_notices streak_epoch streaks used_codes watched_accounts without_sessions wrong_passwords""",
+        long_lock_notices revoked_secrets streak_epoch streaks used_codes watched_accounts without_sessions
+        wrong_passwords""",
 }
 
 

@@ -19,7 +19,7 @@ from cluster.state.sign_in import working_factors
 from cluster.state.sign_in.records import PINS, RECOVERY_CODES
 from cluster.state.site.records import NEEDS
 from cluster.state.staff import protection
-from cluster.state.tokens import deleted_tokens, lifecycle
+from cluster.state.tokens import lifecycle
 from cluster.state.tokens.records import TOKENS
 from cluster.state.users import blocks, deleted_users
 from cluster.state.users.records import DELETED_USERS, NOBODY, USER_DETAILS, USERS, existing_user
@@ -124,8 +124,7 @@ def retire(transaction: Transaction, user_id: str, names: Iterable[str], context
             transaction.delete(PINS, key)
             events.append(context.change_event("secret_retired", Kind.PINS.value, user_id))
         elif (token := transaction.read(TOKENS, name.encode())) and token.user_id == user_id:
-            deleted_tokens.remember(transaction, token, context)
-            lifecycle.remove_token(transaction, name, token)
+            lifecycle.revoke_token(transaction, name, token, context)
             events.append(context.event("token_deleted", user_id, name))
     return events
 

@@ -73,6 +73,7 @@ EVENT_KINDS: Final[Mapping[str, Kind]] = {
     "token_unassigned": Kind(NO_ALERT, own=True),
     "many_tokens_deleted": Kind("Many tokens deleted or reported lost"),
     "token_numbered": Kind(NO_ALERT),
+    "token_classified": Kind(NO_ALERT),
     "pin_set": Kind(NO_ALERT, own=True),
     "password_changed": Kind(NO_ALERT, own=True),
     "pin_changed": Kind(NO_ALERT, own=True),

@@ -136,3 +136,6 @@ CODES_BY_SECRET: Final = 14  # used codes also follow an assignment, and a secre
 # Version 15, release 0.11.0
 SITE_OPTIONS_AFTER_0_10: Final = 15  # the site file may have options that release 0.10.0 doesn't know
 UNIQUE_TOKEN_IDS: Final = 15  # no token gets the ID of a deleted one that is still kept
+REVOKED_SECRETS: Final = 15  # a secret that was reported lost or deleted for good doesn't return
+REVOKED_USERS: Final = 15  # an import doesn't undo the disabling or the deletion of a user by others
+LOST_APPS: Final = 15  # a reported loss also ends apps with a serial number, and reaches deleted users by their name

@@ -18,7 +18,7 @@ from cluster.state.sessions import own_rights, sessions
 from cluster.state.sign_in import working_factors
 from cluster.state.sign_in.commands import PinCommand, Verify
 from cluster.state.sign_in.records import BYPASSES, RECOVERY_CODES
-from cluster.state.tokens.commands import AddNumberedToken, PutToken
+from cluster.state.tokens.commands import PutToken, is_from_import
 from cluster.state.tokens.records import TOKENS, TokenStatus
 from cluster.state.users.commands import ImportUser, PutReviewedUser, PutUser, RestoreUser
 from cluster.state.users.records import NOBODY, USER_DETAILS
@@ -55,7 +55,7 @@ def _brings_existing_methods(command: Command) -> bool:
     """Whether the command belongs to an import, a synchronization or a restore."""
     if isinstance(command, PutUser):
         return bool(command.lease) or isinstance(command, ImportUser | PutReviewedUser)
-    return isinstance(command, PutToken | RestoreUser) and not isinstance(command, AddNumberedToken)
+    return is_from_import(command) if isinstance(command, PutToken) else isinstance(command, RestoreUser)
 
 
 def _find_new_methods(before: Reads, after: Transaction, now_ms: int) -> Iterator[_NewMethod]:

@@ -11,7 +11,7 @@ from cluster.state.sessions.commands import AddOwnApp, ConfirmOwnApp, IssueOwnRe
 from cluster.state.sign_in import working_factors
 from cluster.state.sign_in.commands import IssueRecoveryCodes
 from cluster.state.sign_in.one_time_codes import issue_recovery_codes
-from cluster.state.tokens import code_search, deleted_tokens, device_trust, lifecycle, provenance
+from cluster.state.tokens import code_search, device_trust, lifecycle, provenance
 from cluster.state.tokens.commands import AddToken
 from cluster.state.tokens.records import TOKENS, Token, TokenStatus, TokenType
 from factors.otp import Verdict
@@ -82,19 +82,18 @@ def rename_device(transaction: Transaction, command: RenameDevice, context: Cont
 
 @handles(RemoveDevice)
 def remove_device(transaction: Transaction, command: RemoveDevice, context: Context) -> Result:
-    """Delete one of the user's devices, or unassign it if it has a serial number. The last factor cannot be removed."""
+    """Delete one of the user's devices, or unassign it if it may be hardware. The last factor cannot be removed."""
     session = own_rights.check(transaction, command.session, "devices", context)
     token = _require_own_token(transaction, session.user_id, command.token_id)
     if token.status is TokenStatus.ACTIVE:
         own_rights.keep_a_factor(transaction, session.user_id, context, but=command.token_id)
     device = ("removed", *own_rights.describe_device(transaction, command.token_id))
-    if token.serial:
+    if token.is_hardware is not False:
         lifecycle.take_from_user(transaction, command.token_id, token)
         lifecycle.put_into_stock(transaction, command.token_id, token, context)
         kind = "token_unassigned"
     else:
-        deleted_tokens.remember(transaction, token, context)
-        lifecycle.remove_token(transaction, command.token_id, token)
+        lifecycle.revoke_token(transaction, command.token_id, token, context)
         kind = "token_deleted"
     told = own_rights.tell(transaction, session.user_id, "device", context, device)
     done = context.user_result(kind, session.user_id, command.token_id)

@@ -102,7 +102,7 @@ def describe_device(reads: Reads, token_id: str) -> tuple[str, str]:
     assert token is not None, "the caller has just read or written it"
     if token.type is TokenType.PASSKEY:
         return "passkey" if reads.read_packed(APP_DEVICES, token_id.encode()) is None else "app", token.name
-    return "hardware" if token.serial else "authenticator", token.name or token.serial
+    return "authenticator" if token.is_hardware is False else "hardware", token.name or token.serial
 
 
 def tell(

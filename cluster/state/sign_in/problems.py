@@ -642,7 +642,7 @@ def _explain_latest_attempt(case: _UserFacts, failed: tuple[Attempt, ...]) -> It
             if token.last_used_ms:
                 remedies = (Remedy.RESYNC_TOKEN, Remedy.BYPASS)
                 detail = "again"
-            elif token.serial:
+            elif token.is_hardware is not False:
                 remedies = (Remedy.ASSIGN_TOKEN, Remedy.BYPASS)
                 detail = "serial"
             else:

@@ -39,6 +39,14 @@ class AddUsedToken(AddToken, frozen=True):
     drift_steps: int = 0
 
 
+class ReviveToken(AddUsedToken, frozen=True):
+    """Enrolls a token of any type even if its secret was revoked: see `revoked_secrets`."""
+
+    KIND = 128
+    SINCE = 15
+    ACCESS = AddToken.ACCESS
+
+
 class ConfirmToken(Command, frozen=True):
     KIND = 21
     ACCESS = allow(Role.OPERATOR, Role.HELPDESK, console=True, passkey=Passkey.NEVER, key=True, effect=Effect.FACTORS)
@@ -139,6 +147,34 @@ class AddNumberedToken(PutToken, frozen=True):
     ACCESS = PutToken.ACCESS
 
 
+class PutClassifiedToken(PutToken, frozen=True):
+    """PutToken that says whether the token is hardware, or `revives` a revoked secret.
+
+    Without `is_import`, it is an AddNumberedToken in other respects.
+    """
+
+    KIND = 129
+    SINCE = 15
+    ACCESS = PutToken.ACCESS
+    hardware: bool | None = None
+    revives: bool = False
+    is_import: bool = True
+
+
+class ImportClassifiedToken(PutClassifiedToken, frozen=True):
+    """The same for the console, which can't revive a secret."""
+
+    KIND = 133
+    SINCE = 15
+    ACCESS = ImportToken.ACCESS
+
+
+def is_from_import(command: PutToken) -> bool:
+    if isinstance(command, PutClassifiedToken):
+        return command.is_import
+    return not isinstance(command, AddNumberedToken)
+
+
 class AssignToken(Command, frozen=True):
     """Gives an unassigned token to a user."""
 
@@ -161,7 +197,8 @@ class UnassignToken(Command, frozen=True):
 class ReportLost(Command, frozen=True):
     """Deletes the user's devices, recovery codes and bypass, and bars the user's numbers.
 
-    Hardware tokens, which have a serial number, stay. So does what `kept` names: token ids, and fields of PHONES.
+    Hardware tokens stay, and tokens of unknown kind are disabled. What `kept` names is left alone: token ids, fields
+    of PHONES, and former numbers that are still in effect.
     """
 
     KIND = 204
@@ -178,6 +215,15 @@ class ReleasePhones(Command, frozen=True):
     SINCE = 7
     ACCESS = allow(Role.OPERATOR, Role.HELPDESK, console=True, passkey=Passkey.NEVER, key=True, effect=Effect.FACTORS)
     user_id: str
+
+
+class ReleaseChosenPhones(ReleasePhones, frozen=True):
+    """As ReleasePhones, for these numbers only."""
+
+    KIND = 130
+    SINCE = 15
+    ACCESS = ReleasePhones.ACCESS
+    phones: tuple[str, ...] = ()
 
 
 class LinkPasskey(Command, frozen=True):

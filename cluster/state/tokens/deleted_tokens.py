@@ -1,4 +1,4 @@
-"""Remembers deleted OATH tokens, so that an import can warn before it adds one of them again.
+"""Remembers deleted OATH tokens, so that `revoked_secrets` recognizes one that is added again.
 
 Only a hash of the secret is kept, which names neither a user nor a serial number. Its record is True, or the stamp
 of the open break-in if the token was added after its new keys. For any later break-in, that secret is exposed too.

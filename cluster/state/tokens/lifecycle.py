@@ -14,7 +14,15 @@ from cluster.state.core.store import IDENTITY, SINGLE, Transaction
 from cluster.state.sign_in import attempts, long_locks
 from cluster.state.sign_in.failures import count_failure
 from cluster.state.sign_in.records import SECOND_PROOF_FAILURES
-from cluster.state.tokens import code_search, deleted_tokens, device_trust, restorable_tokens, token_ids, used_codes
+from cluster.state.tokens import (
+    code_search,
+    deleted_tokens,
+    device_trust,
+    restorable_tokens,
+    revoked_secrets,
+    token_ids,
+    used_codes,
+)
 from cluster.state.tokens.commands import (
     TOKEN_ID_RANDOM_BYTES,
     AddToken,
@@ -25,6 +33,7 @@ from cluster.state.tokens.commands import (
     EnableToken,
     EraseToken,
     ResyncToken,
+    ReviveToken,
 )
 from cluster.state.tokens.records import PASSKEYS, SERIAL_NUMBERS, TOKENS, AddedBy, Token, TokenStatus, TokenType
 from cluster.state.users import deleted_users
@@ -47,6 +56,14 @@ def add_used_token(transaction: Transaction, command: AddUsedToken, context: Con
     return _enroll(transaction, command, context)
 
 
+@handles(ReviveToken)
+def revive_token(transaction: Transaction, command: ReviveToken, context: Context) -> Result:
+    """Enroll a token whose secret may have been revoked."""
+    if command.type is TokenType.TOTP:
+        check_last_use(command, context)
+    return _enroll(transaction, command, context)
+
+
 def check_last_use(command: AddUsedToken, context: Context) -> None:
     """Raise Refused if the token would accept no code for a long time, or is not a TOTP token."""
     if command.type is not TokenType.TOTP:
@@ -63,6 +80,7 @@ def _enroll(transaction: Transaction, command: AddToken, context: Context) -> Re
     token_id, token = new_token(transaction, command, context)
     restorable_tokens.erase_secret(transaction, token)
     give_to_user(transaction, command.user_id, token_id, token, context)
+    revoked_secrets.check(transaction, token, context, revives=isinstance(command, ReviveToken))
     return context.user_result("token_added", command.user_id, token_id)
 
 
@@ -203,6 +221,7 @@ def _accept_guess(transaction: Transaction, token: Token, context: Context) -> N
 @handles(EnableToken)
 def enable_token(transaction: Transaction, command: EnableToken, context: Context) -> Result:
     token = _set_status(transaction, command.token_id, TokenStatus.ACTIVE)
+    revoked_secrets.unmark(transaction, token)  # a reported loss may have disabled it
     return context.user_result("token_enabled", token.user_id, command.token_id)
 
 
@@ -215,12 +234,13 @@ def disable_token(transaction: Transaction, command: DisableToken, context: Cont
 @handles(DeleteToken)
 def delete_token(transaction: Transaction, command: DeleteToken, context: Context) -> Result:
     token = existing_token(transaction, command.token_id)
-    deleted_tokens.remember(transaction, token, context)
     # Staff remove a device in the console because it is lost. The console of an earlier release can't say so.
     if isinstance(command, EraseToken) or context.person is not None:
-        remove_token(transaction, command.token_id, token)
+        revoke_token(transaction, command.token_id, token, context)
     else:
-        restorable_tokens.keep(transaction, command.token_id, token, context)
+        deleted_tokens.remember(transaction, token, context)
+        if not revoked_secrets.is_marked(transaction, token):
+            restorable_tokens.keep(transaction, command.token_id, token, context)
         _delete_records(transaction, command.token_id, token)
     result = context.user_result("token_deleted", token.user_id, command.token_id)
     alert = () if token.status is TokenStatus.PENDING else deleted_users.count_token(transaction, context)
@@ -234,6 +254,7 @@ def erase_token(transaction: Transaction, command: EraseToken, context: Context)
     if kept is None:
         return delete_token(transaction, command, context)
     restorable_tokens.erase_secret(transaction, kept.token)
+    revoked_secrets.mark(transaction, kept.token, context)
     if context.command_version >= features.UNIQUE_TOKEN_IDS and token_ids.is_taken(transaction, kept.token_id, context):
         # Several passkeys have got this ID at command version 14.
         restorable_tokens.erase_id(transaction, kept.token_id)
@@ -244,8 +265,15 @@ def erase_token(transaction: Transaction, command: EraseToken, context: Context)
     return context.user_result("token_erased", user_id, command.token_id)
 
 
+def revoke_token(transaction: Transaction, token_id: str, token: Token, context: Context) -> None:
+    """Delete a token for good, so that its secret never returns."""
+    deleted_tokens.remember(transaction, token, context)
+    revoked_secrets.mark(transaction, token, context)
+    remove_token(transaction, token_id, token)
+
+
 def remove_token(transaction: Transaction, token_id: str, token: Token) -> None:
-    """Delete a token for good. No deleted token with the same secret can be restored afterward."""
+    """Delete a token without keeping it. No deleted token with the same secret can be restored afterward."""
     restorable_tokens.erase_secret(transaction, token)
     _delete_records(transaction, token_id, token)
 

@@ -37,6 +37,7 @@ class TokenView:
     approved: bool = False
     syncable: bool | None = None
     linked: bool = False
+    is_hardware: bool | None = False  # None: unknown
 
 
 def list_tokens(state: State, user_id: str) -> tuple[TokenView, ...] | None:
@@ -103,6 +104,7 @@ def view_of(token_id: str, token: Token, app: AppDevice | None) -> TokenView:
         token.approved,
         token.syncable,
         linked=bool(token.account),
+        is_hardware=token.is_hardware,
     )
 
 

@@ -86,6 +86,13 @@ class Token(Record, frozen=True):
     phishable: bool = False
     # How many used-up positions before the closed ones were only claimed, since command version 14: see `used_codes`.
     claimed: int = 0
+    # Whether a token with a serial number is hardware or an app; None if nobody has said so. Since command version 15.
+    hardware: bool | None = None
+
+    @property
+    def is_hardware(self) -> bool | None:
+        """Whether it is a hardware token; None if that is unknown. A token without a serial number is none."""
+        return self.hardware if self.serial else False
 
     @property
     def otp(self) -> Otp:
@@ -101,10 +108,11 @@ class UsedCodes(Record, frozen=True):
     accepted_ms: int = 0  # when the latest of these codes was accepted, since command version 14
 
 
-TOKENS: Final = Table("tokens", Token, later_fields=14)  # by token id
+TOKENS: Final = Table("tokens", Token, later_fields=15)  # by token id
 SERIAL_NUMBERS: Final = Table("serial_numbers", str, in_order=True)  # token ids, by `names.serial_key`
 # By a hash of the secret: see `deleted_tokens`.
 DELETED_TOKENS: Final[Table[bool | int]] = Table("deleted_tokens", cast("type[bool | int]", bool | int))
+REVOKED_SECRETS: Final = Table("revoked_secrets", bool)  # by the same hash: see `revoked_secrets`
 USED_CODES: Final = Table("used_codes", UsedCodes, later_fields=2)  # by a hash of the secret and the period
 PASSKEYS: Final = Table("passkeys", bool)  # the token ids of all passkeys
 # See `provenance.read_proofs`.

@@ -55,6 +55,11 @@ def find(reads: Reads, token_id: str) -> RestorableToken | None:
     return found[0] if found else None
 
 
+def has_secret(reads: Reads, token: Token, now_ms: int) -> bool:
+    """Whether a deleted token with this one's secret is kept, and has not expired."""
+    return any(now_ms < restorable_until_ms(reads, kept) for kept in _find_by_term(reads, _fingerprint(token)))
+
+
 def restorable_until_ms(reads: Reads, kept: RestorableToken) -> int:
     """The time from which the token can no longer be restored."""
     return kept.deleted_ms + kept_ms(_settings(reads))
@@ -133,20 +138,18 @@ def erase_id(transaction: Transaction, token_id: str) -> None:
         transaction.delete(RESTORABLE_TOKENS, key)
 
 
-def follow_lost_phone(transaction: Transaction, user_id: str) -> None:
-    """Erase the deleted tokens of a user who reports a loss. Nobody can tell which of them were on the lost device.
+def find_for_lost_phone(reads: Reads, user_id: str) -> list[Token]:
+    """The deleted tokens of a user who reports a loss. Nobody can tell which of them were on the lost device.
 
     The user may have been deleted and added again. So this includes the tokens of earlier users with the same name or
     the same directory account, who could be restored.
     """
     names = {user_id}
-    account = resolver.bound_account(transaction, user_id)
-    for key in transaction.find(DELETED_USERS, account_term(account)):
-        if deleted := transaction.read(DELETED_USERS, key):
+    account = resolver.bound_account(reads, user_id)
+    for key in reads.find(DELETED_USERS, account_term(account)):
+        if deleted := reads.read(DELETED_USERS, key):
             names.add(deleted.user_id)
-    for name in sorted(names):
-        for kept in _find_by_user_name(transaction, name):
-            erase_secret(transaction, kept.token)
+    return [kept.token for name in sorted(names) for kept in _find_by_user_name(reads, name)]
 
 
 def follow_rename(transaction: Transaction, former: str, user_id: str) -> None:

@@ -16,17 +16,26 @@ from cluster.state.core.records import Role
 from cluster.state.core.results import Code, Event, Refused, Result
 from cluster.state.core.store import Transaction
 from cluster.state.sign_in import one_time_codes
-from cluster.state.tokens import restorable_tokens, used_codes
-from cluster.state.tokens.commands import AddNumberedToken, AssignToken, ImportToken, PutToken, UnassignToken
+from cluster.state.tokens import restorable_tokens, revoked_secrets, used_codes
+from cluster.state.tokens.commands import (
+    AddNumberedToken,
+    AssignToken,
+    ImportClassifiedToken,
+    ImportToken,
+    PutClassifiedToken,
+    PutToken,
+    UnassignToken,
+    is_from_import,
+)
 from cluster.state.tokens.lifecycle import check_last_use, give_to_user, new_token, put_into_stock, take_from_user
 from cluster.state.tokens.records import COUNTER_MAX, NUMBERED_TOKENS_MAX, SERIAL_NUMBERS, TOKENS, Token, TokenType
 from cluster.state.users import deleted_users
 from cluster.state.users.records import USERS
 
 
-@handles(PutToken, ImportToken, AddNumberedToken)
+@handles(PutToken, ImportToken, AddNumberedToken, PutClassifiedToken, ImportClassifiedToken)
 def put_token(transaction: Transaction, command: PutToken, context: Context) -> Result:
-    """Add a token, or its missing serial number, user or progress. The result has events only for changes."""
+    """Add a token, or its missing serial number, kind, user or progress. The result has events only for changes."""
     if command.type is TokenType.TOTP:
         check_last_use(command, context)
     is_identified = SERIAL_NUMBER.fullmatch(command.serial) if command.serial else command.user_id
@@ -35,18 +44,25 @@ def put_token(transaction: Transaction, command: PutToken, context: Context) -> 
     stored = _find_stored_token(transaction, command)
     token_id, token = stored or new_token(transaction, command, context)
     if stored is None:
+        revoked_secrets.check(transaction, token, context, revives=_revives(command, context))
         restorable_tokens.erase_secret(transaction, token)
-    advanced: tuple[Event, ...] = ()
+    updates: list[Event] = []
     if stored and _is_ahead(command, token) and context.command_version >= features.ADVANCED_COUNTERS:
         token = used_codes.advance_by_import(transaction, token, command.counter, context)
         transaction.write(TOKENS, token_id.encode(), token)
-        advanced = (context.change_event("token_resynchronised", token.serial, token.user_id, token_id),)
+        updates.append(context.change_event("token_resynchronised", token.serial, token.user_id, token_id))
+    if isinstance(command, PutClassifiedToken) and command.serial and command.hardware not in (None, token.hardware):
+        token = replace(token, hardware=command.hardware)
+        if stored:
+            transaction.write(TOKENS, token_id.encode(), token)
+            kind = "hardware" if token.hardware else "app"
+            updates.append(context.change_event("token_classified", kind, token.user_id, token_id))
 
     # Whether the token already has what the command asks for. An empty field asks for nothing.
     is_numbered = bool(token.serial) or not command.serial
     is_assigned = token.user_id == command.user_id or not command.user_id
     if stored and is_numbered and is_assigned:
-        return Result(Code.OK, value=token_id, events=advanced)
+        return Result(Code.OK, value=token_id, events=tuple(updates))
     if token.user_id and not is_assigned:
         raise Refused(Code.FAILED_PRECONDITION, "token_assigned")
     if not is_numbered:
@@ -66,12 +82,20 @@ def put_token(transaction: Transaction, command: PutToken, context: Context) -> 
     else:
         kind = "token_assigned"
     event = context.change_event(kind, command.serial, command.user_id or token.user_id, token_id)
-    return Result(Code.OK, value=token_id, events=(event, *advanced))
+    return Result(Code.OK, value=token_id, events=(event, *updates))
+
+
+def _revives(command: PutToken, context: Context) -> bool:
+    """Whether the command asks to add a revoked secret. Raises Refused for the console, whose session may be stolen."""
+    revives = isinstance(command, PutClassifiedToken) and command.revives
+    if revives and context.person is not None:
+        raise Refused(Code.PERMISSION_DENIED, "certificate_needed")
+    return revives
 
 
 def _is_ahead(command: PutToken, token: Token) -> bool:
     """Whether an import has the same counter-based token with a later counter."""
-    if command.type is not TokenType.HOTP or token.type is not TokenType.HOTP or isinstance(command, AddNumberedToken):
+    if command.type is not TokenType.HOTP or token.type is not TokenType.HOTP or not is_from_import(command):
         return False
     has_same_codes = command.algorithm == token.algorithm and command.digits == token.digits
     return has_same_codes and token.counter < command.counter <= COUNTER_MAX

@@ -2,23 +2,21 @@
 
 A passkey's ID is a hash of a value that its authenticator chooses, so any user can repeat one.
 
-At command version 14, a new passkey can get the ID of a kept one, and restoring that one then overwrites it. The user of
-the overwritten passkey is left with a *stray ID*, which signs nobody in. Such a state loads unchanged, so that all nodes
-have the same records. Every node drops the stray IDs with the log entry that raises the version.
+At command version 14, a new passkey can get the ID of a kept one, and restoring that one then overwrites it. The
+user of the overwritten passkey is left with a *stray ID*, which signs nobody in. Such a state loads unchanged, so that
+all nodes have the same records. Every node drops the stray IDs with the log entry that raises the version.
 """
 
 from collections.abc import Iterator
-from typing import Final
 
 from msgspec.structs import replace
 
 from cluster.state.core import features
 from cluster.state.core.context import Context, Reads
 from cluster.state.core.store import Store
+from cluster.state.tokens.commands import RestoreToken
 from cluster.state.tokens.records import TOKENS
 from cluster.state.users.records import DELETED_USERS, RESTORABLE_TOKENS, USERS, User, token_id_term
-
-VERSION_WITH_STRAY_IDS: Final = 14
 
 
 def is_taken(reads: Reads, token_id: str, context: Context) -> bool:
@@ -29,6 +27,11 @@ def is_taken(reads: Reads, token_id: str, context: Context) -> bool:
         return False
     term = token_id_term(token_id)
     return reads.has(RESTORABLE_TOKENS, term) or reads.has(DELETED_USERS, term)
+
+
+def can_have_stray_ids(command_version: int) -> bool:
+    """Whether this is the only command version in which restoring a token can overwrite another."""
+    return command_version == RestoreToken.SINCE
 
 
 def list_users_without_stray_ids(store: Store) -> Iterator[tuple[bytes, User]]:

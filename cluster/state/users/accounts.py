@@ -56,7 +56,7 @@ def enable_user(transaction: Transaction, command: EnableUser, context: Context)
     is_staff = Role.CONNECTOR not in context.roles
     if not user.enabled and not watched_accounts.follow_decision(transaction, key, enabled=True, overrides=is_staff):
         return RESULT_OK
-    transaction.write(USERS, key, replace(user, enabled=True))
+    transaction.write(USERS, key, replace(user, enabled=True, disabled_by_import=False))
     return context.user_result("user_enabled", command.user_id)
 
 
@@ -76,7 +76,7 @@ def disable_user(transaction: Transaction, command: DisableUser, context: Contex
     details = transaction.read(USER_DETAILS, command.user_id.encode())
     if details is not None and is_enabled_after_leaving(user, details):
         transaction.write(USER_DETAILS, command.user_id.encode(), replace(details, left_ms=context.now_ms))
-    transaction.write(USERS, command.user_id.encode(), replace(user, enabled=False))
+    transaction.write(USERS, command.user_id.encode(), replace(user, enabled=False, disabled_by_import=False))
     return context.user_result("user_disabled", command.user_id)
 
 

@@ -121,6 +121,22 @@ class ImportUser(PutUser, frozen=True):
     ACCESS = PutUser.ACCESS
 
 
+class ReviveUser(ImportUser, frozen=True):
+    """As ImportUser, but it also enables a user whom others have disabled or deleted: see `revoked_users`."""
+
+    KIND = 131
+    SINCE = 15
+    ACCESS = PutReviewedUser.ACCESS
+
+
+class ReviveReviewedUser(PutReviewedUser, frozen=True):
+    """The same for PutReviewedUser."""
+
+    KIND = 132
+    SINCE = 15
+    ACCESS = PutReviewedUser.ACCESS
+
+
 class ConfirmPhones(Command, frozen=True):
     """Puts a directory's change of the user's numbers into effect. `phones` are the new ones, as they were shown."""
 

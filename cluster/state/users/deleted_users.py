@@ -120,12 +120,28 @@ def release_secret(transaction: Transaction, token: Token, context: Context) -> 
                 transaction.write(DELETED_USERS, key, replace(deleted, devices=others))
 
 
-def follow_lost_phone(transaction: Transaction, user_id: str) -> None:
-    """A user whom the directory has added again reports a lost phone. It may have the devices from before."""
-    for key in transaction.find(DELETED_USERS, account_term(resolver.bound_account(transaction, user_id))):
-        if deleted := transaction.read(DELETED_USERS, key):
-            numbered = tuple(each for each in deleted.devices if each.token is None)
-            transaction.write(DELETED_USERS, key, replace(without_recovery_codes(deleted), devices=numbered))
+def has_secret(reads: Reads, token: Token, context: Context) -> bool:
+    """Whether restoring a deleted user would bring back a device with this token's secret."""
+    for secret in used_codes.list_spellings(token, context.command_version):
+        fingerprint = _fingerprint(secret)
+        for key in reads.find(DELETED_USERS, fingerprint):
+            deleted = reads.read(DELETED_USERS, key)
+            if deleted is None or context.now_ms >= deleted_ms(key) + kept_ms(reads):
+                continue
+            # A token with a serial number is not kept here. It stays in the stock, and may have been deleted there.
+            if any(device.fingerprint == fingerprint and device.token is not None for device in deleted.devices):
+                return True
+    return False
+
+
+def with_barred(deleted: DeletedUser, numbers: Iterable[str]) -> DeletedUser:
+    """Return a deleted user whose restore leaves these phone numbers barred."""
+    details = record_of(deleted, USER_DETAILS) or NOBODY
+    barred = details.with_barred(numbers)
+    if barred == details:
+        return deleted
+    records = dict(deleted.records) | {USER_DETAILS.name: USER_DETAILS.encode(barred)}
+    return replace(deleted, records=tuple(sorted(records.items())))
 
 
 def erase_kept(transaction: Transaction, user_id: str, tables: Iterable[Table[Any]]) -> None:

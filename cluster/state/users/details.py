@@ -27,9 +27,18 @@ from cluster.state.sign_in import pins, working_factors
 from cluster.state.sign_in.records import PINS
 from cluster.state.staff import protection as staff_protection
 from cluster.state.tokens import account_links
-from cluster.state.users import delayed_phones, former_users, identities, resolver, watched_accounts
+from cluster.state.users import delayed_phones, former_users, identities, resolver, revoked_users, watched_accounts
 from cluster.state.users.accounts import is_disabled_here, is_enabled_after_leaving, remove_user, rename_user
-from cluster.state.users.commands import ImportUser, InitialPin, MoveUser, Presence, PutReviewedUser, PutUser
+from cluster.state.users.commands import (
+    ImportUser,
+    InitialPin,
+    MoveUser,
+    Presence,
+    PutReviewedUser,
+    PutUser,
+    ReviveReviewedUser,
+    ReviveUser,
+)
 from cluster.state.users.fields import (
     ENABLED,
     FIELDS,
@@ -54,7 +63,7 @@ _initial_pin: Final = msgspec.msgpack.Decoder(InitialPin)
 _WITH_PIN: Final = frozenset({Method.PHONE_CALL, Method.TEXT_MESSAGE, Method.APP})
 
 
-@handles(PutUser, PutReviewedUser, ImportUser)
+@handles(PutUser, PutReviewedUser, ImportUser, ReviveUser, ReviveReviewedUser)
 def put_user(transaction: Transaction, command: PutUser, context: Context) -> Result:
     """Add, change or remove one user.
 
@@ -169,7 +178,15 @@ def _add_user(transaction: Transaction, command: PutUser, context: Context, valu
     resolver.check_new_name(transaction, command.user_id, context, command.source_id if command.lease else "")
     enabled = values.pop(ENABLED, True)
     details = replace(NOBODY, **values, source=command.lease, source_id=command.source_id)
-    transaction.write(USERS, key, User(enabled=enabled, created_ms=context.now_ms))
+    user = User(enabled=enabled, created_ms=context.now_ms)
+    if revoked_users.must_add_disabled(transaction, command):
+        user = replace(user, enabled=False)
+        details = replace(details, overrides=(ENABLED,) if command.lease else ())
+    elif not enabled:
+        user = replace(user, disabled_by_import=revoked_users.is_import(transaction, command))
+    if revoked_users.is_import(transaction, command):
+        details = details.with_barred(former_users.list_barred(transaction, key))
+    transaction.write(USERS, key, user)
     _write(transaction, key, details)
     events = [context.event("user_added", command.user_id)]
     if command.lease:
@@ -254,7 +271,7 @@ def _change_user(
     if command.lease and user.enabled and values.get(ENABLED) and context.command_version >= features.ENDED_OVERRIDES:
         # The source agrees with the operator now. The override would only keep the user enabled after leaving.
         overrides = tuple(name for name in overrides if name != ENABLED)
-    values = _not_overridden(values, command, before)
+    values = _effective_values(transaction, values, command, user, before)
     events: list[Event] = []
     if context.command_version >= features.STAFF_PROTECTION and not own:
         values, waits = staff_protection.select_permitted_values(transaction, command, values, before, context)
@@ -267,6 +284,7 @@ def _change_user(
         overrides = tuple(sorted(new))
     if command.follow_source and is_enabled_after_leaving(user, before) and not command.lease:
         values = {ENABLED: False, **values}  # the user has left the source, so following it disables the user
+    is_disabling = ENABLED in values and not values[ENABLED]
     if ENABLED in values and not (values[ENABLED] and user.enabled):
         values = {**values, ENABLED: watched_accounts.follow_decision(transaction, key, enabled=values[ENABLED])}
     enabled = values.pop(ENABLED, user.enabled)
@@ -276,8 +294,10 @@ def _change_user(
     if command.lease:
         after = replace(after, source=command.lease, source_id=command.source_id, left_ms=0, awaits_source=False)
     if enabled != user.enabled:
-        transaction.write(USERS, key, replace(user, enabled=enabled))
+        transaction.write(USERS, key, replace(user, enabled=enabled, disabled_by_import=False))
         events.append(context.event("user_enabled" if enabled else "user_disabled", command.user_id))
+    if is_disabling:
+        revoked_users.note_disabling(transaction, command, user)
     kind, pin = _late_welcome(transaction, command, context, user, after) if enabled and after.mail else (None, "")
     if context.command_version >= features.DELAYED_PHONES:
         after = delayed_phones.with_delay(before, after, context, by_connector=bool(command.lease))
@@ -377,7 +397,7 @@ def changed_fields(source: Reads, command: PutUser) -> list[str]:
     before = source.read(USER_DETAILS, key) or NOBODY
     assert user is not None, "the user exists"
     taken_over = _details_after_takeover(source, user, before, command)
-    values = _not_overridden(_values_of(command, key, COMMAND_VERSION_MAX), command, taken_over)
+    values = _effective_values(source, _values_of(command, key, COMMAND_VERSION_MAX), command, user, taken_over)
     if values.get(ENABLED) and watched_accounts.is_held(source, key):
         del values[ENABLED]
     return [name for name, value in values.items() if value != _value(user, before, name)]
@@ -400,8 +420,12 @@ def _value(user: User, details: UserDetails, name: str) -> object:
     return user.enabled if name == ENABLED else getattr(details, name)
 
 
-def _not_overridden(values: dict[str, Any], command: PutUser, before: UserDetails) -> dict[str, Any]:
-    """Drop a connector's values for the fields that an operator has overridden."""
+def _effective_values(
+    reads: Reads, values: dict[str, Any], command: PutUser, user: User, before: UserDetails
+) -> dict[str, Any]:
+    """Drop a connector's values for the fields that an operator has overridden, and an import's undue enabling."""
+    if values.get(ENABLED) and revoked_users.must_stay_disabled(reads, command, user, before):
+        return {name: value for name, value in values.items() if name != ENABLED}
     if not command.lease or command.follow_source:
         return values
     return {name: value for name, value in values.items() if name not in before.overrides}

@@ -117,6 +117,12 @@ def _hold_back(transaction: Transaction, key: bytes, former: FormerAccount) -> N
         transaction.write(MAIN_FAILURES, key, Failures((), former.locked_until_ms))
 
 
+def list_barred(reads: Reads, key: bytes) -> list[str]:
+    """The numbers that the deleted users with this name had reported lost."""
+    records = (reads.read(FORMER_ACCOUNTS, place) for place in reads.find(FORMER_ACCOUNTS, key))
+    return [number for former in records if former is not None for number in former.barred]
+
+
 def follow_new_user(transaction: Transaction, key: bytes) -> None:
     """A user whom an operator adds is a new one. What was kept under only the name must not apply at an adoption."""
     if transaction.read_packed(FORMER_ACCOUNTS, key) is not None:

@@ -1,6 +1,6 @@
 """The records and tables of users. The rules in `core.records` apply."""
 
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from enum import IntEnum, StrEnum
 from functools import lru_cache
 from typing import Any, Final
@@ -16,9 +16,11 @@ from cluster.state.tokens.records import Token
 from cluster.state.users.fields import Method as Method  # noqa: PLC0414 - exported with the records that hold it
 from cluster.state.users.spellings import split_name
 
-_KEPT_TOKEN_FIELDS: Final = Token.__struct_fields__.index("claimed")
+_TOKEN_FIELDS_OF_VERSION_13: Final = Token.__struct_fields__.index("claimed")
+_TOKEN_FIELDS_OF_VERSION_14: Final = Token.__struct_fields__.index("hardware")
 SOURCE_ID_CHARACTERS_MAX: Final = 128
 PHONE_DELAY_MS: Final = 24 * 3600 * 1000
+BARRED_MAX: Final = 16  # the latest numbers of a user
 BLOCK_SECONDS_MIN: Final = 60
 BLOCK_SECONDS_MAX: Final = 3650 * 24 * 3600
 ACCOUNT_CHARACTERS_MAX: Final = 128
@@ -35,6 +37,7 @@ class User(Record, frozen=True):
     had_token: bool = False  # once had a token in use (known since command version 6), or a phone (since version 7)
     handle: bytes = b""  # the WebAuthn user handle, which stays the same when the name changes
     returned: bool = False  # had enrolled before a deletion, and was added again: see `former_users`
+    disabled_by_import: bool = False  # an import was the last to disable the user: see `revoked_users`
 
 
 class UserDetails(Record, frozen=True):
@@ -101,6 +104,11 @@ class UserDetails(Record, frozen=True):
         until_ms = self.phones_changed_ms + PHONE_DELAY_MS
         is_waiting = self.phones_changed_ms and now_ms < until_ms and self.phones != self.phones_before
         return until_ms if is_waiting else 0
+
+    def with_barred(self, numbers: Iterable[str]) -> "UserDetails":
+        """Return these details with further barred numbers, which have no extensions."""
+        barred = tuple(dict.fromkeys((*self.barred, *numbers)))
+        return replace(self, barred=barred[-BARRED_MAX:])
 
     def is_barred(self, phone: str) -> bool:
         return phone.partition("x")[0] in self.barred
@@ -269,18 +277,30 @@ def account_term(account: str) -> bytes:
 
 
 class _DeletedUsersTable(Table[DeletedUser]):
-    """Earlier versions can't read a kept token with the field `claimed`, so it is left out while it is 0."""
+    """Earlier versions can't read a kept token with later fields, so these are left out while they are unused."""
 
     __slots__ = ()
 
     def encode(self, record: DeletedUser) -> bytes:
         devices = []
         for device in record.devices:
-            if device.token is None or device.token.claimed:
+            if device.token is None:
                 devices.append(device)
-            else:
-                devices.append(replace(device, token=astuple(device.token)[:_KEPT_TOKEN_FIELDS]))
+            else:  # it has no serial number, and so no value in `hardware`
+                count = _TOKEN_FIELDS_OF_VERSION_14 if device.token.claimed else _TOKEN_FIELDS_OF_VERSION_13
+                devices.append(replace(device, token=astuple(device.token)[:count]))
         return super().encode(replace(record, devices=devices))
+
+
+class _RestorableTokensTable(Table[RestorableToken]):
+    """Version 14 can't read a kept token with the field `hardware`, so it is left out while it is unknown."""
+
+    __slots__ = ()
+
+    def encode(self, record: RestorableToken) -> bytes:
+        if record.token.hardware is None:
+            record = replace(record, token=astuple(record.token)[:_TOKEN_FIELDS_OF_VERSION_14])
+        return super().encode(record)
 
 
 def _terms_of_deleted(_key: bytes, packed: bytes) -> set[bytes]:
@@ -347,7 +367,7 @@ def _unheld(_key: bytes, packed: bytes) -> list[bytes]:
 UNHELD: Final = b"unheld"  # the index term of the users with a disabled account that has not disabled them
 _USER_FIELDS_AT_FIRST: Final = 12  # in release 0.1.0
 
-USERS: Final = Table("users", User, later_fields=3, of_user=RESTORED, revoked=KEPT, in_order=True, terms=_short_name)
+USERS: Final = Table("users", User, later_fields=4, of_user=RESTORED, revoked=KEPT, in_order=True, terms=_short_name)
 USER_DETAILS: Final = Table(
     "people",
     UserDetails,
@@ -363,7 +383,9 @@ FORMER_USERS: Final = Table("former_users", FormerUser, terms=_short_name)  # by
 FORMER_ACCOUNTS: Final = Table("former_accounts", FormerAccount, later_fields=4, terms=_name_of_former)
 FORMER_TIES: Final = Table("former_ties", FormerTies, of_user=RESTORED, revoked=KEPT)
 DELETED_USERS: Final = _DeletedUsersTable("deleted_users", DeletedUser, in_order=True, terms=_terms_of_deleted)
-RESTORABLE_TOKENS: Final = Table("restorable_tokens", RestorableToken, in_order=True, terms=_terms_of_restorable)
+RESTORABLE_TOKENS: Final = _RestorableTokensTable(
+    "restorable_tokens", RestorableToken, in_order=True, terms=_terms_of_restorable
+)
 DELETIONS: Final = Table("deletions", Deletions)  # one record for users, and one for tokens
 FORMER_NAMES: Final = Table("former_names", tuple[str, ...], of_user=RESTORED, revoked=KEPT, terms=_former_short_names)
 PERMANENT_IDS: Final = Table(

@@ -15,7 +15,7 @@ from cluster.state.rules import memberships, named_users
 from cluster.state.settings.records import SETTINGS
 from cluster.state.sign_in.records import PINS
 from cluster.state.staff.records import STAFF
-from cluster.state.tokens import token_ids, used_codes
+from cluster.state.tokens import revoked_secrets, token_ids, used_codes
 from cluster.state.tokens.records import PASSKEYS, TOKENS, TokenStatus, TokenType
 from cluster.state.users import accounts, deleted_users, former_ties, former_users, resolver
 from cluster.state.users.commands import RestoreUser
@@ -150,6 +150,8 @@ def _put_device(transaction: Transaction, user_id: str, device: KeptDevice, dele
         return False
     if token.user_id != user_id and context.command_version >= features.UNIQUE_TOKEN_IDS:
         return False  # the user had a stray ID
+    if revoked_secrets.is_marked(transaction, token):
+        return False
     transaction.write(TOKENS, key, used_codes.bring_back(transaction, token, deleted_ms, context))
     if token.type is TokenType.PASSKEY:
         transaction.write(PASSKEYS, key, True)

@@ -169,7 +169,7 @@ def _store(transaction: Transaction, user_id: str, after: WatchedAccounts, conte
         transaction.write(WATCHED_ACCOUNTS, key, after)
     if enabled == user.enabled:
         return []
-    transaction.write(USERS, key, replace(user, enabled=enabled))
+    transaction.write(USERS, key, replace(user, enabled=enabled, disabled_by_import=False))
     return [context.event("user_enabled" if enabled else "user_disabled", user_id)]
 
 

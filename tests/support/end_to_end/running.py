@@ -244,7 +244,10 @@ class Cluster:
 
 
 async def enrol(client: Client, user: str) -> str:
-    """Add a user with an HOTP token of the known secret; returns the token's id."""
+    """Add a user with an HOTP token of the known secret; returns the token's id.
+
+    All users share that secret, so the test may have revoked it for another one.
+    """
     await client.add_user(user)
-    enrolled = await client.add_token(user, administration_pb2.TOKEN_TYPE_HOTP, secret=SECRET_BYTES)
+    enrolled = await client.add_token(user, administration_pb2.TOKEN_TYPE_HOTP, secret=SECRET_BYTES, revive=True)
     return enrolled.token_id

@@ -85,7 +85,8 @@ class Organization(Site):
         )
         assert result is None, result
         if token:
-            await self.operator.add_token(user_id, administration.TOKEN_TYPE_TOTP, secret=self._secret(user_id))
+            secret = self._secret(user_id)  # a deleted user with this name has had the same one
+            await self.operator.add_token(user_id, administration.TOKEN_TYPE_TOTP, secret=secret, revive=True)
 
     def date(self, days: int) -> date:
         """The date so many days after the node's time."""

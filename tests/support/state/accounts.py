@@ -108,8 +108,10 @@ class Accounts(Driver):
     def credential(self):
         return bytes(16) + (16).to_bytes(2, "big") + self.draw(16) + b"public key"
 
-    def add_passkey(self, session):
-        return self.run(AddPasskey(session, self.credential(), DOMAIN, self.challenge_key()), client=PORTAL)
+    def add_passkey(self, session, credential=b""):
+        return self.run(
+            AddPasskey(session, credential or self.credential(), DOMAIN, self.challenge_key()), client=PORTAL
+        )
 
     def signed(self, token_id):
         token = self.state.read(TOKENS, token_id.encode())
