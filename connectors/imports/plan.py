@@ -9,6 +9,7 @@ from connectors.imports.errors import Problem
 from connectors.imports.line_lists import WARNING_LINES_MAX, LineList
 
 UNCHANGED: Final = "unchanged"
+SKIPPED: Final = "skipped as revoked"
 
 
 class Plan:
@@ -36,7 +37,7 @@ class Plan:
 
     @property
     def has_changes(self) -> bool:
-        return any(kind != UNCHANGED for kind in self.counts)
+        return any(kind not in (UNCHANGED, SKIPPED) for kind in self.counts)
 
     @property
     def summary(self) -> str:

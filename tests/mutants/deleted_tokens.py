@@ -3,9 +3,22 @@
 from msgspec.structs import replace
 
 from cluster.state import restored_state
+from cluster.state.app import store_app
 from cluster.state.break_in import reviews
 from cluster.state.sessions import own_devices
-from cluster.state.tokens import lifecycle, restorable_tokens, restoring, used_codes
+from cluster.state.tokens import (
+    lifecycle,
+    lost_phones,
+    restorable_tokens,
+    restoring,
+    revoked_secrets,
+    serial_numbers,
+    token_ids,
+    used_codes,
+)
+from cluster.state.users import deleted_users, former_users, revoked_users
+from cluster.state.users import restoring as user_restoring
+from connectors.imports.drop_folder import folder, import_file
 from factors.otp import STEP_NONE
 from tests.mutants.credentials import editing
 from tests.mutants.mutant import Mutant, Test
@@ -17,10 +30,25 @@ LATER_EVENT = "a_later_event_erases_the_deleted_token"
 BREAK_IN = "nothing_from_before_the_new_keys_of_a_break_in_returns"
 PROPERTY = "tests/recovery/test_months.py::test_restores_in_a_row[0]"
 WAS_KEPT = "the token was kept"
+REVIVED = "a revoked secret has returned"
+ENABLED = "an import has enabled the user"
+REVOKED_SECRET = "a_revoked_secret_returns_only_when_it_is_revived"
+TWIN = "deleting_a_twin_does_not_make_a_lost_secret_restorable"
+BOTH_RECORDS = "a_state_with_both_records_opens_and_the_present_passkey_is_not_overwritten"
 
 
 def _row(name, patch, test, complaint):
     return Mutant(name, PROMISE, patch, Test(f"tests/state/test_restored_tokens.py::test_{test}"), complaint)
+
+
+def _revoked(name, patch, test, complaint, file="state/test_revoked"):
+    return Mutant(name, "what was revoked stays revoked", patch, Test(f"tests/{file}.py::test_{test}"), complaint)
+
+
+def _unique(name, patch, test, complaint):
+    return Mutant(
+        name, "no two tokens have one ID", patch, Test(f"tests/state/test_token_ids.py::test_{test}"), complaint
+    )
 
 
 def _without(module, name):
@@ -44,7 +72,7 @@ MUTANTS = (
         "keep_a_token_that_its_owner_has_removed",
         editing(
             own_devices.remove_device,
-            "lifecycle.remove_token(transaction, command.token_id, token)",
+            "lifecycle.revoke_token(transaction, command.token_id, token, context)",
             "lifecycle.delete_token(transaction, command, context)",
         ),
         f"{FINAL_REMOVAL}[owner]",
@@ -52,14 +80,14 @@ MUTANTS = (
     ),
     _row(
         "keep_a_deleted_token_after_a_loss",
-        _without(restorable_tokens, "follow_lost_phone"),
+        replacing(restorable_tokens, "find_for_lost_phone", lambda *_: []),
         f"{LATER_EVENT}[loss]",
         WAS_KEPT,
     ),
     Mutant(
         "restore_a_lost_token_between_recoveries",
         PROMISE,
-        _without(restorable_tokens, "follow_lost_phone"),
+        replacing(restorable_tokens, "find_for_lost_phone", lambda *_: []),
         Test(PROPERTY),
         "a token that was reported lost has returned",
     ),
@@ -78,7 +106,7 @@ MUTANTS = (
     ),
     _row(
         "miss_a_loss_of_the_same_directory_account",
-        editing(restorable_tokens.follow_lost_phone, "names.add(deleted.user_id)", "pass"),
+        editing(restorable_tokens.find_for_lost_phone, "names.add(deleted.user_id)", "pass"),
         f"{LATER_EVENT}[loss_of_same_account]",
         WAS_KEPT,
     ),
@@ -121,5 +149,140 @@ MUTANTS = (
         editing(restorable_tokens.has_its_user, "identities.permanent_id(reads, user_id) == kept.permanent_id", "True"),
         "the_token_follows_its_user_and_never_goes_to_a_namesake",
         "a namesake has got the token",
+    ),
+    _unique(
+        "register_the_id_of_a_kept_passkey",
+        editing(token_ids.is_taken, "reads.has(RESTORABLE_TOKENS, term) or ", ""),
+        "the_id_of_a_kept_passkey_is_not_registered_again[token]",
+        "a kept ID was given out again",
+    ),
+    _unique(
+        "register_the_id_of_a_deleted_users_passkey",
+        editing(token_ids.is_taken, " or reads.has(DELETED_USERS, term)", ""),
+        "the_id_of_a_kept_passkey_is_not_registered_again[user]",
+        "a kept ID was given out again",
+    ),
+    _unique(
+        "overwrite_a_store_app",
+        editing(store_app.enroll, "token_ids.is_taken(transaction, token_id, context)", "False"),
+        "a_repeated_activation_code_overwrites_no_device",
+        "a device was overwritten",
+    ),
+    _unique(
+        "restore_a_token_over_a_present_one",
+        editing(restoring.obstacle_to, "RestoreObstacle.ID_TAKEN if", "None if"),
+        BOTH_RECORDS,
+        "a device was overwritten",
+    ),
+    _unique(
+        "erase_only_the_kept_one_of_two_passkeys",
+        editing(lifecycle.erase_token, "token_ids.is_taken(transaction, kept.token_id, context)", "False"),
+        BOTH_RECORDS,
+        "the present passkey has stayed",
+    ),
+    _unique(
+        "restore_a_user_with_a_stray_id",
+        editing(user_restoring._put_device, "token.user_id != user_id", "False"),
+        "a_user_who_was_deleted_with_a_stray_id_returns_without_it",
+        "another user's passkey was restored",
+    ),
+    _revoked(
+        "add_a_revoked_secret",
+        editing(lifecycle._enroll, "isinstance(command, ReviveToken)", "True"),
+        f"{REVOKED_SECRET}[lost-new]",
+        f"token add: {REVIVED}",
+    ),
+    _revoked(
+        "import_a_revoked_secret",
+        editing(serial_numbers.put_token, "_revives(command, context)", "True"),
+        f"{REVOKED_SECRET}[final-new]",
+        f"import: {REVIVED}",
+    ),
+    _revoked(
+        "forget_the_deletions_from_before_the_upgrade",
+        editing(revoked_secrets._is_revoked, "not is_kept and", "False and"),
+        f"{REVOKED_SECRET}[final-upgraded]",
+        REVIVED,
+    ),
+    _revoked("let_a_deleted_twin_outrank_a_loss", _without(revoked_secrets, "mark"), f"{TWIN}[user]", REVIVED),
+    _revoked(
+        "keep_the_twin_of_a_lost_token",
+        editing(lifecycle.delete_token, "not revoked_secrets.is_marked(transaction, token)", "True"),
+        f"{TWIN}[token]",
+        f"kept: {REVIVED}",
+    ),
+    _revoked(
+        "restore_a_user_with_a_revoked_secret",
+        editing(user_restoring._put_device, "revoked_secrets.is_marked(transaction, token)", "False"),
+        f"{TWIN}[user]",
+        f"user restore: {REVIVED}",
+    ),
+    _revoked(
+        "revive_a_secret_in_the_console",
+        editing(serial_numbers._revives, "context.person is not None", "False"),
+        "the_console_and_the_helpdesk_revive_nothing",
+        REVIVED,
+    ),
+    _revoked(
+        "forget_later_deletions_in_a_restore",
+        editing(restored_state._StateConverter.records, "sorted(self._deleted_later)", "()"),
+        "a_restore_keeps_what_was_added_and_revoked_after_its_recovery_point[backup]",
+        REVIVED,
+    ),
+    _revoked(
+        "take_every_serial_number_for_hardware",
+        editing(lost_phones._end_token, "if token.is_hardware or", "if token.serial or"),
+        "a_loss_ends_each_token_by_its_kind",
+        "the lost phone still works",
+    ),
+    _revoked(
+        "spare_deleted_namesakes_in_a_loss",
+        editing(lost_phones._strip_deleted_users, "context.command_version >= features.LOST_APPS", "False"),
+        "user_restore_brings_back_nothing_of_a_lost_phone",
+        REVIVED,
+    ),
+    _revoked(
+        "restore_a_user_with_a_lost_number",
+        replacing(deleted_users, "with_barred", lambda deleted, _numbers: deleted),
+        "user_restore_brings_back_nothing_of_a_lost_phone",
+        "the lost number works again",
+    ),
+    _revoked(
+        "import_a_deleted_user_with_a_lost_number",
+        replacing(former_users, "list_barred", lambda *_: []),
+        "an_import_adds_a_deleted_user_as_disabled[0]",
+        "the lost number works again",
+    ),
+    _revoked(
+        "enable_any_user_in_an_import",
+        _without(revoked_users, "must_stay_disabled"),
+        "an_import_enables_only_whom_an_import_has_disabled[ImportUser]",
+        ENABLED,
+    ),
+    _revoked(
+        "let_an_import_take_over_the_disabling_by_staff",
+        editing(revoked_users.note_disabling, "before.enabled or", "True or"),
+        "an_import_enables_only_whom_an_import_has_disabled[ImportUser]",
+        f"after repeating the decision: {ENABLED}",
+    ),
+    _revoked(
+        "import_a_deleted_user_as_enabled",
+        _without(revoked_users, "must_add_disabled"),
+        "an_import_adds_a_deleted_user_as_disabled[31]",
+        ENABLED,
+    ),
+    _revoked(
+        "keep_an_imported_token_file",
+        editing(import_file._import_tokens, "report.good and not work.has_skipped", "False"),
+        "the_import_folder_deletes_a_token_file_once_every_row_is_imported",
+        "the secrets were kept",
+        "sign_in/test_repeated_imports",
+    ),
+    _revoked(
+        "leave_a_kept_token_file_readable",
+        _without(folder, "_make_private"),
+        "the_import_folder_keeps_any_other_token_file_private",
+        "others can read the secrets",
+        "sign_in/test_repeated_imports",
     ),
 )

@@ -3,6 +3,7 @@
 from cluster.state import restored_state
 from cluster.state.core.store import RESTORED
 from cluster.state.staff.records import STAFF
+from cluster.state.tokens import lost_phones
 from cluster.state.users import deleted_users, former_users, restoring
 from tests.mutants.credentials import editing
 from tests.mutants.mutant import Mutant, Simulation, Test
@@ -41,7 +42,7 @@ MUTANTS = (
     ),
     _row(
         "restore_a_lost_phone",
-        _without(deleted_users, "follow_lost_phone"),
+        replacing(lost_phones, "_strip_deleted_users", lambda *_: []),
         "a_restore_undoes_no_revocation_from_before_or_after_the_deletion",
         "ACCEPTED",
     ),

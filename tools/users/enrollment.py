@@ -15,7 +15,10 @@ from tools.users.users import UserArgument, users
 from watchword.errors import InvalidArgument
 
 if TYPE_CHECKING:
+    from collections.abc import Iterator
+
     from watchword.client import Client
+    from watchword.v1.administration_pb2 import GetUserResponse
 
 PHONES = {"phone": "phone", "backup-phone": "backup_phone"}  # the fields, by the word for --keep
 
@@ -77,7 +80,9 @@ async def lost(
     user: UserArgument,
     keep: Annotated[
         list[str] | None,
-        typer.Option(metavar="TOKEN|phone|backup-phone", help="A device or number that is safe. May be repeated."),
+        typer.Option(
+            metavar="TOKEN|phone|backup-phone|NUMBER", help="A device or number that is safe. May be repeated."
+        ),
     ] = None,
     yes: Annotated[bool, typer.Option("--yes", help="Do not ask for a confirmation at a terminal.")] = False,
 ) -> ExitCode:
@@ -85,25 +90,24 @@ async def lost(
 
     This deletes the user's authenticator apps, passkeys, recovery codes and bypass, and ends the user's sessions, links
     and activation codes. The user's phone numbers get no calls or text messages until `watchword user release`,
-    whatever the directory says. Hardware tokens with a serial number stay. `watchword token restore` can't undo this.
+    whatever the directory says. Hardware tokens stay. A token that may be either an app or hardware is disabled, until
+    `watchword token enable`. Neither `watchword token restore` nor an import brings a deleted device back.
 
     No new link is sent, since the phone may give access to the user's mailbox. Secure that first, then run `watchword
     user enroll USER`.
 
     Exit codes: 1 if you did not confirm.
 
-    With --json: {"user_id", "lost", "deleted_tokens", "barred_phones"}
+    With --json: {"user_id", "lost", "deleted_tokens", "disabled_tokens", "barred_phones"}
     """
+    from watchword.v1.administration_pb2 import TOKEN_STATE_DISABLED
+
     kept = {PHONES.get(each, each) for each in keep or ()}
     async with session.client() as client:
         found = await client.get_user(user)
-        tokens = [each for each in found.tokens if not each.serial and each.token_id not in kept]
         if not yes and is_interactive():
-            for token in tokens:
-                session.output.note(f"to be deleted: {token_view.description(token)}")
-            for field in PHONES.values():
-                if field not in kept and getattr(found.user.person, field):
-                    session.output.note(f"to be barred: {getattr(found.user.person, field)}")
+            for line in _describe_losses(found, kept):
+                session.output.note(line)
             if not ask_to_confirm(f"Revoke these, and the sessions, recovery codes and bypass of {user}?", yes=False):
                 session.output.answer({"user_id": user, "lost": False}, "nothing was changed")
                 return ExitCode.REJECTED
@@ -111,39 +115,75 @@ async def lost(
         after = await client.get_user(user)
     left = {each.token_id for each in after.tokens}
     deleted = [each for each in found.tokens if each.token_id not in left]
+    disabled = [each for each in after.tokens if each.state == TOKEN_STATE_DISABLED]
+    working = [each for each in after.tokens if each.state != TOKEN_STATE_DISABLED]
     barred = list(after.user.barred_phones)
     session.output.answer(
-        {"user_id": user, "lost": True, "deleted_tokens": [each.token_id for each in deleted], "barred_phones": barred},
+        {
+            "user_id": user,
+            "lost": True,
+            "deleted_tokens": [each.token_id for each in deleted],
+            "disabled_tokens": [each.token_id for each in disabled],
+            "barred_phones": barred,
+        },
         f"revoked the sessions, links, recovery codes and bypass of {user}",
         *(f"deleted: {token_view.description(each)}" for each in deleted),
-        *(f"kept: {token_view.description(each)}" for each in after.tokens),
+        *(f"disabled until `watchword token enable`: {token_view.description(each)}" for each in disabled),
+        *(f"kept: {token_view.description(each)}" for each in working),
         *(f"barred until `watchword user release`: {number}" for number in barred),
         *(
             []
-            if left
+            if working
             else [f"when the mailbox is safe, send a new link: {session.command_line('user', 'enroll', user)}"]
         ),
     )
     return ExitCode.OK
 
 
+def _describe_losses(found: "GetUserResponse", kept: set[str]) -> "Iterator[str]":
+    """Yield a line for each device and number that a reported loss would end."""
+    for token in found.tokens:
+        if token.token_id not in kept and not token.hardware:
+            fate = "disabled, since it may be an app" if token_view.is_hardware(token) is None else "deleted"
+            yield f"to be {fate}: {token_view.description(token)}"
+    numbers = {field: getattr(found.user.person, field) for field in PHONES.values()}
+    kept_numbers = {numbers.get(name, name) for name in kept}
+    for number in dict.fromkeys((*found.user.phone_delay.phones, *numbers.values())):
+        if number and number not in kept_numbers:
+            yield f"to be barred: {number}"
+
+
 @command(users, "release")
-async def release(session: Session, user: UsersArgument) -> ExitCode:
+async def release(
+    session: Session,
+    user: UsersArgument,
+    number: Annotated[
+        list[str] | None,
+        typer.Option("--number", metavar="NUMBER", help="Release only this number. May be repeated. Default: all."),
+    ] = None,
+) -> ExitCode:
     """Allow calls and text messages to barred numbers again.
 
     Run this when the user's phone has been found, or when the carrier has moved the number to a new SIM card.
 
-    With --json: {"user_id", "barred_phones"}; for several users as `watchword user disable`
+    With --json: {"user_id", "released_phones", "barred_phones"}; for several users as `watchword user disable`
     """
 
     async def release_one(client: "Client", name: str) -> dict[str, Any]:
-        await client.release_phones(name)
-        for line in phone_delay_advice(session, (await client.get_user(name)).user):
+        before = (await client.get_user(name)).user
+        await client.release_phones(name, phones=number or ())
+        after = (await client.get_user(name)).user
+        for line in phone_delay_advice(session, after):
             session.output.note(line)  # a former number gets codes again
-        return {"user_id": name, "barred_phones": []}
+        released = [phone for phone in before.barred_phones if phone not in after.barred_phones]
+        return {"user_id": name, "released_phones": released, "barred_phones": list(after.barred_phones)}
 
     def describe_release(document: dict[str, Any]) -> str:
-        return f"no phone number of {document['user_id']} is barred"
+        lines = [f"released: {phone}" for phone in document["released_phones"]]
+        lines += [f"still barred: {phone}" for phone in document["barred_phones"]]
+        if not document["barred_phones"]:
+            lines.append(f"no phone number of {document['user_id']} is barred")
+        return "\n".join(lines)
 
     return await change_users(session, user, release_one, describe_release)
 

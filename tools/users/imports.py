@@ -92,6 +92,9 @@ DisableOption = Annotated[
 YesOption = Annotated[
     bool, typer.Option("--yes", help="Do not ask to confirm the plan. This accepts no proposed column.")
 ]
+ReviveOption = Annotated[
+    bool, typer.Option("--revive", help="Also enable users whom staff or a directory have disabled or deleted.")
+]
 PartialOption = Annotated[bool, typer.Option("--partial", help="Import the correct rows even if others are wrong.")]
 
 
@@ -128,6 +131,7 @@ async def import_users(
     skip_lines: SkipOption = [],  # noqa: B006  # typer's way
     disable_lines: DisableOption = [],  # noqa: B006  # typer's way
     disable_leavers: LeaversOption = False,
+    revive: ReviveOption = False,
     encoding: EncodingOption = "",
     separator: SeparatorOption = "",
     header_line: HeaderOption = 0,
@@ -141,6 +145,7 @@ async def import_users(
     All rows are checked before anything is changed, and each error names its line. In a terminal, the import shows a
     plan and asks you to confirm it. --dry-run shows how each row was read, and the values that it would replace. To
     resume an interrupted import, repeat the command. FILE may be /dev/stdin. docs/import.md describes the file.
+    Without --revive, users whom others have disabled or deleted stay disabled, and a warning names their rows.
 
     Exit codes: 1 if a row is wrong, or if a proposed column or the plan was not confirmed. Nothing was changed then,
     unless --partial was given, or the cluster refused the row only during the import.
@@ -164,13 +169,13 @@ async def import_users(
     options = {"column": column, "country": country, **asdict(layout), "ignore-columns": ignore_columns}
     options |= {"welcome": welcome, "disable-leavers": disable_leavers, "value": value, "skip-lines": skip_lines}
     options |= {"disable-lines": disable_lines, "encoding": encoding, "partial": partial, "dry-run": dry_run}
-    options["yes"] = yes
+    options |= {"revive": revive, "yes": yes}
     with ImportDialog(session, "user", file, options) as dialog, open_source(file, encoding, country) as source:
         async with session.client(timeout_s=TIMEOUT_S) as client:
             found = await dialog.settle(with_arguments(read_users, source, mapping), client)
             preview = UserPreview(dialog, found)
             replaced = ReplacedValues(dialog, is_dry_run=dry_run)
-            work = UserImport(source, found, dialog.report, dialog.progress, on_old_values=replaced.add)
+            work = UserImport(source, found, dialog.report, dialog.progress, revive=revive, on_old_values=replaced.add)
             if dry_run:
                 outcome = await work.check(client, show=preview.add)
                 preview.flush()

@@ -27,7 +27,7 @@ from tools.users.imports import (
     named_columns,
 )
 from tools.users.token_exports import is_sealed, sealed_lines
-from tools.users.tokens import Algorithm, Type, tokens
+from tools.users.tokens import Algorithm, ReviveOption, Type, tokens
 from watchword.plurals import counted
 
 if TYPE_CHECKING:
@@ -36,7 +36,11 @@ if TYPE_CHECKING:
     from connectors.imports.plan import Outcome
     from connectors.imports.proposals import Answers
     from connectors.imports.tokens.assignments import Assignments
+    from connectors.imports.tokens.import_run import TokenImport
     from connectors.imports.tokens.model import TokenFile, TokenMapping
+    from tools.users.import_dialog import ImportDialog
+    from tools.users.import_preview import TokenPreview
+    from watchword.client import Client
 
 
 class Secrets(StrEnum):
@@ -44,6 +48,11 @@ class Secrets(StrEnum):
     BASE32 = "base32"
     BASE64 = "base64"
     TEXT = "text"
+
+
+class Kind(StrEnum):
+    HARDWARE = "hardware"
+    APP = "app"
 
 
 UsersOption = Annotated[
@@ -90,6 +99,13 @@ AlgorithmOption = Annotated[
 SecretsOption = Annotated[
     Secrets | None, typer.Option(help="The encoding of the secrets in a table. Default: detected.", show_default=False)
 ]
+KindOption = Annotated[
+    Kind | None,
+    typer.Option(
+        help="What the tokens with a serial number are, if the file does not state it. Default: unknown.",
+        show_default=False,
+    ),
+]
 KeyOption = Annotated[
     Path | None,
     typer.Option(
@@ -133,9 +149,11 @@ async def import_tokens(
     digits: DigitsOption = None,
     algorithm: AlgorithmOption = None,
     secrets: SecretsOption = None,
+    kind: KindOption = None,
     column: ColumnOption = [],  # noqa: B006  # typer's way
     ignore_columns: IgnoreOption = False,
     ignore_remarks: RemarksOption = False,
+    revive: ReviveOption = False,
     domain: DomainOption = "",
     encoding: EncodingOption = "",
     separator: SeparatorOption = "",
@@ -153,7 +171,7 @@ async def import_tokens(
     The file can be a vendor's (PSKC or a table), a list of otpauth:// URIs, an export of privacyIDEA (with --key),
     Keycloak or Watchword (with --kek), or a file or folder of multiOTP or google-authenticator: see docs/tokens.md. All
     tokens are checked before any is added. In a terminal, the import shows a plan and asks you to confirm it. --dry-run
-    shows how each row was read. Delete the file afterwards, since it holds secrets.
+    shows how each row was read. Delete the file afterwards, since it holds secrets. Revoked tokens are skipped.
 
     Exit codes: 1 if a token is wrong, or if a proposal or the plan was not confirmed. Nothing was changed then, unless
     --partial was given, or the cluster refused the token only during the import.
@@ -169,7 +187,7 @@ async def import_tokens(
     from tools.users.import_preview import TokenPreview
 
     layout = Layout(separator, header_line, sheet)
-    defaults = TokenDefaults(type_ or "", str(interval or ""), str(digits or ""), algorithm or "", secrets or "")
+    defaults = TokenDefaults(*(str(value or "") for value in (type_, interval, digits, algorithm, secrets, kind)))
     columns = named_columns(session, column, COLUMNS)
     unlock = key_in(key) if key else None
     phrase = read_secret("password") if password else ""
@@ -177,22 +195,36 @@ async def import_tokens(
     options = {**asdict(defaults), **asdict(layout), "users": users_file, "encoding": encoding, "key": key, "kek": kek}
     options |= {"password": password, "dry-run": dry_run, "partial": partial, "yes": yes, "without-domain": domain}
     options |= {"ignore-remarks": ignore_remarks, "ignore-columns": ignore_columns, "column": column}
-    with ImportDialog(session, "token", file, options | {"create-users": create_users}) as dialog:
+    with ImportDialog(session, "token", file, options | {"create-users": create_users, "revive": revive}) as dialog:
         async with session.client(timeout_s=TIMEOUT_S) as client:
             read_users = with_arguments(_assignments, file, users_file, encoding, mapping, partial=partial)
             assigned = await dialog.settle(read_users, client)
             read = _reader(session, file, encoding, replace(mapping, users_sheet=assigned.sheet), kek)
             found = await dialog.settle(read, client)
-            work = TokenImport(found, assigned, dialog.report, dialog.progress, domain, create_users=create_users)
+            work = TokenImport(
+                found, assigned, dialog.report, dialog.progress, domain, create_users=create_users, revive=revive
+            )
             preview = TokenPreview(dialog)
-            if dry_run:
-                outcome = await work.check(client, preview.add)
-                preview.flush()
-            else:
-                outcome = await work.run(client, partial=partial, confirm=dialog.confirm, show=preview.count)
+            outcome = await _check_or_run(work, client, dialog, preview, dry_run=dry_run, partial=partial)
         code = dialog.finish(outcome, work.plan, found.description, {"tokens": preview.documents})
     _note_unassigned(session, outcome, preview.unassigned, dry_run=dry_run, partial=partial)
     return code
+
+
+async def _check_or_run(
+    work: "TokenImport",
+    client: "Client",
+    dialog: "ImportDialog",
+    preview: "TokenPreview",
+    *,
+    dry_run: bool,
+    partial: bool,
+) -> "Outcome":
+    if not dry_run:
+        return await work.run(client, partial=partial, confirm=dialog.confirm, show=preview.count)
+    outcome = await work.check(client, preview.add)
+    preview.flush()
+    return outcome
 
 
 def _note_unassigned(session: Session, outcome: "Outcome", count: int, *, dry_run: bool, partial: bool) -> None:

@@ -60,12 +60,18 @@ def token_document(token: "administration.Token") -> dict[str, Any]:
         "added_by": name_of(AddedBy, token.added_by, "ADDED_BY_").lower() or None,
         "approved": token.approved,
         "linked": token.linked,
+        "hardware": is_hardware(token),
     }
+
+
+def is_hardware(token: "administration.Token") -> bool | None:
+    """Whether it is a hardware token; None if that is unknown."""
+    return None if token.serial and not token.HasField("hardware") else token.hardware
 
 
 def token_row(token: "administration.Token") -> tuple[str, ...]:
     document = token_document(token)
-    del document["added_by"], document["approved"], document["linked"]
+    del document["added_by"], document["approved"], document["linked"], document["hardware"]
     document["last_used_ms"] = moment(token.last_used_ms)
     document["created_ms"] = moment(token.created_ms)
     if (app := document.pop("app")) is not None:

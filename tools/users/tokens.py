@@ -31,6 +31,10 @@ CodeArgument = Annotated[
     str, typer.Argument(metavar="CODE", help="- reads the code from standard input.", show_default=False)
 ]
 
+ReviveOption = Annotated[
+    bool, typer.Option("--revive", help="Add a token even if its secret was reported lost or deleted for good.")
+]
+
 tokens = group("token", "Manage authenticator apps and hardware tokens.")
 
 
@@ -85,6 +89,7 @@ async def add(
     pending: Annotated[
         bool, typer.Option("--pending", help="Keep the token inactive until `watchword token confirm`.")
     ] = False,
+    revive: ReviveOption = False,
 ) -> ExitCode:
     """Add a token to a user and print its QR code.
 
@@ -113,6 +118,7 @@ async def add(
             period=period or 0,
             counter=counter,
             pending=pending,
+            revive=revive,
         )
     show_added(session, added, user, doubts, pending=pending)
     return ExitCode.OK

@@ -29,6 +29,7 @@ class TokenOptions(Struct, frozen=True, forbid_unknown_fields=True, kw_only=True
     digits: Literal["", 6, 8] = ""
     algorithm: Literal["", "sha1", "sha256", "sha512"] = ""
     secrets: Literal["", "hex", "base32", "base64", "text"] = ""
+    kind: Literal["", "hardware", "app"] = ""
 
 
 class Options(ConnectorOptions, frozen=True, forbid_unknown_fields=True, kw_only=True):

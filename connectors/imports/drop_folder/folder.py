@@ -1,15 +1,21 @@
 """The drop folder: which files are complete, and where each file is during and after its import.
 
 Each step renames the file within the file system: from FOLDER/x.csv to importing/x.csv, then to done/ or failed/, with
-a report beside it. The file is always in exactly one place, where a connector finds it after a crash.
+a report beside it. The file is always in exactly one place, where a connector finds it after a crash. Only a
+token file that was imported completely is deleted, and leaves just its report.
 """
 
 import fcntl
 import os
+import shutil
 import signal
+import stat
 from collections.abc import Callable, Iterable
+from contextlib import suppress
 from datetime import UTC, datetime
+from enum import Enum, auto
 from pathlib import Path
+from tempfile import mkstemp
 from typing import Final
 
 from connectors.imports.tables.source import ZIP
@@ -32,8 +38,17 @@ NAME_BYTES_MAX: Final = 255 - len(".report.txt")
 END_BYTES: Final = 16  # kept at the end of a shortened name, with the extension
 
 REMEMBERED_MAX: Final = 1_000
+PRIVATE_MODE: Final = 0o600
 
 State = tuple[int, int, int]  # inode, size, time of change: each write changes it
+
+
+class Secrets(Enum):
+    """What is known about the secrets in a file after its import."""
+
+    NONE = auto()  # it is a file of users
+    POSSIBLE = auto()  # only the connector's account may read it from now on
+    ALL_IMPORTED = auto()  # it is deleted
 
 
 class Arrivals:
@@ -133,8 +148,10 @@ class DropFolder:
         os.rename(self._path / name, claimed)
         return claimed
 
-    def finish(self, claimed: Path, report: Iterable[str], *, good: bool, imported: State) -> bool:
-        """Write the report, then move the file to done/ or failed/. The report is always there first.
+    def finish(
+        self, claimed: Path, report: Iterable[str], *, good: bool, imported: State, secrets: Secrets = Secrets.POSSIBLE
+    ) -> bool:
+        """Write the report, then move the file to done/ or failed/, or delete it. The report is always there first.
 
         `imported` is the state of the file when its import began. If it has changed since, it goes back into the folder
         and is imported again when it is complete. Returns False in that case.
@@ -147,6 +164,11 @@ class DropFolder:
         beside = place.with_name(f".{place.name}.report")
         beside.write_text("".join(f"{line}\n" for line in report), encoding="utf-8")
         os.replace(beside, place.with_name(f"{place.name}.report.txt"))
+        if secrets is Secrets.ALL_IMPORTED:
+            claimed.unlink()
+            return True
+        if secrets is Secrets.POSSIBLE:
+            _make_private(claimed)
         os.rename(claimed, place)
         claimed.with_name(claimed.name + SUFFIX).unlink(missing_ok=True)
         self._finished[place] = state_of(place)
@@ -169,6 +191,31 @@ class DropFolder:
                 place.with_name(f"{place.name}.report.txt").unlink(missing_ok=True)
             del self._finished[place]
         return taken
+
+
+def _make_private(path: Path) -> None:
+    """Let only this account read a file. A file of another account is replaced by a copy, and a link is left alone."""
+    if not stat.S_ISREG(path.lstat().st_mode):
+        return
+    try:
+        descriptor = os.open(path, os.O_RDONLY | os.O_NOFOLLOW | os.O_NONBLOCK | os.O_CLOEXEC)
+    except PermissionError:
+        return  # its owner has restricted it already, and the report says that it can't be read
+    with os.fdopen(descriptor, "rb") as original:
+        status = os.fstat(descriptor)
+        if status.st_uid == os.geteuid() and status.st_nlink == 1:
+            with suppress(PermissionError):  # some network shares have fixed modes
+                os.fchmod(descriptor, PRIVATE_MODE)
+            return
+        copy_descriptor, copy = mkstemp(prefix=".", dir=path.parent)  # with PRIVATE_MODE
+        try:
+            with os.fdopen(copy_descriptor, "wb") as private:
+                shutil.copyfileobj(original, private)
+                private.flush()
+                os.fsync(copy_descriptor)
+            os.replace(copy, path)
+        finally:
+            Path(copy).unlink(missing_ok=True)
 
 
 def state_of(file: Path | os.DirEntry[str]) -> State:

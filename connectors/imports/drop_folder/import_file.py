@@ -7,6 +7,7 @@ from functools import partial
 from pathlib import Path
 
 from connectors.imports.drop_folder.configuration import Configuration
+from connectors.imports.drop_folder.folder import Secrets
 from connectors.imports.errors import FileRefused, Problem
 from connectors.imports.plan import Outcome, Plan
 from connectors.imports.proposals import Answers, Unconfirmed, settle
@@ -25,6 +26,8 @@ from watchword.v1.people_pb2 import HeldLease
 def reword_for_configuration(text: str) -> str:
     """Rewrite advice about command-line options as advice about the connector's configuration."""
     text = text.replace(" or use --create-users", "")
+    text = text.replace("add --kind hardware or --kind app", 'set the option tokens.kind to "hardware" or "app"')
+    text = text.replace("again with --revive", "again with `watchword token import --revive`")
     text = text.replace("--value enabled:=no", '"" = "no" under [values.enabled] in the configuration')
     text = re.sub(r"--value (\w+):WORD=(\w+)", r'WORD = "\2" under [values.\1] in the configuration', text)
     text = re.sub(r"--column (\w+)=HEADING", r'--column \1="HEADING"', text)
@@ -32,16 +35,19 @@ def reword_for_configuration(text: str) -> str:
     text = re.sub(r'--column (\w+)=("[^"]*")', r"\1 = \2 under [columns] in the configuration", text)
     text = text.replace("--column", "[columns] in the configuration")
     text = re.sub(r"--(type|interval|digits|algorithm|secrets)\b", r"the option tokens.\1", text)
-    return re.sub(r"--([a-z]+)-?([a-z]*)", lambda found: f"the option {'_'.join(filter(None, found.groups()))}", text)
+    return re.sub(
+        r"--(?!revive)([a-z]+)-?([a-z]*)", lambda found: f"the option {'_'.join(filter(None, found.groups()))}", text
+    )
 
 
 @dataclass(slots=True)
 class Report:
-    """The text for the person who dropped the file. `good` is true if every row was imported."""
+    """The text for the person who dropped the file. `good` is true if no row is wrong."""
 
     lines: list[str] = field(default_factory=list)
     good: bool = False
     has_warnings: bool = False
+    secrets: Secrets = Secrets.POSSIBLE
 
     def add_problem(self, problem: Problem) -> None:
         self.lines.append(f"line {problem.line}: {reword_for_configuration(problem.what)}")
@@ -87,6 +93,7 @@ async def _import_users(
     )
     outcome = await work.run(client, checkpoint, lease, partial=is_partial)
     report.add_outcome(outcome, work.plan)
+    report.secrets = Secrets.NONE
 
 
 async def _import_tokens(client: Client, configuration: Configuration, source: SourceFile, report: Report) -> None:
@@ -107,3 +114,6 @@ async def _import_tokens(client: Client, configuration: Configuration, source: S
         tokens, await settle(read_assignments, client), report.add_problem, domain=options.without_domain
     )
     report.add_outcome(await work.run(client, partial=options.partial), work.plan)
+    if report.good and not work.has_skipped:
+        report.secrets = Secrets.ALL_IMPORTED
+        report.lines.append("the file was deleted, because it has the tokens' secrets")

@@ -55,7 +55,7 @@ async def import_from(
                 for path in begun:
                     imported = state_of(path)
                     report = await import_file(client, configuration, path, lease)
-                    if folder.finish(path, report.lines, good=report.good, imported=imported):
+                    if folder.finish(path, report.lines, good=report.good, imported=imported, secrets=report.secrets):
                         _log_result(report, path, log)
                     else:
                         log.warning("file_changed", file=path.name)

@@ -13,6 +13,7 @@ from connectors.imports.line_lists import WARNING_LINES_MAX, LineList, lines_in_
 from connectors.imports.tokens.lost_tokens import Verdict, status_in
 from connectors.imports.tokens.model import (
     DIGITS,
+    KINDS,
     PERIOD_S,
     UNKNOWN,
     USUAL_SECRET_BYTES,
@@ -48,6 +49,8 @@ def check_file(file: TokenFile, mapping: TokenMapping) -> TokenFile:
     defaults = mapping.defaults
     rows = _without_contradictions([*_without_repetitions(_with_periods(file.found, defaults, notes), notes)])
     file.found = rows if mapping.ignore_remarks else [*map(_refuse_if_lost, rows)]
+    if defaults.kind:
+        file.found = [_with_kind(row, defaults.kind) for row in file.found]
     tokens = valid(file.found)
     options = {name: value.casefold() for name, value in asdict(defaults).items() if value}
     for token in tokens if options else ():
@@ -64,6 +67,12 @@ def check_file(file: TokenFile, mapping: TokenMapping) -> TokenFile:
     file.notes += notes.texts()
     file.warnings += _warnings(tokens)
     return file
+
+
+def _with_kind(row: FoundToken | Problem, kind: str) -> FoundToken | Problem:
+    if isinstance(row, Problem) or row.hardware is not None:
+        return row
+    return replace(row, hardware=KINDS[kind])
 
 
 def limit_errors(token: FoundToken) -> Iterator[str]:

@@ -11,7 +11,7 @@ from typing import Final, Protocol
 from connectors.imports.errors import Problem
 from connectors.imports.line_lists import WARNING_LINES_MAX, lines_in_words, with_more
 from connectors.imports.pace import CHANGED_MAX, Pace, batches, with_retries
-from connectors.imports.plan import UNCHANGED, Confirm, Outcome, Plan, Progress, Report
+from connectors.imports.plan import SKIPPED, UNCHANGED, Confirm, Outcome, Plan, Progress, Report
 from connectors.imports.proposals import HasSettings
 from connectors.imports.tokens.assignments import Assigner, Assignments
 from connectors.imports.tokens.checks import limit_errors
@@ -30,7 +30,17 @@ ADVANCING_VERSION: Final = 13  # the command version from which an import advanc
 ADDED = "added"
 ASSIGNED = "assigned"
 ADVANCED = "counter advanced"
+CLASSIFIED = "kind recorded"
 THERE = "there already"
+CLASSIFYING_VERSION: Final = 15  # the command version from which a token records whether it is hardware
+REVOKED: Final = worded(
+    "not imported, because these tokens were reported lost or deleted for good; "
+    "if nobody else can have their secrets, use `watchword token import --revive`"
+)
+UNKNOWN_KIND: Final = worded(
+    "the file doesn’t say which tokens are hardware, so reporting a lost phone disables them too; "
+    "if all are of one kind, add --kind hardware or --kind app"
+)
 RESTORES: Final = worded(
     "these tokens were deleted from the cluster, and this import adds them again; check that none is lost"
 )
@@ -55,8 +65,9 @@ class Cluster(HasSettings, OwnerCalls, Protocol):
 class TokenImport:
     """The import of one file. `domain` is removed from usernames. `plan` is completed by `check`.
 
-    A token that is already in the cluster is not an error, so an interrupted import can be repeated. Both methods raise
-    WatchwordError if the cluster is unavailable or refuses the caller.
+    A token that is already in the cluster is not an error, so an interrupted import can be repeated. A token that was
+    revoked is skipped with a warning, unless `revive` is set. Both methods raise WatchwordError if the
+    cluster is unavailable or refuses the caller.
     """
 
     def __init__(
@@ -68,10 +79,12 @@ class TokenImport:
         domain: str = "",
         *,
         create_users: bool = False,
+        revive: bool = False,
     ) -> None:
         self._file = file
         self._report: Report = lambda problem: report(_label_problem(problem, file.labels))
         self._domain = domain
+        self._revive = revive
         self._version = 0
         self._progress = progress
         assigner = Assigner(assignments)
@@ -85,7 +98,12 @@ class TokenImport:
         self.plan.warn_of_file(*file.warnings, *assigner.warnings())
         self.plan.notes += _describe_skipped_entries(file)
         phones = [replace(each, user=_without_domain(each.user, domain)) for each in file.phones]
-        self._owners = Owners(phones, self.plan, self._report, create=create_users)
+        self._owners = Owners(phones, self.plan, self._report, create=create_users, revive=revive)
+
+    @property
+    def has_skipped(self) -> bool:
+        """Whether the file has entries that are neither imported nor wrong. It is known after `check`."""
+        return bool(self._file.left_behind) or SKIPPED in self.plan.counts
 
     async def run(
         self, cluster: Cluster, *, partial: bool, confirm: Confirm = lambda _plan: True, show: Show | None = None
@@ -125,11 +143,18 @@ class TokenImport:
             if isinstance(result, NotFound) and self._owners.create:
                 checked.append((token, StoredToken("", 0)))
                 new[normalised_name(token.user)] += 1
+            elif isinstance(result, WatchwordError) and result.reason == "SECRET_REVOKED":
+                self.plan.warn(token.line, REVOKED)
+                self.plan.counts[SKIPPED] += 1
             elif isinstance(result, WatchwordError):
                 self._report(_refusal(token, result))
             elif result.settings and (other := joined("; ", _differences(token, result.settings))):
                 self._report(Problem(token.line, _other_settings(other)))
-            elif (known := result.settings) and token.counter > known.counter and not await self._can_advance(cluster):
+            elif (
+                (known := result.settings)
+                and token.counter > known.counter
+                and not await self._has_version(cluster, ADVANCING_VERSION)
+            ):
                 other = worded("counter %(stored)s instead of %(given)s", stored=known.counter, given=token.counter)
                 self._report(Problem(token.line, _other_settings(other)))
             else:
@@ -140,9 +165,9 @@ class TokenImport:
             if token.user and not stored.token_id and stored.user_tokens + new[normalised_name(token.user)] > most:
                 self._report(Problem(token.line, worded("its user would have more than %(most)s tokens", most=most)))
                 continue
-            is_free = token.user and stored.settings and not stored.settings.user_id
-            is_ahead = token.type == TOKEN_TYPE_HOTP and stored.settings and token.counter > stored.settings.counter
-            change = ASSIGNED if is_free else ADVANCED if is_ahead else THERE if stored.token_id else ADDED
+            change = await self._change_of(cluster, token, stored)
+            if change == ADDED and token.serial and token.hardware is None and UNKNOWN_KIND not in self.plan.notes:
+                self.plan.notes.append(UNKNOWN_KIND)
             if isinstance(stored, DeletedToken):
                 self.plan.warn(token.line, RESTORES)
             kind = "added again after deletion" if isinstance(stored, DeletedToken) else change
@@ -151,13 +176,27 @@ class TokenImport:
             if show:
                 show(token, change)
         await self._check_retired(cluster)
-        wrong = len(self.rows) - len(self._accepted) + await self._owners.check(cluster, self._accepted, settings)
-        return Outcome(len(self.rows) + len(self._file.phones), wrong, 0)
+        rows = len(self.rows) - self.plan.counts[SKIPPED]
+        wrong = rows - len(self._accepted) + await self._owners.check(cluster, self._accepted, settings)
+        return Outcome(rows + len(self._file.phones), wrong, 0)
 
-    async def _can_advance(self, cluster: Cluster) -> bool:
-        """An older cluster would ignore the file's counter."""
+    async def _change_of(self, cluster: Cluster, token: FoundToken, stored: StoredToken) -> str:
+        """What the import does with a valid token."""
+        known = stored.settings
+        if known is None:
+            return THERE if stored.token_id else ADDED
+        if token.user and not known.user_id:
+            return ASSIGNED
+        if token.type == TOKEN_TYPE_HOTP and token.counter > known.counter:
+            return ADVANCED
+        known_kind = known.hardware if known.HasField("hardware") else None
+        has_other_kind = token.serial and token.hardware not in (None, known_kind)
+        return CLASSIFIED if has_other_kind and await self._has_version(cluster, CLASSIFYING_VERSION) else THERE
+
+    async def _has_version(self, cluster: Cluster, version: int) -> bool:
+        """Whether the cluster has this command version. An older one would ignore some of the file's values."""
         self._version = self._version or (await cluster.get_status()).command_version
-        return self._version >= ADVANCING_VERSION
+        return self._version >= version
 
     async def _check_retired(self, cluster: Cluster) -> None:
         """Warn of tokens that an earlier import added, and that were disabled or revoked on the old server since."""
@@ -187,7 +226,8 @@ class TokenImport:
         """Send tokens in batches, with pauses for sign-ins, and yield each with its result."""
         done = 0
         pace = Pace(cluster)
-        for number, requests in enumerate(batches(map(_request, tokens), AddTokenRequest.ByteSize, batch_size)):
+        all_requests = (_request(token, revive=self._revive) for token in tokens)
+        for number, requests in enumerate(batches(all_requests, AddTokenRequest.ByteSize, batch_size)):
             begun_s = time.monotonic()
             results = await with_retries(partial(call, requests, number))
             for pair in zip(tokens[done : done + len(requests)], results, strict=True):
@@ -239,7 +279,7 @@ def _without_domain(name: str, domain: str) -> str:
     return short if short and behind.casefold() == domain.casefold() else name
 
 
-def _request(token: FoundToken) -> AddTokenRequest:
+def _request(token: FoundToken, *, revive: bool) -> AddTokenRequest:
     return AddTokenRequest(
         user_id=token.user,
         type=token.type,
@@ -252,13 +292,15 @@ def _request(token: FoundToken) -> AddTokenRequest:
         drift_steps=token.drift_steps,
         serial=token.serial,
         pending=token.pending,
+        hardware=token.hardware if token.serial else None,
+        revive=revive,
     )
 
 
 def _other_settings(other: str) -> str:
     return worded(
         "the cluster has this token with %(other)s, so its codes may be rejected; if the file is right, delete the "
-        "token with `watchword token delete`, and import it again",
+        "token with `watchword token delete`, and import it again with --revive",
         other=other,
     )
 

@@ -22,6 +22,7 @@ from watchword.v1.administration_pb2 import (
 from watchword.v1.codes_pb2 import PinHash
 
 TYPES: Final = {"totp": TOKEN_TYPE_TOTP, "hotp": TOKEN_TYPE_HOTP}
+KINDS: Final = {"hardware": True, "app": False}  # the values of `FoundToken.hardware`
 ALGORITHMS: Final = {"sha1": ALGORITHM_SHA1, "sha256": ALGORITHM_SHA256, "sha512": ALGORITHM_SHA512}
 _ALGORITHM_NAMES: Final = {number: name.upper() for name, number in ALGORITHMS.items()}
 SETTINGS: Final = ("type", "interval", "digits", "algorithm")  # what determines a token's codes, besides its secret
@@ -43,6 +44,7 @@ class TokenDefaults:
     digits: str = ""
     algorithm: str = ""
     secrets: str = ""  # a key of secrets.FORMS
+    kind: str = ""  # a key of KINDS
 
 
 NO_DEFAULTS: Final = TokenDefaults()
@@ -83,6 +85,7 @@ class FoundToken:
     pending: bool = False  # its user has not confirmed the enrollment yet
     pin: PinHash | str | None = field(default=None, compare=False, repr=False)  # as a hash, or as its digits
     used_s: float = field(default=0, compare=False, repr=False)  # the Unix time of its last use, if that is known
+    hardware: bool | None = None  # whether a token with a serial number is hardware or an app, if that is known
 
 
 @dataclass(frozen=True, slots=True)

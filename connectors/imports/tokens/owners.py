@@ -19,6 +19,7 @@ from connectors.imports.tokens.model import FoundPhone, FoundToken
 from factors import pin as pins
 from watchword.errors import FailedPrecondition, InvalidArgument, NotFound, WatchwordError
 from watchword.names import normalised_name
+from watchword.people_calls import CHANGES_MAX, PlannedChange
 from watchword.v1.administration_pb2 import GetUserResponse, User
 from watchword.v1.codes_pb2 import PinHash
 from watchword.v1.people_pb2 import METHOD_TEXT_MESSAGE, PersonChange
@@ -28,6 +29,7 @@ T = TypeVar("T")
 Item = TypeVar("Item")
 
 NO_SUCH_USER: Final = "its user does not exist; add the user or use --create-users"
+ADDED_DISABLED: Final = "these users were deleted, so they are added as disabled; enable those who may sign in again"
 OTHER_PHONE: Final = "not imported, since these users have another phone number here"
 PINS_UNUSED: Final = (
     "this cluster does not ask for PINs, so users will sign in with the code alone; "
@@ -50,8 +52,12 @@ class OwnerCalls(Status, Protocol):
     async def get_user(self, user_id: str) -> GetUserResponse: ...
 
     async def put_people(
-        self, changes: Sequence[PersonChange], *, request_id: str, is_import: bool
+        self, changes: Sequence[PersonChange], *, request_id: str, is_import: bool, revive: bool
     ) -> Sequence[WatchwordError | None]: ...
+
+    async def plan_people(
+        self, changes: Sequence[PersonChange], *, is_import: bool, revive: bool
+    ) -> Sequence[PlannedChange]: ...
 
     async def import_pin(self, user_id: str, hashed: PinHash, *, request_id: str) -> None: ...
 
@@ -75,9 +81,10 @@ class _Owner:
 class Owners:
     """Plans and makes the changes to users. `failed` collects the lines that the cluster refuses during the import."""
 
-    def __init__(self, phones: Sequence[FoundPhone], plan: Plan, report: Report, *, create: bool) -> None:
+    def __init__(self, phones: Sequence[FoundPhone], plan: Plan, report: Report, *, create: bool, revive: bool) -> None:
         self.create = create
         self.failed: set[int] = set()
+        self._revive = revive
         self._phones = phones
         self._plan = plan
         self._report = report
@@ -106,11 +113,23 @@ class Owners:
                     Problem(phone.line, NO_SUCH_USER if isinstance(user, NotFound) else _describe_refusal(user))
                 )
                 wrong += 1
+        await self._warn_of_deleted_users(cluster)
         if any(isinstance(pin, PinHash) for _, _, pin in self._pins):
             self._plan.notes.append(PINS_UNSEEN)
         if self._pins and settings.oath_pin != OATH_PIN_REQUIRED:
             self._plan.warn_of_file(PINS_UNUSED)
         return wrong
+
+    async def _warn_of_deleted_users(self, cluster: OwnerCalls) -> None:
+        pace = Pace(cluster)
+        for first in range(0, len(self._changes) if self.create else 0, CHANGES_MAX):
+            begun_s = time.monotonic()
+            batch = self._changes[first : first + CHANGES_MAX]
+            plan = partial(cluster.plan_people, [change for _, change in batch], is_import=True, revive=self._revive)
+            for (line, _), planned in zip(batch, await with_retries(plan), strict=True):
+                if planned.stays_disabled:
+                    self._plan.warn(line, ADDED_DISABLED)
+            await pace.pause(begun_s)
 
     def _plan_user(self, owner: _Owner, user: User | None) -> None:
         change = PersonChange(user_id=owner.name)
@@ -144,7 +163,11 @@ class Owners:
             begun_s = time.monotonic()
             batch = self._changes[first : first + CHANGED_MAX]
             put = partial(
-                cluster.put_people, [change for _, change in batch], request_id=f"{run}.u{first}", is_import=True
+                cluster.put_people,
+                [change for _, change in batch],
+                request_id=f"{run}.u{first}",
+                is_import=True,
+                revive=self._revive,
             )
             for (line, _), error in zip(batch, await with_retries(put), strict=True):
                 if error is not None:

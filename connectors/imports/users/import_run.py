@@ -40,7 +40,7 @@ class Cluster(Users, Protocol):
     """The methods of `watchword.client.Client` that are used here."""
 
     async def plan_people(
-        self, changes: Sequence[PersonChange], *, lease: HeldLease | None
+        self, changes: Sequence[PersonChange], *, lease: HeldLease | None, is_import: bool, revive: bool
     ) -> Sequence[PlannedChange]: ...
 
     async def put_people(
@@ -51,6 +51,7 @@ class Cluster(Users, Protocol):
         request_id: str,
         approves_disconnects: bool,
         is_import: bool,
+        revive: bool,
     ) -> Sequence[WatchwordError | None]: ...
 
 
@@ -69,7 +70,8 @@ def _batches(rows: Iterable[UserRow | Problem], rows_max: int) -> Iterator[_Batc
 class UserImport:
     """The import of one file. `plan` is filled in by `check`. Set `is_approved` if an operator confirms the plan.
 
-    `check` calls `on_old_values` for each row that would replace some of a user's values.
+    `check` calls `on_old_values` for each row that would replace some of a user's values. With `revive`, the import
+    also enables users whom others have disabled or deleted.
     """
 
     def __init__(
@@ -79,12 +81,14 @@ class UserImport:
         report: Report,
         progress: Progress = lambda _step, _done, _total: None,
         *,
+        revive: bool = False,
         on_old_values: Callable[[UserRow, Person], None] = lambda _row, _old_values: None,
         monotonic: Callable[[], float] = time.monotonic,
         sleep: Callable[[float], Awaitable[None]] = asyncio.sleep,
     ) -> None:
         self.plan = Plan()
         self.is_approved = False
+        self._revive = revive
         self._file = file
         self._users = users
         self._report = report
@@ -99,7 +103,7 @@ class UserImport:
         """Return a digest of the file, its mapping and the cluster. Only an import with the same one can resume."""
         table = self._users.table
         mapping = f"{table.source.form} {table.columns} {self._users.mail_is_user} {self._users.mapping!r}"
-        return sha256(f"{cluster} {self._file.digest()} {mapping} {partial}".encode()).hexdigest()
+        return sha256(f"{cluster} {self._file.digest()} {mapping} {partial} {self._revive}".encode()).hexdigest()
 
     async def run(
         self,
@@ -172,7 +176,8 @@ class UserImport:
     ) -> list[Problem]:
         """Add a batch to the plan. Returns the rows that the cluster would refuse."""
         changes = [row.change for row in users]
-        answers = await with_retries(lambda: cluster.plan_people(changes, lease=lease), self._sleep)
+        plan = partial(cluster.plan_people, changes, lease=lease, is_import=True, revive=self._revive)
+        answers = await with_retries(plan, self._sleep)
         refused = []
         for row, planned in zip(users, answers, strict=True):
             # A full email queue is not an error yet: the import waits until the queue has free capacity.
@@ -251,6 +256,7 @@ class UserImport:
                 request_id=this,
                 approves_disconnects=self.is_approved,
                 is_import=True,
+                revive=self._revive,
             )
             errors = await with_retries(put, self._sleep)
             failed = [(row, error) for row, error in zip(users, errors, strict=True) if error is not None]

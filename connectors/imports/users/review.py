@@ -23,6 +23,10 @@ from watchword.v1.administration_pb2 import ListUsersResponse
 from watchword.v1.people_pb2 import Person
 
 ENABLES: Final = worded("these users are disabled in the cluster, and this import enables them again")
+STAYS_DISABLED: Final = worded(
+    "these users stay disabled, because staff or a directory have disabled or deleted them; "
+    "enable those who may sign in again, or use `watchword user import --revive`"
+)
 SHARED: Final = worded(
     "an earlier row has the same phone number or email address; check that these are different people"
 )
@@ -95,6 +99,8 @@ class Review:
             self.plan.counts["disconnected"] += 1
         if "enabled" in planned.changed_fields and person.enabled:
             self.plan.warn(row.line, ENABLES)
+        if planned.stays_disabled:
+            self.plan.warn(row.line, STAYS_DISABLED)
         if planned.phone_stays_delayed:
             self.plan.warn(row.line, STAYS_DELAYED)
         if planned.effect == "added" and len(self._new_contacts) < NEW_CONTACTS_MAX:

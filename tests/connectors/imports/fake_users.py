@@ -32,7 +32,11 @@ class Cluster:
         ]
         return ListUsersResponse(users=users, next_page_token=str(first + page_size) * (first + page_size < 250))
 
-    async def plan_people(self, changes: Sequence[PersonChange], *, lease: HeldLease | None) -> list[PlannedChange]:
+    async def plan_people(
+        self, changes: Sequence[PersonChange], *, lease: HeldLease | None, is_import: bool, revive: bool
+    ) -> list[PlannedChange]:
+        assert is_import
+        assert not revive
         self.checked += len(changes)
         return [PlannedChange(self._refusal(change.user_id), "added") for change in changes]
 
@@ -44,7 +48,9 @@ class Cluster:
         request_id: str,
         approves_disconnects: bool = False,
         is_import: bool,
+        revive: bool,
     ) -> list[WatchwordError | None]:
+        assert not revive
         if len(self.calls) == self.calls_max:
             self.unanswered.append(request_id)
             raise Unavailable("no quorum")

@@ -36,9 +36,26 @@ def test_a_timed_and_a_counted_token(tmp_path: Path) -> None:
     used = ("ipatokenTOTPclockOffset: 120", "ipatokenTOTPwatermark: 29000000")
     counted = ("ipatokenSerial: 4711", "ipatokenHOTPcounter: 41")
     assert read(tmp_path / "otp.ldif", entry("totp", KEY, *timed, *used) + entry("hotp", *counted, OTHER_KEY)) == [
-        FoundToken(10, SECRET, "anna", "a-1", 1, ALGORITHM_SHA256, 8, 60, last_step=29000000, drift_steps=2),
+        FoundToken(
+            10, SECRET, "anna", "a-1", 1, ALGORITHM_SHA256, 8, 60, last_step=29000000, drift_steps=2, hardware=False
+        ),
         FoundToken(23, SECRET[::-1], "", "4711", TOKEN_TYPE_HOTP, period_s=0, counter=41),
     ]
+
+
+@pytest.mark.parametrize(
+    ("lines", "hardware"),
+    [
+        ([], False),
+        (["ipatokenSerial: a-1", "ipatokenVendor: FreeIPA"], False),
+        (["ipatokenSerial: 4711", "ipatokenVendor: YubiCo"], True),
+        (["ipatokenSerial: 4711"], None),
+    ],
+)
+def test_only_a_vendors_token_is_hardware(tmp_path: Path, lines: list[str], hardware: bool | None) -> None:
+    (token,) = read(tmp_path / "otp.ldif", entry("totp", KEY, *lines))
+    assert isinstance(token, FoundToken)
+    assert token.hardware is hardware
 
 
 @pytest.mark.parametrize(

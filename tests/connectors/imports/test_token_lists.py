@@ -37,8 +37,8 @@ def read(path: Path, data: str | bytes, given: TokenDefaults | None = None) -> T
         return tokens_accepting(file, TokenMapping(defaults=given or TokenDefaults()))
 
 
-def hotp(line: int, serial: str, counter: int = 0) -> FoundToken:
-    return FoundToken(line, SECRETS[0], "", serial, TOKEN_TYPE_HOTP, period_s=0, counter=counter)
+def hotp(line: int, serial: str, counter: int = 0, hardware: bool | None = None) -> FoundToken:
+    return FoundToken(line, SECRETS[0], "", serial, TOKEN_TYPE_HOTP, period_s=0, counter=counter, hardware=hardware)
 
 
 @pytest.mark.parametrize(
@@ -90,10 +90,10 @@ def hotp(line: int, serial: str, counter: int = 0) -> FoundToken:
         (f"N° de série;Clé secrète;Intervalle\n1;{HEX[0]};60\n", FoundToken(2, SECRETS[0], "", "1", period_s=60)),
         (f"serial;seed;type;length\n1;{HEX[0]};time-based;8\n", FoundToken(2, SECRETS[0], "", "1", digits=8)),
         # YubiKeys
-        (f"5083271,,0,{HEX[0]},,2024-03-12T08:41:07,\n", hotp(1, "5083271")),
+        (f"5083271,,0,{HEX[0]},,2024-03-12T08:41:07,\n", hotp(1, "5083271", hardware=True)),
         (
             f"LOGGING START,12.03.2024\nOATH-HOTP,12.03.2024 08:41,1,ubhe05083271,,{HEX[0]},,,0,0,0,6,0,0,0,0,0,0\n",
-            hotp(2, "5083271"),
+            hotp(2, "5083271", hardware=True),
         ),
     ],
 )

@@ -73,12 +73,12 @@ def written(path: Path, data: str | bytes) -> SourceFile:
     return SourceFile(path)
 
 
-TOTP_60 = FoundToken(1, SECRET, "anna", "4711", TOKEN_TYPE_TOTP, ALGORITHM_SHA256, 8, 60)
+TOTP_60 = FoundToken(1, SECRET, "anna", "4711", TOKEN_TYPE_TOTP, ALGORITHM_SHA256, 8, 60, hardware=True)
 
 
 def test_the_example_container_of_the_rfc() -> None:
     (token,) = tokens_in_container(FIGURE_7, password="qwerty")
-    assert token == FoundToken(1, SECRET, "", "987654321", TOKEN_TYPE_HOTP, digits=8, period_s=0)
+    assert token == FoundToken(1, SECRET, "", "987654321", TOKEN_TYPE_HOTP, digits=8, period_s=0, hardware=True)
     (wrong,) = tokens_in_container(FIGURE_7, password="qwertz")
     assert isinstance(wrong, Problem)
     (changed,) = tokens_in_container(FIGURE_7.replace(b"LP6x", b"LP6y"), password="qwerty")
@@ -218,7 +218,7 @@ def test_safenets_xml(tmp_path: Path) -> None:
     )
     with written(tmp_path / "xml", xml) as file:
         first, second = read_tokens(file, TokenMapping()).found
-    assert first == FoundToken(1, SECRET, "", "A1", TOKEN_TYPE_HOTP, period_s=0, counter=7)
+    assert first == FoundToken(1, SECRET, "", "A1", TOKEN_TYPE_HOTP, period_s=0, counter=7, hardware=True)
     assert isinstance(second, Problem)
     with pytest.raises(FileRefused, match="RSA SecurID"):
         list(tokens_in_container(b"<TKNBatch/>"))

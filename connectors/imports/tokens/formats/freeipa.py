@@ -85,7 +85,16 @@ def _token(line: int, kind: TokenType.ValueType, entry: dict[str, str]) -> Found
         last_step if is_timed and last_step > 0 else None,
         round(offset / step) if is_timed and step > 0 else 0,
         (entry.get("description", ""),),
+        hardware=_is_hardware(entry),
     )
+
+
+def _is_hardware(entry: dict[str, str]) -> bool | None:
+    """Whether a token is hardware. An app has no serial number of its own, or has FreeIPA as its vendor."""
+    vendor = entry.get("ipatokenvendor", "")
+    if "ipatokenserial" not in entry or vendor.lower() == "freeipa":
+        return False
+    return True if vendor else None
 
 
 def _entries(lines: Iterable[str]) -> Iterator[tuple[int, _Entry]]:

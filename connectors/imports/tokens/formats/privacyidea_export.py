@@ -43,6 +43,7 @@ _ARGON2ID: Final = re.compile(
     r"\$argon2id\$v=19\$m=(\d{1,9}),t=(\d{1,9}),p=(\d{1,9})\$([A-Za-z0-9+/]{22})\$([A-Za-z0-9+/]{43})"
 )
 _HEAD_BYTES: Final = 64
+_KINDS: Final = {"hardware": True, "software": False, "virtual": False}  # by `tokenkind`
 _PIN_LEFT: Final = worded("its PIN only, since that is encrypted or has a hash that Watchword cannot verify")
 
 
@@ -227,6 +228,7 @@ def _token(line: int, entry: _Entry, user: str, form: str) -> FoundToken:
         remarks=(entry.description or "",),
         pending=entry.rollout_state == "verify",
         used_s=_time_s(entry.info("last_auth"), 0),
+        hardware=_KINDS.get(entry.info("tokenkind").lower()),
     )
     if token.type == TYPES["hotp"]:
         return replace(token, period_s=0, counter=entry.counter)

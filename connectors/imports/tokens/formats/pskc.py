@@ -133,6 +133,9 @@ def tokens_in_container(
         if isinstance(found, FoundToken) and keys[pskc_key.serial] > 1 and pskc_key.crypto_module:
             # The crypto module tells apart the keys of one device, such as the two slots of a YubiKey.
             found = replace(found, serial=f"{found.serial}-{pskc_key.crypto_module}")
+        # A vendor names the device that holds the key. privacyIDEA gives a serial number to apps, too.
+        if isinstance(found, FoundToken) and pskc_key.serial and elements.root != privacyidea.ROOT:
+            found = replace(found, hardware=True)
         yield found
 
 

@@ -47,4 +47,6 @@ def _tokens(root: ET.Element, defaults: TokenDefaults) -> Iterator[FoundToken | 
         kind = TYPES[find_mentioned_settings(dict(found).get("ProductName", "")).get("type") or defaults.type or "hotp"]
         period, counter = (0, counter) if kind == TOKEN_TYPE_HOTP else (UNKNOWN, 0)
         digits = int(defaults.digits or 6)
-        yield FoundToken(number, secret, "", token.get("serial", ""), kind, algorithm, digits, period, counter)
+        yield FoundToken(
+            number, secret, "", token.get("serial", ""), kind, algorithm, digits, period, counter, hardware=True
+        )

@@ -285,6 +285,7 @@ class _TokenCells:
             integer("counter", counter or (not is_timed and number) or "0"),
             last_step if is_timed else None,
             drift,
+            hardware=True if is_yubikey else None,
         )
 
     def _secret(self, cell: str) -> bytes:
