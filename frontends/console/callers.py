@@ -3,13 +3,13 @@
 from collections.abc import Mapping
 from contextlib import suppress
 from dataclasses import dataclass
-from typing import Final
+from typing import Final, NamedTuple
 
 from starlette.requests import Request
 from starlette.responses import Response
 from starlette.routing import Route
 
-from frontends.console.devices import device_of
+from frontends.console.devices import device_of, may_be_hardware
 from frontends.console.pages import Console, Staff, address, requires_session
 from frontends.console.remedies import USER
 from frontends.console.words import REASONS
@@ -22,6 +22,7 @@ from watchword.v1.administration_pb2 import TOKEN_STATE_ACTIVE, GetUserResponse
 VERIFY: Final = f"{USER}/verify"
 LOST: Final = f"{USER}/lost"
 PHONES: Final = {"phone": said("Phone"), "backup_phone": said("Backup phone")}
+FORMER_PHONE: Final = said("Former number, which still gets calls and text messages")
 LOOK_S: Final = 0.1  # the page asks again by itself
 # The notice after a lost phone, by the reason why no setup link could be sent.
 NO_LINK: Final = {"HAS_FACTOR": "lost_has_factor", "NO_MAIL_ADDRESS": "lost_no_mail"}
@@ -35,6 +36,27 @@ def usable_phones(found: GetUserResponse) -> Mapping[str, str]:
         for field, each in numbers.items()
         if each and each.partition("x")[0] not in found.user.barred_phones
     }
+
+
+class ListedPhone(NamedTuple):
+    """A number on the form for a lost phone. A directory's new number `is_waiting` until its delay ends."""
+
+    number: str
+    label: str
+    is_waiting: bool = False
+
+
+def list_phones(found: GetUserResponse) -> dict[str, ListedPhone]:
+    """Return the numbers that get codes now or after a delay, by the name under which `report_lost` keeps them."""
+    in_effect = found.user.phone_delay.phones
+    phones = {}
+    for field, number in usable_phones(found).items():
+        is_waiting = found.user.HasField("phone_delay") and number not in in_effect
+        phones[field] = ListedPhone(number, PHONES[field], is_waiting)
+    for number in in_effect:
+        if number not in usable_phones(found).values():
+            phones[number] = ListedPhone(number, FORMER_PHONE)
+    return phones
 
 
 @dataclass(frozen=True, slots=True)
@@ -102,8 +124,10 @@ class CallerPages:
             staff,
             user=found.user.user_id,
             mail=found.user.person.mail,
-            devices={each.token_id: device_of(each) for each in found.tokens if not each.serial},
-            phones={field: (number, PHONES[field]) for field, number in usable_phones(found).items()},
+            devices={each.token_id: device_of(each) for each in found.tokens if not each.hardware},
+            of_unknown_kind=[each.token_id for each in found.tokens if may_be_hardware(each) and not each.hardware],
+            hardware=[device_of(each) for each in found.tokens if each.hardware and each.state == TOKEN_STATE_ACTIVE],
+            phones=list_phones(found),
         )
 
     @requires_session
@@ -111,11 +135,17 @@ class CallerPages:
         """Keep only what the page has shown without a check mark. The phone's finder may have added a device since."""
         form = await form_of(request)
         user = form.get("user", "")
-        present = {*(each.token_id for each in (await staff.client.get_user(user)).tokens), *PHONES}
+        found = await staff.client.get_user(user)
+        present = {*(each.token_id for each in found.tokens), *PHONES, *list_phones(found)}
         keep = [
             each for each in form.get("shown", "").split() if each in present and form.get(f"lost-{each}", "no") == "no"
         ]
         await staff.client.report_lost(user, keep=keep, request_id=self.console.request_id(form, "lost", user))
+        # Until the cluster has command version 15, the report leaves alone what the form has promised to disable.
+        for token in (await staff.client.get_user(user)).tokens:
+            if token.state == TOKEN_STATE_ACTIVE and not token.hardware and token.token_id not in keep:
+                request_id = self.console.request_id(form, "lost", token.token_id)
+                await staff.client.disable_token(token.token_id, request_id=request_id)
         notice = "lost_done"
         if "link" in form:
             try:

@@ -78,6 +78,7 @@ KINDS: Final = {
         "token_unassigned": said("Token unassigned"),
         "many_tokens_deleted": said("Many tokens deleted or reported lost"),
         "token_numbered": said("Serial number set"),
+        "token_classified": said("Kind of token recorded"),
         "tokens_exported": said("Tokens exported"),
         "password_changed": said("Expired password changed"),
         "pin_set": said("PIN set"),

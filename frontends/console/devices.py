@@ -15,6 +15,11 @@ class Device(NamedTuple):
     token: administration.Token
 
 
+def may_be_hardware(token: administration.Token) -> bool:
+    """Whether it is a hardware token, or has a serial number and is of unknown kind."""
+    return token.hardware if token.HasField("hardware") else bool(token.serial)
+
+
 def device_of(token: administration.Token) -> Device:
     """Describe a device. The Watchword app is stored as a passkey, but is a different method."""
     if token.type == administration.TOKEN_TYPE_STORE_APP:
@@ -26,8 +31,11 @@ def device_of(token: administration.Token) -> Device:
     elif token.type == administration.TOKEN_TYPE_PASSKEY:
         kind = said("Passkey")
         icon = "PASSKEY"
-    elif token.serial:
+    elif token.hardware:
         kind = said("Hardware token")
+        icon = "TOKEN"
+    elif may_be_hardware(token):
+        kind = said("Hardware token or app")
         icon = "TOKEN"
     else:
         kind = said("Authenticator app")

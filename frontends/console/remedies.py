@@ -3,6 +3,7 @@
 from collections.abc import Iterable, Mapping
 from typing import Final, NamedTuple
 
+from frontends.console.devices import may_be_hardware
 from frontends.console.pages import address
 from frontends.web.languages import said
 from watchword.v1 import console_pb2 as console
@@ -19,20 +20,24 @@ USER: Final = "/console/person"
 
 
 class Button(NamedTuple):
-    """A button with either an `action`, which is posted immediately, or a `page`, which asks for input first."""
+    """A button with either an `action`, which is posted immediately, or a `page`, which asks for input first.
+
+    `number` is the phone number that the label names.
+    """
 
     label: str
     action: str = ""
     page: str = ""
     token_id: str = ""
     is_bad: bool = False
+    number: str = ""
 
 
 BUTTONS: Final[Mapping[int, Button]] = {
     console.REMEDY_UNLOCK: Button(said("Unlock"), action="unlock"),
     console.REMEDY_ENABLE: Button(said("Enable"), action="enable"),
     console.REMEDY_UNBLOCK: Button(said("Unblock"), action="unblock"),
-    console.REMEDY_RELEASE_PHONES: Button(said("Release the phone number"), action="release-phones"),
+    console.REMEDY_RELEASE_PHONES: Button(said("Release %(number)s"), action="release-phones"),
     console.REMEDY_CONFIRM_PHONES: Button(said("Confirm the change…"), page="confirm-phones"),
     console.REMEDY_SEND_LINK: Button(said("Send a setup link"), action="send-link"),
     console.REMEDY_SEND_PIN_LINK: Button(said("Send a link to choose a PIN"), action="send-link"),
@@ -69,7 +74,7 @@ FOR_OPERATORS: Final = frozenset(
 OTHER_ACCOUNTS: Final = frozenset({console.HINDRANCE_KIND_UNKNOWN, console.HINDRANCE_KIND_SAME_MAIL})
 
 
-def fixes_for(problem: Hindrance, may: Iterable[int]) -> list[Button]:
+def fixes_for(problem: Hindrance, may: Iterable[int], user: User) -> list[Button]:
     """Return the buttons for one problem, best first. `may` lists what the staff member may do for this user."""
     allowed = frozenset(may)
     buttons = []
@@ -82,16 +87,23 @@ def fixes_for(problem: Hindrance, may: Iterable[int]) -> list[Button]:
         elif remedy in allowed and remedy == console.REMEDY_RESTORE_USER:
             buttons.append(Button(said("Restore…"), page=address("/console/people/deleted", id=problem.detail)))
         elif remedy in allowed and remedy in BUTTONS:
-            buttons.append(BUTTONS[remedy])
+            buttons += _buttons_for(remedy, user)
         elif remedy in allowed and remedy in FOR_DEVICE and problem.token_id:
             buttons.append(FOR_DEVICE[remedy]._replace(token_id=problem.token_id))
     return buttons
 
 
+def _buttons_for(remedy: int, user: User) -> list[Button]:
+    """Return the button of a remedy. Each barred number has its own, since the others may still be lost."""
+    if remedy == console.REMEDY_RELEASE_PHONES:
+        return [BUTTONS[remedy]._replace(token_id=number, number=number) for number in user.barred_phones]
+    return [BUTTONS[remedy]]
+
+
 def buttons_for_device(token: Token, may: Iterable[int]) -> list[Button]:
     """Return the buttons for a device, omitting those that would have no effect.
 
-    A token with a serial number is unassigned rather than deleted, so that it can be given to another user.
+    A hardware token is unassigned rather than deleted, so that it can be given to another user.
     """
     is_pending = token.state == TOKEN_STATE_PENDING
     is_active = token.state == TOKEN_STATE_ACTIVE
@@ -103,7 +115,7 @@ def buttons_for_device(token: Token, may: Iterable[int]) -> list[Button]:
     }
     useful = {remedy for remedy in may if not idle.get(console.Remedy.ValueType(remedy), False)}
     found = [button._replace(token_id=token.token_id) for remedy, button in FOR_DEVICE.items() if remedy in useful]
-    if token.serial and console.REMEDY_DELETE_TOKEN in useful:
+    if may_be_hardware(token) and console.REMEDY_DELETE_TOKEN in useful:
         found[-1] = TAKE_BACK._replace(token_id=token.token_id)
     return found
 
@@ -135,7 +147,6 @@ def further(shown: Iterable[Button], may: Iterable[int], user: User) -> list[But
         console.REMEDY_UNLOCK: not user.lockout.locked and not user.locked_without_password_until_ms,
         console.REMEDY_UNBLOCK: not user.HasField("block"),
         console.REMEDY_BLOCK: user.HasField("block"),
-        console.REMEDY_RELEASE_PHONES: not user.barred_phones,
         console.REMEDY_CONFIRM_PHONES: not user.HasField("phone_delay"),
         console.REMEDY_ENABLE: is_enabled,
         console.REMEDY_DISABLE: not is_enabled,
@@ -143,7 +154,8 @@ def further(shown: Iterable[Button], may: Iterable[int], user: User) -> list[But
         console.REMEDY_REPORT_LOST: not user.token_count and not has_phone,
     }
     useful = {remedy for remedy in may if not idle.get(console.Remedy.ValueType(remedy), False)}
-    return [button for remedy, button in BUTTONS.items() if remedy in useful and button.label not in labels]
+    remaining = [remedy for remedy, button in BUTTONS.items() if remedy in useful and button.label not in labels]
+    return [button for remedy in remaining for button in _buttons_for(remedy, user)]
 
 
 def page_of(user: str, button: Button) -> str:

@@ -18,7 +18,7 @@ from connectors.imports.errors import FileRefused, Problem
 from connectors.imports.proposals import Answers, Unconfirmed
 from connectors.imports.tables.source import SourceFile
 from connectors.imports.tokens.assignments import Assignments
-from connectors.imports.tokens.import_run import ADDED, ADVANCED, ASSIGNED, THERE, TokenImport
+from connectors.imports.tokens.import_run import ADDED, ADVANCED, ASSIGNED, CLASSIFIED, THERE, TokenImport
 from connectors.imports.tokens.model import (
     FoundToken,
     TokenDefaults,
@@ -42,6 +42,7 @@ EFFECTS: Final = {
     ADDED: said("added"),
     ASSIGNED: said("assigned"),
     ADVANCED: said("counter advanced"),
+    CLASSIFIED: said("kind recorded"),
     THERE: said("unchanged"),
 }
 # The label and the choices for each field of TokenDefaults.
@@ -51,6 +52,7 @@ DEFAULTS: Final = {
     "digits": (said("Digits"), ("6", "8")),
     "algorithm": (said("Algorithm"), ("SHA1", "SHA256", "SHA512")),
     "secrets": (said("Encoding of the secrets"), ("hex", "base32", "base64")),
+    "kind": (said("Kind of token"), ("hardware", "app")),
 }
 
 

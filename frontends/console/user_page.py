@@ -45,7 +45,10 @@ CHANGES: Final[dict[str, tuple[Change, str]]] = {
     "disable": (lambda client, user, _, id_: client.disable_user(user, request_id=id_), "disabled"),
     "unblock": (lambda client, user, _, id_: client.unblock_user(user, request_id=id_), "unblocked"),
     "revoke-bypass": (lambda client, user, _, id_: client.revoke_bypass(user, request_id=id_), "bypass_revoked"),
-    "release-phones": (lambda client, user, _, id_: client.release_phones(user, request_id=id_), "phones_released"),
+    "release-phones": (
+        lambda client, user, one, id_: client.release_phones(user, phones=[one], request_id=id_),
+        "phones_released",
+    ),
     "end-session": (lambda client, user, one, id_: client.forget_browser(user, one, request_id=id_), "session_ended"),
     "forget-browser": (lambda client, user, one, id_: client.forget_browser(user, one, request_id=id_), "unremembered"),
     "join": (
@@ -95,7 +98,9 @@ class UserPage:
         offered: list[remedies.Button] = []
         for hindrance in found.hindrances:
             device = called.get(hindrance.token_id) or translated(THE_DEVICE)
-            buttons = [button for button in remedies.fixes_for(hindrance, found.may) if button not in offered]
+            buttons = [
+                button for button in remedies.fixes_for(hindrance, found.may, found.user) if button not in offered
+            ]
             offered += buttons
             title, text = (
                 say(hindrance, staff.clock, device) for say in (sign_in_problems.title_of, sign_in_problems.text_of)

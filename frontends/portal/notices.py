@@ -60,6 +60,12 @@ WRONG: Final[Mapping[str, str]] = {
     "passkey_not_added": said("We couldn’t add the passkey. Try again."),
     "name_refused": said("This name is too long. Choose a shorter one."),
     "number_refused": said("We can’t use this phone number. Check it, and include the country code, such as +49."),
+    "number_barred": said("This number was reported lost. Ask your helpdesk to release it, or use a different number."),
+    "method_closed": said("This method isn’t available now. Try another one, or contact your helpdesk."),
+    "country_closed": said(
+        "Your organization doesn’t allow calls or text messages to this number. Use a different number, or contact"
+        " your helpdesk."
+    ),
     "no_answer": said("We couldn’t reach you. Check the number and try again."),
     "not_reached": said("That didn’t work. Check your entry, and make sure that you have your phone with you."),
     "text_wrong": said("That code doesn’t match the text message. Check it, or start over."),

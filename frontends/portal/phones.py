@@ -59,9 +59,19 @@ class Phones:
         except errors.InvalidArgument:
             return self.portal.go(back, visit.but(notice="number_refused"))
         if not begun.is_open:
-            return self.portal.go(back, visit.but(notice="no_answer"))
+            return self.portal.go(back, visit.but(notice=await self._explain_refusal(visit, begun.reason, by_text)))
         tested = visit.but(call=begun.challenge_id, by_text=by_text, where=begun.where, number=begun.number)
         return self.portal.go("/add/phone/test", tested)
+
+    async def _explain_refusal(self, visit: PortalVisit, reason: str, by_text: bool) -> str:
+        """Return the notice for a number that was not tried. The cluster refuses a lost one like a closed method."""
+        if reason == "COUNTRY_CLOSED":
+            return "country_closed"
+        if reason != "METHOD_NOT_ALLOWED":
+            return "no_answer"
+        own = await self.portal.cluster.get_self(visit.session)
+        method = people.METHOD_TEXT_MESSAGE if by_text else people.METHOD_PHONE_CALL
+        return "number_barred" if method in own.phone_methods else "method_closed"
 
     @requires_session
     async def portal_phone_test(self, _: Request, visit: PortalVisit) -> Response:

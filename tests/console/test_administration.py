@@ -16,6 +16,7 @@ from tests.support.services.direct_node import DirectNode
 from tools.site import changes
 from watchword.v1 import administration_pb2 as administration
 from watchword.v1 import settings_pb2
+from watchword.v1.administration_pb2 import TOKEN_STATE_ACTIVE, TOKEN_STATE_DISABLED, TOKEN_TYPE_TOTP
 from watchword.v1.site_pb2 import Drill, OffsiteCopy
 
 __all__ = ["desk"]  # fixtures
@@ -150,6 +151,20 @@ async def test_a_user_is_added_and_gets_a_token_from_the_stock(desk: Desk) -> No
     (token,) = await desk.operator.list_tokens("bert")
     await desk.send(await desk.get(f"/person/take-token?user=bert&token={token.token_id}"), "/person/take-token")
     assert "GALT1002" in (await desk.get("/tokens")).text
+
+
+async def test_the_form_for_a_lost_phone_lists_each_token_by_its_kind(desk: Desk) -> None:
+    token_ids = {}
+    for serial, hardware in (("APP1", False), ("KEY1", True), ("OLD1", None), ("OLD2", None)):
+        added = await desk.operator.add_token("anna", TOKEN_TYPE_TOTP, serial=serial, hardware=hardware)
+        token_ids[serial] = added.token_id
+    assert (await desk.get("/person?user=anna")).text.count("Unassign…") == 3, "an app is removed, and not put in stock"
+    page = await desk.get("/person/lost?user=anna")
+    for text in ("APP1 Authenticator app", "keep working: KEY1", "What is the token “OLD1”?"):
+        assert text in text_of(page)
+    await desk.send(page, "/person/lost", **{f"lost-{token_ids['OLD1']}": "no", f"lost-{token_ids['OLD2']}": "on"})
+    states = {token.serial: token.state for token in await desk.operator.list_tokens("anna")}
+    assert states == {"KEY1": TOKEN_STATE_ACTIVE, "OLD1": TOKEN_STATE_ACTIVE, "OLD2": TOKEN_STATE_DISABLED}
 
 
 async def test_a_lost_phone_takes_devices_that_were_added_while_the_page_was_open(desk: Desk) -> None:

@@ -117,3 +117,20 @@ async def test_the_page_says_where_a_code_went_that_nobody_entered_and_why_it_wa
     page = text_of(await desk.get("/person?user=ben"))
     assert f"The provider did not accept the last text message. Text message to {OLD}, " in page
     assert "Result: “HTTP 403”." in page
+
+
+@pytest.mark.usefixtures("directory")
+async def test_the_form_for_a_lost_phone_lists_both_numbers_and_release_names_each(desk):
+    async def barred():
+        return list((await desk.operator.get_user("ben")).user.barred_phones)
+
+    form = await desk.get("/person/lost?user=ben")
+    assert f"{OLD} Former number" in text_of(form)
+    assert f"Where is the new number {NEW}?" in text_of(form)
+    await desk.send(form, "/person/lost", **{"lost-phone": "no"})
+    assert await barred() == [OLD]
+
+    page = await desk.send(await desk.get("/person/lost?user=ben"), "/person/lost", **{"lost-phone": "on"})
+    assert text_of(page).count(f"Release {OLD}") == text_of(page).count(f"Release {NEW}") == 1
+    await desk.post("/person/do", do="release-phones", user="ben", token=NEW)
+    assert await barred() == [OLD]

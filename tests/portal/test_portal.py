@@ -314,6 +314,24 @@ def test_a_phone_counts_after_a_call_or_a_text(site: Web, cluster: FakePortalClu
     assert alert(visitor.post("/add/phone/test", code="123 456")) == DONE["phone_added"]
 
 
+def test_the_portal_says_why_a_number_gets_no_calls(
+    site: Web, cluster: FakePortalCluster, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    cluster.own = settled_user()
+    cluster.own.phone_barred = True
+    cluster.own.phone_methods[:] = [people.METHOD_PHONE_CALL]
+    visitor = signed_in(site)
+    assert "Reported lost" in visitor.get("/me").text
+    for reason, button, notice in (
+        ("METHOD_NOT_ALLOWED", "call", "number_barred"),
+        ("METHOD_NOT_ALLOWED", "text", "method_closed"),
+        ("COUNTRY_CLOSED", "call", "country_closed"),
+    ):
+        refusal = Challenge(accepted=False, decision="REJECT", reason=reason)
+        monkeypatch.setattr(cluster, "begin_phone", AsyncMock(return_value=refusal))
+        assert alert(visitor.post("/add/phone", number="+493012345", **{button: "1"})) == WRONG[notice]
+
+
 def test_a_phone_becomes_an_app_while_the_page_waits(
     site: Web, cluster: FakePortalCluster, monkeypatch: pytest.MonkeyPatch
 ) -> None:
