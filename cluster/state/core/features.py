@@ -139,3 +139,7 @@ KNOWN_APPLICATIONS: Final = 15  # once an application is restricted, a sign-in m
 REMOVED_PHONES: Final = 15  # a number that a directory removes without a replacement is out of effect at once
 HELD_DISABLING: Final = 15  # the disconnects of many disabled directory accounts wait for an approval
 CONSOLE_LOCKOUT: Final = 15  # staff have a lockout of their own at the console
+UNIQUE_TOKEN_IDS: Final = 15  # no token gets the ID of a deleted one that is still kept
+REVOKED_SECRETS: Final = 15  # a secret that was reported lost or deleted for good doesn't return
+REVOKED_USERS: Final = 15  # an import doesn't undo the disabling or the deletion of a user by others
+LOST_APPS: Final = 15  # a reported loss also ends apps with a serial number, and reaches deleted users by their name
