@@ -13,7 +13,6 @@ from msgspec.structs import replace
 
 from cluster.node.restore import folder_check
 from cluster.node.scrub.detection import DamageDetector
-from cluster.node.storage import journal_schema
 from cluster.raft.agreement import Agreement, DigestVerdict
 from cluster.raft.dispatch import Dispatcher
 from cluster.raft.elections import Elections
@@ -22,7 +21,7 @@ from cluster.services.core.admission import Admission
 from cluster.services.core.gate import Gate
 from cluster.state.app import app_devices, approvals
 from cluster.state.challenges import challenge_ends, challenges, rate_limits
-from cluster.state.core import request_memory
+from cluster.state.core import features, request_memory
 from cluster.state.core.request_memory import RequestMemory
 from cluster.state.core.results import Code, Reason, Result
 from cluster.state.members import key_rotation
@@ -223,7 +222,7 @@ PROMISES: tuple[Mutant, ...] = (
     _row(
         "raise_the_journals_schema_at_once",
         "a site can go back while its version is held",
-        replacing(journal_schema, "RANDOM_NONCES_SINCE", 0),
+        replacing(features, "RANDOM_NONCES", 0),
         "node/test_file_keys.py::test_the_journal_gets_random_nonces_only_when_no_earlier_release_can_return",
         "can't read the journal",
     ),
