@@ -190,7 +190,7 @@ async def invite(
 ) -> ExitCode:
     """Print a single-use token that lets a machine join.
 
-    Keep it secret until it is used. On the new machine, run `watchword node join`, and enter it there.
+    Keep it secret until it is used. On the new machine, `watchword node join` asks for it.
 
     With --json: {"token", "expires"}
     """
