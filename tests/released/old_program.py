@@ -45,7 +45,7 @@ async def sign_in(profile: Path) -> None:
         while line := await asyncio.to_thread(sys.stdin.readline):
             user, passcode, streamed = json.loads(line)
             try:
-                answer = await (stream if streamed else client).verify(user, passcode)
+                answer = await (stream if streamed else client).verify(user, passcode, application="dev")
                 result = answer.decision
             except WatchwordError as error:
                 result = f"{type(error).__name__}: {error}"

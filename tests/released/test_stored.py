@@ -126,6 +126,8 @@ def test_a_stored_cluster_opens_whole_and_everybody_signs_in(stored: StoredClust
         kiosk = ("--profile", str(stored.directory / ("till" if has_wiki else "kiosk") / "client.toml"))
         assert stored.verify("anna", PIN + code(5), *kiosk) == "ACCEPT"
         assert stored.verify("dora", PIN + code(2), *kiosk) == "REJECT"  # she is not in its permitted group
+        for unknown in ((), ("--application", "mistyped")):
+            assert stored.answer("verify", "dora", PIN + code(3), *unknown)["reason"] == "UNKNOWN_APPLICATION"
         assert stored.verify("dora", PIN + code(3)) == "ACCEPT"
 
     # Nobody else has a PIN.

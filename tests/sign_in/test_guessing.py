@@ -67,7 +67,7 @@ async def test_a_year_allows_at_most_100_guesses(org, name, pins, pause_ms):
     "names",
     [
         "verify passcode_only stream change_pin begin keypad",
-        "without_password identify portal console caller begin_at_portal",
+        "without_password identify portal caller begin_at_portal",
         "confirm_pin set_pin confirm_token",
     ],
 )

@@ -164,6 +164,7 @@ async def test_any_other_refusal_leaves_the_copy_without_renewing_it(laptop, mon
 
 
 async def test_a_copy_is_renewed_after_a_rename_and_a_lockout(laptop):
+    await laptop.firm.enroll(laptop.person, CODE)  # wrong codes count only for a user who has codes
     await laptop.firm.rename(laptop.person, "renamed@corp.example")
     await laptop.org.lock_out(laptop.person.user)
     await laptop.provider.refill()

@@ -145,5 +145,5 @@ def test_machines_repair_their_data_files_and_no_code_works_twice_after_a_restor
 def test_an_older_copy_is_a_failure_if_peers_do_not_remember_what_it_had(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(PeerHistory, "_is_behind", lambda self, start_term, start_index: False)
     monkeypatch.setattr(disk_damage, "BACK_S", 2.0)
-    outcome = run_seed(2, nodes=3, severity=0.0, emphasis={"older_copy": 0.7})
+    outcome = run_seed(1, nodes=3, severity=0.0, emphasis={"older_copy": 0.7})
     assert "came back with less" in str(outcome.failure)

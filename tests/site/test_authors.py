@@ -79,6 +79,7 @@ async def test_revert_undoes_any_number_of_changes_in_the_console(org, console):
 
 
 async def test_revert_works_even_if_the_restored_rules_shut_out_the_operators(org, console):
+    await org.add("ben", token=False, group="former")
     await org.apply('[[rules]]\nname = "Former"\napplications = ["console"]\ngroups = ["former"]\naction = "deny"\n')
     await console.replace_rules(PLANTED, 1)
     await org.operator.set_membership("olga", "former", member=True)

@@ -37,6 +37,7 @@ CONSOLE_AGAINST_STAFF |= {"RevokeBypass", "ImportUser"}
 CONSOLE_AGAINST_STAFF |= {"ForgetBrowser", "VerifyCaller", "ReviewFraudReport", "SetMembership"}
 CONSOLE_AGAINST_STAFF |= {"BeginCallerCheck", "FinishCallerCheck"}
 CONNECTOR_AGAINST_STAFF = {"AddUser", "PutUser", "ImportUser", "MoveUser", "DisableUser", "DeleteUser"}
+CONNECTOR_AGAINST_STAFF |= {"PutUserOfMany"}
 
 
 def off_limits(name, kind, role, is_scoped):

@@ -12,6 +12,7 @@ import subprocess
 import sys
 from dataclasses import replace
 from pathlib import Path
+from types import SimpleNamespace
 from typing import Any, Self
 
 import pytest
@@ -274,13 +275,19 @@ class Answers:
     async def __aexit__(self, *_: object) -> None:
         pass
 
+    async def get_rules(self) -> SimpleNamespace:
+        return SimpleNamespace(revision=0)
+
+    async def replace_rules(self, *_: object) -> None:
+        pass
+
     async def add_user(self, _name: str) -> None:
         pass
 
     async def add_token(self, *_: object, **__: object) -> None:
         pass
 
-    async def verify(self, _name: str, code: str) -> Answers:
+    async def verify(self, _name: str, code: str, **_: object) -> Answers:
         self.codes.append(code)
         return self
 
