@@ -40,7 +40,7 @@ from datastore.errors import DatastoreError
 from datastore.files import RealFiles
 from demo.agent import DevelopmentAgent, Preparation
 from demo.calls import WITHOUT_CALLS, has_calls
-from demo.files import COMPANY, DevelopmentDirectory, open_or_make
+from demo.files import COMPANY, PLUGIN, DevelopmentDirectory, open_or_make
 from demo.mail import DevelopmentMail
 from demo.phones import DevelopmentPhones
 from demo.ports import Ports, check_tcp
@@ -161,7 +161,10 @@ def _first_steps(place: DevelopmentDirectory, programs: Iterable[DevelopmentProg
     profile = "" if place.profile == PROFILE_DEFAULT.absolute() else f" --profile {shown_path(place.profile)}"
     steps = chain.from_iterable(each.first_steps() for each in programs)
     for command in ("user add alice", "token add alice", "verify alice", *steps):
-        yield f"  {program()}{profile} {command}"
+        # The demo company's rules name applications, so a sign-in must name one too.
+        is_restricted = command.startswith("verify") and (place.path / COMPANY).exists()
+        application = f" --application {PLUGIN}" if is_restricted else ""
+        yield f"  {program()}{profile} {command}{application}"
 
 
 def checked_configurations(place: DevelopmentDirectory, ports: Ports) -> dict[str, LoadedConfiguration]:

@@ -1,5 +1,6 @@
 """The demo is an ordinary, quiet site, and every kind of application accepts its passwords."""
 
+import asyncio
 import json
 import os
 import re
@@ -137,3 +138,11 @@ async def test_an_older_cluster_keeps_its_users_and_gets_passwords_backups_and_d
         log = cluster.directory / "company" / "log"
         wait_for(lambda: "Drill passed" in log.read_text(), "the drill")
         wait_until_quiet(cluster)
+
+
+def test_the_suggested_command_signs_in(demo):
+    with browser_of(demo) as browser:
+        options = re.search(r"verify alice(.*)", browser.get("/").text)[1].split()
+    run(demo, "user", "add", "alice")
+    asyncio.run(give_token(demo, "alice"))
+    assert "ACCEPT" in run(demo, "verify", "alice", code(0), *options)
