@@ -123,6 +123,10 @@ PROBLEMS: Final[Mapping[str, Plain]] = {
         said("Users may be unable to sign in to %(subject)s, because no directory checks their passwords."),
         said("With “watchword site edit”, set its first_factor to “directory”, or to “application” if it checks one."),
     ),
+    "unknown_application": Plain(
+        said("Front ends that don’t name a known application can’t sign users in."),
+        said("Run “watchword status” to see their names. Correct them, or list them in a rule."),
+    ),
     "saml_certificate_expiring": Plain(
         said("The SAML certificate of %(subject)s expires %(until)s."),
         said(

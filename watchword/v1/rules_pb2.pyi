@@ -63,6 +63,7 @@ class RuleWarning(_message.Message):
     """One of: never_matches, unknown_group, unknown_application, unknown_user, no_effect, escapes, no_usable_method, waits,
     ends_soon, group_unreadable, shuts_out, deleted_user, renamed_user, unknown_address, ipv6_missing, time_zone_changed,
     overruled, ends_without_method, permitted_groups_wait, ambiguous_group, preempted, still_exempt, codes_unknown,
+    front_ends_rejected.
     front_ends_rejected: front ends that have signed users in would get REASON_UNKNOWN_APPLICATION.
     overruled and preempted: the earlier rule `detail` takes users away from a new denial, or from another new rule.
     still_exempt: an exemption of the later rule `detail` reaches the users of a new rule that continues.

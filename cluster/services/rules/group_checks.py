@@ -57,7 +57,7 @@ def check_new_denials(state: State, index: RuleIndex) -> None:
         found = [] if text in present else findings(state, [Use.RULES], [text])
         if any(each.state in {GroupState.MISSING, GroupState.GONE} for each in found):
             problem = f'the rule "{rule}" would deny no one through the group "{text}", which does not exist'
-            advice = "correct the name, or first add a member to a new local group"
+            advice = "correct the name, or first synchronize its directory, or add a member to a new local group"
             raise CallError(ErrorKind.INVALID_FIELD, "file", problem, advice=advice)
 
 
