@@ -15,6 +15,7 @@ from typing import Any
 import pytest
 from playwright.sync_api import Browser, BrowserContext, Page
 
+from demo.files import PLUGIN
 from demo.telephones.behavior import NO, NOT_ME, YES
 from demo.web import key_digest
 from tests.support.chromium import chromium
@@ -26,6 +27,7 @@ from tests.support.radius.serving import RadiusServers, frontend
 from tests.support.web.accessibility import look
 from tests.support.web.browsing import activated, approve, authenticator, context, haproxy, kill, press, run, sees
 from tests.support.web.hand_written import app_configuration
+from watchword.access import AccessContext
 from watchword.challenge import Challenge
 from watchword.v1 import settings_pb2
 
@@ -104,9 +106,8 @@ class Place:
 
     async def sign_in(self, user: str) -> Challenge:
         async with self.cluster.client() as client:
-            return await client.begin(
-                user, os.urandom(16), method="APP", shows_number=True, application="VPN", address="192.0.2.7"
-            )
+            origin = {"application": "VPN", "address": "192.0.2.7", "access": AccessContext(PLUGIN)}
+            return await client.begin(user, os.urandom(16), method="APP", shows_number=True, **origin)
 
     async def end(self, challenge: Challenge) -> Challenge:
         async with self.cluster.client() as client:
@@ -177,7 +178,8 @@ def test_a_sign_in_at_a_vpn_through_freeradius(place: Place, tmp_path: Path) -> 
     with ExitStack() as stack:
         servers = RadiusServers(frontend(place.cluster))
         stack.callback(servers.close)
-        freeradius = FreeRadius(tmp_path, [servers.start(client('password = "ignored"'))])
+        known_client = client('password = "ignored"').replace('"vpn"', f'"{PLUGIN}"')  # the demo rejects other names
+        freeradius = FreeRadius(tmp_path, [servers.start(known_client)])
         stack.callback(freeradius.close)
         app = activated(stack.enter_context(context(place)), run(place.activation("paul")))  # type: ignore[arg-type]
 

@@ -18,6 +18,7 @@ from frontends.console.clock import Clock
 from tests.console.trail import follow, rows_of, sheet_of, trail  # noqa: F401 - a fixture
 from tests.support.console.desk import RULES, Desk, desk, text_of  # noqa: F401 - a fixture
 from tests.support.rules.directory import Connector
+from tests.support.rules.examples import known, rule
 from tests.support.rules.organization import DAY_MS, WRONG
 from watchword import errors
 from watchword.v1 import console_pb2 as console
@@ -52,7 +53,7 @@ async def test_wrong_passwords_and_the_wait_are_shown_everywhere(desk: Desk, tra
 
 async def test_figures_lead_to_their_rows_and_sign_ins_are_found(desk: Desk, trail: Trail) -> None:
     cluster, frontend = desk.cluster, desk.cluster.frontend
-    await cluster.apply('[[rules]]\nname = "Kiosk"\napplications = ["kiosk"]\naction = "skip"\n')
+    await cluster.apply(rule('applications = ["kiosk"]', 'action = "skip"', name="Kiosk") + known("vpn", "=Wiki"))
     await cluster.add("ben", token=False)
     passkey, token_id = await cluster.add_passkey(await cluster.session_by_link("ben"))
     cluster.node.now_ms += DAY_MS + -cluster.node.now_ms % DAY_MS + DAY_MS // 2

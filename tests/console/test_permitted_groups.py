@@ -55,7 +55,7 @@ async def test_groups_are_reviewed_saved_kept_by_other_changes_and_reverted(desk
     assert "vpn" in (await desk.operator.get_site()).editable
     await desk.send(await desk.send(await desk.get(f"{GROUPS}?name=vpn"), GROUPS, who="everyone"), f"{GROUPS}/save")
     assert await reasons(desk) == ["ACCEPTED"] * 2
-    assert await desk.cluster.command("site", "revert", str(present.revision + 1)) == 0
+    assert await desk.cluster.command("site", "revert", str(present.revision + 1), "--yes") == 0
     assert await reasons(desk) == ["ACCEPTED", "NOT_PERMITTED"]
 
 

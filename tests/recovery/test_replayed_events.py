@@ -25,7 +25,7 @@ from cluster.state.clients.records import ISSUING_KEY, IssuingKey
 from cluster.state.core.codec import pack, pack_group
 from cluster.state.core.names import client_prefix
 from cluster.state.sign_in.commands import Verify
-from cluster.state.tokens.commands import AddToken
+from cluster.state.tokens.commands import ReviveToken
 from cluster.state.tokens.records import TokenType
 from cluster.state.users.commands import AddUser, DeleteUser, ForgetUser, PutUser
 from cluster.state.users.records import FORMER_USERS, USERS
@@ -84,7 +84,7 @@ class Site(AgingSite):
     def employ(self):
         name, chance = f"u{len(self.history)}@example.org", self.chance
         self.commit(AddUser(name))
-        self.commit(AddToken(name, TokenType.HOTP, period_s=0, secret=SECRET), generated=chance.randbytes(30))
+        self.commit(ReviveToken(name, TokenType.HOTP, period_s=0, secret=SECRET), generated=chance.randbytes(30))
         for counter in range(chance.randint(1, 8)):
             user, code = chance.choice(((name, hotp(counter)), (name, f"00000{counter}"), ("a password", "123456")))
             self.commit(Verify(user, code, "", "vpn", f"192.0.2.{counter}"), "client/vpn")

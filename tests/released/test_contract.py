@@ -20,6 +20,8 @@ ROOT = Path(__file__).resolve().parents[2]
 BECAME_OPTIONAL = ": False, now True"  # a parameter that has a default now can still be given
 # The calls since the last release that other programs may use, such as "Challenges.Assess". They will stay forever.
 NEW_PUBLIC_CALLS: set[str] = set()
+# The log events whose cause can't occur any more. The changelog names each.
+ENDED_EVENTS = {".Web programs: decode_twice_not_set"}
 
 
 @cache
@@ -81,4 +83,4 @@ def test_new_parameters_may_be_left_out(contracts: tuple[dict[str, Any], dict[st
 def test_exit_codes_and_event_names_stay_the_same(contracts, version: str, part: str) -> None:
     old, new = contracts
     assert (part in old) == (version not in {"0.1.0", "0.2.0"})
-    assert missing(old.get(part, {}), new[part]) == []
+    assert set(missing(old.get(part, {}), new[part])) <= ENDED_EVENTS

@@ -66,6 +66,12 @@ def check_deleted_token(
     assert stored.verify(user, token.at(used_codes)) == "ACCEPT"
 
 
+def check_unknown_applications(stored: StoredCluster, user: str, passcode: str) -> None:
+    """A site with permitted groups rejects a front end that names no application, or an unknown one."""
+    for options in ((), ("--application", "mistyped")):
+        assert stored.answer("verify", user, passcode, *options)["reason"] == "UNKNOWN_APPLICATION"
+
+
 def check_restorable_token(stored: StoredCluster) -> None:
     """A deleted token that the release has kept comes back, and refuses the code that it had accepted."""
     token = pyotp.HOTP(RESTORABLE_SECRET)
@@ -126,8 +132,7 @@ def test_a_stored_cluster_opens_whole_and_everybody_signs_in(stored: StoredClust
         kiosk = ("--profile", str(stored.directory / ("till" if has_wiki else "kiosk") / "client.toml"))
         assert stored.verify("anna", PIN + code(5), *kiosk) == "ACCEPT"
         assert stored.verify("dora", PIN + code(2), *kiosk) == "REJECT"  # she is not in its permitted group
-        for unknown in ((), ("--application", "mistyped")):
-            assert stored.answer("verify", "dora", PIN + code(3), *unknown)["reason"] == "UNKNOWN_APPLICATION"
+        check_unknown_applications(stored, "dora", PIN + code(3))
         assert stored.verify("dora", PIN + code(3)) == "ACCEPT"
 
     # Nobody else has a PIN.

@@ -32,8 +32,9 @@ def test_restored_users_use_no_code_twice(seed: int, source: str | None) -> None
     assert source is None or outcome.counts["codes replayed"] > 0
 
 
-def test_the_operator_chooses_if_old_machines_have_written_after_a_restore() -> None:
-    outcome = run_seed(941005320362)
+def test_the_operator_chooses_if_old_machines_have_written_after_a_restore(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(cluster_loss, "WAKES", 1.0)
+    outcome = run_seed(7, nodes=3, severity=0.0, source="archive")
     assert outcome.failure is None, report(outcome)
     assert outcome.counts["incarnations chosen"] > 0
 

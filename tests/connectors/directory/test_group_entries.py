@@ -73,6 +73,7 @@ async def with_openldap(folder):
             await org.operator.set_settings(Settings(lenient_directory=False))
             text = examples.ldap(slapd).partition("[[items]]")[0] + f'[[items]]\nname = "all"\nbase = "{PEOPLE}"'
             connector = Connector(org, folder, openldap.READER_PASSWORD, text)
+            await connector.sync()
             await org.apply(about("Kiosks"))
             await connector.sync()
             yield org, slapd, connector

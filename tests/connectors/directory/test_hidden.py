@@ -214,6 +214,7 @@ async def test_a_user_who_arrives_while_a_group_is_unreadable_may_be_a_member(tm
             text = examples.ldap(slapd) + '[[items]]\nname = "all"\nfilter = "(uid=*)"\npin_mode = true'
             connector = Connector(org, tmp_path, openldap.READER_PASSWORD, text)
             skip = rule('groups = ["staff"]', 'applications = ["vpn"]', 'action = "skip"', name="Two")
+            await connector.sync()
             await org.apply(rule('groups = ["staff"]', 'applications = ["wiki"]', 'action = "deny"') + skip)
             await connector.sync()
             slapd.change(modification(staff, "description", "hidden"))

@@ -183,6 +183,7 @@ async def test_authenticated_users_count_as_nobody_and_status_names_the_group(do
     domain.change(ldif(outer, "group", groupType=DOMAIN_LOCAL, member=everyone))
     async with organization(tmp_path) as org:
         connector = Connector(org, tmp_path, samba.READER_PASSWORD, examples.active_directory(domain))
+        await connector.sync()
         await org.apply(rule('groups = ["Outer"]', 'action = "deny"'))
         await connector.sync()
         assert await connector.members() == {"anna"}

@@ -82,15 +82,17 @@ async def test_a_misspelt_attribute_removes_no_numbers(cluster: Cluster, slapd: 
     slapd.change("".join(entry(f"called{number}", mobile=f"0171 123456{number}") for number in range(6)))
     site = Site(cluster, tmp_path, "misspelt", openldap.READER_PASSWORD)
 
-    async def with_phones(*names: str) -> list[tuple[str, Trouble]]:
+    async def with_phones(*names: str, top: str = "") -> list[tuple[str, Trouble]]:
         text = f"{filtered(ldap(slapd), '(uid=called*)')}[attributes]\nphones = {[*names]}\n"
-        return [(each.who, each.trouble) for each in (await site.sync(site.configured(text))).problems]
+        return [(each.who, each.trouble) for each in (await site.sync(site.configured(text, top))).problems]
 
     assert await with_phones("mobile", "pager", "mobil") == [("mobil", Trouble.NOWHERE)]
     with pytest.raises(DirectoryRefused, match="6 users would lose theirs"):
         await with_phones("mobil")
     assert all(user.person.phone for user in (await site.users()).values())
     assert await with_phones() == []
+    assert all(user.person.phone for user in (await site.users()).values()), "so many removals need an approval"
+    assert await with_phones(top="departures_max = 6") == []
     assert not any(user.person.phone for user in (await site.users()).values())
 
 
