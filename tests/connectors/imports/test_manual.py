@@ -84,7 +84,7 @@ def test_imports_by_command_and_through_a_folder(
         wait_for(lambda: len([*done.glob("*.report.txt"), *failed.glob("*.report.txt")]) == 4, "four reports")
         assert {path.name.partition("-")[2] for path in done.glob("*")} == {
             *("many.csv", "many.csv.report.txt"),
-            *("tokens.txt", "tokens.txt.report.txt"),
+            "tokens.txt.report.txt",  # the file itself is deleted, since it has secrets
         }
         kept, wrong = sorted(failed.glob("*.report.txt"), key=lambda path: path.name.partition("-")[2])
         assert wrong.read_text().startswith("rows: 1, in the cluster: 0, wrong: 1\nline 2: phone: ")
