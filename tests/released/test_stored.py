@@ -259,7 +259,9 @@ async def decisions(stored: StoredCluster, version: int) -> dict[tuple[str, str]
         while (await client.get_status()).command_version < version:  # noqa: ASYNC110 - nothing announces it
             await asyncio.sleep(0.1)
         rules = tomllib.loads((await client.get_rules()).file.decode())["rules"]
-        applications = {"dev", "limited", *(name for each in rules for name in each.get("applications", ()))}
+        of_site = tomllib.loads((await client.get_site()).file.decode())["applications"].keys()
+        applications = {name for each in rules for name in each.get("applications", ())}
+        applications |= {"dev", "limited"} & of_site  # an unknown application is rejected now
         users = [each.user_id for each in (await client.list_users(page_size=1_000)).users]
         found = {}
         for user in users:  # reads that are made together share a log entry

@@ -181,6 +181,7 @@ async def test_active_directory_groups_are_followed_by_their_guids(domain, tmp_p
     async with organization(tmp_path) as org:
         connector = Connector(org, tmp_path, samba.READER_PASSWORD, examples.active_directory(domain))
         domain.change(ldif(f"CN=Kiosks,{STAFF}", "group", sAMAccountName="old", member=f"CN=Anna,{STAFF}"))
+        await connector.sync()
         await org.apply(about("directory:Kiosks"))
         await connector.sync()
         domain.change(renamed(f"CN=Kiosks,{STAFF}", "Terminals"))
@@ -222,6 +223,7 @@ async def test_members_from_another_forest_are_matched_by_their_sids(domain, tmp
             deleted_account = f"{sids[0].rpartition('-')[0]}-99999"
             members = [f"<SID={each}>" for each in (*sids, deleted_account)]
             domain.change(ldif(f"CN=Forest,{STAFF}", "group", groupType="-2147483644", member=members))
+            await connector.sync()
             await org.apply(about("directory:Forest"))
             await first.sync()
             assert "add each domain" in first.status()
