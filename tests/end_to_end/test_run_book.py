@@ -81,6 +81,10 @@ def machines(tmp_path: Path) -> Iterator[Machines]:
         made.serve(1)
         made.run("prepare-operator")
         shutil.copytree(made.node(1), made.safe / "first", ignore=shutil.ignore_patterns("mfa*", "journal", "pid"))
+        (key,) = made.etc(1).glob("operator-*.key")
+        shutil.copy(key, made.safe / "first")
+        profile = made.safe / "first" / "client.toml"
+        profile.write_text(profile.read_text().replace(str(key), key.name))
         made.done |= {"environment"}
         yield made
     finally:
