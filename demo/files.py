@@ -36,7 +36,6 @@ from watchword.profile import load_profile
 ROOT_KEY_FILE = "root.key"
 SAMPLES_FILE = "samples"
 COMPANY = "company"
-PLUGIN = "dev"  # the key of an application, and the name of its secret
 NAME = "localhost"  # of the pages
 CLIENT_NAME = "developer"
 FIRST_NODE = "node-1"

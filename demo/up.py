@@ -40,12 +40,13 @@ from datastore.errors import DatastoreError
 from datastore.files import RealFiles
 from demo.agent import DevelopmentAgent, Preparation
 from demo.calls import WITHOUT_CALLS, has_calls
-from demo.files import COMPANY, PLUGIN, DevelopmentDirectory, open_or_make
+from demo.files import COMPANY, DevelopmentDirectory, open_or_make
 from demo.mail import DevelopmentMail
 from demo.phones import DevelopmentPhones
 from demo.ports import Ports, check_tcp
 from demo.program import WATCHWORD, DevelopmentProgram
 from demo.tour.nodes import KILL, START, NodeSwitches
+from demo.users import PLUGIN
 from tools.nodes.development_layout import LOOPBACK
 from tools.nodes.errors import print_node_error
 from tools.nodes.node_process import load_node, serve

@@ -11,7 +11,6 @@ from typing import Final
 
 import pyotp
 
-from demo.files import PLUGIN
 from watchword.access import AccessContext
 from watchword.client import Client
 from watchword.token_calls import StoredToken
@@ -26,6 +25,7 @@ WITHOUT_MAIL = "max"
 NAMES: Final = (*WITH_APP, UNCONFIRMED, INVITED, WITHOUT_MAIL)
 NEWCOMER: Final = "alex"  # the demo page enrolls this user
 PHONE_USERS: Final = "Phone users"  # a local group; the departments are in the directory
+PLUGIN: Final = "dev"  # the key of an application, and the name of its secret
 SAMPLE_PLUGIN: Final = "Sample SSH"  # what the demo calls its plug-in
 VPN_GROUP: Final = "Remote workers"
 VPN_MEMBER = "lena"

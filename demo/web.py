@@ -41,11 +41,11 @@ from cluster.node.clock import system_wall_ms
 from cluster.state.site.records import SIGNING_KEYS
 from cluster.state.site.upgrades import FIRST_WITH_AGENTS
 from demo import agent
-from demo.files import NAME, PLUGIN, ROOT_KEY_FILE, DevelopmentDirectory
+from demo.files import NAME, ROOT_KEY_FILE, DevelopmentDirectory
 from demo.mail import BOX
 from demo.site import add_missing
 from demo.tour.application import SAMPLES, Sample
-from demo.users import SAMPLE_PLUGIN, VPN_GROUP, VPN_MEMBER, prepare_users
+from demo.users import PLUGIN, SAMPLE_PLUGIN, VPN_GROUP, VPN_MEMBER, prepare_users
 from frontends.site import reading, services
 from tools.nodes.development_layout import LOOPBACK, SIMULATORS
 from tools.output import shown_path

@@ -15,8 +15,8 @@ from typing import Any
 import pytest
 from playwright.sync_api import Browser, BrowserContext, Page
 
-from demo.files import PLUGIN
 from demo.telephones.behavior import NO, NOT_ME, YES
+from demo.users import PLUGIN
 from demo.web import key_digest
 from tests.support.chromium import chromium
 from tests.support.end_to_end.running import Cluster, Process, code, enrol, free_ports, wait_for
