@@ -223,7 +223,7 @@ async def test_members_from_another_forest_are_matched_by_their_sids(domain, tmp
             deleted_account = f"{sids[0].rpartition('-')[0]}-99999"
             members = [f"<SID={each}>" for each in (*sids, deleted_account)]
             domain.change(ldif(f"CN=Forest,{STAFF}", "group", groupType="-2147483644", member=members))
-            await connector.sync()
+            await first.sync()
             await org.apply(about("directory:Forest"))
             await first.sync()
             assert "add each domain" in first.status()
