@@ -141,9 +141,13 @@ class NodeBackups:
         self._folder: tuple[str, Path] | None = None  # as it is written, and with links resolved
         self._look_up: tuple[str, asyncio.Future[Path]] | None = None  # of another folder, until its result is used
         self._hangs = False
+        self._has_lost_table = False  # as when a restore has replaced the node's directory
 
     def has_recovered(self) -> bool:
-        """Says once that a folder that hung has answered, so that the delivery is taken again."""
+        """Says once that the delivery must be taken again: a folder that hung has answered, or the table is gone."""
+        if self._has_lost_table:
+            self._has_lost_table = False
+            return True
         if self._hangs and self._look_up is not None and self._look_up[1].done():
             self._hangs = False
             return True
@@ -209,6 +213,9 @@ class NodeBackups:
             self._problem = _HANGS
             self._asked_s = float("-inf")
         elif time.monotonic() > self._asked_s + ASK_S:
+            if self._table is not None and await asyncio.to_thread(_lacks_table, Path(self._options.node)):
+                self._table = None
+                self._has_lost_table = True
             found = problem_in(await self._node_status(client))
             while found == _NOT_BEGUN and time.monotonic() < self._written_s + RELOAD_S:
                 await asyncio.sleep(0.25)
@@ -248,3 +255,7 @@ class NodeBackups:
                 if isinstance(answer, GetStatusResponse) and answer.node.id == name:
                     return answer
         return None
+
+
+def _lacks_table(configuration: Path) -> bool:
+    return os.path.exists(configuration) and not os.path.lexists(configuration.with_name(SITE_BACKUPS))

@@ -125,6 +125,7 @@ class InsecurePermissions(DatastoreError):
         super().__init__(f"{path} has mode {mode:04o}, wider than {wanted:04o}; run: chmod {wanted:04o} {path}")
 
 
+NO_REGULAR_FILE = "it is not a regular file"
 NO_FILE_OF_OURS = "it does not begin like a Watchword file"
 
 

@@ -30,7 +30,7 @@ from cluster.state.core.codec import Envelope
 from cluster.state.core.command_registry import CommandRegistry
 from cluster.state.core.commands import Barrier, Command, Passkey
 from cluster.state.core.context import Context
-from cluster.state.core.copy_on_write import FrozenPieces, no_pause, sorted_items
+from cluster.state.core.copy_on_write import FrozenPieces, find_changed_keys, no_pause, sorted_items
 from cluster.state.core.errors import DamagedState, NewerCommand, NewerState
 from cluster.state.core.names import KEY, MACHINE, SERVICE, STAFF_USER, client_prefix
 from cluster.state.core.overlay import Overlay
@@ -326,7 +326,7 @@ class State:
         return self.snapshot().records()
 
     def begin_draft(self) -> Transaction:
-        """A transaction on this state that is never committed. A restore builds another state from its writes."""
+        """A transaction on this state that no log entry commits. A restore builds its state from the writes."""
         return Transaction(self._store)
 
     def copy_with_draft(self, draft: Transaction, emptied: Collection[str] = ()) -> "State":
@@ -336,6 +336,16 @@ class State:
         kept = ((table, key, packed) for table, key, packed in stored if (table, key) not in draft.writes)
         written = ((table, key, packed) for (table, key), packed in draft.writes.items() if packed is not None)
         return self.copy(replaced={*changed, *emptied}, records=chain(kept, written))
+
+    def commit_draft(self, draft: Transaction) -> None:
+        """Make the writes of a draft, outside of the log. Only for the state that a recovery is still building."""
+        self._store.commit(draft.writes)
+        if draft.touches_unpacked:
+            self._refresh_caches()
+
+    def list_changed_keys(self, other: "State", table: Table[Any]) -> set[bytes]:
+        """The keys of a table whose records differ in another state, or that only one of the two has."""
+        return find_changed_keys(self.pieces(table), other.pieces(table))
 
     def with_transaction(self, transaction: Transaction) -> "State":
         """The state as it would be after a transaction on this one. It is only for reading, and for further trials."""

@@ -10,7 +10,8 @@ to 4.
 
 - Anna's token returns, and continues after 59, because Ben's was its *successor*. Had both been assigned at the same
   time, they would be *twins*, which count separately, and Anna's would continue after 19.
-- Ben's and Carla's tokens are gone. The records of their secrets get 59 and 4, so a repeated import continues there.
+- Ben's and Carla's tokens are gone. The records of their secrets get 59 and 4, so a repeated import refuses
+  these codes. It also skips the counter's jump, since more may have been used than the later data shows.
 
 If the later data may be forged, the same positions are only claimed, so that the cure gives them back.
 """
@@ -219,13 +220,19 @@ class TokenAdvancer:
             return 0
         return later.progress.claimed - max(later.progress.accepted, token.counter - 1)
 
-    def list_records(self) -> Iterator[tuple[bytes, UsedCodes]]:
+    def list_records(self, jump: int) -> Iterator[tuple[bytes, UsedCodes]]:
         """What must be merged into USED_CODES, so that a token which is added or assigned refuses the later codes."""
         records = [*self._later.records.items()]
         for key, later in self._later.tokens.items():
             if later.progress.accepted > STEP_NONE and not _is_assigned(self._restored, key):
                 record_key = used_codes.list_keys(later.token, VERSION)[0]
                 records.append((record_key, UsedCodes((later.progress.accepted,))))
+            if later.token.type is TokenType.HOTP and self._restored.read_packed(TOKENS, key) is None:
+                # A claim is given back by the cure, and counts only so far beyond the accepted codes.
+                claimed = later.progress.closed + jump
+                if later.progress.accepted > STEP_NONE:
+                    claimed = min(claimed, later.progress.accepted + used_codes.UNPROVEN_CODES_MAX)
+                records.append((used_codes.list_keys(later.token, VERSION)[0], UsedCodes(claimed=claimed)))
         for record_key, record in records:
             if self._is_proven:
                 yield record_key, record
@@ -278,11 +285,11 @@ class TokenAdvancer:
         return keys
 
 
-def merge_later_records(*advancers: TokenAdvancer) -> dict[bytes, UsedCodes]:
-    """The records that the later data adds to USED_CODES, by their keys."""
+def merge_later_records(jump: int, *advancers: TokenAdvancer) -> dict[bytes, UsedCodes]:
+    """The records that the later data adds to USED_CODES, by their keys. Counters skip `jump` further codes."""
     records: dict[bytes, UsedCodes] = {}
     for advancer in advancers:
-        for key, record in advancer.list_records():
+        for key, record in advancer.list_records(jump):
             records[key] = used_codes.merge_records(records.get(key, record), record)
     return records
 

@@ -134,6 +134,7 @@ class InvalidationReport:
     """A report for the operator of what the restore has invalidated. Lists are in the order of the tables' keys."""
 
     counter_jump: int = 0  # of each HOTP token, beyond its last proven counter
+    skipped_max: int = 0  # the most codes that one of them skips, including those of earlier recoveries
     jumped: list[tuple[str, str]] = field(default_factory=list)  # HOTP: user id, token id
     shut: list[tuple[str, str]] = field(default_factory=list)  # TOTP, disabled until enrolled again: user id, token id
     held_back: list[str] = field(default_factory=list)  # tokens that unproven data would have moved too far
@@ -216,7 +217,7 @@ class _StateConverter:
         self._window_steps = state.settings.totp_window_steps
 
         # The records that are collected.
-        self._used_codes = merge_later_records(self._proven, self._unproven)
+        self._used_codes = merge_later_records(self.closed.counter_jump, self._proven, self._unproven)
         self._deleted_later = later.deleted | (later.unproven.deleted if later.unproven else set())
         self._former_members: dict[bytes, FormerMember] = {}
         self._request_counts: Counter[bytes] = Counter()
@@ -437,7 +438,10 @@ class _StateConverter:
         counter = max(token.counter + self.closed.counter_jump, reached + self._unproven_jump)
         counter = min(counter, COUNTER_MAX + 1)
         base = claimed if reached == claimed.counter else token
-        return replace(base, counter=counter, closed=base.closed + counter - base.counter)
+        skipped = base.closed + counter - base.counter
+        if token.user_id:
+            self.closed.skipped_max = max(self.closed.skipped_max, skipped)
+        return replace(base, counter=counter, closed=skipped)
 
     def _limit_claim(self, key: bytes, claimed: int, limit: int) -> int:
         """Return the claimed position, up to `limit`. A token that is held back is named in the report."""

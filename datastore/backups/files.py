@@ -12,7 +12,7 @@ from functools import partial
 from pathlib import Path
 
 from datastore.backups.reading_again import note_stale, retry_if_removed
-from datastore.errors import Damaged, DatastoreError, InsecurePermissions, NotFound, StorageFailed
+from datastore.errors import NO_REGULAR_FILE, Damaged, DatastoreError, InsecurePermissions, NotFound, StorageFailed
 from datastore.files import FILE_MODE, FileVersion, RealFile, RealFiles, file_version_of
 from datastore.folder_owner import call_as_folder_owner, call_in_folder
 
@@ -80,7 +80,7 @@ class BackupFiles(RealFiles):
             file.close()
             raise
         file.close()
-        raise Damaged(path, 0, "it is not a regular file")
+        raise Damaged(path, 0, NO_REGULAR_FILE)
 
     def _is_named(self, path: str) -> bool:
         return self._named is not None and Path(path) == self._named

@@ -7,7 +7,14 @@ from typing import TYPE_CHECKING, Annotated
 import typer
 
 from tools.output import ExitCode
-from tools.restore.commands import COUNTER_JUMP, CounterJumpOption
+from tools.restore.commands import (
+    COUNTER_JUMP,
+    CounterJumpOption,
+    KeepRevocationsOption,
+    OnlyThisSourceOption,
+    OperatorOption,
+    UndoRevocationsOption,
+)
 from tools.session import Session, command
 from watchword.errors import InvalidArgument
 
@@ -48,8 +55,12 @@ async def _run_on_node(
 async def failover(
     session: Session,
     directory: DirectoryOption = None,
-    yes: Annotated[bool, typer.Option("--yes", help="Do not ask for a confirmation.")] = False,
+    yes: Annotated[bool, typer.Option("--yes", help="Do not ask, and keep the later revocations.")] = False,
     counter_jump: CounterJumpOption = COUNTER_JUMP,
+    only_this_source: OnlyThisSourceOption = False,
+    undone_callers: UndoRevocationsOption = None,
+    keep_revocations: KeepRevocationsOption = False,
+    operator: OperatorOption = None,
     lift: Annotated[
         bool, typer.Option("--lift", help="Instead, let this fenced node serve again, although a failover replaced it.")
     ] = False,
@@ -60,20 +71,25 @@ async def failover(
     services. Codes that may have been used stay closed, as after a restore. The old nodes are fenced as soon as they
     can be reached: they stop serving until `watchword rejoin`. A failover on a fenced node undoes a mistaken one.
 
-    If all nodes were reverted to snapshots, a failover keeps their present state. It then lists the revocations that
-    only the backup folder has, and offers to repeat them; --yes repeats them without asking.
+    It first continues with the later entries in the backup folder. If all nodes were reverted to snapshots, it keeps
+    their present state instead. In both cases, the revocations that the folder shows stay in force.
 
-    Exit codes: 1 if you did not confirm; 2 if the node in NODE_DIR is running.
+    Exit codes: 1 if you did not confirm, or if many revocations need an answer; 2 if the node in NODE_DIR is running.
 
-    With --json: what `watchword restore` answers, and "kept", the directory of the old files; after a revert
-    also "revocations", as for `watchword rejoin`; with --lift {"lifted"}
+    With --json: what `watchword restore` answers, and "kept", the directory of the old files; with --lift {"lifted"}
     """
+    from cluster.node.restore.revocations.choice import parse_answer
     from tools.failover import taking_over
+
+    if operator is not None and directory is None:
+        raise InvalidArgument("--operator needs --dir", field="operator", advice="root gets a new profile by itself")
+    answer = parse_answer(undone_callers or (), keeps_all=keep_revocations or (yes and not undone_callers))
+    options = taking_over.FailoverOptions(counter_jump, only_this_source, answer, operator)
 
     async def work(place: "LocalNode") -> ExitCode:
         if lift:
             return taking_over.lift_fence(place, session, yes=yes)
-        return await taking_over.fail_over(place, session, counter_jump=counter_jump, yes=yes)
+        return await taking_over.fail_over(place, session, options, yes=yes)
 
     return await _run_on_node(directory, session, work)
 

@@ -7,6 +7,7 @@ Searches go on reading the audit trail in that directory.
 
 import contextlib
 import re
+import tomllib
 from collections.abc import Iterator
 from dataclasses import dataclass
 from pathlib import Path
@@ -24,6 +25,7 @@ from cluster.node.events.earlier_trails import KEPT_PREFIX, kept_name
 from cluster.node.events.trail import DIRECTORY as EVENTS
 from cluster.node.key_ring import load_keks
 from cluster.node.restore.checks import check_not_trial
+from cluster.node.restore.restored_node import PROFILE_FILE
 from cluster.node.restore.source import recover_from_node
 from cluster.node.restore.state_copy import RecoveredState
 from cluster.state.core.names import ALL_ADDRESSES
@@ -111,10 +113,24 @@ class LocalNode:
                     files.replace(str(directory / name), str(kept / name))
             files.sync_directory(str(kept))
             files.sync_directory(str(directory))
+        self._place_profile(kept)
         if self.host is not None and self.host.profile.with_name("root.pem").exists():
             replace_file(self.host.outdated_mark, b"")  # its certificate has ended with the old node
         recovery.take_places(files, self.node, aside_suffix(system_wall_ms()))
         return kept
+
+    def _place_profile(self, kept: Path) -> None:
+        """Put an operator's new profile in place, if the new files have one. The former one is kept."""
+        if not (self.new_files / PROFILE_FILE).exists():
+            return
+        files = RealFiles()
+        profile = tomllib.loads((self.new_files / PROFILE_FILE).read_text())
+        for name in (profile["certificate_file"], profile["key_file"], PROFILE_FILE):
+            if (self.new_files / name).exists():
+                if (self.node.directory / name).exists():
+                    files.replace(str(self.node.directory / name), str(kept / name))
+                files.replace(str(self.new_files / name), str(self.node.directory / name))
+        files.sync_directory(str(self.node.directory))
 
     async def check_names(self) -> None:
         """Raises AddressError unless DNS or the node's memory has the names that its start needs."""

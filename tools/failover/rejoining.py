@@ -16,12 +16,8 @@ from cluster.node import bootstrap, fence_files
 from cluster.node.backup.file_check import check_backup
 from cluster.node.clock import system_wall_ms
 from cluster.node.errors import NodeError
-from cluster.node.restore.archive_source import ARCHIVE
 from cluster.node.restore.state_copy import RecoveredState
 from cluster.state.apply import State
-from cluster.state.core.store import SINGLE
-from cluster.state.members.foreign_entries import foreign_entry
-from cluster.state.members.records import FAILOVER
 from datastore.backups.files import BackupFiles
 from datastore.errors import DatastoreError
 from datastore.keys import key_text, parse_kek
@@ -30,7 +26,6 @@ from datastore.recipients import OpeningKeys, new_recovery_key, recipient_text
 from tools.backup import creation
 from tools.backup.incoming_backup import resolve_backup_target
 from tools.failover import repeating
-from tools.failover.folder_history import read_folder_history
 from tools.failover.local_node import LocalNode
 from tools.install import starting
 from tools.nodes import joining
@@ -111,8 +106,6 @@ def _read_old_side(place: LocalNode, kept: Path | None, output: Output) -> Recov
 
 def _describe_limits(old: RecoveredState) -> list[str]:
     skipped = [f"Skipped: {problem}" for problem in old.passed_over]
-    if old.kind == ARCHIVE:
-        return [*skipped, f"The folder's history ends at {moment(old.state.position.stamp_ms)}."]
     return [
         *skipped,
         f"This node's old data ends at {moment(old.state.position.stamp_ms)}.",
@@ -183,26 +176,15 @@ async def _compare_and_answer(
 async def offer_revocations(
     place: LocalNode, session: Session, recovered: RecoveredState, kept: Path, *, repeat: bool
 ) -> tuple[dict[str, Any], list[str]]:
-    """List what only the old side has, and repeat it if that is wanted. Returns the result as JSON and as lines.
-
-    If a failover on this machine has kept the state of reverted nodes, the old side is the backup folder.
-    """
+    """List what only the old side has, and repeat it if that is wanted. Returns the result as JSON and as lines."""
     output = session.output
     old = recovered.state
-    parted_ms = None
     async with starting.client_of(place.host) if place.host else _connect_to_new_cluster(place, session) as client:
         await client.get_statuses(timeout_s=3)
         new = await _fetch_state(client)
         if new.identity.incarnation_id == old.identity.incarnation_id:
             raise FailedPrecondition("this node belongs to the cluster that answers", advice="see `watchword status`")
-        foreign = foreign_entry(old)
-        failover = new.read(FAILOVER, SINGLE)
-        if foreign and failover and failover.first.name == place.node.options.name:
-            recovered = read_folder_history(place, recovered, foreign)
-            parted_ms = foreign.parted_ms
-            old = recovered.state
-            output.note(f"The old side is the history in {place.node.backups}, which parted at {moment(parted_ms)}.")
-        revocations = list_differences(old, new, system_wall_ms(), parted_ms)
+        revocations = list_differences(old, new, system_wall_ms())
         with hand_over_on_exit(kept):
             files = [_save_old_file(revocation, kept) for revocation in revocations]
         if not output.as_json:

@@ -5,26 +5,22 @@ import os
 import shutil
 from collections.abc import Iterator
 from dataclasses import replace
-from pathlib import Path
-from typing import Any, Final
+from typing import Any, Final, NamedTuple
 
 from agent.machine.host import NODE
 from agent.machine.service import start_command
 from cluster.node import fence_files
 from cluster.node.clock import system_wall_ms
-from cluster.node.errors import NodeError
 from cluster.node.fence_rules import plan_takeover
 from cluster.node.restore.plan import RestorePlan
-from cluster.node.restore.restored_node import restore
+from cluster.node.restore.restored_node import PROFILE_FILE, restore
+from cluster.node.restore.revocations.choice import Answer
 from cluster.node.restore.state_copy import RecoveredState
 from cluster.state.members import reads as member_reads
-from cluster.state.members.foreign_entries import foreign_entry
 from cluster.state.members.records import FAILOVER
 from cluster.state.restored_state import Options
-from datastore.errors import DatastoreError
 from datastore.files import RealFiles
 from datastore.recipients import OpeningKeys
-from tools.failover import rejoining
 from tools.failover.folder_history import describe_later_data
 from tools.failover.local_node import LocalNode
 from tools.output import ExitCode, Output, command_line
@@ -36,7 +32,7 @@ from tools.restore.request import RestoreRequest
 from tools.restore.restore_keys import RestoreKeys
 from tools.restore.restore_run import newest_incarnation_seen_by_clients
 from tools.restore.result_document import build_restore_document
-from tools.restore.steps import check_result
+from tools.restore.steps import check_result, choose_operator
 from tools.session import Session
 from tools.times import duration, moment
 from watchword.client import Client
@@ -46,7 +42,16 @@ from watchword.v1.cluster_pb2 import GetStatusResponse
 ASK_S: Final = 3.0
 
 
-async def fail_over(place: LocalNode, session: Session, *, counter_jump: int, yes: bool) -> ExitCode:
+class FailoverOptions(NamedTuple):
+    """The command's options, which mean the same as for a restore."""
+
+    counter_jump: int
+    only_this_source: bool
+    answer: Answer
+    operator: str | None
+
+
+async def fail_over(place: LocalNode, session: Session, options: FailoverOptions, *, yes: bool) -> ExitCode:
     output = session.output
     document: dict[str, Any] = {}
     prepared = None
@@ -60,7 +65,7 @@ async def fail_over(place: LocalNode, session: Session, *, counter_jump: int, ye
         place.stop()
         try:
             place.check_ports()
-            prepared = _prepare(place, output)
+            prepared, options = _prepare(place, options, output)
             for line in (*describe_later_data(prepared), *_describe_consequences(place, prepared.recovered, others)):
                 output.note(line)
             for warning in prepared.warnings:
@@ -76,49 +81,32 @@ async def fail_over(place: LocalNode, session: Session, *, counter_jump: int, ye
             return ExitCode.REJECTED
     with place.lock_directory():
         if prepared is not None:
-            document = _write_new_files(place, session, prepared, others, counter_jump)
+            document = _write_new_files(place, session, prepared, others, options)
         kept = place.replace_files()
     await place.start()
     document |= {"kept": str(kept), "config": str(place.node.path)}
     print_result(_describe_result(place, document), [*_list_facts(document)], output)
-    own = None if prepared is None else prepared.recovered
-    offered, lines = await _offer_revocations(place, session, own, kept, repeat=yes)
-    if lines:
-        lines.append("")
-    output.answer(document | offered, *lines)
-    tasks = _list_tasks(place, document, has_other_history=_has_other_history(place, own, kept))
-    print_tasks(document.get("warnings", ()), [*tasks], output)
+    output.answer(document)
+    print_tasks(document.get("warnings", ()), [*_list_tasks(place, document)], output)
     return ExitCode.OK
 
 
-def _prepare(place: LocalNode, output: Output) -> PreparedRestore:
-    """Read the node's state, and learn what happened later as a restore from this node would."""
+def _prepare(place: LocalNode, options: FailoverOptions, output: Output) -> tuple[PreparedRestore, FailoverOptions]:
+    """Read the node's state, and go on from it as a restore would. The returned options name who gets a profile."""
     directory = place.node.directory
-    keys = RestoreKeys(OpeningKeys(tuple(place.load_keys())))
-    request = RestoreRequest(directory, keys, node_directory=directory, node_folder=place.node.backups)
-    return prepare_failover(request, place.read_state(), output, system_wall_ms())
-
-
-async def _offer_revocations(
-    place: LocalNode, session: Session, own: RecoveredState | None, kept: Path, *, repeat: bool
-) -> tuple[dict[str, Any], list[str]]:
-    """Offer the revocations in the backup folder's other history, if any. The failover stands even if this fails."""
-    try:
-        if place.host is None or not _has_other_history(place, own, kept):
-            return {}, []
-        return await rejoining.offer_revocations(place, session, own or place.read_state(kept), kept, repeat=repeat)
-    except (NodeError, DatastoreError, WatchwordError) as error:
-        again = "To try again, run: watchword rejoin --compare"
-        session.output.note(f"warning: the old side's revocations can't be listed ({error}). {again}")
-        return {}, []
-
-
-def _has_other_history(place: LocalNode, own: RecoveredState | None, kept: Path) -> bool:
-    """Whether the backup folder has another history. If the old files can't be read, comparing will say so."""
-    try:
-        return foreign_entry((own or place.read_state(kept)).state) is not None
-    except (NodeError, DatastoreError):
-        return True
+    request = RestoreRequest(
+        directory,
+        RestoreKeys(OpeningKeys(tuple(place.load_keys()))),
+        node_directory=directory,
+        node_folder=place.node.backups,
+        is_only_source=options.only_this_source,
+        answer=options.answer,
+    )
+    prepared = prepare_failover(request, place.read_state(), output, system_wall_ms())
+    if place.host is not None:
+        return prepared, options
+    operator, warnings = choose_operator(options.operator, prepared)
+    return replace(prepared, warnings=(*prepared.warnings, *warnings)), options._replace(operator=operator)
 
 
 def _restart_node(place: LocalNode) -> None:
@@ -181,7 +169,11 @@ def _describe_consequences(
 
 
 def _write_new_files(
-    place: LocalNode, session: Session, prepared: PreparedRestore, others: list[GetStatusResponse], counter_jump: int
+    place: LocalNode,
+    session: Session,
+    prepared: PreparedRestore,
+    others: list[GetStatusResponse],
+    options: FailoverOptions,
 ) -> dict[str, Any]:
     recovered = prepared.recovered
     fence = fence_files.read_fence(place.node.directory)
@@ -204,12 +196,15 @@ def _write_new_files(
         kek=next((each for each in keks if each.id == kek_id), keks[0]),
         kek_spec=place.node.kek,
         incarnation=planned.incarnation,
-        options=Options(counter_jump, failover=True, further_peers=planned.further_peers),
+        operator=options.operator,
+        options=Options(options.counter_jump, failover=True, further_peers=planned.further_peers),
     )
     shutil.rmtree(place.new_files, ignore_errors=True)
     restoration = restore(RealFiles(), recovered, plan, os.urandom, now_ms)
     place.mark_complete(recovered.identity)
-    document = build_restore_document(recovered, plan, restoration, now_ms, prepared.later.ends)
+    document = build_restore_document(recovered, plan, restoration, now_ms, prepared.later.ends, prepared.choice)
+    if plan.operator is not None:
+        document["profile"] = str(place.node.directory / PROFILE_FILE)
     return document | {"warnings": [*prepared.warnings, *check_result(prepared, plan, restoration)]}
 
 
@@ -223,19 +218,16 @@ def _describe_result(place: LocalNode, document: dict[str, Any]) -> str:
 def _list_facts(document: dict[str, Any]) -> Iterator[str]:
     if "incarnation" in document:
         yield from statements.describe_data(document)
+    if document.get("profile"):
+        yield f"A new profile is {document['profile']}."
     yield f"The old files are kept in {document['kept']}. Searches read the earlier audit trail there."
 
 
-def _list_tasks(place: LocalNode, document: dict[str, Any], *, has_other_history: bool) -> Iterator[Task]:
+def _list_tasks(place: LocalNode, document: dict[str, Any]) -> Iterator[Task]:
     if place.host is None:
         start = start_command(place.node.kek) or command_line("serve", "--config", str(place.node.path))
         yield Task("Start the node:", commands=[start])
-    if place.host is None and has_other_history:
-        yield Task(
-            "Repeat the revocations that only the backup folder has:",
-            commands=[f"watchword rejoin --compare --dir {place.node.directory}"],
-        )
-    if document.get("undone") and not has_other_history:  # those of another history were offered
+    if document.get("undone") or document.get("undone_revocations"):
         yield from statements.list_change_tasks(document)
     yield from _list_joining_tasks(place)
     if "incarnation" in document:

@@ -48,6 +48,9 @@ class RestoreArguments:
     own_key: bool = False
     dry_run: bool = False
     in_container: bool = False
+    only_this_source: bool = False
+    undone_callers: tuple[str, ...] = ()
+    keep_revocations: bool = False
 
     @property
     def is_packaged(self) -> bool:

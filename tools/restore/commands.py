@@ -158,7 +158,7 @@ PeerOption = Annotated[
 OperatorOption = Annotated[
     str | None,
     typer.Option(
-        help="Write a profile with a new certificate for this existing operator to NODE_DIR.",
+        help="Write a profile with a new certificate for this operator to NODE_DIR, even if it was revoked later.",
         metavar="NAME",
         show_default=False,
     ),
@@ -199,11 +199,31 @@ RecoveryKeyFilesOption = Annotated[
     ),
 ]
 
+OnlyThisSourceOption = Annotated[
+    bool,
+    typer.Option("--only-this-source", help="Go back to this data, even if another place has later changes."),
+]
+UndoRevocationsOption = Annotated[
+    list[str] | None,
+    typer.Option(
+        "--undo-revocations-by",
+        help="Undo the later revocations of this caller, such as hr, key/hr, person/anna, unknown or all. May be"
+        " repeated.",
+        metavar="CALLER",
+        show_default=False,
+    ),
+]
+KeepRevocationsOption = Annotated[
+    bool,
+    typer.Option("--keep-revocations", help="Keep all later revocations in force without asking, however many."),
+]
+
 
 OPTION_GROUPS = {
     "Kind of restore": "--dry-run --trial --allow --after-break-in --although-running",
     "Keys": "--kit --own-key --kek --recovery-key --write-kek",
-    "Data to restore": "--at --index --from-incarnation --stored-before --recovery-key-files",
+    "Data to restore": "--at --index --only-this-source --from-incarnation --stored-before --recovery-key-files",
+    "Later revocations": "--undo-revocations-by --keep-revocations",
     "Protection against reused codes": "--counter-jump --accept-earlier-clock --unsafe-keep-one-time-codes",
     "New node": "--dir --name --address --peer-address --metrics-address --host --location --operator --incarnation",
 }
@@ -247,17 +267,20 @@ def restore(
     stored_before: StoredBeforeOption = None,
     from_incarnation: FromIncarnationOption = "",
     recovery_key_files: RecoveryKeyFilesOption = None,
+    only_this_source: OnlyThisSourceOption = False,
+    undone_callers: UndoRevocationsOption = None,
+    keep_revocations: KeepRevocationsOption = False,
 ) -> int:
     """Restore the cluster from a backup, as its first node.
 
     Begin with --dry-run, before you stop anything. It reads and checks the same data, and changes nothing.
 
     With --kit, or in a container, it also starts the node and all services. With --dir, you start the node yourself.
-    docs/restore.md has the steps, and docs/backup-reference.md the details.
+    Later revocations stay in force. docs/restore.md has the steps, and docs/backup-reference.md the details.
 
-    Exit codes: 1 if the source is incomplete or damaged, or if the old site is running; 2 for a usage error; 3 for a
-    wrong key; 4 if the source is from a newer release. In these cases, no node is created. A rehearsal also exits with
-    1 if one of its checks fails.
+    Exit codes: 1 if the source is incomplete or damaged, if another place has later changes, if many revocations need
+    an answer, or if the old site is running; 2 for a usage error; 3 for a wrong key; 4 if the source is from a newer
+    release. In these cases, no node is created. A rehearsal also exits with 1 if one of its checks fails.
 
     With --json: an object that docs/backup-reference.md describes
 
@@ -294,5 +317,8 @@ def restore(
         kit=kit,
         own_key=own_key,
         dry_run=dry_run,
+        only_this_source=only_this_source,
+        undone_callers=tuple(undone_callers or ()),
+        keep_revocations=keep_revocations,
     )
     return restore_command(session, asked)

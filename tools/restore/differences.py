@@ -4,12 +4,14 @@ A table or a field counts unless it is declared irrelevant here, so a new one is
 Only the values of settings are shown: others may be secrets or phone numbers.
 """
 
-from collections.abc import Iterator, Mapping
+from collections import defaultdict
+from collections.abc import Iterable, Iterator, Mapping
 from typing import Any, Final, NamedTuple
 
 from msgspec import Struct
 from msgspec.structs import asdict
 
+from cluster.node.restore.revocations import model
 from cluster.state.app.records import APP_DEVICES
 from cluster.state.apply import State
 from cluster.state.clients.records import ROLES
@@ -105,6 +107,21 @@ _EXPLAINED: Final[Mapping[str, str]] = {
     "secret_changed": "site_secrets.parts",
     "rules_changed": "rule_lists. rule_lists.file rule_lists.rules",
 }
+# What else a recovery writes when it repeats a revocation of each kind, and the kinds that this list has for it.
+_REPEATED_WITH: Final[Mapping[str, str]] = {
+    "user_deleted": "former_ties. permanent_ids.",
+    "user_forgotten": "user_deleted former_users. former_accounts. deleted_users.",
+    "user_disabled": "users.disabled_by_import people.overrides people.left_ms",
+    "user_enrolled": "users.had_token",
+    "group_joined": "people.group people.further_groups former_ties. former_ties.groups",
+    "group_left": "people.group people.further_groups former_ties. former_ties.groups",
+    "directory_groups_changed": "memberships. memberships.value",
+    "pin_changed": "pins. pins.current pins.must_change",
+    "phone_lost": "phone_changed users.had_token",
+    "token_deleted": "token_disabled token_unassigned",
+    "role_removed": "scope_limited",
+    "client_revoked": "roles.",
+}
 # The kinds of revocations whose subject is a user, and a token.
 _KINDS_OF_USERS: Final = frozenset(
     {
@@ -181,6 +198,7 @@ class UndoneChange(NamedTuple):
     """A change that a restore undoes. `user` is empty unless it concerns one user.
 
     Undoing an addition takes only a new user or device away. Undoing any other change may give access back.
+    `places` are the differing fields of a record, as TABLE.FIELD.
     """
 
     kind: str
@@ -188,6 +206,26 @@ class UndoneChange(NamedTuple):
     text: str
     user: str = ""
     is_addition: bool = False
+    places: tuple[str, ...] = ()
+
+
+class RevocationIndex:
+    """Tells which of the listed changes are these later revocations, and whose they are."""
+
+    def __init__(self, revocations: Iterable[model.Revocation]) -> None:
+        self._callers = defaultdict[tuple[str, str], set[str]](set)
+        for revocation in revocations:
+            kind = revocation.kind.value
+            subject = "permitted_groups" if kind == "groups_changed" else revocation.subject
+            for place in (kind, *_EXPLAINED.get(kind, "").split(), *_REPEATED_WITH.get(kind, "").split()):
+                self._callers[subject, place].add(revocation.caller)
+
+    def list_callers(self, change: UndoneChange) -> list[str]:
+        """The callers of the revocations that make up the whole change; none if it has any other part."""
+        found = [self._callers.get((change.subject, place), set()) for place in change.places or (change.kind,)]
+        if not all(found) and change.kind in _KINDS_OF_TOKENS:  # it may have gone with its user
+            found = [self._callers.get((change.user, "user_deleted"), set())]
+        return sorted(set().union(*found)) if all(found) else []
 
 
 def list_undone(end: State, restored: State, began: State | None, now_ms: int, parted: int) -> list[UndoneChange]:
@@ -214,7 +252,9 @@ def _describe_change(difference: Revocation, new: State) -> UndoneChange:
         user = difference.subject
     elif difference.kind in _KINDS_OF_TOKENS and (token := new.read(TOKENS, key)):
         user = token.user_id
-    return UndoneChange(difference.kind, difference.subject, difference.text, user, difference.is_addition)
+    return UndoneChange(
+        difference.kind, difference.subject, difference.text, user, difference.is_addition, difference.places
+    )
 
 
 def _describe_record(pair: _RecordPair, subject: str, fields: list[str]) -> Revocation:
@@ -223,7 +263,9 @@ def _describe_record(pair: _RecordPair, subject: str, fields: list[str]) -> Revo
         user = pair.either.user_id
     is_addition = pair.table in (USERS, TOKENS) and pair.new is None
     text = _describe_difference(pair, subject, fields)
-    return Revocation("record_differs", subject or pair.table.name, text, user=user, is_addition=is_addition)
+    places = tuple(f"{pair.table.name}.{field}" for field in fields)
+    subject = subject or pair.table.name
+    return Revocation("record_differs", subject, text, user=user, is_addition=is_addition, places=places)
 
 
 def _find_unequal_records(old: State, new: State) -> Iterator[_RecordPair]:

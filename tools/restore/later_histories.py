@@ -1,9 +1,9 @@
 """Gathers what happened after the recovery point, in every history of the cluster that this machine can reach.
 
 The invariant: a history that goes on after the recovery point is either *read* or *counted*. If it is read, the new
-incarnation refuses its used codes, and the report lists its changes. If it can't be read, counter-based tokens jump
-once more for it. In both cases, the new incarnation gets a higher number, and nothing that is found here stops the
-restore, except a date in the source that is ahead of this machine's clock.
+incarnation refuses its used codes and keeps its revocations, and the report lists its other changes. If it can't be
+read, counter-based tokens jump once more for it. In both cases, the new incarnation gets a higher number.
+`preparation` decides whether a finding stops the restore. Without a target, the source is first continued.
 
 For example, a user is disabled on Wednesday. On Friday the site is restored to Monday, runs for an hour, and is then
 restored to Tuesday:
@@ -27,10 +27,15 @@ from typing import Final, NamedTuple
 
 from cluster.node.backup.backup_directory import CLOCK_DIFFERENCE_MS_MAX
 from cluster.node.backup.log_positions import LogPoint
+from cluster.node.errors import DataRefusedError
 from cluster.node.progress import OnProgress
 from cluster.node.restore.archive_source import ARCHIVE
 from cluster.node.restore.history_replay import HistoryFiles, HistoryReplay, ReadProblem, group_by_history
 from cluster.node.restore.retired_keys import SiteKeys
+from cluster.node.restore.revocations.ledger import RevocationLedger
+from cluster.node.restore.revocations.matching import UserMatcher
+from cluster.node.restore.revocations.model import Revocation
+from cluster.node.restore.source import BACKUP
 from cluster.node.restore.state_copy import RecoveredState, StateCopy
 from cluster.node.storage.replay import EVERYTHING
 from cluster.state.apply import State
@@ -46,6 +51,7 @@ from datastore.header import header_of, incarnation_name
 from datastore.recipients import OpeningKeys
 from tools.output import Output
 from tools.progress import Progress
+from tools.restore.continuation import Continuation, continue_source, has_same_secret, make_damage_error
 from tools.restore.differences import UndoneChange, list_undone
 from tools.restore.history_finder import HistoryFinder
 from tools.restore.request import OpenedSource, RestoreRequest
@@ -71,6 +77,7 @@ class HistoryEnd:
     folder: Path | None
     addresses: list[str]
     is_rekeyed: bool
+    revocations: list[Revocation] = field(default_factory=list)
 
 
 @dataclass(slots=True)
@@ -81,6 +88,8 @@ class LaterFindings:
     keys: SiteKeys = field(default_factory=SiteKeys)
     warnings: list[str] = field(default_factory=list)
     better_sources: list[str] = field(default_factory=list)  # they are among the warnings too
+    places_with_changes: list[Path] = field(default_factory=list)  # other than the source, and only proven changes
+    damage: DataRefusedError | None = None  # why the source was not continued to the end of its history
 
 
 class _OtherIncarnation(NamedTuple):
@@ -99,11 +108,18 @@ def gather_later_findings(
     while True:
         with Progress("later data") as progress:
             scan = _LaterHistoryScan(request, source, recovered, finder, progress.part)
+            continuation = scan.continue_source()
+            if continuation.recovered is not recovered:
+                recovered = continuation.recovered
+                scan = _LaterHistoryScan(request, source, recovered, finder, progress.part)
+                scan.named_folders += [*former_folders(recovered.state), *reported_folders(recovered.state)]
             scan.read_later_histories()
         # The later data may say that the share has moved. The histories then go on there, so they are read again.
         has_found_more = finder.search_folders(scan.named_folders)
         if not has_found_more:
-            return scan.conclude()
+            recovered, findings = scan.conclude()
+            findings.damage = make_damage_error(continuation) if continuation.damage else None
+            return recovered, findings
 
 
 class _LaterHistoryScan:
@@ -128,11 +144,31 @@ class _LaterHistoryScan:
         self._now_ms = source.choice.now_ms or 0
         self._foreign_entry = foreign_entry(recovered.state)
         self._histories = self._group_histories()
+        self._matcher = UserMatcher(recovered.state)
         self._findings = LaterFindings()
         self._proven_use = LaterTokenUse()
         self._unproven_use = LaterTokenUse()
         self._problems: list[ReadProblem] = []
         self._other_incarnations: list[_OtherIncarnation] = []
+
+    def continue_source(self) -> Continuation:
+        """Go on with the later entries of the source's own history, unless two histories both continue it."""
+        recovered = self._recovered
+        own = [parts for parts in self._select_later_histories() if self._is_restored_history(parts)]
+        may_continue = self._request.wants_latest and recovered.kind != BACKUP
+        if not may_continue or len(own) != 1 or not self._list_later_places(own[0]):
+            return Continuation(recovered)
+        replay = self._new_replay(own[0], self._keys_with_proof)
+        replay.may_skip_to = lambda _place: True
+        return continue_source(recovered, replay)
+
+    @property
+    def _keys_with_proof(self) -> OpeningKeys:
+        """The keys whose files have at least the proof of the restored state."""
+        keys = self._finder.keys
+        file = self._recovered.file
+        opened = keys.opened_by_recovery_key | self._source.keys.opened_by_recovery_key
+        return keys if {file, str(self._source.path / file)} & opened else OpeningKeys(keys.keks)
 
     def read_later_histories(self) -> None:
         for parts in self._select_later_histories():
@@ -196,6 +232,11 @@ class _LaterHistoryScan:
         known_numbers = {part.history.counter for part in self._finder.found if part.history.prefix}
         return history.counter != self._own.incarnation_counter and history.counter not in known_numbers
 
+    def _list_later_places(self, parts: HistoryParts) -> list[Path]:
+        """The other places that have later data of this history, the one with the most first."""
+        later = [part for part in parts if part.place != self._source.path and self._is_later([part])]
+        return [part.place for part in sorted(later, key=lambda part: (-part.last_index, part.is_node))]
+
     def _is_restored_history(self, parts: HistoryParts) -> bool:
         """Whether the recovery point can lie in this history."""
         if any(map(self._has_foreign_entry, parts)):
@@ -232,9 +273,7 @@ class _LaterHistoryScan:
         if located is None:
             return None
         incarnation, index = located
-        keys = self._finder.keys
-        if self._recovered.file not in keys.opened_by_recovery_key:
-            keys = OpeningKeys(keys.keks)  # a forged fork would hide changes, so it needs the restored data's proof
+        keys = self._keys_with_proof  # a forged fork would hide changes
 
         candidates = [parts]
         if incarnation != parts[0].history.incarnation:
@@ -269,14 +308,16 @@ class _LaterHistoryScan:
 
     def _replay_to_end(self, replay: HistoryReplay, fork: StateCopy | None, *, is_proven: bool) -> None:
         use = self._proven_use if is_proven else self._unproven_use
+        ledger = RevocationLedger(self._matcher, self._now_ms)
 
-        def on_load(state: State) -> None:
+        def on_load(state: State, *, is_fork: bool = False) -> None:
             use.follow(state, self._recovered.state)
+            ledger.follow(state, is_fork=is_fork)
 
         start = None
         if fork is not None and fork.identity.name == replay.parts[0].history.incarnation:
             start = replace(fork, state=fork.state.copy())
-            on_load(start.state)
+            on_load(start.state, is_fork=True)
         last = replay.replay_to_end(start, on_load)
         if last is None:
             return
@@ -289,39 +330,72 @@ class _LaterHistoryScan:
         # This date can stop the restore, so it counts only if the source itself has later data.
         if any(part.place == self._source.path and self._is_later([part]) for part in replay.parts):
             use.stamp_ms = max(use.stamp_ms, stamp_ms)
-        self._note_end(replay.parts, fork, last.state, stamp_ms, is_proven=is_proven)
+        self._note_end(replay.parts, fork, last.state, stamp_ms, ledger, is_proven=is_proven)
 
     # Step 3: compare its last state with the restored one
 
     def _note_end(
-        self, parts: HistoryParts, fork: StateCopy | None, last: State, stamp_ms: int, *, is_proven: bool
+        self,
+        parts: HistoryParts,
+        fork: StateCopy | None,
+        last: State,
+        stamp_ms: int,
+        ledger: RevocationLedger,
+        *,
+        is_proven: bool,
     ) -> None:
         self._findings.keys.note_state(last)
         if self._request.is_after_break_in:
             self._proven_use.exposed |= mark_secrets(last)
+        number = parts[0].history.counter
+        has_proof = is_proven or self._has_same_proof(last)
+        parted_ms = self._find_parted_ms(parts, fork)
+        revocations = ledger.conclude(last, fork and fork.state, parted_ms)
         end = HistoryEnd(
-            incarnation=parts[0].history.counter,
+            incarnation=number,
             stamp_ms=stamp_ms,
             is_proven=is_proven,
-            undone=self._list_undone(parts, fork, last),
+            undone=self._list_undone(fork, last, parted_ms),
             folder=backup_folder_of(last),
             addresses=[member.client_address for member in member_reads.members(last).values()],
             is_rekeyed=self._is_rekeyed(parts, last),
+            revocations=[replace(each, incarnation=number, is_proven=has_proof) for each in revocations],
         )
         self._findings.ends.append(end)
         self.named_folders += [*former_folders(last), *reported_folders(last)]
+        if (
+            has_proof
+            and not self._is_in_source(parts)
+            and any(change.kind != "machine_removed" for change in end.undone)
+        ):
+            self._findings.places_with_changes += self._list_later_places(parts)[:1]
 
-    def _list_undone(self, parts: HistoryParts, fork: StateCopy | None, last: State) -> list[UndoneChange]:
+    def _has_same_proof(self, last: State) -> bool:
+        """Whether data that only the recovery key opens is as good as the restored state, which needed it too."""
+        if self._request.is_after_break_in or self._keys_with_proof is not self._finder.keys:
+            return False
+        return has_same_secret(self._recovered.state, last)
+
+    def _is_in_source(self, parts: HistoryParts) -> bool:
+        """Whether the source has this other history too. The choice between them is made then."""
+        if self._is_restored_history(parts):
+            return False
+        return any(part.place == self._source.path and self._is_later([part]) for part in parts)
+
+    def _find_parted_ms(self, parts: HistoryParts, fork: StateCopy | None) -> int:
+        """The last moment that a history is known to share with the restored one."""
+        parted_ms = self._recovery_point.stamp_ms
+        if fork is not None:
+            return parted_ms
+        if self._foreign_entry is not None and any(map(self._has_foreign_entry, parts)):
+            return min(parted_ms, self._foreign_entry.parted_ms)
+        origin = _origin_of(parts)
+        return parted_ms if origin is None else min(parted_ms, origin.last_ms)
+
+    def _list_undone(self, fork: StateCopy | None, last: State, parted_ms: int) -> list[UndoneChange]:
         """The changes that a history has made itself. What it has inherited at its fork is none of them."""
         inherited = None
-        parted_ms = self._recovery_point.stamp_ms
-        if fork is None:
-            origin = _origin_of(parts)
-            if self._foreign_entry is not None and any(map(self._has_foreign_entry, parts)):
-                parted_ms = min(parted_ms, self._foreign_entry.parted_ms)
-            elif origin is not None:
-                parted_ms = min(parted_ms, origin.last_ms)
-        elif fork is not self._recovered.copy:
+        if fork is not None and fork is not self._recovered.copy:
             inherited = _apply_restore(fork.state, keeps_codes=False)
         return list_undone(last, self._restored_state, inherited, self._now_ms, parted_ms)
 
@@ -396,6 +470,8 @@ class _LaterHistoryScan:
 
     def _suggest_better_sources(self) -> Iterator[str]:
         """Name the other places that have more of what the operator has asked for."""
+        if self._request.is_only_source:
+            return
         until = self._request.wanted.until
         wants_latest = until == EVERYTHING or self._recovered.kind != ARCHIVE
         in_source = {part.history.incarnation for part in self._finder.found if part.place == self._source.path}

@@ -1,9 +1,10 @@
 """Reads and checks the source of every restore, dry run, drill, rehearsal and failover. DESIGN.md has the steps."""
 
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass, field, replace
 from enum import Enum, auto
+from functools import partial
 from pathlib import Path
 from typing import Final
 
@@ -16,14 +17,18 @@ from cluster.node.errors import CertificateError, DataRefusedError, DirectoryErr
 from cluster.node.restore.damage import count_rest, describe_damage
 from cluster.node.restore.histories import HistorySelector
 from cluster.node.restore.period_replay import END_MS, ObserverT, PeriodReplay, ReplayResult
+from cluster.node.restore.revocations.choice import Choice, list_unmatched_callers, merge_histories
+from cluster.node.restore.revocations.model import Kind, Revocation
 from cluster.node.restore.source import BACKUP, NODE, recover_source
 from cluster.node.restore.state_copy import RecoveredState, StateCopy
 from cluster.node.storage.replay import EVERYTHING, Until
 from cluster.state.apply import State
 from cluster.state.clients import reads as client_reads
 from cluster.state.clients.records import ROLES
+from cluster.state.core.errors import DamagedState
 from cluster.state.core.names import client_name
 from cluster.state.members.origins import origins_of
+from cluster.state.users.reads import user_count
 from datastore.backups.files import BackupFiles
 from datastore.folder_owner import is_folder
 from datastore.header import incarnation_name
@@ -33,12 +38,15 @@ from tools.output import Output
 from tools.progress import Progress
 from tools.restore import from_offsite, memory, recovery_key_files, site_folder
 from tools.restore.addresses import site_file_of
+from tools.restore.continuation import make_contradiction_error
 from tools.restore.later_histories import LaterFindings, gather_later_findings
 from tools.restore.offsite_fetcher import FetchResult, RecoveryTarget, trusted_keys
 from tools.restore.request import OpenedSource, RestoreRequest
 from tools.restore.restore_keys import RestoreKeys
 from tools.restore.result_document import LISTED_MAX
+from tools.restore.revocation_question import decide
 from tools.times import duration
+from watchword.errors import FailedPrecondition
 
 SCHEDULES_MAX: Final = 2  # a recovery point that is older than so many backup intervals is outdated
 
@@ -59,6 +67,7 @@ class PreparedRestore:
     warnings: tuple[str, ...]
     failures: tuple[str, ...] = ()
     later: LaterFindings = field(default_factory=LaterFindings)
+    choice: Choice = field(default_factory=Choice)
 
 
 def prepare(request: RestoreRequest, purpose: Purpose, output: Output, now_ms: int) -> PreparedRestore:
@@ -78,15 +87,34 @@ def prepare(request: RestoreRequest, purpose: Purpose, output: Output, now_ms: i
         later = LaterFindings()
         if purpose is not Purpose.DRILL:
             recovered, later = gather_later_findings(request, source, recovered, output)
+            _check_later_data(request, recovered, later)
     return _judge_findings(request, source, recovered, later, purpose, output, now_ms)
 
 
 def prepare_failover(request: RestoreRequest, own: RecoveredState, output: Output, now_ms: int) -> PreparedRestore:
-    """Do what `prepare` does, for the state that was read from the node in `request.source`. It never refuses."""
+    """Do what `prepare` does, for the state that was read from the node in `request.source`.
+
+    No later data stops it. It only raises FailedPrecondition if many revocations need an answer.
+    """
     assert request.source is not None, "a failover continues from a node's directory"
     source = OpenedSource(request.source, request.keys.opening, HistorySelector(now_ms=now_ms), BackupFiles())
     recovered, later = gather_later_findings(request, source, own, output)
     return _judge_findings(request, source, recovered, later, Purpose.FAILOVER, output, now_ms)
+
+
+def _check_later_data(request: RestoreRequest, recovered: RecoveredState, later: LaterFindings) -> None:
+    """Refuse to drop later changes, unless the operator has asked for that."""
+    if later.damage is not None:
+        raise later.damage
+    if recovered.continued_from:
+        _check_authority(recovered.state, f"the later data in {recovered.continued_from[-1]}", request.keys)
+    has_chosen_history = bool(request.wanted.choice.incarnation) and recovered.kind != BACKUP
+    if request.wants_latest and later.places_with_changes and not has_chosen_history:
+        raise FailedPrecondition(
+            f"{later.places_with_changes[-1]} has later changes that {request.source or 'the off-site storage'} lacks",
+            reason="LATER_DATA",
+            advice="restore from there, or add --only-this-source to go back in time",
+        )
 
 
 def _judge_findings(
@@ -117,11 +145,34 @@ def _judge_findings(
         warnings += about_age
     else:
         faults += about_age
+
+    revocations = merge_histories([revocation for end in later.ends for revocation in end.revocations])
+    may_ask = purpose in {Purpose.RESTORE, Purpose.FAILOVER}
+    choice = decide(revocations, request.answer, user_count(recovered.state), output, may_ask=may_ask)
+    recovered = replace(recovered, revocations=choice.kept)
+    warnings += _warn_of_undone_revocations(choice, list_unmatched_callers(revocations, request.answer))
     if purpose in {Purpose.DRILL, Purpose.REHEARSAL}:
-        return PreparedRestore(recovered, tuple(warnings), tuple(faults), later)
+        return PreparedRestore(recovered, tuple(warnings), tuple(faults), later, choice)
     if not request.is_after_break_in:  # that restore ends the access of all kits
-        warnings += _warn_of_revived_kits(recovered, later, request.keys)
-    return PreparedRestore(recovered, (*warnings, *faults), (), later)
+        warnings += _warn_of_retired_kits(recovered, choice, request.keys)
+    return PreparedRestore(recovered, (*warnings, *faults), (), later, choice)
+
+
+def _warn_of_undone_revocations(choice: Choice, unmatched_callers: list[str]) -> Iterator[str]:
+    """Warn of what is undone although the operator has not asked for it, and of the reverse."""
+    for caller in unmatched_callers:
+        yield f"the later data has no revocation by {caller}, so --undo-revocations-by undoes none; check the name"
+    if choice.over_limit:
+        yield (
+            f"data that may be forged shows too many revocations by {choice.over_limit[0]}"
+            f"{count_rest(choice.over_limit)}, so they are not in force; repeat those that are genuine"
+        )
+    for revocation in choice.undone:
+        if revocation.obstacle and revocation.is_proven and not choice.answer.undoes(revocation.caller):
+            yield (
+                f"the secret {revocation.subject} has its earlier value again, because {revocation.obstacle}; correct"
+                " these tables, and then set it with `watchword secret set`"
+            )
 
 
 @contextmanager
@@ -148,10 +199,30 @@ def read_state(source: OpenedSource, request: RestoreRequest) -> RecoveredState:
         files = source.files
         until = request.wanted.until
         recovered = recover_source(files, source.path, source.keys, until, progress.part, source.choice)
+    if not _is_consistent(recovered):
+        raise make_contradiction_error(source.path, recovered.state.position.index, partial(_is_good_until, source))
     if source.fetched is not None:
         recovered = _add_fetch_result(recovered, source.fetched)
     _check_authority(recovered.state, recovered.file, request.keys)
     return recovered
+
+
+def _is_consistent(recovered: RecoveredState) -> bool:
+    """Whether the records still belong together. Reading a backup checks that, but replaying entries does not."""
+    if recovered.copy is not None and recovered.copy.summary.position.index < recovered.state.position.index:
+        try:
+            recovered.state.copy()
+        except DamagedState:
+            return False
+    return True
+
+
+def _is_good_until(source: OpenedSource, index: int) -> bool:
+    try:
+        recovered = recover_source(source.files, source.path, source.keys, Until(index), choice=source.choice)
+    except DataRefusedError:
+        return True  # it is before the first backup, so the wrong entry comes later
+    return _is_consistent(recovered)
 
 
 def read_period(
@@ -259,16 +330,27 @@ def _warn_of_old_recovery_point(
         )
 
 
-def _warn_of_revived_kits(recovered: RecoveredState, later: LaterFindings, keys: RestoreKeys) -> Iterator[str]:
-    """Warn if kits work again that the later data has retired, or that the request's kit has succeeded."""
+def _warn_of_retired_kits(recovered: RecoveredState, choice: Choice, keys: RestoreKeys) -> Iterator[str]:
+    """Warn of the restored state's kits that the later data has retired, or that the request's kit has succeeded."""
     restored_kits = _list_kit_clients(recovered.state)
-    retired = {change.subject for end in later.ends for change in end.undone if change.kind == "client_revoked"}
+    valid = [name for name, is_valid in restored_kits.items() if is_valid]
+    revoked = list_revoked_clients(choice.kept)
+    retired = list_revoked_clients(choice.undone)
     is_succeeded = keys.kit is not None and keys.kit.client not in restored_kits
-    if revived := [name for name, is_valid in restored_kits.items() if is_valid and (is_succeeded or name in retired)]:
+    if revived := [name for name in valid if name not in revoked and (is_succeeded or name in retired)]:
         yield (
             f"the retired recovery kit {', '.join(revived)} has an operator's access again; retire it once more with"
             " `watchword kit create` and `watchword kit verify`"
         )
+    elif valid and revoked.issuperset(valid):
+        yield (
+            f"the restored site knows only the retired recovery kit {', '.join(valid)}, whose certificate stays"
+            " revoked; make a new one with `watchword kit create` and `watchword kit verify`"
+        )
+
+
+def list_revoked_clients(revocations: Iterable[Revocation]) -> set[str]:
+    return {revocation.subject for revocation in revocations if revocation.kind is Kind.CLIENT_REVOKED}
 
 
 def _list_kit_clients(state: State) -> dict[str, bool]:

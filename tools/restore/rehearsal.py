@@ -33,7 +33,7 @@ from tools.restore import in_container, rehearsal_record, steps
 from tools.restore.arguments import RestoreArguments, RestoreExit
 from tools.restore.report_form import Report, print_report
 from tools.restore.restore_keys import keys_for_restore
-from tools.restore.statements import describe_loss
+from tools.restore.statements import describe_loss, describe_revocations
 from tools.session import Session
 from tools.site.check import check_connections
 from watchword.errors import InvalidArgument
@@ -82,7 +82,7 @@ def rehearse(session: Session, arguments: RestoreArguments) -> int:
     record = rehearsal_record.record_of(trial, document, restoration.state, observed, prepared.failures)
     address = _address_towards(networks[0]) if networks else None
     tasks = rehearsal_record.list_tasks(observed, document, address, in_container=bool(host.container))
-    facts = [*rehearsal_record.lines_of(record, describe_loss(document))]
+    facts = [*rehearsal_record.lines_of(record, describe_loss(document)), *describe_revocations(document)]
     output.answer(document | {"services": observed.running, "join": None, "trial": record})
     print_report(Report(rehearsal_record.describe_result(record), facts, document["warnings"], [*tasks]), output)
     return RestoreExit.OK if record["ok"] else RestoreExit.NOT_GOOD

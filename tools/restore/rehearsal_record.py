@@ -12,6 +12,7 @@ from frontends.site.running import services_of
 from tools.output import indent_sentence
 from tools.restore.report_form import Task
 from tools.restore.result_document import LISTED_MAX, format_counts
+from tools.restore.statements import describe_skipped_codes
 from tools.times import duration, moment
 from watchword.machines import web_certificates
 from watchword.v1.site_pb2 import ListMachinesResponse
@@ -129,7 +130,7 @@ def list_tasks(
     if document["totp_from"]:
         signing_in.append(f"Time-based tokens work at the rehearsal from {moment(document['totp_from'])} on.")
     if document["hotp_tokens"]:
-        signing_in.append(f"Counter-based tokens have skipped {document['counter_jump']} codes at the rehearsal.")
+        signing_in.append(f"Counter-based tokens have skipped {describe_skipped_codes(document)} at the rehearsal.")
     if in_container:
         signing_in.append("It answers only inside this container. Reach it with `kubectl port-forward`.")
     elif address is None:

@@ -4,6 +4,7 @@ from dataclasses import dataclass, field, replace
 from pathlib import Path
 
 from cluster.node.restore.histories import HistorySelector
+from cluster.node.restore.revocations.choice import Answer
 from cluster.node.storage.replay import EVERYTHING, Until
 from datastore.backups.files import BackupFiles
 from datastore.recipients import OpeningKeys
@@ -19,6 +20,7 @@ class RestoreRequest:
     itself. It makes a request, such as `RestoreRequest(folder, keys_from_kit(kit))`, and calls `prepare`.
     Without a source, the request is for the kit's off-site copies. `node_directory` is that of the new node, beside
     which this machine's former ones are kept. `node_folder` is the backup folder of the node that fails over.
+    `answer` says whose later revocations are undone.
     """
 
     source: Path | None
@@ -28,6 +30,14 @@ class RestoreRequest:
     node_directory: Path | None = None
     keeps_one_time_codes: bool = False
     node_folder: Path | None = None
+    is_only_source: bool = False
+    answer: Answer = field(default_factory=Answer)
+
+    @property
+    def wants_latest(self) -> bool:
+        """Whether the operator expects all data that exists. After a break-in, no other place can be trusted."""
+        has_target = self.wanted.until != EVERYTHING or self.wanted.stored_before_ms is not None
+        return not (has_target or self.is_only_source or self.is_after_break_in)
 
     def for_period(self, since_ms: int, until_ms: int) -> "RestoreRequest":
         """Return the request for all entries of a period. `until_ms` is exclusive; 0 is an open end."""

@@ -27,7 +27,7 @@ def write_details(directory: Path, document: Document, address_changes: Sequence
     try:
         replace_file(path, f"{text}\n".encode(errors="replace"))
     except OSError as error:
-        output.note(f"warning: {path} can't be written ({error.strerror}), so the report has all changes")
+        output.note(f"warning: {path} can't be written ({error.strerror}), so the report may lack details")
         return None
     return str(path)
 
@@ -62,9 +62,12 @@ def make_authenticity_task(document: Document) -> Task:
 
 
 def build_dry_run_report(document: Document) -> Report:
-    """Build the report of a dry run, which lists every change because it writes no file."""
+    """Build the report of a dry run, which writes no file with details."""
     tasks = [
-        Task("If this is the data that you want, stop the old nodes, and repeat the command without --dry-run."),
+        Task(
+            "If this is the data that you want, stop the old nodes, and repeat the command without --dry-run, on one"
+            " machine only."
+        ),
         *statements.list_change_tasks(document),
         *statements.list_code_tasks(document),
     ]
@@ -99,14 +102,15 @@ def build_node_report(
     tasks.append(Task("Start the node:", commands=[_start_command(plan, document["config"])]))
     tasks.append(
         Task(
-            "Add each other node with a token from here, and an empty directory there:",
+            "Restore on this machine only. Add each other node with a token from here, and an empty directory there:",
             commands=[f"{program()} node invite", join_line()],
         )
     )
-    if not plan.tables and not document["backup_folder"]:
+    is_backed_up = bool(plan.tables or plan.inherited_backups)
+    if not is_backed_up and not document["backup_folder"]:
         tasks.append(Task("Nothing is backed up until you add the table [backups] to the node's configuration."))
-    elif not plan.tables:
-        tasks.append(Task("Nothing is backed up until you start this machine's agent."))
+    elif not is_backed_up:
+        tasks.append(Task("Nothing is backed up unless this machine's agent is running."))
     # A backup lacks the names that were given with --host.
     if not plan.node.further_hosts and not site_names_in(file_with_names(recovered.state)):
         tasks.append(Task("If clients use a load balancer, add its name to nodes.certificate_names."))

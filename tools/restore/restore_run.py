@@ -13,11 +13,13 @@ from agent.machine import service
 from agent.machine.ownership import hand_over
 from cluster.node.bootstrap import NewNode
 from cluster.node.clock import system_wall_ms
+from cluster.node.configuration.options import INHERITED_BACKUPS
 from cluster.node.errors import DataRefusedError, NewerDataError, NodeError
 from cluster.node.restore.checks import check_directory_is_free
 from cluster.node.restore.plan import RestorePlan
 from cluster.node.restore.restored_node import KEK_FILE
 from cluster.node.restore.state_copy import RecoveredState
+from cluster.state.clients.reads import issuing_key
 from cluster.state.members import reads as member_reads
 from datastore.errors import DatastoreError, NewerFormat, UnusableKey, WrongKey
 from datastore.files import RealFiles
@@ -30,6 +32,7 @@ from tools.nodes.errors import print_node_error
 from tools.nodes.joining import check_kek_place, checked_hosts, checked_location, options_of
 from tools.restore import addresses, in_container, steps
 from tools.restore.arguments import RestoreArguments, RestoreExit
+from tools.restore.inherited_backups import find_inherited_backups
 from tools.restore.report_form import print_report
 from tools.restore.restore_keys import RestoreKeys
 from tools.restore.restore_report import build_node_report, write_details
@@ -114,6 +117,8 @@ def _conflict_in_sources_and_keys(arguments: RestoreArguments) -> tuple[str, str
         return "--dir is missing", "add --dir NODE_DIR, or --kit FILE"
     if arguments.kit is None and arguments.source is None:
         return "SOURCE is missing", "name a backup, or a directory of backups"
+    if arguments.keep_revocations and arguments.undone_callers:
+        return "--keep-revocations contradicts --undo-revocations-by", "leave out --keep-revocations"
     if arguments.source and arguments.stored_before_ms is not None:
         return "an option for off-site copies is given with SOURCE", "leave out one of them"
     names_keys_or_places = (
@@ -163,22 +168,27 @@ def _restore_into_directory(session: Session, arguments: RestoreArguments) -> in
     node = replace(_plan_node(arguments, directory, layout, recovered), location=arguments.location)
     if not arguments.name and node.name not in former_names:
         session.output.note(f"no former node had this address, so this one is called {node.name}; --name gives another")
+    operator, warnings = steps.choose_operator(arguments.operator, prepared)
+    prepared = replace(prepared, warnings=(*prepared.warnings, *warnings))
     kek = keys.opening.keks[0] if keys.kek_spec is not None else new_kek(os.urandom)
     kek_spec = keys.kek_spec
     if arguments.write_kek is not None:
         kek_spec = service.key_source(arguments.write_kek.absolute(), directory)
+    root = issuing_key(recovered.state).root_certificate
     plan = RestorePlan(
         directory=directory,
         node=node,
         kek=kek,
         kek_spec=kek_spec or f"file:{KEK_FILE}",
         writes_kek=kek_spec is None,
-        operator=arguments.operator,
+        operator=operator,
         incarnation=max(arguments.incarnation, newest_incarnation_seen_by_clients(session, directory) + 1),
         options=steps.options_in(arguments),
         tables={} if layout is None else {"log": {"file": development_layout.LOG_FILE}},
+        inherited_backups=find_inherited_backups(node, directory, arguments.source, root),
     )
     restoration, document = steps.build_incarnation(prepared, plan, session.output, now_ms)
+    document["inherited_backups"] = str(directory / INHERITED_BACKUPS) if plan.inherited_backups else None
     if arguments.dry_run:
         return steps.end_dry_run(document, session.output)
     with _write_key_with_rollback(kek, arguments.write_kek):

@@ -10,6 +10,7 @@ from cluster.node.bootstrap import CONFIGURATION_FILE
 from cluster.node.certificates.checks import fingerprint
 from cluster.node.restore.plan import RestorePlan
 from cluster.node.restore.restored_node import KEK_FILE, PROFILE_FILE, Restoration
+from cluster.node.restore.revocations.choice import Choice
 from cluster.node.restore.state_copy import RecoveredState
 from cluster.state.apply import State
 from cluster.state.clients import reads as client_reads
@@ -18,21 +19,30 @@ from cluster.state.tokens.records import TOKENS
 from cluster.state.users import reads as user_reads
 from frontends.site import reading
 from tools.restore.addresses import site_file_of
-from tools.restore.differences import UndoneChange
+from tools.restore.differences import RevocationIndex, UndoneChange
 from tools.restore.later_histories import HistoryEnd
+from tools.restore.revocation_counts import rows_of
 from tools.restore.site_folder import backup_folder_of
 
 LISTED_MAX = 20
 
 
 def build_restore_document(
-    recovered: RecoveredState, plan: RestorePlan, restoration: Restoration, now_ms: int, ends: Sequence[HistoryEnd] = ()
+    recovered: RecoveredState,
+    plan: RestorePlan,
+    restoration: Restoration,
+    now_ms: int,
+    ends: Sequence[HistoryEnd],
+    choice: Choice,
 ) -> dict[str, Any]:
     """Build the report for --json, which docs/backup-reference.md describes."""
     closed = restoration.closed
     position = recovered.state.position
     lost_s = max(0, now_ms - position.stamp_ms) // 1000
     folder = backup_folder_of(restoration.state)
+    refused = {revocation.target for revocation in restoration.refused}
+    kept = [revocation for revocation in choice.kept if revocation.target not in refused]
+    undone = [*choice.undone, *restoration.refused]
     return {
         "cluster_id": restoration.identity.cluster_id,
         "incarnation": restoration.identity.incarnation_counter,
@@ -48,6 +58,7 @@ def build_restore_document(
             "passed_over": list(recovered.passed_over),
             "unrecognized": list(recovered.unrecognized),
         },
+        "continued_from": list(recovered.continued_from),
         "index": position.index,
         "term": position.term,
         "recovery_point": position.stamp_ms,
@@ -56,6 +67,7 @@ def build_restore_document(
         "users": user_reads.user_count(restoration.state),
         "counts": _count_records(restoration.state),
         "counter_jump": closed.counter_jump,
+        "skipped_codes": closed.skipped_max,
         "hotp_tokens": [{"user": user, "token": token} for user, token in closed.jumped],
         "totp_from": closed.totp_from_ms,
         "closed_tokens": [{"user": user, "token": token} for user, token in closed.shut],
@@ -68,7 +80,9 @@ def build_restore_document(
         "operators": sorted(operators(restoration.state)),
         "root_sha256": fingerprint(client_reads.issuing_key(restoration.state).root_certificate),
         "backup_folder": str(folder) if folder else None,
-        **_describe_undone_changes(ends),
+        "kept_revocations": rows_of(kept),
+        "undone_revocations": rows_of(undone),
+        **_describe_undone_changes(ends, RevocationIndex(kept), RevocationIndex(undone)),
     }
 
 
@@ -84,14 +98,25 @@ def format_counts(counts: dict[str, int]) -> str:
     return ", ".join(f"{count:,} {what.removesuffix('s') if count == 1 else what}" for what, count in counts.items())
 
 
-def _describe_undone_changes(ends: Sequence[HistoryEnd]) -> dict[str, Any]:
-    """List each change of the later histories once, as proven if any proves it. Without histories, both are None."""
+def _describe_undone_changes(
+    ends: Sequence[HistoryEnd], kept: RevocationIndex, undone: RevocationIndex
+) -> dict[str, Any]:
+    """List each undone change once, as proven if any history proves it. Without histories, both values are None."""
     if not ends:
         return {"undone": None, "compared_until": None}
     rows: dict[UndoneChange, dict[str, Any]] = {}
     proven_first = sorted(ends, key=lambda end: not end.is_proven)
     for end in proven_first:
-        source = {"incarnation": end.incarnation, "may_be_forged": not end.is_proven}
         for change in end.undone:
-            rows.setdefault(change, change._asdict() | source)
+            if change not in rows and not kept.list_callers(change):
+                rows[change] = {
+                    "kind": change.kind,
+                    "subject": change.subject,
+                    "text": change.text,
+                    "user": change.user,
+                    "is_addition": change.is_addition,
+                    "incarnation": end.incarnation,
+                    "may_be_forged": not end.is_proven,
+                    "callers": undone.list_callers(change),
+                }
     return {"undone": [*rows.values()], "compared_until": max(end.stamp_ms for end in ends)}

@@ -55,6 +55,7 @@ class Revocation:
     # Only for the other differences: whom one concerns, and whether it is a user or a device that was added.
     user: str = ""
     is_addition: bool = False
+    places: tuple[str, ...] = ()  # its differing fields, as TABLE.FIELD
 
 
 @dataclass(frozen=True, slots=True)

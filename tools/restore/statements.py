@@ -5,10 +5,13 @@ Each question has one function, which chooses one answer from all that is known.
 
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Sequence
+from itertools import islice
 from typing import Any, Final, TypeAlias
 
+from tools.output import indent_sentence
 from tools.restore.report_form import Task
 from tools.restore.result_document import LISTED_MAX, format_counts
+from tools.restore.revocation_counts import CALLERS_SHOWN_MAX, Row, count_by_caller, describe_row
 from tools.times import duration, moment
 from watchword import plurals
 from watchword.errors import one_line
@@ -18,18 +21,6 @@ ChangeRow: TypeAlias = dict[str, Any]
 
 MANUAL: Final = "docs/restore.md#after-the-restore"
 ADDITIONS_SHOWN_MAX: Final = 3
-# The kinds of changes that one command repeats. Names stay placeholders, since later data may be forged.
-COMMANDS_BY_KIND: Final = {
-    "user_disabled": "watchword user disable USER",
-    "user_deleted": "watchword user delete USER",
-    "user_blocked": "watchword user block USER",
-    "phone_lost": "watchword user lost USER",
-    "token_deleted": "watchword token delete --final TOKEN_ID",
-    "token_disabled": "watchword token disable TOKEN_ID",
-    "token_unassigned": "watchword token unassign SERIAL",
-    "client_revoked": "watchword client revoke NAME",
-    "api_key_revoked": "watchword api-key revoke NAME",
-}
 
 
 # Facts
@@ -42,10 +33,39 @@ def describe_data(document: Document) -> Iterator[str]:
     yield f"Recovered: {format_counts(document['counts'])}, as of {point} ({age} ago)."
     yield f"Not recovered: {describe_loss(document)}"
     source = document["source"]
-    yield f"Source: {source['file']}" + (" and its archive" if source["kind"] == "archive" else "")
+    described = source["file"] + (" and its archive" if source["kind"] == "archive" else "")
+    if document["continued_from"]:
+        described += f", continued from {', '.join(document['continued_from'])}"
+    yield f"Source: {described}"
     for problem in source["passed_over"]:
         yield f"Skipped: {problem}"
     yield from _list_unrecognized(source["unrecognized"])
+    yield from describe_revocations(document)
+
+
+def describe_revocations(document: Document) -> Iterator[str]:
+    """Count what stays in force and what is undone, and name the option that changes it."""
+    kept = document["kept_revocations"]
+    undone = document["undone_revocations"]
+    yield from list_counts(
+        "Later revocations that stay in force (--undo-revocations-by CALLER undoes them):",
+        [row for row in kept if not row["may_be_forged"]],
+    )
+    yield from list_counts(
+        "Revocations that may be forged stay in force too, but deleted users and devices are only disabled:",
+        [row for row in kept if row["may_be_forged"]],
+    )
+    yield from list_counts("Later revocations that are undone:", undone)
+
+
+def list_counts(heading: str, rows: Sequence[Row]) -> Iterator[str]:
+    counts = count_by_caller(rows)
+    if counts:
+        yield heading
+    for caller, text in islice(counts.items(), CALLERS_SHOWN_MAX):
+        yield from indent_sentence(one_line(f"{caller}: {text}"))
+    if len(counts) > CALLERS_SHOWN_MAX:
+        yield f"  and {len(counts) - CALLERS_SHOWN_MAX} more callers; --json has all"
 
 
 def describe_loss(document: Document) -> str:
@@ -66,6 +86,8 @@ def describe_loss(document: Document) -> str:
 
 def describe_backups(document: Document) -> str:
     folder = document["backup_folder"]
+    if document.get("inherited_backups"):
+        return f"Backups: as on the former node, with the options in {document['inherited_backups']}."
     return f"Backups: the site file names {folder}." if folder else "Backups: the site file names no folder."
 
 
@@ -78,7 +100,7 @@ def _list_unrecognized(names: Sequence[str]) -> Iterator[str]:
         yield f"    and {len(names) - LISTED_MAX} more; --json has all"
 
 
-# Changes to repeat
+# Undone changes
 
 
 def list_changes(document: Document) -> list[ChangeRow]:
@@ -93,12 +115,12 @@ def list_former_machines(document: Document) -> list[str]:
 
 
 def group_by_user(rows: Iterable[ChangeRow]) -> list[str]:
-    """Return one line for each user, followed by one for each other change."""
+    """Return one line for each change of the site, followed by one for each user."""
     texts_by_user = defaultdict[str, list[str]](list)
     for row in rows:
         texts_by_user[row.get("user", "")].append(_describe_change(row))
     of_site = texts_by_user.pop("", [])
-    return [*(f"{user}: {'; '.join(texts)}" for user, texts in sorted(texts_by_user.items())), *of_site]
+    return [*of_site, *(f"{user}: {'; '.join(texts)}" for user, texts in sorted(texts_by_user.items()))]
 
 
 def _describe_change(row: ChangeRow) -> str:
@@ -106,25 +128,28 @@ def _describe_change(row: ChangeRow) -> str:
     return f"{text} [may be forged]" if row["may_be_forged"] else text
 
 
+def _shorten(lines: Sequence[str], file: str | None) -> list[str]:
+    if len(lines) <= LISTED_MAX:
+        return list(lines)
+    return [*lines[:LISTED_MAX], f"and {len(lines) - LISTED_MAX:,} more; {file or '--json'} has all"]
+
+
 def list_change_tasks(document: Document, file: str | None = None) -> Iterator[Task]:
-    """Ask for the undone changes. With a `file` that lists them all, many additions are only counted."""
+    """Name the undone changes that the operator may want again. `file` lists them all."""
     if document["undone"] is None:
         yield Task("Repeat any later changes that your own records show, above all where access was ended.")
         return
-    rows = list_changes(document)
-    additions = [row for row in rows if row.get("is_addition")]
-    others = [row for row in rows if not row.get("is_addition")]
-    if others:
-        kinds = {row["kind"] for row in others}
-        yield Task(
-            "Repeat these changes. Until then, access that they ended works again:",
-            items=group_by_user(others),
-            commands=[command for kind, command in COMMANDS_BY_KIND.items() if kind in kinds],
-        )
+    if doubtful := [describe_row(row) for row in document["undone_revocations"] if row["may_be_forged"]]:
+        yield Task("These revocations are not in force. Repeat those that are genuine:", items=_shorten(doubtful, file))
+    rows = [row for row in list_changes(document) if not row["callers"]]
+    additions = [row for row in rows if row["is_addition"]]
+    if others := [row for row in rows if not row["is_addition"]]:
+        text = "These later changes are undone. Make those that you still want again:"
+        yield Task(text, items=_shorten(group_by_user(others), file))
     if file is not None and len(additions) > ADDITIONS_SHOWN_MAX:
         yield Task(f"Add the {len(additions):,} later users and devices again that {file} lists.")
     elif additions:
-        yield Task("Add these users and devices again:", items=group_by_user(additions))
+        yield Task("Add these users and devices again:", items=_shorten(group_by_user(additions), file))
     if machines := list_former_machines(document):
         yield Task(
             f"These machines had left or were removed, and their certificates are valid again: {', '.join(machines)}."
@@ -147,12 +172,19 @@ def list_code_tasks(document: Document) -> Iterator[Task]:
         )
 
 
+def describe_skipped_codes(document: Document) -> str:
+    """A token that was not used since an earlier recovery still has that one's jump ahead of it."""
+    if document["skipped_codes"] > document["counter_jump"]:
+        return f"up to {document['skipped_codes']} codes"
+    return f"{document['counter_jump']} codes"
+
+
 def describe_codes(document: Document) -> Iterator[str]:
     if document["totp_from"]:
         yield f"Time-based tokens accept codes again from {moment(document['totp_from'])} on."
     if tokens := len(document["hotp_tokens"]):
         yield (
-            f"Counter-based tokens ({tokens:,}) skip {document['counter_jump']} codes: press the button five times"
+            f"Counter-based tokens ({tokens:,}) skip {describe_skipped_codes(document)}: press the button five times"
             " after each rejection."
         )
     one_time_codes = []
@@ -174,7 +206,9 @@ def list_details(document: Document, address_changes: Sequence[str]) -> Iterator
     yield from describe_data(document)
     sections = {
         "Warnings": document["warnings"],
-        "Changes to repeat": group_by_user(list_changes(document)),
+        "Revocations that stay in force": [*map(describe_row, document["kept_revocations"])],
+        "Undone revocations": [*map(describe_row, document["undone_revocations"])],
+        "Other undone changes": group_by_user(row for row in list_changes(document) if not row["callers"]),
         "Machines to remove if they won't join": list_former_machines(document),
         "If the machines have other names or IP addresses than before": address_changes,
         "Counter-based tokens that skip codes": [f"{row['user']}: {row['token']}" for row in document["hotp_tokens"]],

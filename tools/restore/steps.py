@@ -9,20 +9,25 @@ from cluster.node.restore.damage import count_rest
 from cluster.node.restore.histories import HistorySelector
 from cluster.node.restore.plan import RestorePlan
 from cluster.node.restore.restored_node import Restoration, restore_in_memory, write_restored
+from cluster.node.restore.revocations.choice import parse_answer
 from cluster.node.storage.replay import Until
+from cluster.state.clients.reads import operators
 from cluster.state.restored_state import Options
 from datastore.files import RealFiles
+from tools.install.kits import CLIENT_PREFIX
 from tools.long_work import exit_if_stalled
 from tools.output import Output
 from tools.progress import Progress
 from tools.restore import result_document
 from tools.restore.arguments import RestoreArguments, RestoreExit
 from tools.restore.offsite_fetcher import RecoveryTarget
-from tools.restore.preparation import PreparedRestore, Purpose, prepare
+from tools.restore.preparation import PreparedRestore, Purpose, list_revoked_clients, prepare
 from tools.restore.report_form import print_report
 from tools.restore.request import RestoreRequest
 from tools.restore.restore_keys import RestoreKeys
 from tools.restore.restore_report import build_dry_run_report
+from tools.restore.result_document import LISTED_MAX
+from tools.restore.revocation_counts import describe_row, rows_of
 from tools.restore.site_folder import backup_folder_of
 
 
@@ -38,13 +43,35 @@ def read_source(
     elif arguments.trial:
         purpose = Purpose.REHEARSAL
     request = RestoreRequest(
-        arguments.source, keys, wanted, arguments.after_break_in, node_directory, arguments.keep_one_time_codes
+        arguments.source,
+        keys,
+        wanted,
+        arguments.after_break_in,
+        node_directory,
+        arguments.keep_one_time_codes,
+        is_only_source=arguments.only_this_source,
+        answer=parse_answer(arguments.undone_callers, keeps_all=arguments.keep_revocations),
     )
     prepared = prepare(request, purpose, output, now_ms)
     if purpose is not Purpose.DRY_RUN:
         for suggestion in prepared.later.better_sources:
             output.note(f"Nothing is written yet, and Ctrl-C stops this: {suggestion}.")
     return prepared
+
+
+def choose_operator(named: str | None, prepared: PreparedRestore) -> tuple[str | None, list[str]]:
+    """The operator who gets a new profile at a node that was set up by hand, and warnings.
+
+    Revocations must not lock the operator out. So if they leave no operator, one gets a profile without being named.
+    """
+    names = sorted(name for name in operators(prepared.recovered.state) if not name.startswith(CLIENT_PREFIX))
+    revoked = sorted(list_revoked_clients(prepared.choice.kept).intersection(names))
+    if named is not None or not revoked:
+        return named, []
+    if revoked == names:
+        return names[0], [f"all operators' certificates were revoked later, so {names[0]} gets a new profile"]
+    advice = "if you have no other operator's profile, repeat the command with --operator NAME"
+    return None, [f"the certificates of {', '.join(revoked)} stay revoked; {advice}"]
 
 
 def options_in(arguments: RestoreArguments) -> Options:
@@ -58,7 +85,7 @@ def build_incarnation(
     output.note("Preparing the new incarnation.")
     restoration = restore_in_memory(prepared.recovered, plan, os.urandom, now_ms)
     document = result_document.build_restore_document(
-        prepared.recovered, plan, restoration, now_ms, prepared.later.ends
+        prepared.recovered, plan, restoration, now_ms, prepared.later.ends, prepared.choice
     )
     warnings = [*prepared.warnings, *check_result(prepared, plan, restoration)]
     return restoration, document | {"warnings": warnings, "dry_run": False}
@@ -71,6 +98,8 @@ def check_result(prepared: PreparedRestore, plan: RestorePlan, restoration: Rest
         if not plan.options.failover:
             advice = f"name the present key with the first --kek, or {advice}"
         yield f"the key-encryption key {plan.kek.id} was retired, and seals the restored cluster again; {advice}"
+    for row in rows_of(restoration.refused)[:LISTED_MAX]:
+        yield f"the restored site refuses this later revocation, so it is not in force: {describe_row(row)}; repeat it"
     if held := restoration.closed.held_back:
         yield (
             f"data that may be forged moves the token {held[0]}{count_rest(tuple(held))} further than a restore allows,"

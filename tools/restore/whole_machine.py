@@ -49,10 +49,6 @@ MAY_BE_STOLEN: Final = (
     "if the given key was replaced because of a break-in or a theft, this restore brings back the stolen certificates"
     " and secrets; in that case, restore again, and add --after-break-in"
 )
-RESTORE_AGAIN: Final = Task(
-    "If you want the data that the warning names, skip the other steps. Run this, and then restore from that place:",
-    commands=["watchword leave --force"],
-)
 STOP_FORMER_NODES: Final = Task("Run `watchword leave --force` on each other machine that still has its node.")
 
 
@@ -67,7 +63,6 @@ class _RestoreRecord:
     document: dict[str, Any]
     lines: list[str]
     is_moved: bool = True
-    has_better_source: bool = False
 
 
 @dataclass(frozen=True, slots=True)
@@ -110,8 +105,7 @@ def _build_report(host: Host, arguments: RestoreArguments, record: _RestoreRecor
     document = record.document
     details = host.node / DETAILS_FILE
     file = str(details) if details.exists() else None
-    tasks = [RESTORE_AGAIN] if record.has_better_source else []
-    tasks.append(KEEP_FORMER_NODES_OFF if host.container else STOP_FORMER_NODES)
+    tasks = [KEEP_FORMER_NODES_OFF if host.container else STOP_FORMER_NODES]
     if arguments.recovery_key:
         tasks.append(make_authenticity_task(document))
     tasks.append(started.joining)
@@ -200,9 +194,7 @@ def _write_restored_node(host: Host, arguments: RestoreArguments, session: Sessi
     now_ms = system_wall_ms()
     restoration, document = steps.build_incarnation(prepared, plan, output, now_ms)
     document["old_site"] = checked and checked.document()
-    record = _RestoreRecord(
-        _describe_arguments(arguments), document, [], has_moved(plan, recovered), bool(prepared.later.better_sources)
-    )
+    record = _RestoreRecord(_describe_arguments(arguments), document, [], has_moved(plan, recovered))
     host.begin(_command_name(arguments))
     replace_file(host.unfinished_details, json.dumps(asdict(record)).encode())
     if arguments.after_break_in:
@@ -234,8 +226,10 @@ async def _start_node_and_services(host: Host, arguments: RestoreArguments, outp
         join = None if host.container else await starting.join_command(host, client)
     document |= {"address_changes": address_changes, "services": running, "join": join}
     if join is None:
-        joining = Task(in_container.JOINING_ADVICE)
+        joining = Task(f"Restore in this container only. {in_container.JOINING_ADVICE}")
     else:
         text, *commands = starting.join_lines(join)
-        joining = Task(text, commands=[command.removeprefix("  ") for command in commands])
+        joining = Task(
+            f"Restore on this machine only. {text}", commands=[command.removeprefix("  ") for command in commands]
+        )
     return _StartResult(document, lines, joining)

@@ -33,6 +33,7 @@ from watchword.toml_files import exact_toml_of, settings_in, toml_of
 
 MANUAL = "docs/configuration.md"
 SITE_BACKUPS = "site-backups.toml"  # beside the configuration; the agent writes the site's [backups] there
+INHERITED_BACKUPS = "inherited-backups.toml"  # likewise; a restore writes the former node's [backups] there
 
 
 class CertificateFiles(Struct, frozen=True, forbid_unknown_fields=True):
@@ -307,17 +308,21 @@ def load_configuration(path: Path) -> LoadedConfiguration:
     except UnusableFile as error:
         raise ConfigurationError(f"{path}: {error}; {error.advice}") from error
     configuration = parse_configuration(text, path)
-    return configuration if configuration.backups is not None else _with_site_backups(configuration)
+    for name, advice in (
+        (SITE_BACKUPS, "delete this file and restart the agent, which writes it again"),
+        (INHERITED_BACKUPS, f"delete this file, and add [backups] to {path.name}"),
+    ):
+        if configuration.backups is None:
+            configuration = _with_backups_from(configuration, path.with_name(name), advice)
+    return configuration
 
 
 class _SiteBackups(Struct, forbid_unknown_fields=True):
     backups: BackupOptions
 
 
-def _with_site_backups(configuration: LoadedConfiguration) -> LoadedConfiguration:
-    """The configuration with the site's table [backups], if the agent has written one."""
-    path = configuration.path.with_name(SITE_BACKUPS)
-    advice = "delete this file and restart the agent, which writes it again"
+def _with_backups_from(configuration: LoadedConfiguration, path: Path, advice: str) -> LoadedConfiguration:
+    """The configuration with the table [backups] of another file, if that exists."""
     try:
         backups = msgspec.convert(exact_toml_of(path.read_bytes()), _SiteBackups, strict=True).backups
         for recipient in backups.recipients:

@@ -132,7 +132,7 @@ def _recover_from_chosen_history(
             return replace(recovered, hiding=tuple(hiding))
     if wrong_key is not None:
         raise wrong_key
-    raise make_no_backup_error(files_by_history, directory, until, problems)
+    raise make_no_backup_error(files_by_history, directory, until, problems, is_running=choice.is_running)
 
 
 def make_progress_callback(incarnation_files: IncarnationFiles, copy: StateCopy, on_progress: OnProgress) -> OnEntry:
@@ -211,22 +211,30 @@ def list_applied_archives(incarnation_files: IncarnationFiles, copy: StateCopy) 
 
 
 def make_no_backup_error(
-    files_by_history: Mapping[History, IncarnationFiles], directory: str, until: Until, problems: list[str]
+    files_by_history: Mapping[History, IncarnationFiles],
+    directory: str,
+    until: Until,
+    problems: list[str],
+    *,
+    is_running: bool = False,
 ) -> NodeError:
+    """`is_running`: a drill tests the copies of the running cluster, and has no options that choose others."""
     if not files_by_history and not problems:
         return DirectoryError(
             f"{directory}: is neither a node's directory nor one with backups; specify a backup file, a stopped node's"
             " directory, or the directory of the archive"
         )
     which = ""
-    advice = "add one"
-    if until != EVERYTHING:
+    advice = "copy a good backup into it, or name another folder"
+    if is_running:
+        advice = f"check the storage, and make a new one with `watchword backup create {directory}`"
+    elif until != EVERYTHING:
         which = " from before the recovery target"
-        advice = "add one, or choose a later target; `watchword backup list` shows the backups' times"
+        advice = "choose a later target; `watchword backup list` shows the backups' times"
     elif len(files_by_history) > 1:
         names = ", ".join(each.name for each in files_by_history)
         which = " of the chosen incarnation"
-        advice = f"add one, choose one of {names} with --from-incarnation, or specify an earlier time with --at"
+        advice = f"restore one of {names} with --from-incarnation, or an earlier time with --at"
     reasons = f" ({', '.join(problems)})" if problems else ""
     return DataRefusedError(f"{directory}: holds no good backup{which}{reasons}; {advice}")
 

@@ -193,7 +193,7 @@ class HistoryReplay:
     - `may_skip_to` says whether the newest backup of a place may stand for all entries before it.
 
     Afterward, `problems` has all that was left out, `lacks_key` says whether another key could have read more, and
-    `has_advanced` whether any backup or entry was read.
+    `used_places` where backups or entries were read. `has_diverged`: some entries were those of another history.
     """
 
     parts: Sequence[HistoryFiles]
@@ -203,7 +203,12 @@ class HistoryReplay:
     may_skip_to: Callable[[Path], bool] = lambda _place: False
     problems: list[ReadProblem] = field(default_factory=list)
     lacks_key: bool = False
-    has_advanced: bool = False
+    has_diverged: bool = False
+    used_places: list[Path] = field(default_factory=list)
+
+    @property
+    def has_advanced(self) -> bool:
+        return bool(self.used_places)
 
     def replay_to_end(self, start: StateCopy | None, on_load: Callable[[State], None]) -> StateCopy | None:
         """Continue `start`, which changes, or else the first backup. After a gap, go on with the next backup.
@@ -221,7 +226,7 @@ class HistoryReplay:
             loaded = self._load_or_note_problem(part, backup)
             if loaded is None:
                 continue
-            self.has_advanced = True
+            self.used_places.append(part.place)
             on_load(loaded.state)
             copy = self._skip_to_newest_backup(loaded, on_load)
             obstacles = self._apply_entries(copy, EVERYTHING)
@@ -260,7 +265,7 @@ class HistoryReplay:
                 continue  # the replay reports what it needs and can't read
             if not shows_all_use(copy.state, loaded.state):
                 return copy
-            self.has_advanced = True
+            self.used_places.append(part.place)
             on_load(loaded.state)
             return loaded
         return copy
@@ -289,7 +294,6 @@ class HistoryReplay:
             obstacles = self._apply_from_next_place(copy, until)
             if copy.state.position.index == reached:
                 return obstacles
-            self.has_advanced = True
 
     def _apply_from_next_place(self, copy: StateCopy, until: Until) -> list[ReadProblem]:
         """Apply the entries of the first place that continues `copy`. Returns the errors on the way."""
@@ -305,6 +309,7 @@ class HistoryReplay:
                 reason = f"{error.problem}, so it is not known which codes were used after entry {reached}"
                 obstacles.append(ReadProblem(part.place, reason))
             if copy.state.position.index > reached:
+                self.used_places.append(part.place)
                 break
         return obstacles
 
@@ -319,4 +324,7 @@ class HistoryReplay:
         if not part.history.branch:  # a running site keeps merging its archive files
             incarnation_files = replace(incarnation_files, archives=list_archives(part.files, folder, copy.identity))
         on_entry = make_progress_callback(incarnation_files, copy, self.on_progress)
-        apply_archives(part.files, incarnation_files, copy, self.keys, folder, until, on_entry)
+        apply_archives(part.files, incarnation_files, copy, self.keys, folder, until, on_entry, self._on_mismatch)
+
+    def _on_mismatch(self, _path: str) -> None:
+        self.has_diverged = True

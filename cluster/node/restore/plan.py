@@ -22,6 +22,7 @@ class RestorePlan:
     - `operator` is the client that gets a new certificate and a profile in the directory.
     - `incarnation` is the lowest number that the new incarnation may have.
     - `tables` are further options of the configuration.
+    - `inherited_backups` is the text of the file with the former node's table [backups].
     - `new_keys` replace the keys that an intruder has.
     """
 
@@ -36,3 +37,4 @@ class RestorePlan:
     options: Options = field(default_factory=Options)
     tables: Mapping[str, Mapping[str, str | int]] | None = None
     new_keys: NewKeys | None = None
+    inherited_backups: str = ""

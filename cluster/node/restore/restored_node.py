@@ -20,11 +20,14 @@ from pathlib import Path
 from cluster.node import bootstrap
 from cluster.node.certificates.key_file import sealed_key
 from cluster.node.certificates.x509 import Credential, issue_client, issue_node, node_identity
+from cluster.node.configuration.options import INHERITED_BACKUPS
 from cluster.node.errors import ClockError
 from cluster.node.interpreter import without_collections
 from cluster.node.progress import OnProgress, no_progress
 from cluster.node.restore.checks import check_directory_is_free, check_restore
 from cluster.node.restore.plan import RestorePlan
+from cluster.node.restore.revocations.model import Revocation
+from cluster.node.restore.revocations.repeating import add_operator_again, repeat_revocations
 from cluster.node.restore.state_copy import RecoveredState
 from cluster.services.site.node_names import file_with_names, site_names_in
 from cluster.state.apply import State
@@ -48,12 +51,13 @@ PROFILE_FILE = "client.toml"
 
 @dataclass(frozen=True, slots=True)
 class Restoration:
-    """The created node, and what `reincarnate` closed in its state."""
+    """The created node, what `reincarnate` closed in its state, and the revocations that could not be repeated."""
 
     identity: Identity
     member_id: str
     state: State
     closed: InvalidationReport
+    refused: tuple[Revocation, ...] = ()
 
 
 def restore(
@@ -80,6 +84,8 @@ def restore_in_memory(recovered: RecoveredState, plan: RestorePlan, random: Rand
         certificate = IssuedCertificate(random(SERIAL_BYTES), now_ms, now_ms + FIRST_LIFETIME_MS)
         operator = operators(recovered.state)[plan.operator], certificate
     restoration = begin_incarnation(recovered, member, plan.incarnation, plan.options, random, now_ms, operator)
+    if plan.operator is not None and operator is not None and plan.operator not in operators(restoration.state):
+        add_operator_again(restoration.state, plan.operator, operator[1])
     if plan.new_keys is not None:
         restoration = replace(restoration, state=rekey(restoration.state, plan.new_keys, recovered.later))
     return restoration
@@ -109,7 +115,8 @@ def begin_incarnation(
             " is right and the cluster's clocks were wrong, use --accept-earlier-clock"
         ) from earlier
     identity = Identity(recovered.identity.cluster_id, counter, successor.incarnation_id)
-    return Restoration(identity, member_id, state, closed)
+    refused = repeat_revocations(state, recovered.revocations)
+    return Restoration(identity, member_id, state, closed, tuple(refused))
 
 
 def write_restored(
@@ -180,6 +187,8 @@ def _write_configuration(
         _write_profile(files, directory, plan, plan.operator, issue_client(authority, identity, now_ms, serial))
     if plan.writes_kek:
         write_kek_file(files, str(directory / KEK_FILE), key_text(plan.kek))
+    if plan.inherited_backups:
+        write_file(files, directory / INHERITED_BACKUPS, plan.inherited_backups.encode())
     tables = {name: dict(options) for name, options in (plan.tables or {}).items()}
     text = bootstrap.configuration_text(plan.node, plan.kek_spec, **tables)
     write_file(files, directory / bootstrap.CONFIGURATION_FILE, text.encode())

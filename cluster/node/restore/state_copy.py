@@ -9,6 +9,7 @@ from cluster.node.backup.file_check import check_backup
 from cluster.node.errors import DataRefusedError
 from cluster.node.progress import OnProgress, no_progress
 from cluster.node.restore.histories import History
+from cluster.node.restore.revocations.model import Revocation
 from cluster.node.storage.replay import Until
 from cluster.state.apply import State
 from cluster.state.codes_used_later import LaterTokenUse
@@ -29,7 +30,8 @@ class RecoveredState:
     - `newest_index` is the last entry that the source knows of; None if it does not tell.
     - `highest_incarnation` is the highest one in the source.
     - `passed_over` lists the damaged copies, with the reasons.
-    - `later` has the use of tokens after the target, once the caller has gathered it.
+    - `later` has the use of tokens after the target, and `revocations` those that stay, once the caller has them.
+    - `continued_from` names the other places whose later entries were applied to the source.
     - `unrecognized` names the files in a folder that are neither backups nor archive files.
     - `hiding` names those of them that are renamed files of this cluster, with changes that the restore should have.
     - `archives` are the paths of the archive files whose entries were applied to `file`.
@@ -56,6 +58,8 @@ class RecoveredState:
     resumed_ms: int = 0
     copy: StateCopy | None = None
     histories: Mapping[History, IncarnationFiles] | None = None
+    revocations: tuple[Revocation, ...] = ()
+    continued_from: tuple[str, ...] = ()
 
     @property
     def entries_left_out(self) -> int | None:

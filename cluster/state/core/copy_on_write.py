@@ -129,6 +129,15 @@ class CopyOnWriteDict:
             self._split = 0
 
 
+def find_changed_keys(first: FrozenPieces, second: FrozenPieces) -> set[bytes]:
+    """The keys whose values differ, or that only one side has. Equally many pieces divide the keys in the same way."""
+    if len(first) != len(second):
+        first = (dict(chain.from_iterable(piece.items() for piece in first)),)
+        second = (dict(chain.from_iterable(piece.items() for piece in second)),)
+    pairs = zip(first, second, strict=True)
+    return {key for one, other in pairs if one is not other for key, _ in one.items() ^ other.items()}
+
+
 def no_pause() -> None:
     """Do nothing. This is the `pause` of callers that need not let other threads run while they sort."""
 

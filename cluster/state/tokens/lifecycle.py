@@ -238,10 +238,7 @@ def delete_token(transaction: Transaction, command: DeleteToken, context: Contex
     if isinstance(command, EraseToken) or context.person is not None:
         revoke_token(transaction, command.token_id, token, context)
     else:
-        deleted_tokens.remember(transaction, token, context)
-        if not revoked_secrets.is_marked(transaction, token):
-            restorable_tokens.keep(transaction, command.token_id, token, context)
-        _delete_records(transaction, command.token_id, token)
+        delete_restorably(transaction, command.token_id, token, context)
     result = context.user_result("token_deleted", token.user_id, command.token_id)
     alert = () if token.status is TokenStatus.PENDING else deleted_users.count_token(transaction, context)
     return replace(result, events=(*result.events, *alert))
@@ -263,6 +260,14 @@ def erase_token(transaction: Transaction, command: EraseToken, context: Context)
     # The name of a deleted user may belong to somebody else by now.
     user_id = kept.token.user_id if restorable_tokens.has_its_user(transaction, kept) else ""
     return context.user_result("token_erased", user_id, command.token_id)
+
+
+def delete_restorably(transaction: Transaction, token_id: str, token: Token, context: Context) -> None:
+    """Delete a token, and keep it if it may ever return."""
+    deleted_tokens.remember(transaction, token, context)
+    if not revoked_secrets.is_marked(transaction, token):
+        restorable_tokens.keep(transaction, token_id, token, context)
+    _delete_records(transaction, token_id, token)
 
 
 def revoke_token(transaction: Transaction, token_id: str, token: Token, context: Context) -> None:
