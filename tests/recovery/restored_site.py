@@ -102,9 +102,13 @@ class RestoredSite(AgingSite):
         index = self.state.position.index
         self.life.stamps[index] = self.now_ms
         self.life.keks[index] = self.ring.kek
-        self.life.revoked[index] = {
-            *(("user_disabled", it) for it in self.token_ids if not self.is_enabled(it)),
-            *(("token_deleted", self.token_ids[it]) for it in self.token_ids if not self.token(it)),
+        self.life.revoked[index] = self.list_refusals()
+
+    def list_refusals(self):
+        """Whom the present state refuses, as the kind and the subject of a revocation."""
+        return {
+            *(("user_disabled", name) for name in self.token_ids if not self.is_enabled(name)),
+            *(("token_deleted", self.token_ids[name]) for name in self.token_ids if not self.token(name)),
         }
 
     def is_enabled(self, name):
@@ -238,12 +242,12 @@ class RestoredSite(AgingSite):
         self._start_node(keks[0])
         return json.loads(said.out)
 
-    def fail_over_from(self, life, last_index, keks=None, **tables):
+    def fail_over_from(self, life, last_index, keks=None, words=(), **tables):
         """Run the command on a node that was off after `last_index`, start the new site, and return the report."""
         keks = keks or [life.keks[last_index]]
         self.write_node(self.node, life, last_index, keks[0])
         self.write_configuration(self.node, keks, **tables)
-        code = run(["failover", "--dir", str(self.node), "--yes", "--json"])
+        code = run(["failover", "--dir", str(self.node), "--yes", "--json", *words])
         said = self.capsys.readouterr()
         assert code == 0, said
         self._start_node(keks[0])
@@ -266,6 +270,10 @@ class RestoredSite(AgingSite):
         else:
             self._restore_at_random()
 
+    def choose_answer(self):
+        """The options that say whose revocations are undone."""
+        return ("--keep-revocations",)
+
     def _restore_at_random(self):
         chance, lives, report = self.chance, dict(self.lives), None
         while report is None:
@@ -273,7 +281,11 @@ class RestoredSite(AgingSite):
             keks = chance.sample(keks, chance.choice((1, len(keks))))
             at_ms = max(self.ready_ms, chance.choice([*chance.choice([*lives.values()]).stamps.values()]))
             at = ("--at", moment(at_ms)) if source.is_dir() and chance.random() < 0.8 else ()
-            report = self.restore(source, *at, keks=keks)
+            words = (*at, *self.choose_answer())
+            report = self.restore(source, *words, keks=keks)
+            if report is None and "LATER_DATA" in self.refusal:
+                assert not at, "a restore with a target has stopped for later data"
+                report = self.restore(source, *words, "--only-this-source", keks=keks)
             assert report or "no good backup from before" in self.refusal, self.refusal
         reached = self._reached(lives, source, self.share)
         self._check(report, lives, reached, reached, has_all_keys=len(keks) == len(self.keks))
@@ -290,8 +302,10 @@ class RestoredSite(AgingSite):
         own_kek = life.keks[last_index]
         keks = [own_kek, *(kek for kek in reversed(self.keks) if kek != own_kek)][:2]
         has_all_keys = len(keks) == len(self.keks)
-        report = self.fail_over_from(life, last_index, keks)
+        report = self.fail_over_from(life, last_index, keks, self.choose_answer())
         reached = self._reached(lives, self.share)
+        if has_all_keys:
+            assert report["index"] >= reached.get(life.identity.name, 0), "the failover has dropped later entries"
         self._check(report, lives, reached, reached if has_all_keys else {}, has_all_keys)
         self._check_key(report, lives, self.share)
 
@@ -321,7 +335,8 @@ class RestoredSite(AgingSite):
         later_codes = {code for life, end in later for at, code in life.accepted if at <= end}
         self.life.inherited = base.codes_until(index) | self.codes_to_refuse(later_codes, has_all_keys)
         self.check_codes()
-        self._check_undone(report, base, later, is_exact=has_all_keys and not self.has_lost_evidence)
+        if has_all_keys:
+            self.check_revocations(report, base, later, is_exact=not self.has_lost_evidence)
 
         # Each recovery jumps once, and once more for each other incarnation that its keys may not open.
         self.jumps_max += 1 if has_all_keys else len(lives)
@@ -347,15 +362,22 @@ class RestoredSite(AgingSite):
             if name in OWNERS and self.token(name):
                 assert counter < self.token(name).counter, "a used code works again"
 
-    def _check_undone(self, report, base, later, is_exact):
-        """The model follows the revocations of OWNERS and their tokens."""
-        rows = [row for row in report["undone"] or () if row["subject"] in {*OWNERS, *self.token_ids.values()}]
-        listed = {(row["kind"], row["subject"]) for row in rows if row["kind"].startswith(("user", "token"))}
-        undone = set()
+    def list_undone_refusals(self):
+        """The refusals that the latest recovery's answer may have undone."""
+        return set()
+
+    def check_revocations(self, report, base, later, is_exact):
+        """Whoever proven later data refuses is refused now, unless the operator has undone that."""
+        before = base.revoked[report["index"]]
+        required = set()
+        possible = set(before)
         for life, end in later:
             lasting = set.intersection(*(revoked for at, revoked in life.revoked.items() if at >= end))
             inherited = set() if life is base else life.revoked[min(life.revoked)]
-            undone |= lasting - base.revoked[report["index"]] - inherited
-        assert undone <= listed, "an undone revocation is not listed"
+            required |= lasting - inherited
+            possible.update(*life.revoked.values())
+        refused = self.list_refusals()
+        admitted = required - refused - self.list_undone_refusals()
+        assert not admitted, f"revocations: the recovery admits whom later data refuses: {admitted}"
         if is_exact:
-            assert listed == undone, "the list has a change that nobody has made"
+            assert refused <= possible, f"revocations: nobody has made these: {refused - possible}"

@@ -35,7 +35,8 @@ def miss_changes(site):
 
 def assert_has_learned(site, report):
     assert site.token("anna").counter == 30 + JUMP, "failover: used codes work again"
-    assert ("user_disabled", "ben") in {(row["kind"], row["subject"]) for row in report["undone"]}
+    assert report
+    assert not site.is_enabled("ben"), "failover: a disabled user signs in"
 
 
 @pytest.fixture
@@ -63,7 +64,7 @@ def test_a_second_failover_takes_a_higher_number(site):
 @pytest.mark.parametrize(
     ("trouble", "number", "warning"),
     [
-        ("none", 2, "has later data"),
+        ("none", 2, ""),
         ("other key", 2, "was retired"),
         ("no folder", 2, "not mounted"),
         ("unreadable incarnation", 4, "has later data"),
@@ -87,7 +88,7 @@ def test_a_failover_reports_what_a_restore_from_its_node_does(site, trouble, num
 
     failover = site.fail_over_from(life, last_index)
 
-    for name in ("incarnation", "counter_jump", "undone", "compared_until"):
+    for name in ("incarnation", "index", "counter_jump", "kept_revocations", "undone", "compared_until"):
         assert failover[name] == restore[name], f"failover: {name} differs"
     without_advice = [[text.partition(";")[0] for text in report["warnings"]] for report in (failover, restore)]
     assert without_advice[0] == without_advice[1]
@@ -95,15 +96,17 @@ def test_a_failover_reports_what_a_restore_from_its_node_does(site, trouble, num
     assert warning in str(failover["warnings"])
 
 
-def test_a_failover_shows_the_changes_and_the_warnings_before_it_asks(site, monkeypatch):
+@pytest.mark.parametrize(
+    ("words", "told"),
+    [((), "It continues with the later changes in"), (("--only-this-source",), "op: 1 user disabled")],
+)
+def test_a_failover_says_what_it_takes_from_the_folder_before_it_asks(site, monkeypatch, words, told):
     last_index = miss_changes(site)
     site.write_node(site.node, site.life, last_index, site.ring.kek)
     site.write_configuration(site.node, [site.ring.kek])
     monkeypatch.setattr(taking_over, "ask_to_confirm", lambda *_: False)
-    assert run(["failover", "--dir", str(site.node)]) == 1
-    shown = site.capsys.readouterr().err
-    assert "the user ben was disabled" in shown
-    assert f"warning: the site's backup folder {site.share} has later data" in shown
+    assert run(["failover", "--dir", str(site.node), *words]) == 1
+    assert told in site.capsys.readouterr().err
 
 
 def test_a_failover_reads_the_folder_in_the_nodes_own_file(by_hand):
@@ -123,7 +126,7 @@ def test_a_restore_reads_the_folder_in_a_nodes_own_file(by_hand, source):
     if source == "data file":
         shutil.copy(by_hand.copies[1], node / DATA_FILE)
     paths = {"directory": node, "data file": node / DATA_FILE}
-    assert_has_learned(by_hand, by_hand.restore(paths.get(source, by_hand.copies[1])))
+    assert_has_learned(by_hand, by_hand.restore(paths.get(source, by_hand.copies[1]), "--only-this-source"))
 
 
 def test_a_dry_run_reads_the_folder_of_the_node_that_is_still_in_place(by_hand):
@@ -133,15 +136,15 @@ def test_a_dry_run_reads_the_folder_of_the_node_that_is_still_in_place(by_hand):
     by_hand.share = by_hand.share.rename(by_hand.new_path("mount"))
     by_hand.write_configuration(by_hand.node, [by_hand.ring.kek], backups={"directory": str(by_hand.share)})
     words = [by_hand.copies[1], "--dry-run", "--dir", by_hand.node, "--name", "node-1", "--kek", kek_file]
-    assert run(["restore", *map(str, words)]) == 0
-    assert "the user ben was disabled" in by_hand.capsys.readouterr().out
+    assert run(["restore", *map(str, words), "--only-this-source"]) == 0
+    assert "op: 1 user disabled" in by_hand.capsys.readouterr().out
 
 
 def test_a_restore_on_a_new_machine_reads_the_folder_that_the_nodes_have_reported(by_hand):
     by_hand.look()
     by_hand.take_copies()
     miss_changes(by_hand)
-    assert_has_learned(by_hand, by_hand.restore(by_hand.copies[-1]))
+    assert_has_learned(by_hand, by_hand.restore(by_hand.copies[-1], "--only-this-source"))
 
 
 def test_a_nodes_unusable_file_is_a_warning(by_hand):
@@ -194,4 +197,4 @@ def test_a_failover_after_a_revert_reads_the_folders_history(site, own_changes):
     report = site.fail_over_from(site.life, site.state.position.index)
 
     assert_has_learned(site, report)
-    assert "user_deleted" not in {row["kind"] for row in report["undone"]}
+    assert [(row["kind"], row["subject"]) for row in report["kept_revocations"]] == [("user_disabled", "ben")]

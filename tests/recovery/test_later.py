@@ -27,7 +27,7 @@ from factors.otp import code_at
 from tests.recovery.aging_site import DAY
 from tests.recovery.restored_site import JUMP, RestoredSite
 from tools.output import Output
-from tools.restore import files_with_timeout, memory
+from tools.restore import files_with_timeout, later_histories, memory
 from tools.restore.later_histories import UNREAD_JUMPS_MAX
 from tools.restore.offsite_fetcher import RecoveryTarget
 from tools.restore.preparation import Purpose, prepare
@@ -41,8 +41,9 @@ def site(tmp_path, monkeypatch, capsys):
 
 
 def restore(site, source, *words, **named):
+    """Go back to the source, and undo all that has happened since."""
     site.leave()
-    report = site.restore(source, *words, **named)
+    report = site.restore(source, *words, "--only-this-source", "--undo-revocations-by", "all", **named)
     assert report, site.refusal
     return report
 
@@ -79,7 +80,8 @@ def test_a_forged_backup_hides_nothing_stops_nothing_and_moves_tokens_only_so_fa
 
     report = site.restore(site.share, *at)
 
-    assert listed(report) == {"ben": False, "carla": True}, "later data: a change is hidden or unmarked"
+    kept = {row["subject"]: row["may_be_forged"] for row in report["kept_revocations"]}
+    assert kept == {"ben": False, "carla": True}, "later data: a change is hidden or unmarked"
     assert site.token("anna").counter == UNPROVEN_CODES_MAX + JUMP, "later data: a token has moved too far"
     assert (site.state.read(TOKENS, app).drift_steps, report["totp_from"] < site.now_ms + 480_000) == (0, True)
     assert "further than a restore allows" in str(report["warnings"])
@@ -126,6 +128,7 @@ def test_an_old_file_needs_no_replay_of_the_archive_and_a_deleted_token_keeps_it
     site.work()
     site.sign_in("ben", 25)
     site.work()
+    monkeypatch.setattr(later_histories, "REPLAYED_ENTRIES_MAX", 0)
     replayed, watched = [], LaterTokenUse._watch
 
     def watching(use, handler, restored):
@@ -139,6 +142,7 @@ def test_an_old_file_needs_no_replay_of_the_archive_and_a_deleted_token_keeps_it
 
 def test_before_deletions_kept_their_codes_the_archive_is_replayed_for_a_deleted_token(site, monkeypatch):
     monkeypatch.setattr(features, "USED_CODES", 127)
+    monkeypatch.setattr(later_histories, "REPLAYED_ENTRIES_MAX", 0)
     site.sign_in("anna", 30)
     site.commit(DeleteToken(site.token_ids["anna"]))
     site.wait(DAY)

@@ -21,6 +21,7 @@ from tools.restore import memory, restore_run, site_folder
 from tools.restore.offsite_fetcher import RecoveryTarget
 from tools.restore.preparation import Purpose, prepare
 from tools.restore.request import RestoreRequest
+from watchword.errors import FailedPrecondition
 
 
 @pytest.fixture
@@ -117,20 +118,27 @@ def test_a_single_file_is_compared_with_the_sites_folder(site, monkeypatch):
     assert not prepared(site, Purpose.RESTORE, file).warnings
     site.fail_over()
     site.look()
-    found = prepared(site, Purpose.RESTORE, file)
+    for purpose in (Purpose.DRY_RUN, Purpose.REHEARSAL, Purpose.RESTORE):
+        with pytest.raises(FailedPrecondition, match=f"{site.share} has later changes"):
+            prepared(site, purpose, file)
+    assert not prepared(site, Purpose.DRILL, file).failures
+    found = prepared(site, Purpose.RESTORE, file, stamp_ms=site.now_ms)
     assert f"{site.share} has later data" in found.warnings[0]
     assert (found.recovered.highest_incarnation, found.later.ends[-1].incarnation) == (2, 2)
     site.share.rename(site.folder / "away")
     assert "can't be read" in prepared(site, Purpose.RESTORE, file).warnings[0]
 
 
-def test_a_former_folder_is_compared_with_the_sites_folder(site, monkeypatch):
+def test_a_former_folder_is_continued_from_the_sites_folder(site, monkeypatch):
     monkeypatch.setattr(site_folder, "backups_table", lambda _: {"directory": str(site.share)})
     former = shutil.copytree(site.share, site.folder / "former")
     assert not prepared(site, Purpose.DRY_RUN, former).warnings
     site.work()
     for purpose in (Purpose.DRY_RUN, Purpose.REHEARSAL, Purpose.RESTORE):
-        assert f"{site.share} has later data" in prepared(site, purpose, former).warnings[0]
+        found = prepared(site, purpose, former)
+        assert (found.recovered.continued_from, found.warnings) == ((str(site.share),), ())
+        assert found.recovered.state.position == prepared(site, purpose).recovered.state.position
+    assert not prepared(site, Purpose.DRILL, former).recovered.continued_from
     site.share.rename(site.folder / "away")
     assert "can't be read" in prepared(site, Purpose.DRY_RUN, former).warnings[0]
 

@@ -13,6 +13,7 @@ from datastore.keys import new_kek
 from factors.otp import Algorithm, Otp, code_at
 from tests.recovery.aging_site import DAY
 from tests.recovery.restored_site import JUMP, RestoredSite
+from tools.restore import later_histories
 
 SECRET = b"12345678901234567890"
 
@@ -50,23 +51,25 @@ class Site(RestoredSite):
         self.point_file = self.copies[-1]
 
     def recover(self, how):
-        """Return to the recovery point. For a later backup, the entries before it are not replayed."""
+        """Undo all since the recovery point. For a later backup, the entries before it are not replayed."""
         if how == "later backup":
             self.work(10)
             self.wait(DAY)
         self.work()
         self.leave()
         self.take_new_machine()
+        undo = ("--undo-revocations-by", "all")
         if how == "failover":
-            return self.fail_over_from(self.life, self.point)
+            return self.fail_over_from(self.life, self.point, words=(*undo, "--only-this-source"))
         if how == "archive":
-            return self.restore(self.share, "--index", self.point)
+            return self.restore(self.share, "--index", self.point, *undo)
         keks = [new_kek(os.urandom)] if how == "recovery key" else None
-        return self.restore(self.point_file, keks=keks)
+        return self.restore(self.point_file, *undo, "--only-this-source", keks=keks)
 
 
 @pytest.fixture
 def site(tmp_path, monkeypatch, capsys):
+    monkeypatch.setattr(later_histories, "REPLAYED_ENTRIES_MAX", 0)
     return Site(tmp_path, monkeypatch, capsys)
 
 
@@ -82,7 +85,10 @@ def test_a_repeated_import_reopens_no_code(site, how, is_deleted):
     if is_deleted:
         site.commit(DeleteToken(token_id))
     site.recover(how)
-    assert site.counter_of(site.put("gina", serial="other")) == 3, "used codes: an import has reopened them"
+    is_shown = not (is_deleted and how == "later backup")  # otherwise only the record of its secret is left
+    imported = site.put("gina", serial="other")
+    assert site.counter_of(imported) == 3 + JUMP * is_shown, "used codes: an import has reopened them"
+    assert site.counter_of(site.cure(imported, "gina")) == 3, "used codes: the cure has reopened them"
 
 
 @every_recovery
@@ -152,6 +158,6 @@ def test_data_that_may_be_forged_skips_codes_and_the_cure_gives_them_back(site, 
     site.recover("recovery key")
     if is_imported_later:
         token_id = site.put("frank")
-    assert site.counter_of(token_id) == (50 if is_imported_later else 50 + JUMP)
+    assert site.counter_of(token_id) == 50 + JUMP
     cured = site.cure(token_id, "frank")
     assert site.counter_of(cured) == (0 if is_imported_later else 1), "used codes: skipped ones count as accepted"

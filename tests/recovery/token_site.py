@@ -2,7 +2,7 @@
 
 After every step and every recovery, no assigned token may accept a code that its device has used, as far as the site
 can know that. At the end, every device must sign in after the cure in docs/tokens.md. No deletion
-can be undone once its user has reported a loss, in whichever history.
+can be undone once its user has reported a loss, in whichever history. `RevokingSite` adds the other revocations.
 
 To add a step, write a method that takes a device, and list it in `steps`. It does nothing if it doesn't apply.
 """
@@ -23,11 +23,12 @@ from cluster.state.tokens.commands import (
     ResyncToken,
     UnassignToken,
 )
-from cluster.state.tokens.records import TOKENS, TokenType
-from cluster.state.users.commands import AddUser, DeleteUser, RestoreUser, UnlockUser
+from cluster.state.tokens.records import TOKENS, TokenStatus, TokenType
+from cluster.state.users.commands import AddUser, DeleteUser, EnableUser, RestoreUser, UnlockUser
 from cluster.state.users.records import USERS
 from factors.otp import Algorithm, Otp, code_at, step_at
-from tests.recovery.restored_site import OWNERS, RestoredSite
+from tests.recovery.restored_site import OWNERS
+from tests.recovery.revoking_site import RevokingSite
 
 HOLDERS = ("frank", "gina", "hugo")
 PERIOD_S = 30
@@ -70,7 +71,7 @@ class Deletion:
     is_lost: bool = False
 
 
-class TokenSite(RestoredSite):
+class TokenSite(RevokingSite):
     """Dora and Erin have two devices with one secret. `RestoredSite` checks that neither gets the other's counter."""
 
     def __init__(self, *arguments):
@@ -115,9 +116,16 @@ class TokenSite(RestoredSite):
             if self.state.read_packed(USERS, name.encode()) is None:
                 self.commit(RestoreUser(name))
                 self.check_codes()
+        for device in self.devices:  # data that may be forged has only disabled what was deleted
+            for token_id, token in self.tokens_of(device).items():
+                if token.status is TokenStatus.DISABLED:
+                    self._delete(device, token_id)
+        for name in HOLDERS:
+            self.commit(EnableUser(name))
         self.undo_deletions(self.chance.choice(self.devices))
 
     def change_more(self):
+        super().change_more()
         for _ in range(self.chance.randint(2, 12)):
             step = self.chance.choice(self.steps)
             step(self.chance.choice(self.devices))

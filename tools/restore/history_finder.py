@@ -97,7 +97,7 @@ class HistoryFinder:
             if files.has_stalled:
                 reasons[place] = f"it has not answered for {files_with_timeout.ANSWER_S:.0f} seconds"
         return [
-            f"later data in {place} can't be read ({reason}), so used codes and undone changes may be overlooked; make"
+            f"later data in {place} can't be read ({reason}), so revocations and used codes may be overlooked; make"
             " it readable if you can, and if only that place shows an earlier attempt, restore with --incarnation"
             for place, reason in reasons.items()
         ]

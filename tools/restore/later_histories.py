@@ -59,6 +59,7 @@ from tools.restore.site_folder import backup_folder_of, former_folders, reported
 from tools.times import moment
 
 UNREAD_JUMPS_MAX: Final = 4  # so that the skipped codes are still recognized, and lock nobody out
+REPLAYED_ENTRIES_MAX: Final = 200_000  # outside the source; beyond that, a later backup stands for the entries
 
 HistoryParts = Sequence[HistoryFiles]  # the files of one history, in all places
 
@@ -159,7 +160,7 @@ class _LaterHistoryScan:
         if not may_continue or len(own) != 1 or not self._list_later_places(own[0]):
             return Continuation(recovered)
         replay = self._new_replay(own[0], self._keys_with_proof)
-        replay.may_skip_to = lambda _place: True
+        replay.may_skip = True
         return continue_source(recovered, replay)
 
     @property
@@ -253,8 +254,10 @@ class _LaterHistoryScan:
         fork = self._recovered.copy if self._is_restored_history(parts) else self._find_fork(parts)
         if keys.keks and not self._request.is_after_break_in:
             replay = self._new_replay(parts, OpeningKeys(keys.keks))
-            # Skipping loads a second state, and only the places outside the source are checked for memory.
-            replay.may_skip_to = lambda place: place != self._source.path
+            # Only entries name the callers of revocations, so none are skipped in the source, or if they are few.
+            in_source = any(part.place == self._source.path and self._is_later([part]) for part in parts)
+            is_long = max(part.last_index for part in parts) - self._recovery_point.index > REPLAYED_ENTRIES_MAX
+            replay.may_skip = is_long and not in_source
             self._replay_to_end(replay, fork, is_proven=True)
             has_recovery_key = keys.keks != keys.keys
             if not (replay.lacks_key and has_recovery_key):
@@ -355,13 +358,14 @@ class _LaterHistoryScan:
             incarnation=number,
             stamp_ms=stamp_ms,
             is_proven=is_proven,
-            undone=self._list_undone(fork, last, parted_ms),
+            undone=[],
             folder=backup_folder_of(last),
             addresses=[member.client_address for member in member_reads.members(last).values()],
             is_rekeyed=self._is_rekeyed(parts, last),
             revocations=[replace(each, incarnation=number, is_proven=has_proof) for each in revocations],
         )
-        self._findings.ends.append(end)
+        self._findings.ends.append(end)  # first, so that its revocations count even if the list can't be made
+        end.undone.extend(self._list_undone(fork, last, parted_ms))
         self.named_folders += [*former_folders(last), *reported_folders(last)]
         if (
             has_proof

@@ -190,7 +190,7 @@ class HistoryReplay:
     """Replays one history from its `parts`, which are the files that each place has of it.
 
     - `check_room` is called before a backup is loaded, and may raise NodeError.
-    - `may_skip_to` says whether the newest backup of a place may stand for all entries before it.
+    - `may_skip`: the newest backup may stand for all entries before it.
 
     Afterward, `problems` has all that was left out, `lacks_key` says whether another key could have read more, and
     `used_places` where backups or entries were read. `has_diverged`: some entries were those of another history.
@@ -200,7 +200,7 @@ class HistoryReplay:
     keys: KeyUnwrapper
     check_room: Callable[[HistoryFiles, str], None]
     on_progress: OnProgress = no_progress
-    may_skip_to: Callable[[Path], bool] = lambda _place: False
+    may_skip: bool = False
     problems: list[ReadProblem] = field(default_factory=list)
     lacks_key: bool = False
     has_diverged: bool = False
@@ -257,7 +257,7 @@ class HistoryReplay:
         # Loading a token takes less time than applying an entry.
         quicker_after = copy.state.position.index + copy.state.count(TOKENS)
         for backup, part in reversed(self._list_backups()):
-            if backup.index <= quicker_after or not self.may_skip_to(part.place):
+            if backup.index <= quicker_after or not self.may_skip:
                 continue
             try:
                 loaded = self._load(part, backup)
