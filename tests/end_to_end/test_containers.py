@@ -267,7 +267,7 @@ def test_a_failover_refuses_the_codes_that_only_the_backups_show_and_lists_their
     containers.destroy(1)
     containers.destroy(2)
     containers.start(3).says("started")
-    assert "the user bob was disabled" in str(containers.inside(3, "failover", "--yes")["undone"])
+    assert containers.inside(3, "failover", "--yes")["continued_from"]
     assert [decide(25), decide(46)] == ["REJECT", "ACCEPT"]
 
 

@@ -25,7 +25,7 @@ def problems_of(host):
 
 @pytest.mark.long
 @pytest.mark.timeout(400)
-def test_a_failover_closes_the_folders_codes_and_repeats_its_revocations(new_host, tmp_path):
+def test_a_failover_closes_the_folders_codes_and_keeps_its_revocations(new_host, tmp_path):
     host = new_host()
     secret = host.set_up(with_gateway(tmp_path)).document["gateway"]["secret"]
     wait_for(lambda: any((tmp_path / "share").glob("*.backup")), "the first backup")
@@ -50,12 +50,12 @@ def test_a_failover_closes_the_folders_codes_and_repeats_its_revocations(new_hos
     assert host.run("acknowledge", "archive_ahead").code != 0
     assert host.run("drill", "--stored", "--kek", host.etc / "kek.key").code == 1
 
-    done = host.run("failover", typed=["y", "n"])
+    done = host.run("failover", typed=["y"])
 
     assert re.search(r"Lost: the changes from .* that only the backup folder has", done.stderr), done.stderr
-    assert "the user leaver was disabled" in done.stdout
-    repeated = host.run("rejoin", "--compare", "--yes", "--json").document["revocations"]
-    assert [each["subject"] for each in repeated if each["repeated"]] == ["deleted", "leaver"]
+    assert "1 user deleted, 1 user disabled" in done.stdout
+    states = {each["user_id"]: each["state"] for each in host.run("user", "list", "--json").document["users"]}
+    assert [states.get(name) for name in ("leaver", "deleted", "newcomer")] == ["disabled", None, "enabled"]
     assert [is_accepted(host, secret, code(counter)) for counter in (20, 40, 61)] == [False, False, True]
     wait_for(lambda: status_of(host)["nodes"][0]["archive"]["recovery_point_ms"] is not None, "a new backup")
     assert not {"archive_ahead", "second_copy"} & problems_of(host)

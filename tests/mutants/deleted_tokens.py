@@ -207,7 +207,7 @@ MUTANTS = (
     _revoked("let_a_deleted_twin_outrank_a_loss", _without(revoked_secrets, "mark"), f"{TWIN}[user]", REVIVED),
     _revoked(
         "keep_the_twin_of_a_lost_token",
-        editing(lifecycle.delete_token, "not revoked_secrets.is_marked(transaction, token)", "True"),
+        editing(lifecycle.delete_restorably, "not revoked_secrets.is_marked(transaction, token)", "True"),
         f"{TWIN}[token]",
         f"kept: {REVIVED}",
     ),

@@ -37,6 +37,7 @@ from tests.mutants import (
     histories,
     joining,
     later_data,
+    later_revocations,
     ldap_proxy,
     locations,
     logons,
@@ -135,6 +136,7 @@ MUTANTS: tuple[Mutant, ...] = (
     *dependencies.MUTANTS,
     *backup_histories.MUTANTS,
     *later_data.MUTANTS,
+    *later_revocations.MUTANTS,
     *backup_periods.MUTANTS,
     *console_truth.MUTANTS,
 )

@@ -249,7 +249,9 @@ def test_a_damaged_backup_is_skipped_and_reported(node: Stopped, shelf: Path) ->
     assert same(recovered.state, node.state_at(9))
     assert "2.backup" in recovered.passed_over[0]
     flip(shelf / "1.backup")
-    with pytest.raises(DataRefusedError, match=r"holds no good backup \(.*1.backup is damaged.*\); add one$"):
+    with pytest.raises(
+        DataRefusedError, match=r"holds no good backup \(.*1.backup is damaged.*\); copy a good backup into"
+    ):
         recover(shelf)
 
 

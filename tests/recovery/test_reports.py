@@ -16,7 +16,7 @@ def count_rows(report):
     return sum(max(1, math.ceil(len(line) / 80)) for line in report.splitlines())
 
 
-def test_a_plain_restore_fits_on_a_screen_and_a_second_one_lists_only_what_people_did(new_host, tmp_path):
+def test_a_plain_restore_fits_on_a_screen_and_a_second_one_counts_only_what_people_did(new_host, tmp_path):
     first, second = new_host(), new_host("vpn-2")
     share = tmp_path / "share"
     made = first.set_up(f'[backups]\nfolder = "{share}"\n').document
@@ -53,16 +53,15 @@ def test_a_plain_restore_fits_on_a_screen_and_a_second_one_lists_only_what_peopl
 
     _, report = restore("second", share, "--index", index, "--from-incarnation", first_incarnation)
 
-    changes = [line for line in report.splitlines() if line.startswith("   - ")]
-    assert changes == ["   - ben: the user ben was disabled"], report
-    assert "\n   watchword user disable USER\n" in report
+    assert [line for line in report.splitlines() if line.startswith("   - ")] == [], report
+    assert re.search(r"undoes them\):\s+root@vpn-1: 1 user disabled\s", report), report
 
-    before_writing, report = restore("single", single)
+    refused = first.run("restore", "--kit", kit, single, "--dry-run", stdin=made["passphrase"])
+    assert (refused.code, "restore from there, or add --only-this-source" in refused.stderr) == (1, True)
+    _, report = restore("single", single, "--only-this-source")
 
-    assert "to keep it, restore from that folder" in " ".join(before_writing.split())
-    assert "the user ben was disabled" in report
+    assert "1 user disabled" in report
     assert "no later" not in report
-    assert "If you want the data that the warning names" in report
 
     single.write_bytes(single.read_bytes()[:-100])
     drill = first.run("drill", "--kit", kit, "--from", single, stdin=made["passphrase"], on_screen=True)

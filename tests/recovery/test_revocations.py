@@ -7,10 +7,11 @@ import shutil
 import pytest
 from msgspec import msgpack
 
+from cluster.node.configuration.options import BackupOptions, load_configuration
 from cluster.node.restore.revocations.model import Kind
 from cluster.node.storage.replay import Until
 from cluster.state.clients.commands import AcquireLease, RevokeClient
-from cluster.state.clients.reads import operators
+from cluster.state.clients.reads import issuing_key, operators
 from cluster.state.core.records import Role
 from cluster.state.invariants import find_violations
 from cluster.state.mail.records import MAILS
@@ -243,8 +244,8 @@ def test_a_second_attempt_undoes_what_the_first_has_kept(site):
 
     report = site.go_back(*UNDO_SCRIPT)
 
-    assert site.token("ben")
     assert all(map(site.has_user, names)), "revocations: the first attempt has made them final"
+    assert site.token("ben")
     assert {row["subject"] for row in report["kept_revocations"]} == {"anna", "carla"}
     assert (report["counter_jump"], report["skipped_codes"]) == (JUMP, 2 * JUMP)
 
@@ -454,9 +455,23 @@ def test_a_node_that_was_behind_is_continued(site):
     behind = site.new_path("behind")
     site.write_node(behind, site.life, site.point, site.ring.kek)
     report = site.restore(behind)
+    assert report, f"continuing: {site.refusal}"
     assert (site.has_user("newcomer"), report["continued_from"]) == (True, [str(site.share)]), (
         "continuing: data is lost"
     )
+
+
+@pytest.mark.parametrize("is_same_node", [True, False])
+def test_only_a_node_with_the_former_name_and_address_inherits_its_backups(site, is_same_node):
+    site.leave()
+    former = site.life.node
+    site.write_configuration(former, [site.ring.kek], backups={"directory": str(site.share), "keep_monthly": 36})
+    (former / "ca.pem").write_bytes(issuing_key(site.state).root_certificate)
+    address = load_configuration(former / "watchword.toml").client if is_same_node else "127.0.0.1:9"
+    site.restore(site.share, "--address", address)
+    loaded = load_configuration(site.node / "watchword.toml")
+    inherited = (site.share, 36) if is_same_node else (None, BackupOptions().keep_monthly)
+    assert (loaded.backups, loaded.options.backups.keep_monthly) == inherited
 
 
 @pytest.mark.parametrize("how", ["restore", "failover"])

@@ -78,6 +78,20 @@ async def test_a_folder_that_hangs_fails_only_the_service_and_only_while_it_hang
     assert looked_up == ["/mnt/share"], "a change has touched the share again"
 
 
+async def test_a_node_whose_directory_a_restore_has_replaced_gets_the_table_again(tmp_path, monkeypatch):
+    async def no_status(_client):
+        return None
+
+    stage = Stage(tmp_path)
+    backups = NodeBackups(MachineOptions(node=str(stage.file), backup_folders=(str(tmp_path),)))
+    monkeypatch.setattr(backups, "status", no_status)
+    monkeypatch.setattr(agents_backups, "RELOAD_S", 0)
+    assert await backups.take(delivery(table(tmp_path))) == ""
+    (tmp_path / SITE_BACKUPS).unlink()
+    await backups.reports(None)
+    assert [backups.has_recovered(), backups.has_recovered()] == [True, False]
+
+
 async def test_the_node_follows_the_file_unless_it_has_a_directory_of_its_own(tmp_path: Path) -> None:
     stage = Stage(tmp_path)
     await stage.checks()

@@ -132,17 +132,16 @@ def test_a_restore_lists_what_it_brings_back_or_says_that_it_cannot(
     journal.close()
     path = {"journal": node.directory, "folder": folder, "file": earlier}[source]
     arguments = (str(path), "--kek", str(kek), "--at", "2026-09-21T14:13:28Z", "--dir")
-    undone = watchword(*arguments, bare)[1]["undone"]
+    report = watchword(*arguments, bare)[1]
+    undone = report["undone"]
     assert run(["restore", *arguments, str(bare.with_name("node-2"))]) == 0
     if source == "file":
         assert undone is None
         assert "no later state" in capsys.readouterr().out
     else:
-        assert [(each["kind"], each["subject"]) for each in undone] == [
-            ("client_revoked", "vpn"),
-            ("record_differs", "user-9"),
-        ]
-        assert "the certificate vpn was revoked" in capsys.readouterr().out
+        assert [(each["kind"], each["subject"]) for each in undone] == [("record_differs", "user-9")]
+        assert [(each["kind"], each["subject"]) for each in report["kept_revocations"]] == [("client_revoked", "vpn")]
+        assert "1 certificate revoked" in capsys.readouterr().out
 
 
 def test_further_names_are_in_the_certificate(

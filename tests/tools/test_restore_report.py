@@ -1,4 +1,4 @@
-"""The report of a restore for people: its form, its changes to repeat, and its file."""
+"""The report of a restore for people: its form, its undone changes, and its file."""
 
 import re
 
@@ -62,7 +62,7 @@ def share(tmp_path, capsys, monkeypatch):
 
 
 def test_the_result_is_first_and_the_numbered_tasks_are_last(share):
-    share.change_later(RevokeClient("vpn"))
+    share.change_later(RevokeClient("vpn"), AddUser("bob"))
 
     facts, tasks = share.restore().split("What to do:\n")
 
@@ -73,27 +73,31 @@ def test_the_result_is_first_and_the_numbered_tasks_are_last(share):
     assert re.search(r"Start the node:\n   \S", tasks)
 
 
-def test_only_additions_are_summarized_and_the_private_file_has_them_all(share):
+def test_revocations_and_additions_are_counted_and_the_private_file_has_them_all(share):
     deleted = [f"user-{number}" for number in range(4, 10)]
     share.change_later(*map(AddUser, NEW_USERS), *map(DeleteUser, deleted), RevokeClient("vpn"))
 
     printed = share.restore()
 
-    assert [user for user in deleted if f"- {user}: " not in printed] == []
-    assert "the certificate vpn was revoked" in printed
-    assert [user for user in NEW_USERS if user in printed] == []
+    assert "Later revocations that stay in force (--undo-revocations-by CALLER undoes them):" in printed
+    assert "6 users deleted" in printed
+    assert "1 certificate revoked" in printed
+    assert [user for user in (*NEW_USERS, *deleted) if user in printed] == []
     assert f"Add the 30 later users and devices again that {share.details} lists" in printed
-    assert [user for user in (*NEW_USERS, *deleted) if f"- {user}: " not in share.details.read_text()] == []
+    assert "Restore on this machine only." in printed
+    details = share.details.read_text()
+    assert [user for user in NEW_USERS if f"- {user}: " not in details] == []
+    assert [user for user in deleted if f"- user deleted: {user}, by " not in details] == []
     assert share.details.stat().st_mode & 0o777 == 0o600
 
 
-def test_a_dry_run_prints_everything_and_writes_nothing(share):
+def test_a_dry_run_refers_to_its_json_and_writes_nothing(share):
     share.change_later(*map(AddUser, NEW_USERS))
 
     printed = share.restore("--dry-run")
 
     assert printed.startswith("Dry run: nothing was changed.")
-    assert [user for user in NEW_USERS if f"- {user}: " not in printed] == []
+    assert "Add the 30 later users and devices again that --json lists" in printed
     assert list(share.directory.parent.iterdir()) == []
 
 
@@ -118,21 +122,19 @@ def test_changes_are_grouped_by_user(share):
     assert [(user, changes.count("; ") + 1) for user, changes in items] == [("bob", 1), ("user-5", 2)], items
 
 
-@pytest.mark.parametrize("command", statements.COMMANDS_BY_KIND.values())
-def test_the_commands_that_repeat_changes_exist(command, capsys):
-    _, group, verb, *_, placeholder = command.split()
+def test_the_real_number_of_skipped_codes_is_stated():
+    document = {"counter_jump": 20, "skipped_codes": 40}
 
-    assert run([group, verb, "--help"]) == 0
-    assert placeholder in capsys.readouterr().out.splitlines()[0]
+    assert statements.describe_skipped_codes(document) == "up to 40 codes"
 
 
 def row_of(change):
-    return change._asdict() | {"incarnation": 2, "may_be_forged": False}
+    return change._asdict() | {"incarnation": 2, "may_be_forged": False, "callers": []}
 
 
 def test_machines_that_left_are_no_changes_to_repeat_but_the_others_are_named():
     changes = [UndoneChange("machine_removed", name, f"the machine {name} was removed") for name in ("vpn-1", "vpn-2")]
-    document = {"name": "vpn-1", "undone": [row_of(change) for change in changes]}
+    document = {"name": "vpn-1", "undone": [row_of(change) for change in changes], "undone_revocations": []}
 
     (task,) = statements.list_change_tasks(document)
 

@@ -10,6 +10,7 @@ from cluster.node.restore.history_replay import HistoryReplay
 from cluster.node.restore.state_copy import RecoveredState
 from cluster.state.apply import State
 from cluster.state.core.errors import DamagedState
+from cluster.state.core.request_memory import CLIENTS, REQUESTS
 from cluster.state.core.store import REQUEST_KEY, SINGLE
 
 
@@ -25,6 +26,11 @@ def has_same_secret(restored: State, later: State) -> bool:
     return later.read_packed(REQUEST_KEY, SINGLE) == restored.read_packed(REQUEST_KEY, SINGLE)
 
 
+def check_records(state: State) -> None:
+    """Raises DamagedState unless the records belong together. Loading a backup checks that, but a replay doesn't."""
+    state.copy(replaced=(REQUESTS, CLIENTS))
+
+
 def continue_source(recovered: RecoveredState, replay: HistoryReplay) -> Continuation:
     """Apply all that the replay's keys can read. Data that turns out to be of another history changes nothing."""
     assert recovered.copy is not None, "every source has one"
@@ -32,7 +38,7 @@ def continue_source(recovered: RecoveredState, replay: HistoryReplay) -> Continu
         last = replay.replay_to_end(replace(recovered.copy, state=recovered.state.copy()), lambda _state: None)
         if last is None or replay.has_diverged or not has_same_secret(recovered.state, last.state):
             return Continuation(recovered)
-        last.state.copy()  # which checks that the records belong together
+        check_records(last.state)
     except DamagedState:
         return Continuation(recovered, "its entries make the records contradict each other")
 

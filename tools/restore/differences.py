@@ -170,7 +170,8 @@ def list_differences(old: State, new: State, now_ms: int, parted: int | None = N
     `parted` is the last moment that both sides have in common, if that was before the restore or failover.
     """
     parted = parted or last_shared_ms(old, new)
-    old, renamed = align_user_names(old, new, parted)
+    stored_old = old
+    old, renamed = align_user_names(stored_old, new, parted)
     listed = find_revocations(old, new, now_ms, parted)
     listed += (
         Revocation("record_differs", name, f"user {name}: named {former} on the old side", user=name)
@@ -179,7 +180,7 @@ def list_differences(old: State, new: State, now_ms: int, parted: int | None = N
     explained = {
         (revocation.subject, place) for revocation in listed for place in _EXPLAINED.get(revocation.kind, "").split()
     }
-    for pair in _find_unequal_records(old, new):
+    for pair in _find_unequal_records(stored_old, old, new):
         if _is_expected(pair, parted) or _is_part_of_another(pair, old, new):
             continue
         subject = _subject_of(pair)
@@ -268,10 +269,11 @@ def _describe_record(pair: _RecordPair, subject: str, fields: list[str]) -> Revo
     return Revocation("record_differs", subject, text, user=user, is_addition=is_addition, places=places)
 
 
-def _find_unequal_records(old: State, new: State) -> Iterator[_RecordPair]:
+def _find_unequal_records(stored_old: State, old: State, new: State) -> Iterator[_RecordPair]:
+    """`old` is a preview of `stored_old`, with the new side's names."""
     for name in sorted(TABLES.keys() - IRRELEVANT_TABLES):
         table = TABLES[name]
-        for key in sorted({*old.keys(table), *new.keys(table)}):
+        for key in sorted(stored_old.list_changed_keys(new, table) | old.previewed_keys(table)):
             if old.read_packed(table, key) != new.read_packed(table, key):
                 yield _RecordPair(table, key, old.read(table, key), new.read(table, key))
 

@@ -38,7 +38,7 @@ from tools.output import Output
 from tools.progress import Progress
 from tools.restore import from_offsite, memory, recovery_key_files, site_folder
 from tools.restore.addresses import site_file_of
-from tools.restore.continuation import make_contradiction_error
+from tools.restore.continuation import check_records, make_contradiction_error
 from tools.restore.later_histories import LaterFindings, gather_later_findings
 from tools.restore.offsite_fetcher import FetchResult, RecoveryTarget, trusted_keys
 from tools.restore.request import OpenedSource, RestoreRequest
@@ -208,10 +208,9 @@ def read_state(source: OpenedSource, request: RestoreRequest) -> RecoveredState:
 
 
 def _is_consistent(recovered: RecoveredState) -> bool:
-    """Whether the records still belong together. Reading a backup checks that, but replaying entries does not."""
     if recovered.copy is not None and recovered.copy.summary.position.index < recovered.state.position.index:
         try:
-            recovered.state.copy()
+            check_records(recovered.state)
         except DamagedState:
             return False
     return True

@@ -27,7 +27,7 @@ def write_details(directory: Path, document: Document, address_changes: Sequence
     try:
         replace_file(path, f"{text}\n".encode(errors="replace"))
     except OSError as error:
-        output.note(f"warning: {path} can't be written ({error.strerror}), so the report may lack details")
+        output.note(f"warning: {path} can't be written ({error.strerror}), so the report has all changes")
         return None
     return str(path)
 
@@ -62,13 +62,13 @@ def make_authenticity_task(document: Document) -> Task:
 
 
 def build_dry_run_report(document: Document) -> Report:
-    """Build the report of a dry run, which writes no file with details."""
+    """Build the report of a dry run, which writes no file and refers to --json instead."""
     tasks = [
         Task(
             "If this is the data that you want, stop the old nodes, and repeat the command without --dry-run, on one"
             " machine only."
         ),
-        *statements.list_change_tasks(document),
+        *statements.list_change_tasks(document, "--json"),
         *statements.list_code_tasks(document),
     ]
     facts = [*statements.describe_data(document), statements.describe_backups(document)]

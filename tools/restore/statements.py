@@ -129,13 +129,13 @@ def _describe_change(row: ChangeRow) -> str:
 
 
 def _shorten(lines: Sequence[str], file: str | None) -> list[str]:
-    if len(lines) <= LISTED_MAX:
+    if file is None or len(lines) <= LISTED_MAX:
         return list(lines)
-    return [*lines[:LISTED_MAX], f"and {len(lines) - LISTED_MAX:,} more; {file or '--json'} has all"]
+    return [*lines[:LISTED_MAX], f"and {len(lines) - LISTED_MAX:,} more; {file} lists all"]
 
 
 def list_change_tasks(document: Document, file: str | None = None) -> Iterator[Task]:
-    """Name the undone changes that the operator may want again. `file` lists them all."""
+    """Name the undone changes that the operator may want again. With a `file` that lists all, lists are short."""
     if document["undone"] is None:
         yield Task("Repeat any later changes that your own records show, above all where access was ended.")
         return

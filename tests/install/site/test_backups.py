@@ -87,10 +87,11 @@ def test_the_site_is_restored_by_the_run_book(company: Company) -> None:
     at = first.run("date -u +%FT%TZ; sleep 2").strip()
     first.run(f"watchword user delete --yes anna@{DOMAIN}; watchword backup create /mnt/backups")
     command = from_manual("restore.md", "dry-run").replace(KIT, f"/share/{KIT}") + f" --at {at}"
+    command += " --undo-revocations-by all"
 
     screen = typed(first, f"stty columns 80; {command}", {"": site.passphrase})
     (site.lab.folder / "dry-run.screen").write_text(screen)
-    assert ("anna" in screen.partition("Repeat these changes")[2], "warning" in screen) == (True, False), screen
+    assert ("1 user deleted" in screen.partition("that are undone")[2], "warning" in screen) == (True, False), screen
     first.run("watchword status --check")
     for each in reversed(site.machines):
         each.run(f"{from_manual('restore.md', 'leave')} --yes")

@@ -87,7 +87,7 @@ def join_arguments(machine: Machine) -> str:
     return "{server} {code}".format(**json.loads(machine.run("watchword machine code --json")))
 
 
-def test_a_failover_keeps_the_present_state_and_repeats_the_folders_revocations(company: Company) -> None:
+def test_a_failover_keeps_the_present_state_and_the_folders_revocations(company: Company) -> None:
     site, (first, *others) = company.site, company.site.machines
     carol = Token(first, "carol")
     with forgotten(company):
@@ -95,9 +95,9 @@ def test_a_failover_keeps_the_present_state_and_repeats_the_folders_revocations(
     assert site.gateway.sign_in("carol", carol.code) == ACCEPTED, "the revert has enabled her again"
     first.run("watchword user add since-the-revert")
 
-    screen = typed(first, "watchword failover", {"Fail over?": "y", "Repeat 1 of them": "y"})
+    screen = typed(first, "watchword failover", {"Fail over?": "y"})
 
-    assert f"the user carol@{DOMAIN} was disabled" in screen
+    assert "1 user disabled" in screen
     for machine in others:
         wait_for(lambda m=machine: "watchword rejoin" in m.attempt("watchword status").stderr, "the advice", pause_s=2)
         machine.run(f"watchword rejoin {join_arguments(first)}")
