@@ -36,8 +36,8 @@ async def test_one_restore_brings_back_5000_users_and_the_leaver_stays_out(start
             used += 1
 
     async with (
-        cluster.client(timeout_s=60) as client,
-        Client(load_profile(tmp_path / "script/client.toml"), timeout_s=60) as script,
+        cluster.client(timeout_s=30) as client,
+        Client(load_profile(tmp_path / "script/client.toml"), timeout_s=30) as script,
     ):
         await for_each(["busy", *names], lambda name: enrol(client, name))
         point = (await client.get_status()).node.applied_index
@@ -68,7 +68,7 @@ async def test_one_restore_brings_back_5000_users_and_the_leaver_stays_out(start
     assert [(row["kind"], row["subject"]) for row in report["kept_revocations"]] == [("user_disabled", leaver)]
     cluster = start("--nodes", "1")
     accepted = set()
-    async with cluster.client(timeout_s=60) as client:
+    async with cluster.client(timeout_s=30) as client:
 
         async def try_code(name):
             if (await client.verify(name, code(report["counter_jump"]))).accepted:

@@ -228,6 +228,9 @@ class RestoredSite(AgingSite):
         replace_file(self.folder / kek.id, key_text(kek).encode())
         return self.folder / kek.id
 
+    def run_recovery(self, words):
+        return run(words), self.capsys.readouterr()
+
     def restore(self, source, *words, keks=None):
         """Run the command, start the restored site, and return the report. None if the command refuses."""
         keks = keks or [self.ring.kek]
@@ -235,7 +238,7 @@ class RestoredSite(AgingSite):
         words += ("--recovery-key", self.folder / "recovery", "--dir", self.node, "--name", "node-1", "--json")
         for kek in keks:
             words += ("--kek", self.write_key(kek))
-        code, said = run(["restore", *map(str, (source, *words))]), self.capsys.readouterr()
+        code, said = self.run_recovery(["restore", *map(str, (source, *words))])
         if code:
             self.refusal = said.err
             return None
@@ -247,8 +250,7 @@ class RestoredSite(AgingSite):
         keks = keks or [life.keks[last_index]]
         self.write_node(self.node, life, last_index, keks[0])
         self.write_configuration(self.node, keks, **tables)
-        code = run(["failover", "--dir", str(self.node), "--yes", "--json", *words])
-        said = self.capsys.readouterr()
+        code, said = self.run_recovery(["failover", "--dir", str(self.node), "--yes", "--json", *words])
         assert code == 0, said
         self._start_node(keks[0])
         return json.loads(said.out)
@@ -292,7 +294,7 @@ class RestoredSite(AgingSite):
         self._check_key(report, lives, source, self.share)
         live = [name for name, each in lives.items() if min(each.stamps.values()) <= at_ms][-1]
         if at and self._reached(lives, source, nodes=False).keys() == lives.keys():
-            self._check_time(lives[live], at_ms, self._reached(lives, source, nodes=False)[live])
+            self._check_time(lives[live], at_ms, self._reached(lives, source, nodes=False))
 
     def _fail_over_at_random(self):
         """The node may be of any incarnation. It has two keys at most, and never the recovery key."""
@@ -319,7 +321,9 @@ class RestoredSite(AgingSite):
 
     def _check_time(self, live, at_ms, reached):
         then = max(index for index, stamp_ms in live.stamps.items() if stamp_ms <= at_ms)
-        allowed = {min(then, reached), min(live.stamps)}  # before its first backup, it is restored as it began
+        # Before its first backup, it is restored as it began. The folder may lack the last entries before that.
+        began = min(live.stamps)
+        allowed = {min(then, reached[live.identity.name]), began, *(end for end in reached.values() if end < began)}
         assert self.state.position.index in allowed, "another history than the live one was restored"
 
     def _check(self, report, lives, reached, readable, has_all_keys):

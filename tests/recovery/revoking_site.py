@@ -173,13 +173,14 @@ class RevokingSite(RestoredSite):
         if self.undoes_script:
             assert "script" not in {row["caller"] for row in report["kept_revocations"]}
 
-    def restore(self, source, *words, keks=None):
-        report = super().restore(source, *words, keks=keks)
-        if report is None and "has made no revocation" in self.refusal:
+    def run_recovery(self, words):
+        """The script may have made no revocation in what the recovery can read."""
+        code, said = super().run_recovery(words)
+        if code and self.undoes_script and "has made no revocation" in said.err:
             self.undoes_script = False
             others = [word for word in words if word not in {"--undo-revocations-by", "script"}]
-            return super().restore(source, *others, "--keep-revocations", keks=keks)
-        return report
+            return super().run_recovery([*others, "--keep-revocations"])
+        return code, said
 
     def recover_at_random(self):
         super().recover_at_random()

@@ -16,6 +16,7 @@ from cluster.state.sign_in.commands import Verify
 from cluster.state.tokens.commands import (
     AssignToken,
     DeleteToken,
+    EnableToken,
     EraseToken,
     PutClassifiedToken,
     ReportLost,
@@ -119,6 +120,7 @@ class TokenSite(RevokingSite):
         for device in self.devices:  # data that may be forged has only disabled what was deleted
             for token_id, token in self.tokens_of(device).items():
                 if token.status is TokenStatus.DISABLED:
+                    self.commit(EnableToken(token_id))
                     self._delete(device, token_id)
         for name in HOLDERS:
             self.commit(EnableUser(name))
@@ -274,6 +276,8 @@ class TokenSite(RevokingSite):
         command = RestoreToken(deletion.token_id, deletion.at_ms, is_chosen_by_id=True)
         is_back = self.commit(command, may_be_refused=True).code is Code.OK
         assert not (is_back and deletion.is_lost), "a token that was reported lost has returned"
+        if is_back:
+            self.commit(EnableToken(deletion.token_id))  # a recovery may have disabled it before its deletion
         self.check_codes()
         return is_back
 
