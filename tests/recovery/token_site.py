@@ -324,6 +324,8 @@ class TokenSite(RevokingSite):
         for event in self.commit(ReportLost(user_id)).events:
             if event.kind == "token_deleted":
                 self._record_deletion(devices[event.token_id], event.token_id, user_id)
+            elif event.kind == "token_disabled":  # it has a serial number, and turns out to be hardware
+                self.commit(EnableToken(event.token_id))
         for deletion in self.deletions:
             if deletion.user_id == user_id:
                 deletion.is_lost = True
