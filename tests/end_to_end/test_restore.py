@@ -266,7 +266,8 @@ async def test_wrong_changes_are_undone_by_a_restore_to_an_earlier_moment(start:
     wait_for(lambda: missing(restored(cluster, archive), archived) == [], "all of it to be archived")
     assert cluster.stop() == 0
     shutil.rmtree(cluster.node(1))
-    told = run(cluster, "restore", archive, "--dir", cluster.node(1), "--at", before_that.isoformat())
+    target = ("--at", before_that.isoformat(), "--undo-revocations-by", "all")
+    told = run(cluster, "restore", archive, "--dir", cluster.node(1), *target)
     assert (told["source"]["kind"], told["users"]) == ("archive", USERS)
     assert told["entries_lost"] >= 2
     cluster = start()

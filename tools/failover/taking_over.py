@@ -15,6 +15,7 @@ from cluster.node.fence_rules import plan_takeover
 from cluster.node.restore.plan import RestorePlan
 from cluster.node.restore.restored_node import PROFILE_FILE, restore
 from cluster.node.restore.revocations.choice import Answer
+from cluster.node.restore.revocations.model import Kind, Target
 from cluster.node.restore.state_copy import RecoveredState
 from cluster.state.members import reads as member_reads
 from cluster.state.members.records import FAILOVER
@@ -104,7 +105,10 @@ def _prepare(place: LocalNode, options: FailoverOptions, output: Output) -> tupl
     )
     prepared = prepare_failover(request, place.read_state(), output, system_wall_ms())
     if place.host is not None:
-        return prepared, options
+        # The agent here goes on with its certificate, even if the replaced cluster has removed this machine.
+        own_removal = Target(Kind.MACHINE_REMOVED, place.node.options.name)
+        others = tuple(each for each in prepared.recovered.revocations if each.target != own_removal)
+        return replace(prepared, recovered=replace(prepared.recovered, revocations=others)), options
     operator, warnings = choose_operator(options.operator, prepared)
     return replace(prepared, warnings=(*prepared.warnings, *warnings)), options._replace(operator=operator)
 

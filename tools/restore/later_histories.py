@@ -353,7 +353,7 @@ class _LaterHistoryScan:
         number = parts[0].history.counter
         has_proof = is_proven or self._has_same_proof(last)
         parted_ms = self._find_parted_ms(parts, fork)
-        revocations = ledger.conclude(last, fork and fork.state, parted_ms)
+        revocations = ledger.conclude(last, fork.state if fork else None, parted_ms)
         end = HistoryEnd(
             incarnation=number,
             stamp_ms=stamp_ms,
