@@ -17,7 +17,7 @@ MUTANTS = (
     _row(
         "recovery_repeats_no_revocation",
         (restored_node.begin_incarnation, "recovered.revocations", "()"),
-        "tests/recovery/test_months.py::test_restores_in_a_row[0]",
+        "tests/recovery/test_months.py::test_restores_in_a_row[1]",
     ),
     _row(
         "recovery_forgets_what_preceded_a_deletion",

@@ -93,14 +93,15 @@ def test_a_restore_warns_if_it_revives_a_retired_kit(new_host, tmp_path):
     assert host.run("kit", "verify", kit := shutil.copy(host.kit, tmp_path / "new"), stdin=passphrase).code == 0
     assert host.run("backup", "create", share).code == 0
 
-    def warns(*words):
-        return "retired recovery kit" in str(
-            host.run("restore", *words, "--dry-run", "--json", stdin=passphrase).document["warnings"]
-        )
+    def warnings_of(*words):
+        done = host.run("restore", *words, "--only-this-source", "--dry-run", "--json", stdin=passphrase)
+        return str(done.document["warnings"])
 
-    assert [warns("--own-key", old), warns("--kit", kit, share)] == [True, False]
+    assert "whose certificate stays revoked" in warnings_of("--own-key", old)
+    assert "has an operator's access again" in warnings_of("--own-key", old, "--undo-revocations-by", "all")
+    assert "retired recovery kit" not in warnings_of("--kit", kit, share)
     share.rename(tmp_path / "away")
-    assert warns("--kit", kit, old)
+    assert "has an operator's access again" in warnings_of("--kit", kit, old)
 
 
 def test_a_kit_whose_key_a_later_history_has_replaced_gives_a_new_key(new_host, tmp_path):
