@@ -250,6 +250,18 @@ def test_a_second_attempt_undoes_what_the_first_has_kept(site):
     assert (report["counter_jump"], report["skipped_codes"]) == (JUMP, 2 * JUMP)
 
 
+def test_what_an_attempt_has_kept_stays_if_only_its_own_history_is_left(site):
+    site.mark()
+    site.commit(DisableUser("anna"))
+    site.go_back()
+    site.leave()
+    shutil.rmtree(site.share)
+    shutil.rmtree(site.first_life.node)
+    report = site.restore(site.point_file, "--only-this-source")
+    assert callers_of(report["kept_revocations"]) == {("unknown", "user_disabled", "anna")}
+    assert not site.is_enabled("anna")
+
+
 def test_undoing_a_caller_also_undoes_its_lifting_of_revocations(site):
     site.mark()
     for name in ("anna", "ben"):

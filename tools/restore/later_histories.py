@@ -270,7 +270,20 @@ class _LaterHistoryScan:
     def _new_replay(self, parts: HistoryParts, keys: OpeningKeys) -> HistoryReplay:
         return HistoryReplay(parts, keys, self._finder.check_room, self._on_progress)
 
-    def _find_fork(self, parts: HistoryParts) -> StateCopy | None:
+    def _find_baseline(self, parts: HistoryParts, fork: StateCopy | None) -> StateCopy | None:
+        """The state against which a history's revocations count.
+
+        An incarnation's first state already has those that its recovery has kept, and it may be the only evidence left.
+        So the baseline is the state from which that recovery began.
+        """
+        if fork is None or fork is self._recovered.copy:
+            return fork
+        located = self._locate_fork(parts)
+        if located is None or located[0] == fork.identity.name:
+            return fork
+        return self._find_fork(parts, in_parent=True)
+
+    def _find_fork(self, parts: HistoryParts, *, in_parent: bool = False) -> StateCopy | None:
         """The state at which another history began, or parted from the restored one. None if it can't be read."""
         located = self._locate_fork(parts)
         if located is None:
@@ -278,7 +291,7 @@ class _LaterHistoryScan:
         incarnation, index = located
         keys = self._keys_with_proof  # a forged fork would hide changes
 
-        candidates = [parts]
+        candidates = [] if in_parent else [parts]
         if incarnation != parts[0].history.incarnation:
             candidates += [other for other in self._histories if other[0].history.incarnation == incarnation]
         candidates.append([])  # without any files, the recovered state itself may be the fork
@@ -312,6 +325,7 @@ class _LaterHistoryScan:
     def _replay_to_end(self, replay: HistoryReplay, fork: StateCopy | None, *, is_proven: bool) -> None:
         use = self._proven_use if is_proven else self._unproven_use
         ledger = RevocationLedger(self._matcher, self._now_ms)
+        baseline = self._find_baseline(replay.parts, fork)
 
         def on_load(state: State, *, is_fork: bool = False) -> None:
             use.follow(state, self._recovered.state)
@@ -320,7 +334,7 @@ class _LaterHistoryScan:
         start = None
         if fork is not None and fork.identity.name == replay.parts[0].history.incarnation:
             start = replace(fork, state=fork.state.copy())
-            on_load(start.state, is_fork=True)
+            on_load(start.state, is_fork=baseline is fork)
         last = replay.replay_to_end(start, on_load)
         if last is None:
             return
@@ -333,7 +347,9 @@ class _LaterHistoryScan:
         # This date can stop the restore, so it counts only if the source itself has later data.
         if any(part.place == self._source.path and self._is_later([part]) for part in replay.parts):
             use.stamp_ms = max(use.stamp_ms, stamp_ms)
-        self._note_end(replay.parts, fork, last.state, stamp_ms, ledger, is_proven=is_proven)
+        parted_ms = self._find_parted_ms(replay.parts, baseline)
+        revocations = ledger.conclude(last.state, baseline.state if baseline else None, parted_ms)
+        self._note_end(replay.parts, fork, last.state, stamp_ms, revocations, is_proven=is_proven)
 
     # Step 3: compare its last state with the restored one
 
@@ -343,7 +359,7 @@ class _LaterHistoryScan:
         fork: StateCopy | None,
         last: State,
         stamp_ms: int,
-        ledger: RevocationLedger,
+        revocations: list[Revocation],
         *,
         is_proven: bool,
     ) -> None:
@@ -352,8 +368,6 @@ class _LaterHistoryScan:
             self._proven_use.exposed |= mark_secrets(last)
         number = parts[0].history.counter
         has_proof = is_proven or self._has_same_proof(last)
-        parted_ms = self._find_parted_ms(parts, fork)
-        revocations = ledger.conclude(last, fork.state if fork else None, parted_ms)
         end = HistoryEnd(
             incarnation=number,
             stamp_ms=stamp_ms,
@@ -365,7 +379,7 @@ class _LaterHistoryScan:
             revocations=[replace(each, incarnation=number, is_proven=has_proof) for each in revocations],
         )
         self._findings.ends.append(end)  # first, so that its revocations count even if the list can't be made
-        end.undone.extend(self._list_undone(fork, last, parted_ms))
+        end.undone.extend(self._list_undone(fork, last, self._find_parted_ms(parts, fork)))
         self.named_folders += [*former_folders(last), *reported_folders(last)]
         if (
             has_proof
