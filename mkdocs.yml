@@ -54,6 +54,7 @@ nav:
   - Protect an application:
       - Your own program:
           - program.md
+          - program-site-users.md
           - load-balancer.md
           - client.md
           - program-examples.md

@@ -42,10 +42,15 @@ class BackupCalls(Calls):
             await self._call(lambda stubs: stubs.backup.Confirm, request)
 
     async def export_tokens(
-        self, recipients: Sequence[str], *, request_id: str | None = None
+        self, recipients: Sequence[str], *, application: str = "", request_id: str | None = None
     ) -> AsyncGenerator[backup.ExportTokensResponse, None]:
-        """Export all active tokens. Yields a file that only the recipients can decrypt, then an end message."""
-        request = backup.ExportTokensRequest(request_id=self._request_id(request_id), recipients=recipients)
+        """Export all active tokens. Yields a file that only the recipients can decrypt, then an end message.
+
+        With `application`, they are those of the users that this program owns, instead of the site's.
+        """
+        request = backup.ExportTokensRequest(
+            request_id=self._request_id(request_id), recipients=recipients, application=application
+        )
         async with self._open_stream(lambda stubs: stubs.backup.ExportTokens, request) as responses:
             async for response in responses:
                 yield response

@@ -355,9 +355,14 @@ class Client(
         source: str = "",
         user_ids: Iterable[str] = (),
         source_ids: Iterable[str] = (),
+        application: str = "",
     ) -> administration.ListUsersResponse:
-        """One page of users. For the next page, pass the response's `next_page_token` and the same filters."""
+        """One page of users. For the next page, pass the response's `next_page_token` and the same filters.
+
+        With `application`, it lists the users that this program owns, instead of the site's.
+        """
         request = administration.ListUsersRequest(
+            application=text("application", application),
             page_size=page_size,
             page_token=page_token,
             prefix=text("prefix", prefix),
@@ -381,10 +386,13 @@ class Client(
         )
         await self._call(lambda stubs: stubs.administration.DisableUser, request)
 
-    async def delete_user(self, user_id: str, *, request_id: str | None = None) -> None:
-        """Delete the user. Tokens with a serial number are kept and become unassigned."""
+    async def delete_user(self, user_id: str, *, final: bool = False, request_id: str | None = None) -> None:
+        """Delete the user. Tokens with a serial number are kept and become unassigned.
+
+        `final` keeps nothing of a program's user. If the program itself deletes the user, that is always so.
+        """
         request = administration.DeleteUserRequest(
-            request_id=self._request_id(request_id), user_id=text("user_id", user_id)
+            request_id=self._request_id(request_id), user_id=text("user_id", user_id), final=final
         )
         await self._call(lambda stubs: stubs.administration.DeleteUser, request)
 

@@ -81,10 +81,15 @@ class CodeCalls(Calls):
         )
         return (await self._call(lambda stubs: stubs.administration.IssueActivation, request)).activation
 
-    async def issue_recovery_codes(self, user_id: str, *, request_id: str | None = None) -> Sequence[str]:
-        """Issue ten new recovery codes. No later call shows them. The user's earlier codes become invalid."""
+    async def issue_recovery_codes(
+        self, user_id: str, *, receipt: str = "", request_id: str | None = None
+    ) -> Sequence[str]:
+        """Issue ten new recovery codes. No later call shows them. The user's earlier codes become invalid.
+
+        A program's own user needs the `receipt` from `verify` or `confirm_token`.
+        """
         request = codes.IssueRecoveryCodesRequest(
-            request_id=self._request_id(request_id), user_id=text("user_id", user_id)
+            request_id=self._request_id(request_id), user_id=text("user_id", user_id), receipt=text("receipt", receipt)
         )
         response = await self._call(lambda stubs: stubs.administration.IssueRecoveryCodes, request)
         return response.codes

@@ -29,3 +29,8 @@ def bare_name(name: str) -> str:
     value = name.partition(",")[0].rpartition("=")[2]  # of the first part of a distinguished name
     without_domain = value.replace("/", "\\").rpartition("\\")[2].partition("@")[0]
     return normalised_name(without_domain.strip())
+
+
+def stored_name(name: str) -> str:
+    """Return the user ID that staff mean by a name. That of a program's user, such as `APP:shop:Ann`, keeps its case."""
+    return name if name.startswith("APP:") else normalised_name(name)

@@ -48,12 +48,17 @@ class TokenCalls(Calls):
         serial: str = "",
         hardware: bool | None = None,
         revive: bool = False,
+        label: str = "",
+        receipt: str = "",
         request_id: str | None = None,
     ) -> administration.AddTokenResponse:
         """Enroll an authenticator. The response's `uri` contains the secret; no later call shows it.
 
         With a `serial` number, `user_id` may be empty, and the token is added unassigned. `hardware` says whether
         it is a hardware token or an app: `report_lost` disables a token of unknown kind.
+
+        `label` names the account in the app. A program's own user needs the `receipt` from `verify`, unless the user
+        has never enrolled.
 
         Raises FailedPrecondition (SECRET_REVOKED) for a secret that was lost or deleted for good, without `revive`.
         """
@@ -72,6 +77,8 @@ class TokenCalls(Calls):
             serial=text("serial", serial),
             hardware=hardware,
             revive=revive,
+            label=text("label", label),
+            receipt=text("receipt", receipt),
         )
         return await self._call(lambda stubs: stubs.administration.AddToken, request)
 
@@ -136,12 +143,15 @@ class TokenCalls(Calls):
         request = administration.ListTokensRequest(unassigned=True, page_size=page_size, page_token=page_token)
         return await self._call(lambda stubs: stubs.administration.ListTokens, request)
 
-    async def confirm_token(self, token_id: str, code: str, *, request_id: str | None = None) -> None:
-        """Activate a pending token with a code from it. Raises FailedPrecondition if the code is wrong."""
+    async def confirm_token(self, token_id: str, code: str, *, request_id: str | None = None) -> str:
+        """Activate a pending token with a code from it. Raises FailedPrecondition if the code is wrong.
+
+        A program with users of its own gets a receipt, as from `verify`.
+        """
         request = administration.ConfirmTokenRequest(
             request_id=self._request_id(request_id), token_id=text("token_id", token_id), code=text("code", code)
         )
-        await self._call(lambda stubs: stubs.administration.ConfirmToken, request)
+        return (await self._call(lambda stubs: stubs.administration.ConfirmToken, request)).receipt
 
     async def resync_token(
         self, token_id: str, first_code: str, second_code: str, *, request_id: str | None = None

@@ -5,7 +5,7 @@ from typing import Final, NamedTuple
 from unicodedata import normalize
 
 from watchword.console_calls import ConsoleCalls
-from watchword.names import normalised_name
+from watchword.names import stored_name
 from watchword.v1 import console_pb2 as console
 
 EXAMINED_MAX: Final = 200
@@ -39,7 +39,7 @@ async def user_meant(client: ConsoleCalls, text: str) -> Meant:
     """
     known = await client.explain_person(text)
     if known.HasField("user") or any(each.kind == console.HINDRANCE_KIND_DELETED for each in known.hindrances):
-        return Meant(normalised_name(text))
+        return Meant(stored_name(text))
     search = await client.find_people(console.FindPeopleRequest(text=text, page_size=EXAMINED_MAX))
     exact = [each for each in search.people if is_called(text, each.user_id, each.display_name, each.mail)]
     if len(exact) == 1 and not search.next_page_token:

@@ -1,6 +1,7 @@
 """The request and the result of a sign-in."""
 
 from dataclasses import dataclass
+from dataclasses import field as dataclass_field
 from typing import Any
 
 from watchword import errors
@@ -22,6 +23,9 @@ class Verification(WithoutTruthValue):
     - `group`: the user's group, after an acceptance. `further_groups`: additional groups, separated by "; ".
     - `method`: the method that was accepted: "CODE", "PASSKEY", "PHONE_CALL", "TEXT_MESSAGE", "RECOVERY_CODE" or
       "BYPASS". Empty if an older node responds.
+    - `receipt`: after an acceptance, for a program with users of its own. `add_token` and `issue_recovery_codes` take it.
+    - `retry_after_s`: with the reason "RESTORED", which a program that checks passwords also gets, how long the user
+      must wait for a code that works. It is 0 if waiting doesn't help, as for a recovery code.
     """
 
     accepted: bool
@@ -31,6 +35,8 @@ class Verification(WithoutTruthValue):
     group: str = ""
     further_groups: str = ""
     method: str = ""
+    receipt: str = dataclass_field(default="", repr=False)
+    retry_after_s: float = 0.0
 
     @property
     def decision(self) -> str:
@@ -87,6 +93,8 @@ def verification_of(response: authentication.VerifyResponse) -> Verification:
         group=response.group,
         further_groups=response.further_groups,
         method=name_of(authentication.Proof, response.method, "PROOF_"),
+        receipt=response.receipt,
+        retry_after_s=response.retry_after_ms / 1000,
     )
 
 

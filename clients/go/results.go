@@ -34,11 +34,20 @@ type Challenge struct {
 
 // Verification is the decision about a code.
 type Verification struct {
-	Accepted bool // admit the user
-	Advice   Advice
-	Groups   []string // after an acceptance
-	Method   Proof    // after an acceptance: the method that the user has used
+	Accepted   bool // admit the user
+	Advice     Advice
+	Groups     []string // after an acceptance
+	Method     Proof    // after an acceptance: the method that the user has used
+	Receipt    string   // after the acceptance of a program's own user: for AddToken and IssueRecoveryCodes
+	Reason     Reason
+	RetryAfter time.Duration // with ReasonRestored: until a code works again; 0 if waiting doesn't help
 }
+
+// Reason says why a code was rejected. It is empty unless the program may know.
+type Reason string
+
+// ReasonRestored means that the code was right, but a restore of the cluster has invalidated it.
+const ReasonRestored Reason = "RESTORED"
 
 // SetupLink says whether a link is emailed. The rules may offer none, or the user may have asked too often.
 type SetupLink struct {
@@ -146,10 +155,13 @@ func challengeOf(answer *wire.Challenge) Challenge {
 
 func verificationOf(answer *wire.VerifyResponse) Verification {
 	return Verification{
-		Accepted: answer.Decision == wire.Decision_DECISION_ACCEPT,
-		Advice:   adviceOf(answer.Advice),
-		Groups:   groupsOf(answer.Group, answer.FurtherGroups),
-		Method:   Proof(nameOf(wire.Proof_name, int32(answer.Method))),
+		Accepted:   answer.Decision == wire.Decision_DECISION_ACCEPT,
+		Advice:     adviceOf(answer.Advice),
+		Groups:     groupsOf(answer.Group, answer.FurtherGroups),
+		Method:     Proof(nameOf(wire.Proof_name, int32(answer.Method))),
+		Receipt:    answer.Receipt,
+		Reason:     Reason(nameOf(wire.Reason_name, int32(answer.Reason))),
+		RetryAfter: time.Duration(answer.RetryAfterMs) * time.Millisecond,
 	}
 }
 

@@ -1,15 +1,16 @@
-// The calls of a sign-in, which watchword.d.ts describes.
+// The calls of a program, which watchword.d.ts describes.
 /** @import * as api from './watchword.js' */
 import { Cluster } from './lib/cluster.js'
 import { invalid } from './lib/errors.js'
 import { Incarnations, readIncarnation } from './lib/incarnations.js'
-import { challengeOf, check, codeVerificationOf, requestOf, requirementOf, verificationOf } from './lib/messages.js'
+import { challengeOf, check, codeVerificationOf, requestOf, requirementOf, userOf, verificationOf } from './lib/messages.js'
 import { readIdentity, readProfile } from './lib/profile.js'
 
 export { ProfileError, RefusedError, UnavailableError, WatchwordError } from './lib/errors.js'
 
 const TIMEOUT_MS_MAX = 30_000 // the cluster remembers a request ID for twice as long
 const USER = { user: 'string', userAddress: 'string' }
+const OWN_USER = { user: 'string' }
 const ASSESS = { ...USER, needsFactor: 'boolean' }
 const BEGIN = { ...USER, session: 'Uint8Array', method: 'string', showsNumber: 'boolean', pin: 'string', language: 'string' }
 
@@ -75,6 +76,54 @@ export class Client {
     const request = requestOf(fields, { ...USER, oldPin: 'string', code: 'string', newPin: 'string' })
     const { accepted, advice } = verificationOf(await this.#cluster.call('Authentication', 'ChangePin', request))
     return { changed: accepted, advice }
+  }
+
+  /** @param {{ user: string }} fields */
+  async addUser(fields) {
+    await this.#cluster.call('Administration', 'AddUser', requestOf(fields, OWN_USER))
+  }
+
+  /** @param {{ user: string }} fields */
+  async getUser(fields) {
+    return userOf(await this.#cluster.call('Administration', 'GetUser', requestOf(fields, OWN_USER)))
+  }
+
+  /** @param {{ user: string }} fields */
+  async deleteUser(fields) {
+    await this.#cluster.call('Administration', 'DeleteUser', requestOf(fields, OWN_USER))
+  }
+
+  /** @param {api.AddTokenRequest} fields */
+  async addToken(fields) {
+    const request = requestOf(fields, { ...OWN_USER, label: 'string', receipt: 'string' })
+    const app = { ...request, type: 'TOKEN_TYPE_TOTP', pending: true }
+    const { tokenId, uri } = await this.#cluster.call('Administration', 'AddToken', app)
+    return { tokenId, uri }
+  }
+
+  /** @param {{ tokenId: string, code: string }} fields */
+  async confirmToken(fields) {
+    const request = requestOf(fields, { tokenId: 'string', code: 'string' })
+    const { receipt } = await this.#cluster.call('Administration', 'ConfirmToken', request)
+    return { receipt }
+  }
+
+  /** @param {{ tokenId: string }} fields */
+  async deleteToken(fields) {
+    const { tokenId } = { ...fields } // it may be a whole token
+    await this.#cluster.call('Administration', 'DeleteToken', requestOf({ tokenId }, { tokenId: 'string' }))
+  }
+
+  /** @param {{ user: string, receipt: string }} fields */
+  async issueRecoveryCodes(fields) {
+    const request = requestOf(fields, { ...OWN_USER, receipt: 'string' })
+    const { codes } = await this.#cluster.call('Administration', 'IssueRecoveryCodes', request)
+    return { codes }
+  }
+
+  /** @param {{ user: string }} fields */
+  async reportLost(fields) {
+    await this.#cluster.call('Administration', 'ReportLost', requestOf(fields, OWN_USER))
   }
 
   hasQuorum() {

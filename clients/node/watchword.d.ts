@@ -31,6 +31,25 @@ export class Client {
   verify(request: VerifyRequest): Promise<CodeVerification>
   /** Replaces a user's PIN, after `CHANGE_PIN`. A rejection counts as a failed sign-in. */
   changePin(request: ChangePinRequest): Promise<{ changed: boolean, advice: Advice }>
+  /** Adds a user of a program with `--own-users`, like the seven calls below. A taken name is the error `USER_EXISTS`. */
+  addUser(request: { user: string }): Promise<void>
+  /** Describes a user. If there is none, the error is `NO_SUCH_USER`. */
+  getUser(request: { user: string }): Promise<User>
+  /** Deletes a user for good. */
+  deleteUser(request: { user: string }): Promise<void>
+  /**
+   * Begins the enrollment of an authenticator app, in the place of any earlier one that was not confirmed.
+   * Show `uri`, which contains the secret, as a QR code.
+   */
+  addToken(request: AddTokenRequest): Promise<{ tokenId: string, uri: string }>
+  /** Activates an app with its first code, within 15 minutes. A wrong code is the error `CODE_NOT_ACCEPTED`. */
+  confirmToken(request: { tokenId: string, code: string }): Promise<{ receipt: string }>
+  /** Deletes an app for good. If it was confirmed, this also ends the user's receipt. */
+  deleteToken(request: { tokenId: string }): Promise<void>
+  /** Replaces a user's recovery codes. No later call shows them. */
+  issueRecoveryCodes(request: { user: string, receipt: string }): Promise<{ codes: string[] }>
+  /** Revokes all of a user's apps and recovery codes. The user then needs a bypass code from the helpdesk. */
+  reportLost(request: { user: string }): Promise<void>
   /**
    * Whether a node can sign users in, for the program's health check. It never rejects.
    * It asks each endpoint once, for up to 2.5 seconds. The first quorum counts, so a silent node delays nothing.
@@ -41,7 +60,7 @@ export class Client {
 }
 
 export interface UserRequest {
-  /** The user whose password you have checked, by the name that `watchword user list` shows. */
+  /** The user whose password you have checked: your own user's ID, or the name that `watchword user list` shows. */
   user: string
   /** The user's own IP address, if you know it. */
   userAddress?: string
@@ -107,6 +126,38 @@ export interface Verification {
 export interface CodeVerification extends Verification {
   /** After an acceptance: the method that the user has used. `CODE` is an authenticator app or a hardware token. */
   method: '' | 'CODE' | 'TEXT_MESSAGE' | 'RECOVERY_CODE' | 'BYPASS'
+  /** After the acceptance of a program's own user: for `addToken` and `issueRecoveryCodes`. It lasts 15 minutes. */
+  receipt: string
+  /** `RESTORED`: the code was right, but a restore of the cluster has invalidated it. */
+  reason: '' | 'RESTORED'
+  /** With `RESTORED`: how long the user must wait for a code that works. It is 0 if waiting doesn't help. */
+  retryAfterMs: number
+}
+
+export interface AddTokenRequest {
+  /** Your permanent ID for the account. It is case-sensitive. */
+  user: string
+  /** The account's name in the app, such as an email address. The default is `user`. */
+  label?: string
+  /** From `verify` or `confirmToken`. It is needed unless the user has never enrolled. */
+  receipt?: string
+}
+
+export interface User {
+  enabled: boolean
+  /** The user has confirmed an authenticator app at some time. */
+  hadToken: boolean
+  lockedUntil: Date | undefined
+  /** The number of unused recovery codes. */
+  recoveryCodes: number
+  tokens: Token[]
+}
+
+export interface Token {
+  tokenId: string
+  state: '' | 'PENDING' | 'ACTIVE' | 'DISABLED'
+  created: Date | undefined
+  lastUsed: Date | undefined
 }
 
 export interface Challenge extends Verification {

@@ -17,17 +17,26 @@ from cluster.services.core.paging import decode_page_token, encode_page_token
 from cluster.services.core.refusals import raise_if_refused, subject_of
 from cluster.services.core.state_gateway import StateGateway
 from cluster.services.errors import CallError, ErrorKind, invalid
+from cluster.services.owned.listing import check_may_list, prefix_in
+from cluster.services.owned.owner_calls import calls_of_owner
 from cluster.services.settings.settings import SettingsAdministration
 from cluster.services.sign_in.sign_ins import SignIns
 from cluster.services.tokens.codes import CodeAdministration
 from cluster.services.tokens.deleted_tokens import DeletedTokenAdministration
-from cluster.services.tokens.enrollment import account_label, add_token_command, provisioning_uri, with_kind_and_revival
+from cluster.services.tokens.enrollment import (
+    account_label,
+    add_token_command,
+    label_of,
+    provisioning_uri,
+    with_kind_and_revival,
+)
 from cluster.services.tokens.tokens import TokenAdministration
 from cluster.services.users.accounts import AccountAdministration
 from cluster.services.users.deleted_users import DeletedUserAdministration
 from cluster.services.users.identities import IdentityAdministration
 from cluster.services.users.unbound_users import UnboundUsers
 from cluster.services.views import add_user_status, attempt_message, token_message, user_message
+from cluster.state.owned.commands import EraseOwnedUser
 from cluster.state.settings.records import Rules
 from cluster.state.sign_in import reads as sign_in_reads
 from cluster.state.sign_in.attempts import locked_anywhere_until_ms
@@ -92,6 +101,8 @@ class AdministrationService(
         self._wall_ms = wall_ms
 
     async def AddUser(self, request: messages.AddUserRequest, context: Context) -> messages.AddUserResponse:
+        if owner := calls_of_owner(self._gateway):
+            return messages.AddUserResponse(user=await owner.add_user(request, context, self._wall_ms()))
         user_id = fields.user_id(request.user_id)
         await self._gateway.propose_or_raise(AddUser(user_id), request.request_id, context)
         user = user_reads.get_user(self._gateway.state, user_id, self._wall_ms())
@@ -99,6 +110,8 @@ class AdministrationService(
         return messages.AddUserResponse(user=user_message(user) if user else None)
 
     async def GetUser(self, request: messages.GetUserRequest, context: Context) -> messages.GetUserResponse:
+        if owner := calls_of_owner(self._gateway):
+            return await owner.get_user(request.user_id, context, self._wall_ms())
         user_id = fields.user_id(request.user_id)
         state = await self._gateway.read_latest_state(context)
         user = user_reads.get_user(state, user_id, self._wall_ms())
@@ -117,7 +130,9 @@ class AdministrationService(
         wanted = user_filter(request)
         limit = fields.check_range("page_size", request.page_size or limits.PAGE_SIZE_DEFAULT, 1, limits.PAGE_SIZE_MAX)
         after = decode_page_token(request.page_token)
-        await self._gateway.read_latest_state(context)
+        state = await self._gateway.read_latest_state(context)
+        if request.application:
+            check_may_list(state, request.application)
         users: list[messages.User] = []
         for _ in range(PARTS_A_PAGE):
             part = user_reads.list_users(self._gateway.state, after, limit - len(users), self._wall_ms(), wanted)
@@ -139,7 +154,12 @@ class AdministrationService(
         return messages.DisableUserResponse()
 
     async def DeleteUser(self, request: messages.DeleteUserRequest, context: Context) -> messages.DeleteUserResponse:
-        await self._gateway.propose_or_raise(DeleteUser(fields.user_id(request.user_id)), request.request_id, context)
+        if owner := calls_of_owner(self._gateway):
+            await owner.delete_user(request, context)
+        else:
+            command_type = EraseOwnedUser if request.final else DeleteUser
+            command = command_type(fields.user_id(request.user_id))
+            await self._gateway.propose_or_raise(command, request.request_id, context)
         return messages.DeleteUserResponse()
 
     async def UnlockUser(self, request: messages.UnlockUserRequest, context: Context) -> messages.UnlockUserResponse:
@@ -147,13 +167,16 @@ class AdministrationService(
         return messages.UnlockUserResponse()
 
     async def AddToken(self, request: messages.AddTokenRequest, context: Context) -> messages.AddTokenResponse:
+        if owner := calls_of_owner(self._gateway):
+            return await owner.add_token(request, context, self._random_bytes)
         command = self._add_token_command(request)
+        label = label_of(request)
         generated = self._random_bytes(add_token_random_bytes(command.algorithm))
         result = await self._gateway.propose_or_raise(command, request.request_id, context, generated)
         token = token_reads.token_with_secret(self._gateway.state, result.token_id)
         if token is None:
             raise CallError(ErrorKind.NO_SUCH_TOKEN, result.token_id)  # deleted before this retry
-        account = account_label(self._gateway.state, result.token_id, token)
+        account = account_label(self._gateway.state, result.token_id, token, label)
         uri = provisioning_uri(command, token, account, self._gateway.state.settings.issuer)
         return messages.AddTokenResponse(token_id=result.token_id, uri=uri)
 
@@ -174,6 +197,8 @@ class AdministrationService(
     async def ConfirmToken(
         self, request: messages.ConfirmTokenRequest, context: Context
     ) -> messages.ConfirmTokenResponse:
+        if owner := calls_of_owner(self._gateway):
+            return await owner.confirm_token(request, context)
         command = ConfirmToken(fields.token_id(request.token_id), fields.passcode("code", request.code))
         await self._gateway.propose_or_raise(command, request.request_id, context)
         return messages.ConfirmTokenResponse()
@@ -224,7 +249,7 @@ def user_filter(request: messages.ListUsersRequest) -> UserFilter:
     if len(request.user_ids) + len(request.source_ids) > limits.USERS_ASKED_MAX:
         raise invalid("user_ids", f"must have at most {limits.USERS_ASKED_MAX} values, together with source_ids")
     return UserFilter(
-        prefix=fields.name_part("prefix", request.prefix),
+        prefix=prefix_in(request),
         enabled=_ENABLED[request.state],
         locked=request.locked if request.HasField("locked") else None,
         source=fields.lease_name(request.source) if request.source else "",

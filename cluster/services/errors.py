@@ -449,6 +449,43 @@ class ErrorKind(Enum):
         "add it with `watchword application add NAME --program`",
         "application",
     )
+    NO_OWNER = _precondition(
+        "the site has no program with this name that has users of its own",
+        "see `watchword application list`",
+        "application",
+    )
+    APPLICATION_HAS_USERS = _precondition(
+        "a program that has users of its own can't be removed or renamed, and must keep own_users",
+        "to remove it with all its users, run `watchword application remove NAME --delete-users`",
+        "application",
+    )
+    OWNER_NEEDS_CERTIFICATE = _precondition(
+        "a program with users of its own can't have an API key",
+        "issue a certificate with `watchword client add NAME --application APPLICATION`",
+        "application",
+    )
+    OWNER_HAS_NO_GROUPS = _precondition(
+        "a program with users of its own can't have permitted groups",
+        "leave them empty, since no other user can sign in there",
+        "groups",
+    )
+    USERS_MAX = _precondition(
+        "the application already has as many users as its option users_max allows",
+        "ask an operator to raise it with `watchword site edit`",
+        "application",
+        "LIMIT_REACHED",
+    )
+    RECEIPT_NEEDED = _precondition(
+        "this needs the receipt of the user's latest accepted code, and it must be less than 15 minutes old",
+        "ask the user for a code or a recovery code, and pass the receipt from Verify",
+        "receipt",
+    )
+    ENROLLMENT_EXPIRED = _precondition(
+        "the authenticator app was not confirmed within 15 minutes",
+        "add it again, and show the new QR code",
+        "token_id",
+    )
+    USER_BARRED = _precondition("staff have disabled or blocked the user", "ask the helpdesk", "user_id")
     NO_SAML_APPLICATION = _precondition(
         "there is no SAML application {name}", "see `watchword application list`", "name"
     )

@@ -203,17 +203,24 @@ from watchword import api_keys
 READERS: Final = frozenset({Role.OPERATOR, Role.HELPDESK, Role.AUDITOR})  # they also see why a sign-in was rejected
 AUDIT: Final = frozenset({Role.OPERATOR, Role.AUDITOR})
 LEASES: Final = READERS | {Role.CONNECTOR, Role.MAILER, Role.CALLER}
-_PUT_TOKENS: Final = ImportToken.ACCESS._replace(key=PutToken.ACCESS.key)  # the caller decides which one is proposed
+# The caller decides which of the two commands is proposed.
+_PUT_TOKENS: Final = ImportToken.ACCESS._replace(key=PutToken.ACCESS.key, owned=PutToken.ACCESS.owned)
+
+
+def _and_owners(access: Access) -> Access:
+    """Add the programs that own users. They get a command of their own: see `owned.owner_calls`."""
+    return access._replace(roles=access.roles | {Role.OWNER})
+
 
 # A helpdesk sees no secrets, so it can't enroll a token: the answer shows the secret. Only the email connector reads
 # emails, which contain PINs and links. `caller` is a role of its own, so that no other connector can answer a call.
 _SERVICES: Final[Mapping[str, Mapping[str, Access]]] = {
     "Authentication": {
-        "Verify": Verify.ACCESS,
+        "Verify": _and_owners(Verify.ACCESS),
         "VerifyMsChap": VerifyHidden.ACCESS,
         "BeginPasskey": allow(Role.CONSOLE, Role.FRONTEND, Role.PORTAL),
         "CheckOfflineKey": CheckOfflineKey.ACCESS,
-        "VerifyStream": Verify.ACCESS,
+        "VerifyStream": _and_owners(Verify.ACCESS),
         "ChangePin": ChangePin.ACCESS,
         "PutContinuation": PutContinuation.ACCESS,
         "GetContinuation": allow(Role.FRONTEND),
@@ -241,27 +248,27 @@ _SERVICES: Final[Mapping[str, Mapping[str, Access]]] = {
     "Administration": {
         "GetIdentity": allow(*READERS),
         "ReleaseAccount": ReleaseAccount.ACCESS,
-        "ListDeletedUsers": allow(Role.OPERATOR, Role.AUDITOR, console=True),
+        "ListDeletedUsers": allow(Role.OPERATOR, Role.AUDITOR, console=True, owned=True),
         "RestoreUser": RestoreUser.ACCESS,
         "SetLocal": SetLocal.ACCESS,
         "ReportAccounts": ReportAccounts.ACCESS,
         "LinkPasskey": LinkPasskey.ACCESS,
         "SelectUsers": allow(*READERS, Role.CONNECTOR, console=True),
         "AddUser": AddUser.ACCESS,
-        "GetUser": allow(*READERS, console=True),
+        "GetUser": allow(*READERS, Role.OWNER, console=True, owned=True),
         "ListUsers": allow(*READERS, Role.CONNECTOR, console=True),
         "EnableUser": EnableUser.ACCESS,
         "DisableUser": DisableUser.ACCESS,
-        "DeleteUser": DeleteUser.ACCESS,
+        "DeleteUser": _and_owners(DeleteUser.ACCESS),
         "UnlockUser": UnlockUser.ACCESS,
-        "AddToken": AddToken.ACCESS,
+        "AddToken": _and_owners(AddToken.ACCESS),
         "CheckToken": AddToken.ACCESS,
         "PutTokens": _PUT_TOKENS,
         "CheckTokens": _PUT_TOKENS,
         "AssignToken": AssignToken.ACCESS,
         "UnassignToken": UnassignToken.ACCESS,
-        "ListTokens": allow(*READERS, console=True),
-        "ConfirmToken": ConfirmToken.ACCESS,
+        "ListTokens": allow(*READERS, console=True, owned=True),
+        "ConfirmToken": _and_owners(ConfirmToken.ACCESS),
         "ResyncToken": ResyncToken.ACCESS,
         "EnableToken": EnableToken.ACCESS,
         "DisableToken": DisableToken.ACCESS,
@@ -274,7 +281,7 @@ _SERVICES: Final[Mapping[str, Mapping[str, Access]]] = {
         "RenewClient": RenewClient.ACCESS,
         "SetPin": SetPin.ACCESS,
         "ImportPin": ImportPin.ACCESS,
-        "IssueRecoveryCodes": IssueRecoveryCodes.ACCESS,
+        "IssueRecoveryCodes": _and_owners(IssueRecoveryCodes.ACCESS),
         "IssueBypass": IssueBypass.ACCESS,
         "SendEnrolment": SendEnrollment.ACCESS,
         "IssueActivation": IssueActivation.ACCESS,
@@ -291,7 +298,7 @@ _SERVICES: Final[Mapping[str, Mapping[str, Access]]] = {
     },
     "Cluster": {
         "GetStatus": allow(*Role, console=True),
-        "ReportFailedServers": allow(*Role),
+        "ReportFailedServers": allow(*set(Role) - {Role.OWNER}),
         "AcquireLease": AcquireLease.ACCESS,
         "RenewLease": RenewLease.ACCESS,
         "Invite": Invite.ACCESS,
@@ -313,7 +320,7 @@ _SERVICES: Final[Mapping[str, Mapping[str, Access]]] = {
         "ListLeases": allow(*LEASES),
     },
     "Events": {
-        "Read": allow(*AUDIT, console=True),
+        "Read": allow(*AUDIT, console=True, owned=True),
     },
     "People": {
         "PutPeople": PutUser.ACCESS,
@@ -408,10 +415,10 @@ _SERVICES: Final[Mapping[str, Mapping[str, Access]]] = {
         "RequestBackup": RequestBackup.ACCESS,
         "FindPeople": allow(*READERS, console=True),
         "ListGroups": allow(*READERS, console=True),
-        "ExplainPerson": allow(*READERS, console=True),
+        "ExplainPerson": allow(*READERS, console=True, owned=True),
         "GetOverview": allow(*READERS, console=True),
-        "ListSignIns": allow(*READERS, console=True),
-        "ListChanges": allow(*AUDIT, console=True),
+        "ListSignIns": allow(*READERS, console=True, owned=True),
+        "ListChanges": allow(*AUDIT, console=True, owned=True),
         "GetReport": allow(*AUDIT, console=True),
         "SignIn": OpenConsoleByCode.ACCESS,
     },
@@ -483,6 +490,8 @@ _METHODS: Final = {
 ALLOWED: Final = MappingProxyType({method: access.roles for method, access in _METHODS.items()})
 # The methods that staff may call from the console, if they have one of the method's roles.
 FOR_STAFF: Final = frozenset(method for method, access in _METHODS.items() if access.console)
+# The methods in which staff may name the users that programs own.
+FOR_OWNED_USERS: Final = frozenset(method for method, access in _METHODS.items() if access.owned)
 # The methods that a script may call with an API key, if the key has one of the method's roles.
 FOR_KEYS: Final = frozenset(
     f"/watchword.v1.{service}/{name}" for service, names in api_keys.METHODS.items() for name in names

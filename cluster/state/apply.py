@@ -57,6 +57,7 @@ from cluster.state.loading import fill_store
 from cluster.state.mail import new_methods
 from cluster.state.members import membership
 from cluster.state.members.records import BACKUP_FOLDERS, COMPARED, COMPARISON
+from cluster.state.owned import isolation
 from cluster.state.rules import exempt_groups, group_uses
 from cluster.state.rules import revisions as rule_revisions
 from cluster.state.rules.commands import Assess
@@ -302,6 +303,10 @@ class State:
         """Whether any committed record has this term."""
         return self._store.count_of(table, term) > 0
 
+    def count_of(self, table: Table[Any], term: bytes) -> int:
+        """The number of committed records that have this term."""
+        return self._store.count_of(table, term)
+
     def pieces(self, table: Table[Any]) -> FrozenPieces:
         """Return an immutable view of a table. A piece that has not changed stays the same object."""
         return self._store.pieces(table)
@@ -505,7 +510,8 @@ class State:
         transaction = Transaction(self._store)
         client = envelope.client
         roles = self.roles_of(envelope.client)
-        access = programs.access_of(self, client, envelope.access) if Role.PROGRAM in roles else envelope.access
+        is_program = Role.PROGRAM in roles or Role.OWNER in roles
+        access = programs.access_of(self, client, envelope.access) if is_program else envelope.access
         if access is None:
             return Result(Code.PERMISSION_DENIED, field="application"), None
         context = Context(
@@ -523,6 +529,7 @@ class State:
             envelope.session,
         )
         try:
+            isolation.check(transaction, command, context)
             if context.is_api_key:
                 api_keys.check_staff(transaction, command)
             staff_console.check_others(transaction, command, context)

@@ -45,6 +45,7 @@ FEATURES: Final = (
     "first_factor",
     "mail",
     "members",
+    "owned",
     "rules",
     "sessions",
     "settings",

@@ -44,6 +44,8 @@ KINDS: Final = {
     },
     "helpdesk": {
         "user_locked": said("User locked out"),
+        "owned_user_locked": said("User locked out"),
+        "owned_user_erased": said("User deleted"),
         "user_unlocked": said("User unlocked"),
         "user_blocked": said("User blocked"),
         "user_unblocked": said("User unblocked"),

@@ -165,6 +165,7 @@ PROBLEMS: Final[Mapping[str, Plain]] = {
         said("A user or an LDAP application shares it. Give Watchword a separate account."),
     ),
     "long_locks": Plain(said("Users with a long lock after many wrong codes or PINs: %(count)s.")),
+    "users_max_near": Plain(said("The application %(subject)s has nearly as many users as it may have.")),
     "staff_unmatched": Plain(said("Staff who are neither synchronized nor local: %(count)s.")),
     "directory_hidden_members": Plain(
         said("The directory %(subject)s hides members of a group, so the group keeps its last ones."),

@@ -233,6 +233,8 @@ def find_single_match(text: str, found: console.FindPeopleResponse) -> str:
     names = [each.user_id for each in found.people]
     if text and found.total == 1:
         return names[0]
+    if text in names:  # the names of a program's users may differ only in case
+        return text
     return next((name for name in names if name.casefold() == text.casefold()), "")
 
 

@@ -14,7 +14,7 @@ from msgspec import NODEFAULT, Meta, Struct, field
 from cluster.node.configuration.options import BackupOptions
 from cluster.state.site import certificate_names, declarations
 from cluster.state.site.declarations import CONNECTORS, LOOK, SERVICES, Service
-from cluster.state.site.records import FLOATING_ADDRESSES_MAX
+from cluster.state.site.records import FLOATING_ADDRESSES_MAX, USERS_MAX_DEFAULT, USERS_MAX_MOST
 from connectors.configuration import Secret
 from connectors.directory import options as directory
 from connectors.outgoing import Proxy, TimeoutS
@@ -176,5 +176,11 @@ APPLICATIONS: Final[dict[str, type[Struct]]] = {
     ),
     "plugin": _table("plugin", *_fields_of(PluginClientOptions, but={"name"}), _PERMITTED),
     "entra": _table("entra", *_fields_of(EntraOptions, but={"signing_keys", "application_key"}), _PERMITTED),
-    "program": _table("program", ("password_checked", bool, False), _PERMITTED),
+    "program": _table(
+        "program",
+        ("password_checked", bool, False),
+        ("own_users", bool, False),
+        ("users_max", Annotated[int, Meta(ge=1, le=USERS_MAX_MOST)], USERS_MAX_DEFAULT),
+        _PERMITTED,
+    ),
 }

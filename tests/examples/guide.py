@@ -1,4 +1,4 @@
-"""Builds the programs of docs/program.md outside the checkout, each behind the terminal of the examples.
+"""Builds the programs of docs/program-site-users.md outside the checkout, each behind the terminal of the examples.
 
 Each function takes an empty folder, and returns the command that runs the program beside the folder `shop`.
 """
@@ -82,18 +82,18 @@ def installed_python(folder):
     """An interpreter that has the client's own distribution, and nothing of the server."""
     source = shutil.copytree(CHECKOUT / "watchword", folder / "source", ignore=shutil.ignore_patterns("__pycache__"))
     needed = tomllib.loads((source / "pyproject.toml").read_text())["project"]["dependencies"]
-    environment = Environment(folder / "venv", *needed, "flask", "pytest")
+    environment = Environment(folder / "venv", *needed, "flask", "segno", "pytest")
     environment.install(wheel(source, folder))
     return environment.python
 
 
 def in_python(folder, python):
-    (folder / "main.py").write_text(block_of("program.md", "python") + PYTHON_TERMINAL)
+    (folder / "main.py").write_text(block_of("program-site-users.md", "python") + PYTHON_TERMINAL)
     return [python, "-u", "main.py"]
 
 
 def in_flask(folder, python):
-    shutil.copy(EXAMPLES / "flask/app.py", folder)
+    shutil.copy(EXAMPLES / "flask-site-users/app.py", folder)
     hashed = generate_password_hash("example", "pbkdf2:sha256:1")
     (folder / "passwords.json").write_text(json.dumps({"anna": hashed, "nobody": hashed}))
     (folder / "main.py").write_text(FLASK_BROWSER + PYTHON_TERMINAL)
@@ -104,7 +104,7 @@ def in_node(folder):
     compiler = locked_modules(CLIENTS / "node") / ".bin/tsc"
     shutil.copytree(EXAMPLES / "node", folder, dirs_exist_ok=True)
     run_as_printed("npm install", folder, npm_config_ignore_scripts="true", npm_config_audit="false")
-    (folder / "sign-in.js").write_text(block_of("program.md", "js") + NODE_EXPORT)
+    (folder / "sign-in.js").write_text(block_of("program-site-users.md", "js") + NODE_EXPORT)
     (folder / "typed.ts").write_text(TYPESCRIPT)
     options = {"strict": True, "noEmit": True, "module": "nodenext", "types": [], "lib": ["es2022"]}
     (folder / "tsconfig.json").write_text(json.dumps({"compilerOptions": options}))
@@ -114,7 +114,7 @@ def in_node(folder):
 
 def in_go(folder):
     shutil.copytree(EXAMPLES / "go", folder, dirs_exist_ok=True)
-    (folder / "signin.go").write_text(GO_FUNCTION.format(block_of("program.md", "go")))
+    (folder / "signin.go").write_text(GO_FUNCTION.format(block_of("program-site-users.md", "go")))
     return go_program(folder)
 
 

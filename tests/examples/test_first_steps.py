@@ -38,6 +38,7 @@ def test_try_it(tmp_path):
     assert found == ["ACCEPT", *refused, "ACCEPT", "Drill passed"] * 2, printed
 
 
-def test_a_programs_first_sign_in(tmp_path):
-    found, printed = pasted_twice("docs/program.md", tmp_path)
+@pytest.mark.parametrize("page", ["docs/program.md", "docs/program-site-users.md"])
+def test_a_programs_first_sign_in(page, tmp_path):
+    found, printed = pasted_twice(page, tmp_path)
     assert found == ["ACCEPT"] * 2, printed

@@ -1,4 +1,4 @@
-"""The programs of docs/program.md and the examples take a user from enrollment to a lost phone, as they are printed."""
+"""The programs of docs/program-site-users.md and the examples take a user from enrollment to a lost phone, as they are printed."""
 
 import os
 import shutil

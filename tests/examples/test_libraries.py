@@ -27,6 +27,8 @@ WHO, SENT = {"user": "anna", "userAddress": ADDRESS}, {"userId": "anna", "client
 GROUPS, AT = {"group": "A", "further_groups": "B; C D"}, datetime.fromtimestamp(1_800_000_000, UTC)
 BEGIN, PINS = {"showsNumber": True, "pin": "1", "language": "de"}, {"oldPin": "1", "code": "2", "newPin": "3"}
 SHOWN = {"where": "…12", "number": "42", "attempt": 2, "reply": True}
+# test_own_users.py makes these against a node.
+OWNERS_CALLS = "AddUser GetUser DeleteUser AddToken ConfirmToken DeleteToken IssueRecoveryCodes ReportLost".split()
 # For each call: the program's fields, the request, the response, and the result.
 CALLS = {
     "Assess": (
@@ -65,7 +67,7 @@ CALLS = {
 
 @both
 async def test_each_call_of_the_contract_carries_its_fields(library, fake_cluster):
-    assert {*CALLS, "GetStatus"} == {*re.findall(r"rpc (\w+)", (EXAMPLES / "program.proto").read_text())}
+    assert {*CALLS, "GetStatus", *OWNERS_CALLS} == {*re.findall(r"rpc (\w+)", (EXAMPLES / "program.proto").read_text())}
     (node,) = fake_cluster.start(1)
     async with library.opened(fake_cluster.profile_path(), 30) as client:
         for method, (fields, request, response, expected) in CALLS.items():

@@ -95,7 +95,7 @@ def shop_in(folder: Path, *options: str):
     cluster = Cluster.start(folder / "cluster", "--nodes", "1", *options)
     try:
         run(*COMMAND, *ADD_SHOP, "--profile", "cluster/client.toml", cwd=folder)
-        shutil.copy(EXAMPLES / "flask/app.py", folder)
+        shutil.copy(EXAMPLES / "flask-site-users/app.py", folder)
         yield folder
     finally:
         cluster.close()

@@ -45,7 +45,7 @@ def test_names_numbers_and_types_are_those_of_the_full_contract(small):
         return method.name, method.input_type, method.output_type, method.client_streaming, method.server_streaming
 
     pool = descriptor_pool.Default()
-    assert (len(small.dependency), len(small.service)) == (0, 3)
+    assert (len(small.dependency), len(small.service)) == (0, 4)
     for message in small.message_type:
         for field in message.field:
             field.ClearField("json_name")
@@ -55,7 +55,10 @@ def test_names_numbers_and_types_are_those_of_the_full_contract(small):
     for service in small.service:
         for method in service.method:
             assert signature(method) in map(signature, full(pool.FindServiceByName, service).method)
-            assert is_allowed(f"/{small.package}.{service.name}/{method.name}", frozenset({Role.PROGRAM}))
+            assert is_allowed(
+                f"/{small.package}.{service.name}/{method.name}",
+                frozenset({Role.OWNER if service.name == "Administration" else Role.PROGRAM}),
+            )
 
 
 async def test_python_signs_in_with_it_alone(small, tmp_path):

@@ -25,7 +25,7 @@ MUTANTS = (
           "overwrite_claimed_application(self._gateway.state, identity, request)", "pass",
           _RECORDED)),
     *_of(OWN, f"{_TEST}apply_does_not_rely_on_the_node_that_got_the_request",
-         ("program-unconfined", State._run_handler, "if Role.PROGRAM in roles", "if False", _TRUSTED),
+         ("program-unconfined", State._run_handler, "if is_program", "if False", _TRUSTED),
          ("program-claims-password", programs.access_of, " and program.password_checked", "", _TRUSTED),
          ("program-rings-in-apply", challenges._begin_or_reject, "if lacks_password(context)", "if False", _TRUSTED)),
     *_of(OWN, f"{_TEST}after_a_password_rules_exempt_and_phones_ring",

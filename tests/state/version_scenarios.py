@@ -34,6 +34,7 @@ from cluster.state.site.records import (
     REVISIONS_KEPT,
     TURN,
     Application,
+    FactsWithOwners,
     FactsWithPrograms,
     LaterFileFacts,
     Program,
@@ -244,6 +245,11 @@ def a_site_file_has_permitted_groups(site):
 def a_site_file_has_a_program(site):
     facts = msgspec.msgpack.encode(FactsWithPrograms(programs={"shop": Program()}))
     site.run(ActivateSite(0, site.upload(b"# site"), site.upload(needs_of())), generated=facts)
+
+
+def a_site_file_has_an_owner(site):
+    facts = FactsWithOwners(programs={"shop": Program(password_checked=True)}, users_max={"shop": 10})
+    site.run(ActivateSite(0, site.upload(b"# site"), site.upload(needs_of())), generated=msgspec.msgpack.encode(facts))
 
 
 def a_user_lacks_the_default_method(site):
@@ -609,6 +615,7 @@ SCENARIOS = {  # by the version of the cluster in which they run
         a_passkey_with_the_id_of_a_kept_one_is_erased,
         an_activation_code_is_issued_twice,
         a_lost_phone_is_imported_again,
+        a_site_file_has_an_owner,
     ),
 }
 

@@ -22,7 +22,7 @@ from tools.restore import preparation
 from tools.restore.request import RestoreRequest
 from tools.times import moment
 from watchword.errors import NotFound
-from watchword.names import normalised_name
+from watchword.names import stored_name
 from watchword.user_search import is_called
 from watchword.v1.events_pb2 import ReadEventsRequest
 
@@ -45,7 +45,7 @@ def search(backups: RestoreRequest, request: ReadEventsRequest, output: Output, 
 
         found, meant = replay()
         name = request.user_id
-        if not name or request.pseudonym or normalised_name(name) in {*meant, *(e.user_id for e in found.events)}:
+        if not name or request.pseudonym or stored_name(name) in {*meant, *(e.user_id for e in found.events)}:
             return found
         if len(meant) > 1:
             raise NotFound(f"several users are called {name}", advice="give the user name", reason="AMBIGUOUS_USER")
@@ -100,7 +100,7 @@ class _Observer:
     def on_history_end(self, state: State) -> None:
         if not self._user:
             return
-        if former_users.is_named(state, (name := normalised_name(self._user)).encode()):
+        if former_users.is_named(state, (name := stored_name(self._user)).encode()):
             self.meant.add(name)
             return
         for key in state.keys(USERS):

@@ -13,7 +13,7 @@ from tools.cluster.history import EventKey, Found, Period, Read, key_of, merge_p
 from tools.progress import Progress
 from watchword.client import Client
 from watchword.errors import InvalidArgument
-from watchword.names import normalised_name
+from watchword.names import stored_name
 from watchword.v1.events_pb2 import AuditEvent, ReadEventsRequest
 
 
@@ -67,7 +67,7 @@ class Selection:
         texts = ("kind", "pseudonym", "subject", "token_id", "application", "request_id")
         record = EventRecord(event.index, timestamp(event.at_ms), **{name: getattr(event, name) for name in texts})
         return (
-            (not request.user_id or normalised_name(request.user_id) == event.user_id)
+            (not request.user_id or stored_name(request.user_id) == event.user_id)
             and request.decision in (0, event.decision)
             and request.reason in (0, event.reason)
             and self._rest.fits(record)

@@ -146,7 +146,7 @@ class Trace:
         """Store what is known about the event's user, under the name that the user has after it."""
         former = self._renaming
         self._renaming = None
-        if event.kind == "user_deleted":
+        if event.kind in ("user_deleted", "owned_user_erased"):
             self._deleted[name] = user
             return
         if event.kind == "user_added":

@@ -40,6 +40,7 @@ SUBJECT_HELP: Final = "With --oidc: what identifies users. Default: permanent_id
 NAME_ID_HELP: Final = "With --saml: what identifies users. Default: name, unless the metadata asks for another."
 SHARED_HELP: Final = "With --saml or --oidc: share one sign-in with other such applications. Not for VPNs."
 CHECKED_HELP: Final = "With --program or --plugin: it checks the password first. Otherwise only codes work."
+OWN_HELP: Final = "With --program and --password-checked: it enrolls users of its own, and signs in no others."
 OUT_HELP: Final = "With --program: a new directory for the certificate. Default: ./NAME."
 LABELS: Final = {
     "servers": "{} servers",
@@ -115,6 +116,7 @@ async def add(
     public: Annotated[bool, typer.Option("--public", help="With --oidc: an app that has no secret.")] = False,
     name_id: Annotated[NameId | None, typer.Option(help=NAME_ID_HELP, show_default=False)] = None,
     password_checked: Annotated[bool, typer.Option("--password-checked", help=CHECKED_HELP)] = False,
+    own_users: Annotated[bool, typer.Option("--own-users", help=OWN_HELP)] = False,
     api_key: Annotated[bool, typer.Option("--api-key", help="With --program: an API key, not a certificate.")] = False,
     out: Annotated[Path | None, typer.Option(help=OUT_HELP, metavar="DIR", show_default=False)] = None,
     yes: Annotated[bool, typer.Option("--yes", help="Don't ask if other front ends will be rejected.")] = False,
@@ -137,15 +139,18 @@ async def add(
     by_kind = {"radius": radius, "oidc": oidc, "plugin": plugin, "entra": entra, "ldap": ldap, "saml": saml}
     only_for: dict[str, tuple[str, object]] = {"--acs-url": ("saml", acs_url), "--name-id": ("saml", name_id)}
     only_for |= {"--service-account": ("ldap", service_account), "--public": ("oidc", public)}
-    only_for |= {"--api-key": ("program", api_key), "--out": ("program", out)}
+    only_for |= {"--api-key": ("program", api_key), "--out": ("program", out), "--own-users": ("program", own_users)}
     only_for |= {"--single-sign-on": ("saml" if saml else "oidc", single_sign_on)}
     kind, peers = _kind_in(by_kind | {"program": [name] * program}, only_for)
     if api_key and out:
         return session.output.wrong_use("--out and --api-key cannot be combined", "choose one of them")
+    if own_users:
+        programs.check_own_users(password_checked=password_checked, api_key=api_key, has_groups=bool(permitted_group))
     further, notes = saml_options(peers, acs_url or [], name_id or "", has_groups=bool(group)) if saml else ({}, [])
     further |= _sign_in_options(first_factor, subject, passwordless=passwordless, single_sign_on=single_sign_on)
     lists = {"service_accounts": service_account, "groups": group, "permitted_groups": permitted_group}
-    further |= {option: each for option, each in (lists | {"password_checked": password_checked}).items() if each}
+    flags = {"password_checked": password_checked, "own_users": own_users}
+    further |= {option: each for option, each in (lists | flags).items() if each}
     secret = changes.new_value(name).decode() if KINDS[kind].secret and not public else None
     async with session.client() as client:
         await warn_of_groups(client, [*(group or ()), *(permitted_group or ())], session.output.note)
@@ -476,16 +481,22 @@ async def _change_key(session: Session, name: str, *, activate: bool) -> dict[st
 
 
 @command(application, "remove")
-async def remove(session: Session, name: NameArgument) -> ExitCode:
+async def remove(
+    session: Session,
+    name: NameArgument,
+    delete_users: Annotated[bool, typer.Option("--delete-users", help="First delete a program's own users.")] = False,
+    yes: Annotated[bool, typer.Option("--yes", help="With --delete-users: don't ask for a confirmation.")] = False,
+) -> ExitCode:
     """Remove an application, and delete its secret. Its users can no longer sign in.
 
-    A program's certificates and API keys are revoked permanently.
+    A program's certificates and API keys are revoked permanently. A program that has users of its own needs
+    --delete-users, which only a restore of the cluster can undo.
 
     With --json: {"name"}
     """
     from cluster.state.site.records import saml_key_of
     from frontends.site import reading, texts
-    from tools.site import changes
+    from tools.site import changes, owned_users
 
     async def remove_from(client: "Client", text: str, revision: int) -> str:
         options = _options_of(name, reading.parse_site_file(text.encode()))
@@ -495,6 +506,10 @@ async def remove(session: Session, name: NameArgument) -> ExitCode:
         return str(options.get("secret", "")).removeprefix(reading.PREFIX)
 
     async with session.client() as client:
+        if delete_users and _options_of(name, reading.parse_site_file((await client.get_site()).file)).get("own_users"):
+            if not ask_to_confirm(f"Delete all users of {name} for good?", yes):
+                raise FailedPrecondition("nothing was changed", advice="confirm it, or add --yes")
+            await owned_users.delete_all(client, name)
         if secret := await _change_site_file(client, remove_from):
             await client.remove_secret(secret)
         await changes.wait_until_applied(client, session.output)

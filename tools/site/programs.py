@@ -15,7 +15,7 @@ from tools.output import ExitCode, Output
 from tools.session import Session
 from tools.times import moment, now_ms
 from watchword.client import Client
-from watchword.errors import WatchwordError
+from watchword.errors import InvalidArgument, WatchwordError
 from watchword.v1.administration_pb2 import ROLE_PROGRAM
 
 Tables = dict[str, Any]
@@ -50,6 +50,16 @@ async def add(
     said = f"added the application {name}, with the certificate {own} and the profile {profile}"
     output.answer(document | {"profile": str(profile)}, said, *renewal_lines(profile))
     return ExitCode.OK
+
+
+def check_own_users(*, password_checked: bool, api_key: bool, has_groups: bool) -> None:
+    """Raise InvalidArgument unless these options fit `--own-users`."""
+    if not password_checked:
+        raise InvalidArgument("--own-users needs --password-checked", advice="add it if the program checks passwords")
+    if api_key:
+        raise InvalidArgument("--own-users works only with a certificate", advice="remove --api-key")
+    if has_groups:
+        raise InvalidArgument("a program's own users have no groups", advice="remove --permitted-group")
 
 
 async def _free_name(client: Client, application: str) -> str:
@@ -89,6 +99,9 @@ def warn_of_credentials(before: Tables, after: Tables, output: Output) -> None:
     new = _names_in(after)
     for name in sorted(old - new):
         output.note(f"warning: removing {name} revokes its certificates and API keys, and no revert brings them back")
+    for name in sorted(old & new):
+        if before["applications"][name].get("own_users", False) != after["applications"][name].get("own_users", False):
+            output.note(f"warning: changing own_users revokes the credentials of {name}: {_command_to_issue(name)}")
     for name in sorted(new - old):
         output.note(
             f"warning: {name} needs a new credential, since any earlier ones stay revoked: {_command_to_issue(name)}"

@@ -33,6 +33,9 @@ async def export(
     with_secrets: Annotated[
         bool, typer.Option("--with-secrets", help="Required: with this file, its recipients can generate all codes.")
     ] = False,
+    application: Annotated[
+        str, typer.Option(help="Export the tokens of this program's own users, instead of the site's.", metavar="NAME")
+    ] = "",
 ) -> ExitCode:
     """Export all active tokens to an encrypted file.
 
@@ -62,7 +65,7 @@ async def export(
             written = files.create(str(file))
             try:
                 with Progress("bytes") as shown:
-                    end = await _receive_export(client, recipients, written, shown.count)
+                    end = await _receive_export(client, recipients, application, written, shown.count)
                 written.sync()
             except BaseException:
                 with contextlib.suppress(DatastoreError):
@@ -79,9 +82,9 @@ async def export(
 
 
 async def _receive_export(
-    client: "Client", recipients: Sequence[str], written: "File", show: Callable[[int], None]
+    client: "Client", recipients: Sequence[str], application: str, written: "File", show: Callable[[int], None]
 ) -> "TokenExportEnd":
-    async for part in client.export_tokens(recipients):
+    async for part in client.export_tokens(recipients, application=application):
         if part.HasField("end"):
             return part.end
         written.append(part.data)

@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING, Annotated, Any
 
 import typer
 
+from cluster.state.core.owned_names import is_owned
 from tools.completion import user_names
 from tools.output import ExitCode
 from tools.prompt import ask_to_confirm, is_interactive
@@ -107,7 +108,7 @@ async def add(
         else:
             added = await client.add_user(user)
         notes += await _namesakes(client, user)
-    if not (user.isascii() and user.isalnum()):
+    if not (user.isascii() and user.isalnum()) and not is_owned(user):
         from connectors.typed_values import username_warning
 
         notes += filter(None, [username_warning(user)])
@@ -118,7 +119,7 @@ async def add(
 
 async def _namesakes(client: "Client", user: str) -> list[str]:
     """Return a warning if a user exists with the same name but without the domain."""
-    if (name := bare_name(user)) != user:
+    if (name := bare_name(user)) != user and not is_owned(user):
         with suppress(WatchwordError):
             if other := (await client.get_user(name)).user.user_id:
                 return [f"there is also a user {other}; if that is the same person, delete the new one"]
@@ -213,7 +214,7 @@ async def show(session: Session, user: UserArgument) -> ExitCode:
 
     async with session.client() as client:
         found = await client.get_user(user)
-        is_required = (await client.get_settings()).oath_pin == settings_pb2.OATH_PIN_REQUIRED
+        is_required = (await client.get_settings()).oath_pin == settings_pb2.OATH_PIN_REQUIRED and not is_owned(user)
         summary = [] if session.output.as_json else await _problem_lines(client, user)
     document = user_document(found.user)
     document["groups"] = groups_of(found.user)
@@ -285,6 +286,9 @@ async def list_(
             metavar="TEXT",
         ),
     ] = "",
+    application: Annotated[
+        str, typer.Option(help="List the users that this program owns, instead of the site's.", metavar="NAME")
+    ] = "",
     state: Annotated[State | None, typer.Option(help="Only users in this state.", show_default=False)] = None,
     locked: Annotated[
         bool | None,
@@ -307,6 +311,8 @@ async def list_(
     """
     from watchword.v1.administration_pb2 import UserState
 
+    if search and application:
+        return session.output.wrong_use("--search and --application cannot be combined", "use --prefix instead")
     wanted = UserState.Value(f"USER_STATE_{state.name}" if state else "USER_STATE_UNSPECIFIED")
     found: list[administration.User] = []
     async with session.client() as client:
@@ -324,7 +330,12 @@ async def list_(
                 )
             else:
                 answer = await client.list_users(
-                    page_size=missing, page_token=page, prefix=prefix, state=wanted, locked=locked
+                    page_size=missing,
+                    page_token=page,
+                    prefix=prefix,
+                    state=wanted,
+                    locked=locked,
+                    application=application,
                 )
                 found.extend(answer.users)
                 page = answer.next_page_token

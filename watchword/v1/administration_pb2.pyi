@@ -150,6 +150,8 @@ class _RoleEnumTypeWrapper(_enum_type_wrapper._EnumTypeWrapper[_Role.ValueType],
     """Signing users in to one application, which the cluster takes from the credential. It can't be combined with others."""
     ROLE_SESSIONS: _Role.ValueType  # 22
     """Together with ROLE_FRONTEND: single sign-on, for sign-in pages that are configured by hand."""
+    ROLE_OWNER: _Role.ValueType  # 23
+    """As ROLE_PROGRAM, for an application with users of its own, whom it also enrolls. Ask for ROLE_PROGRAM to get it."""
 
 class Role(_Role, metaclass=_RoleEnumTypeWrapper):
     """What a client may do."""
@@ -183,6 +185,8 @@ ROLE_PROGRAM: Role.ValueType  # 21
 """Signing users in to one application, which the cluster takes from the credential. It can't be combined with others."""
 ROLE_SESSIONS: Role.ValueType  # 22
 """Together with ROLE_FRONTEND: single sign-on, for sign-in pages that are configured by hand."""
+ROLE_OWNER: Role.ValueType  # 23
+"""As ROLE_PROGRAM, for an application with users of its own, whom it also enrolls. Ask for ROLE_PROGRAM to get it."""
 Global___Role: _TypeAlias = Role  # noqa: Y015
 
 @_typing.final
@@ -690,6 +694,7 @@ class ListUsersRequest(_message.Message):
     SOURCE_FIELD_NUMBER: _builtins.int
     USER_IDS_FIELD_NUMBER: _builtins.int
     SOURCE_IDS_FIELD_NUMBER: _builtins.int
+    APPLICATION_FIELD_NUMBER: _builtins.int
     page_size: _builtins.int
     """1 to 1,000; 0 means 100."""
     page_token: _builtins.str
@@ -702,6 +707,10 @@ class ListUsersRequest(_message.Message):
     """Only locked users (true), or only users who are not locked (false)."""
     source: _builtins.str
     """Only users whom this connector maintains."""
+    application: _builtins.str
+    """List the users that this program owns, instead of the site's. `prefix` is then the beginning of the program's name
+    for them. Not for connectors.
+    """
     @_builtins.property
     def user_ids(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
         """If either list is given, only users with one of these normalized names, or one of these IDs in their source.
@@ -721,10 +730,11 @@ class ListUsersRequest(_message.Message):
         source: _builtins.str = ...,
         user_ids: _abc.Iterable[_builtins.str] | None = ...,
         source_ids: _abc.Iterable[_builtins.str] | None = ...,
+        application: _builtins.str = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _typing.Literal["_locked", b"_locked", "locked", b"locked"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["_locked", b"_locked", "locked", b"locked", "page_size", b"page_size", "page_token", b"page_token", "prefix", b"prefix", "source", b"source", "source_ids", b"source_ids", "state", b"state", "user_ids", b"user_ids"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["_locked", b"_locked", "application", b"application", "locked", b"locked", "page_size", b"page_size", "page_token", b"page_token", "prefix", b"prefix", "source", b"source", "source_ids", b"source_ids", "state", b"state", "user_ids", b"user_ids"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     _WhichOneofReturnType__locked: _TypeAlias = _typing.Literal["locked"]  # noqa: Y015
     _WhichOneofArgType__locked: _TypeAlias = _typing.Literal["_locked", b"_locked"]  # noqa: Y015
@@ -838,17 +848,21 @@ class DeleteUserRequest(_message.Message):
 
     REQUEST_ID_FIELD_NUMBER: _builtins.int
     USER_ID_FIELD_NUMBER: _builtins.int
+    FINAL_FIELD_NUMBER: _builtins.int
     request_id: _builtins.str
     user_id: _builtins.str
+    final: _builtins.bool
+    """Only for the user of a program, with an operator's certificate: keep nothing. For ROLE_OWNER, that is always so."""
     def __init__(
         self,
         *,
         request_id: _builtins.str = ...,
         user_id: _builtins.str = ...,
+        final: _builtins.bool = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["request_id", b"request_id", "user_id", b"user_id"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["final", b"final", "request_id", b"request_id", "user_id", b"user_id"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
@@ -924,6 +938,8 @@ class AddTokenRequest(_message.Message):
     SERIAL_FIELD_NUMBER: _builtins.int
     HARDWARE_FIELD_NUMBER: _builtins.int
     REVIVE_FIELD_NUMBER: _builtins.int
+    LABEL_FIELD_NUMBER: _builtins.int
+    RECEIPT_FIELD_NUMBER: _builtins.int
     request_id: _builtins.str
     user_id: _builtins.str
     type: Global___TokenType.ValueType
@@ -954,6 +970,10 @@ class AddTokenRequest(_message.Message):
     """
     revive: _builtins.bool
     """Add the token even if its secret was reported lost or deleted for good. Not for the console."""
+    label: _builtins.str
+    """The account's name in the authenticator app, such as an email address: up to 256 bytes. The default is user_id."""
+    receipt: _builtins.str
+    """For ROLE_OWNER, unless the user has never enrolled: the receipt from VerifyResponse or ConfirmTokenResponse."""
     def __init__(
         self,
         *,
@@ -971,10 +991,12 @@ class AddTokenRequest(_message.Message):
         serial: _builtins.str = ...,
         hardware: _builtins.bool | None = ...,
         revive: _builtins.bool = ...,
+        label: _builtins.str = ...,
+        receipt: _builtins.str = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _typing.Literal["_counter", b"_counter", "_hardware", b"_hardware", "_last_step", b"_last_step", "_secret", b"_secret", "counter", b"counter", "hardware", b"hardware", "last_step", b"last_step", "secret", b"secret"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["_counter", b"_counter", "_hardware", b"_hardware", "_last_step", b"_last_step", "_secret", b"_secret", "algorithm", b"algorithm", "counter", b"counter", "digits", b"digits", "drift_steps", b"drift_steps", "hardware", b"hardware", "last_step", b"last_step", "pending", b"pending", "period", b"period", "request_id", b"request_id", "revive", b"revive", "secret", b"secret", "serial", b"serial", "type", b"type", "user_id", b"user_id"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["_counter", b"_counter", "_hardware", b"_hardware", "_last_step", b"_last_step", "_secret", b"_secret", "algorithm", b"algorithm", "counter", b"counter", "digits", b"digits", "drift_steps", b"drift_steps", "hardware", b"hardware", "label", b"label", "last_step", b"last_step", "pending", b"pending", "period", b"period", "receipt", b"receipt", "request_id", b"request_id", "revive", b"revive", "secret", b"secret", "serial", b"serial", "type", b"type", "user_id", b"user_id"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     _WhichOneofReturnType__counter: _TypeAlias = _typing.Literal["counter"]  # noqa: Y015
     _WhichOneofArgType__counter: _TypeAlias = _typing.Literal["_counter", b"_counter"]  # noqa: Y015
@@ -1302,12 +1324,17 @@ Global___ConfirmTokenRequest: _TypeAlias = ConfirmTokenRequest  # noqa: Y015
 class ConfirmTokenResponse(_message.Message):
     DESCRIPTOR: _descriptor.Descriptor
 
+    RECEIPT_FIELD_NUMBER: _builtins.int
+    receipt: _builtins.str
+    """For ROLE_OWNER: as in VerifyResponse."""
     def __init__(
         self,
+        *,
+        receipt: _builtins.str = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["receipt", b"receipt"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 

@@ -464,6 +464,8 @@ class VerifyResponse(_message.Message):
     GROUP_FIELD_NUMBER: _builtins.int
     FURTHER_GROUPS_FIELD_NUMBER: _builtins.int
     METHOD_FIELD_NUMBER: _builtins.int
+    RECEIPT_FIELD_NUMBER: _builtins.int
+    RETRY_AFTER_MS_FIELD_NUMBER: _builtins.int
     decision: Global___Decision.ValueType
     reason: Global___Reason.ValueType
     advice: Global___Advice.ValueType
@@ -477,6 +479,14 @@ class VerifyResponse(_message.Message):
     """After an acceptance only: the names of the user's additional groups, separated by "; "."""
     method: Global___Proof.ValueType
     """After an acceptance only. Older nodes leave it out."""
+    receipt: _builtins.str
+    """After an acceptance, for ROLE_OWNER: proves this sign-in to AddToken and IssueRecoveryCodes. It lasts 15 minutes, or
+    until the user's next accepted code, a revocation or a restore.
+    """
+    retry_after_ms: _builtins.int
+    """With REASON_RESTORED, which a program that checks passwords also gets: how long the user must wait for a code that
+    works. It is 0 if waiting doesn't help, as for a recovery code.
+    """
     def __init__(
         self,
         *,
@@ -487,10 +497,12 @@ class VerifyResponse(_message.Message):
         group: _builtins.str = ...,
         further_groups: _builtins.str = ...,
         method: Global___Proof.ValueType = ...,
+        receipt: _builtins.str = ...,
+        retry_after_ms: _builtins.int = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["advice", b"advice", "decision", b"decision", "further_groups", b"further_groups", "group", b"group", "method", b"method", "reason", b"reason", "token_id", b"token_id"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["advice", b"advice", "decision", b"decision", "further_groups", b"further_groups", "group", b"group", "method", b"method", "reason", b"reason", "receipt", b"receipt", "retry_after_ms", b"retry_after_ms", "token_id", b"token_id"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 

@@ -247,7 +247,10 @@ class ExportTokensRequest(_message.Message):
 
     REQUEST_ID_FIELD_NUMBER: _builtins.int
     RECIPIENTS_FIELD_NUMBER: _builtins.int
+    APPLICATION_FIELD_NUMBER: _builtins.int
     request_id: _builtins.str
+    application: _builtins.str
+    """Export the tokens of the users that this program owns, instead of the site's."""
     @_builtins.property
     def recipients(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
         """1 to 16 public recovery keys, as in CreateBackupRequest."""
@@ -257,10 +260,11 @@ class ExportTokensRequest(_message.Message):
         *,
         request_id: _builtins.str = ...,
         recipients: _abc.Iterable[_builtins.str] | None = ...,
+        application: _builtins.str = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["recipients", b"recipients", "request_id", b"request_id"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["application", b"application", "recipients", b"recipients", "request_id", b"request_id"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 

@@ -25,7 +25,7 @@ _sym_db = _symbol_database.Default()
 from watchword.v1 import app_pb2 as watchword_dot_v1_dot_app__pb2
 
 
-DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x18watchword/v1/codes.proto\x12\x0cwatchword.v1\x1a\x16watchword/v1/app.proto\"V\n\rSetPinRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12\x0f\n\x07user_id\x18\x02 \x01(\t\x12\x0b\n\x03pin\x18\x03 \x01(\t\x12\x13\n\x0bmust_change\x18\x04 \x01(\x08\"\x10\n\x0eSetPinResponse\"X\n\x07PinHash\x12\x0c\n\x04salt\x18\x01 \x01(\x0c\x12\x0c\n\x04hash\x18\x02 \x01(\x0c\x12\x12\n\nmemory_kib\x18\x03 \x01(\r\x12\x0e\n\x06passes\x18\x04 \x01(\r\x12\r\n\x05lanes\x18\x05 \x01(\r\"\\\n\x10ImportPinRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12\x0f\n\x07user_id\x18\x02 \x01(\t\x12#\n\x04hash\x18\x03 \x01(\x0b\x32\x15.watchword.v1.PinHash\"\x13\n\x11ImportPinResponse\"@\n\x19IssueRecoveryCodesRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12\x0f\n\x07user_id\x18\x02 \x01(\t\"+\n\x1aIssueRecoveryCodesResponse\x12\r\n\x05\x63odes\x18\x01 \x03(\t\"\x80\x01\n\x12IssueBypassRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12\x0f\n\x07user_id\x18\x02 \x01(\t\x12\x0f\n\x07seconds\x18\x03 \x01(\r\x12\x0e\n\x06reason\x18\x04 \x01(\t\x12\x14\n\x0cwithout_code\x18\x05 \x01(\x08\x12\x0e\n\x06revoke\x18\x06 \x01(\x08\"O\n\x13IssueBypassResponse\x12\x10\n\x08passcode\x18\x01 \x01(\t\x12\x12\n\nexpires_ms\x18\x02 \x01(\x03\x12\x12\n\nrefused_at\x18\x03 \x03(\t\";\n\x14SendEnrolmentRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12\x0f\n\x07user_id\x18\x02 \x01(\t\"\x17\n\x15SendEnrolmentResponse\"=\n\x16IssueActivationRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12\x0f\n\x07user_id\x18\x02 \x01(\t\"G\n\x17IssueActivationResponse\x12,\n\nactivation\x18\x01 \x01(\x0b\x32\x18.watchword.v1.ActivationB\x1aZ\x18watchword/v1;watchwordv1b\x06proto3')
+DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x18watchword/v1/codes.proto\x12\x0cwatchword.v1\x1a\x16watchword/v1/app.proto\"V\n\rSetPinRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12\x0f\n\x07user_id\x18\x02 \x01(\t\x12\x0b\n\x03pin\x18\x03 \x01(\t\x12\x13\n\x0bmust_change\x18\x04 \x01(\x08\"\x10\n\x0eSetPinResponse\"X\n\x07PinHash\x12\x0c\n\x04salt\x18\x01 \x01(\x0c\x12\x0c\n\x04hash\x18\x02 \x01(\x0c\x12\x12\n\nmemory_kib\x18\x03 \x01(\r\x12\x0e\n\x06passes\x18\x04 \x01(\r\x12\r\n\x05lanes\x18\x05 \x01(\r\"\\\n\x10ImportPinRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12\x0f\n\x07user_id\x18\x02 \x01(\t\x12#\n\x04hash\x18\x03 \x01(\x0b\x32\x15.watchword.v1.PinHash\"\x13\n\x11ImportPinResponse\"Q\n\x19IssueRecoveryCodesRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12\x0f\n\x07user_id\x18\x02 \x01(\t\x12\x0f\n\x07receipt\x18\x03 \x01(\t\"+\n\x1aIssueRecoveryCodesResponse\x12\r\n\x05\x63odes\x18\x01 \x03(\t\"\x80\x01\n\x12IssueBypassRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12\x0f\n\x07user_id\x18\x02 \x01(\t\x12\x0f\n\x07seconds\x18\x03 \x01(\r\x12\x0e\n\x06reason\x18\x04 \x01(\t\x12\x14\n\x0cwithout_code\x18\x05 \x01(\x08\x12\x0e\n\x06revoke\x18\x06 \x01(\x08\"O\n\x13IssueBypassResponse\x12\x10\n\x08passcode\x18\x01 \x01(\t\x12\x12\n\nexpires_ms\x18\x02 \x01(\x03\x12\x12\n\nrefused_at\x18\x03 \x03(\t\";\n\x14SendEnrolmentRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12\x0f\n\x07user_id\x18\x02 \x01(\t\"\x17\n\x15SendEnrolmentResponse\"=\n\x16IssueActivationRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12\x0f\n\x07user_id\x18\x02 \x01(\t\"G\n\x17IssueActivationResponse\x12,\n\nactivation\x18\x01 \x01(\x0b\x32\x18.watchword.v1.ActivationB\x1aZ\x18watchword/v1;watchwordv1b\x06proto3')
 
 _globals = globals()
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, _globals)
@@ -44,19 +44,19 @@ if not _descriptor._USE_C_DESCRIPTORS:
   _globals['_IMPORTPINRESPONSE']._serialized_start=356
   _globals['_IMPORTPINRESPONSE']._serialized_end=375
   _globals['_ISSUERECOVERYCODESREQUEST']._serialized_start=377
-  _globals['_ISSUERECOVERYCODESREQUEST']._serialized_end=441
-  _globals['_ISSUERECOVERYCODESRESPONSE']._serialized_start=443
-  _globals['_ISSUERECOVERYCODESRESPONSE']._serialized_end=486
-  _globals['_ISSUEBYPASSREQUEST']._serialized_start=489
-  _globals['_ISSUEBYPASSREQUEST']._serialized_end=617
-  _globals['_ISSUEBYPASSRESPONSE']._serialized_start=619
-  _globals['_ISSUEBYPASSRESPONSE']._serialized_end=698
-  _globals['_SENDENROLMENTREQUEST']._serialized_start=700
-  _globals['_SENDENROLMENTREQUEST']._serialized_end=759
-  _globals['_SENDENROLMENTRESPONSE']._serialized_start=761
-  _globals['_SENDENROLMENTRESPONSE']._serialized_end=784
-  _globals['_ISSUEACTIVATIONREQUEST']._serialized_start=786
-  _globals['_ISSUEACTIVATIONREQUEST']._serialized_end=847
-  _globals['_ISSUEACTIVATIONRESPONSE']._serialized_start=849
-  _globals['_ISSUEACTIVATIONRESPONSE']._serialized_end=920
+  _globals['_ISSUERECOVERYCODESREQUEST']._serialized_end=458
+  _globals['_ISSUERECOVERYCODESRESPONSE']._serialized_start=460
+  _globals['_ISSUERECOVERYCODESRESPONSE']._serialized_end=503
+  _globals['_ISSUEBYPASSREQUEST']._serialized_start=506
+  _globals['_ISSUEBYPASSREQUEST']._serialized_end=634
+  _globals['_ISSUEBYPASSRESPONSE']._serialized_start=636
+  _globals['_ISSUEBYPASSRESPONSE']._serialized_end=715
+  _globals['_SENDENROLMENTREQUEST']._serialized_start=717
+  _globals['_SENDENROLMENTREQUEST']._serialized_end=776
+  _globals['_SENDENROLMENTRESPONSE']._serialized_start=778
+  _globals['_SENDENROLMENTRESPONSE']._serialized_end=801
+  _globals['_ISSUEACTIVATIONREQUEST']._serialized_start=803
+  _globals['_ISSUEACTIVATIONREQUEST']._serialized_end=864
+  _globals['_ISSUEACTIVATIONRESPONSE']._serialized_start=866
+  _globals['_ISSUEACTIVATIONRESPONSE']._serialized_end=937
 # @@protoc_insertion_point(module_scope)

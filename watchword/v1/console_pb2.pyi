@@ -842,7 +842,8 @@ class FindPeopleRequest(_message.Message):
     """Any part of the user name, display name, email address or phone number, in any case: up to 256 bytes. If there are
     several words, all must match. Display names also match without their accents. Numbers match with or without
     spaces, and with the leading 0 of the home country. If no user matches, the text is looked up as the complete
-    serial number of a token, and its user is returned.
+    serial number of a token, and its user is returned. The users of programs are found only by the beginning of their
+    IDs, such as "APP:shop:", and with no other filter.
     """
     group: _builtins.str
     """Only members of this group."""

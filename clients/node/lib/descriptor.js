@@ -45,6 +45,42 @@ const descriptor = {
                 }
               }
             },
+            "Administration": {
+              "methods": {
+                "AddUser": {
+                  "requestType": "AddUserRequest",
+                  "responseType": "AddUserResponse"
+                },
+                "GetUser": {
+                  "requestType": "GetUserRequest",
+                  "responseType": "GetUserResponse"
+                },
+                "DeleteUser": {
+                  "requestType": "DeleteUserRequest",
+                  "responseType": "DeleteUserResponse"
+                },
+                "AddToken": {
+                  "requestType": "AddTokenRequest",
+                  "responseType": "AddTokenResponse"
+                },
+                "ConfirmToken": {
+                  "requestType": "ConfirmTokenRequest",
+                  "responseType": "ConfirmTokenResponse"
+                },
+                "DeleteToken": {
+                  "requestType": "DeleteTokenRequest",
+                  "responseType": "DeleteTokenResponse"
+                },
+                "IssueRecoveryCodes": {
+                  "requestType": "IssueRecoveryCodesRequest",
+                  "responseType": "IssueRecoveryCodesResponse"
+                },
+                "ReportLost": {
+                  "requestType": "ReportLostRequest",
+                  "responseType": "ReportLostResponse"
+                }
+              }
+            },
             "Cluster": {
               "methods": {
                 "GetStatus": {
@@ -290,7 +326,25 @@ const descriptor = {
                 "method": {
                   "type": "Proof",
                   "id": 7
+                },
+                "reason": {
+                  "type": "Reason",
+                  "id": 2
+                },
+                "retryAfterMs": {
+                  "type": "uint64",
+                  "id": 9
+                },
+                "receipt": {
+                  "type": "string",
+                  "id": 8
                 }
+              }
+            },
+            "Reason": {
+              "values": {
+                "REASON_UNSPECIFIED": 0,
+                "REASON_RESTORED": 11
               }
             },
             "Proof": {
@@ -388,6 +442,255 @@ const descriptor = {
                   "id": 3
                 }
               }
+            },
+            "AddUserRequest": {
+              "fields": {
+                "requestId": {
+                  "type": "string",
+                  "id": 1
+                },
+                "userId": {
+                  "type": "string",
+                  "id": 2
+                }
+              }
+            },
+            "AddUserResponse": {
+              "fields": {}
+            },
+            "GetUserRequest": {
+              "fields": {
+                "userId": {
+                  "type": "string",
+                  "id": 1
+                }
+              }
+            },
+            "GetUserResponse": {
+              "fields": {
+                "user": {
+                  "type": "User",
+                  "id": 1
+                },
+                "tokens": {
+                  "rule": "repeated",
+                  "type": "Token",
+                  "id": 2
+                }
+              }
+            },
+            "User": {
+              "oneofs": {
+                "_hadToken": {
+                  "oneof": [
+                    "hadToken"
+                  ]
+                }
+              },
+              "fields": {
+                "state": {
+                  "type": "UserState",
+                  "id": 2
+                },
+                "lockout": {
+                  "type": "Lockout",
+                  "id": 4
+                },
+                "recoveryCodes": {
+                  "type": "uint32",
+                  "id": 7
+                },
+                "hadToken": {
+                  "type": "bool",
+                  "id": 13,
+                  "options": {
+                    "proto3_optional": true
+                  }
+                }
+              }
+            },
+            "UserState": {
+              "values": {
+                "USER_STATE_UNSPECIFIED": 0,
+                "USER_STATE_ENABLED": 1,
+                "USER_STATE_DISABLED": 2
+              }
+            },
+            "Lockout": {
+              "fields": {
+                "lockedUntilMs": {
+                  "type": "int64",
+                  "id": 2
+                }
+              }
+            },
+            "Token": {
+              "fields": {
+                "tokenId": {
+                  "type": "string",
+                  "id": 1
+                },
+                "state": {
+                  "type": "TokenState",
+                  "id": 4
+                },
+                "createdMs": {
+                  "type": "int64",
+                  "id": 8
+                },
+                "lastUsedMs": {
+                  "type": "int64",
+                  "id": 9
+                }
+              }
+            },
+            "TokenState": {
+              "values": {
+                "TOKEN_STATE_UNSPECIFIED": 0,
+                "TOKEN_STATE_PENDING": 1,
+                "TOKEN_STATE_ACTIVE": 2,
+                "TOKEN_STATE_DISABLED": 3
+              }
+            },
+            "DeleteUserRequest": {
+              "fields": {
+                "requestId": {
+                  "type": "string",
+                  "id": 1
+                },
+                "userId": {
+                  "type": "string",
+                  "id": 2
+                }
+              }
+            },
+            "DeleteUserResponse": {
+              "fields": {}
+            },
+            "AddTokenRequest": {
+              "fields": {
+                "requestId": {
+                  "type": "string",
+                  "id": 1
+                },
+                "userId": {
+                  "type": "string",
+                  "id": 2
+                },
+                "type": {
+                  "type": "TokenType",
+                  "id": 3
+                },
+                "pending": {
+                  "type": "bool",
+                  "id": 9
+                },
+                "label": {
+                  "type": "string",
+                  "id": 15
+                },
+                "receipt": {
+                  "type": "string",
+                  "id": 16
+                }
+              }
+            },
+            "TokenType": {
+              "values": {
+                "TOKEN_TYPE_UNSPECIFIED": 0,
+                "TOKEN_TYPE_TOTP": 1
+              }
+            },
+            "AddTokenResponse": {
+              "fields": {
+                "tokenId": {
+                  "type": "string",
+                  "id": 1
+                },
+                "uri": {
+                  "type": "string",
+                  "id": 2
+                }
+              }
+            },
+            "ConfirmTokenRequest": {
+              "fields": {
+                "requestId": {
+                  "type": "string",
+                  "id": 1
+                },
+                "tokenId": {
+                  "type": "string",
+                  "id": 2
+                },
+                "code": {
+                  "type": "string",
+                  "id": 3
+                }
+              }
+            },
+            "ConfirmTokenResponse": {
+              "fields": {
+                "receipt": {
+                  "type": "string",
+                  "id": 1
+                }
+              }
+            },
+            "DeleteTokenRequest": {
+              "fields": {
+                "requestId": {
+                  "type": "string",
+                  "id": 1
+                },
+                "tokenId": {
+                  "type": "string",
+                  "id": 2
+                }
+              }
+            },
+            "DeleteTokenResponse": {
+              "fields": {}
+            },
+            "IssueRecoveryCodesRequest": {
+              "fields": {
+                "requestId": {
+                  "type": "string",
+                  "id": 1
+                },
+                "userId": {
+                  "type": "string",
+                  "id": 2
+                },
+                "receipt": {
+                  "type": "string",
+                  "id": 3
+                }
+              }
+            },
+            "IssueRecoveryCodesResponse": {
+              "fields": {
+                "codes": {
+                  "rule": "repeated",
+                  "type": "string",
+                  "id": 1
+                }
+              }
+            },
+            "ReportLostRequest": {
+              "fields": {
+                "requestId": {
+                  "type": "string",
+                  "id": 1
+                },
+                "userId": {
+                  "type": "string",
+                  "id": 2
+                }
+              }
+            },
+            "ReportLostResponse": {
+              "fields": {}
             },
             "GetStatusRequest": {
               "fields": {}

@@ -54,6 +54,23 @@ export const verificationOf = answer => ({
 export const codeVerificationOf = answer => ({
   ...verificationOf(answer),
   method: nameOf(answer.method),
+  receipt: answer.receipt,
+  reason: nameOf(answer.reason),
+  retryAfterMs: answer.retryAfterMs,
+})
+
+/** @type {(answer: any) => api.User} */
+export const userOf = ({ user, tokens }) => ({
+  enabled: user?.state === 'USER_STATE_ENABLED',
+  hadToken: user?.hadToken === true,
+  lockedUntil: dateOf(user?.lockout?.lockedUntilMs),
+  recoveryCodes: user?.recoveryCodes ?? 0,
+  tokens: tokens.map((/** @type {any} */ token) => ({
+    tokenId: token.tokenId,
+    state: nameOf(token.state),
+    created: dateOf(token.createdMs),
+    lastUsed: dateOf(token.lastUsedMs),
+  })),
 })
 
 /** @type {(answer: any) => api.Challenge} */
@@ -71,7 +88,7 @@ export const challengeOf = answer => ({
 })
 
 /** @type {(value: string | number) => any} The name of an enum's value without its prefix. An unknown one is a number. */
-const nameOf = value => typeof value === 'string' ? value.replace(/^(REQUIREMENT_KIND|[A-Z]+)_(UNSPECIFIED)?/, '') : ''
+const nameOf = value => typeof value === 'string' ? value.replace(/^(REQUIREMENT_KIND|TOKEN_STATE|[A-Z]+)_(UNSPECIFIED)?/, '') : ''
 
 /** @param {number} unixMs */
 const dateOf = unixMs => unixMs ? new Date(unixMs) : undefined

@@ -138,7 +138,9 @@ class OnDemandBackups:
             job.close()
 
     @contextmanager
-    def export_tokens(self, tokens: FrozenPieces, recipients: Sequence[str]) -> Iterator[TokenExport]:
+    def export_tokens(
+        self, tokens: FrozenPieces, recipients: Sequence[str], application: str = ""
+    ) -> Iterator[TokenExport]:
         """Export the tokens. Only one export runs at a time."""
         parsed_recipients = _parse_recipients(recipients)
         assert parsed_recipients, "an export needs a recipient"
@@ -146,7 +148,7 @@ class OnDemandBackups:
             raise TooManyBackups
         keys = SealingKeys(new_data_key(self._random), parsed_recipients)
         sealing = StreamSealer(self._identity, KIND, SCHEMA, keys, self._random)
-        export = TokenExport(tokens, sealing, parsed_recipients, self._pause)
+        export = TokenExport(tokens, sealing, parsed_recipients, self._pause, application)
         self._exporting = True
         try:
             yield export

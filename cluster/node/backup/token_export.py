@@ -12,6 +12,7 @@ from typing import Final
 
 from cluster.node.offload import WorkerThread, run_in
 from cluster.state.core.copy_on_write import FrozenPieces
+from cluster.state.core.owned_names import application_of
 from cluster.state.tokens.code_search import is_asked_for_codes
 from cluster.state.tokens.records import TOKENS, Token, TokenType
 from datastore.datafile import iterate_with_pauses
@@ -45,7 +46,9 @@ class TokenExport:
         sealing: StreamSealer,
         recipients: tuple[Recipient, ...],
         pause: Callable[[], None],
+        application: str = "",
     ) -> None:
+        self._application = application
         self.tokens = 0
         self.left_out = 0
         self.recipient_ids = tuple(recipient.id for recipient in recipients)
@@ -67,6 +70,8 @@ class TokenExport:
         records = (packed for shard in tokens for packed in shard.values())
         for packed in iterate_with_pauses(records, self._pause):
             token = TOKENS.decode(packed)
+            if application_of(token.user_id) != self._application:
+                continue
             if not is_asked_for_codes(token):
                 self.left_out += 1
                 continue

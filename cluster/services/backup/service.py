@@ -22,6 +22,7 @@ from cluster.services.core.gate import current_caller
 from cluster.services.core.refusals import raise_if_refused
 from cluster.services.core.state_gateway import StateGateway
 from cluster.services.errors import CallError, ErrorKind, invalid
+from cluster.services.owned.listing import check_may_list
 from cluster.state.core.commands import Command
 from cluster.state.members.commands import AnnounceBackup, BackupMade, ConfirmBackup, RecordBackup, RecordTokenExport
 from cluster.state.members.records import STATE_DIGEST_BYTES
@@ -101,8 +102,11 @@ class BackupService(backup_pb2_grpc.BackupServicer):
         if not recipients:
             raise invalid("recipients", "must name at least one recipient")
         state = await self._gateway.read_latest_state(context)
+        if request.application:
+            check_may_list(state, request.application)
+        tokens = state.snapshot().tables[TOKENS.name]
         try:
-            with self._source.export_tokens(state.snapshot().tables[TOKENS.name], recipients) as export:
+            with self._source.export_tokens(tokens, recipients, request.application) as export:
                 # Before the first byte is sent, as above.
                 await self._propose(RecordTokenExport(export.recipient_ids), request_id)
                 while data := await export.read_next_part():

@@ -89,8 +89,10 @@ class BackupSource(Protocol):
         """
         ...
 
-    def export_tokens(self, tokens: FrozenPieces, recipients: Sequence[str]) -> AbstractContextManager[TokenExport]:
-        """Start an export of this table for at least one recipient.
+    def export_tokens(
+        self, tokens: FrozenPieces, recipients: Sequence[str], application: str = ""
+    ) -> AbstractContextManager[TokenExport]:
+        """Start an export for at least one recipient: of the site's tokens, or those of an application's own users.
 
         Raises:
             TooManyBackups, NoRecipient

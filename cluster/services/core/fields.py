@@ -9,7 +9,9 @@ from typing import Final
 
 from cluster.services import limits
 from cluster.services.errors import invalid
+from cluster.services.owned.staff_names import keeps_prefix
 from cluster.state.core import names
+from cluster.state.core.owned_names import is_owned
 from factors.token_identifier import without_identifier
 from watchword.keyboards import in_ascii
 from watchword.names import is_visible, normalised_name
@@ -91,6 +93,8 @@ def user_id(value: str) -> str:
     """Validate and normalize a user name, so that all spellings of a name identify the same user."""
     if not value:
         raise invalid("user_id", "must not be empty")
+    if is_owned(value) and keeps_prefix():
+        return shown_text("user_id", value, limits.USER_ID_BYTES_MAX)
     return name_part("user_id", value)
 
 

@@ -25,6 +25,7 @@ from cluster.services.core.admission import SIGN_IN, Admission, CallShares
 from cluster.services.core.identity import certificate_identity
 from cluster.services.core.node_interfaces import SESSION_KEY, UNATTENDED_KEY, ApiKeys, Sessions
 from cluster.services.errors import CallError, ErrorKind, abort
+from cluster.services.owned.staff_names import current_method
 from cluster.services.roles import (
     ALLOWED,
     FOR_INVITED,
@@ -283,6 +284,7 @@ class Gate(aio.ServerInterceptor):
         certificate = identity.uri
         with self._in_flight[service].hold_place(certificate, limits.CALLS_IN_FLIGHT_MAX[service]):
             # Each call runs in its own task, so the value does not outlive the call.
+            current_method.set(method)
             _caller.set(Caller(acting_identity or identity.client, method, authorize, certificate, session))
             yield
 

@@ -7,7 +7,7 @@ node's `Problems`, or yielded in `agent/problems.py`. If it explains other probl
 from collections.abc import Generator, Iterable
 
 from cluster.services.members.trials import select_unexpected
-from cluster.services.problems import backups, comparisons, long_locks, nodes, services, site
+from cluster.services.problems import backups, comparisons, long_locks, nodes, owners, services, site
 from cluster.services.rules import rejected_front_ends
 from cluster.services.site import saml_certificates
 from cluster.state.api_keys.records import API_KEYS
@@ -54,6 +54,7 @@ def all_problems(
     ]
     yield
     found += services.find_state_problems(state, now_ms)
+    found += owners.find_problems(state)
     found += yield from long_locks.problems(state, now_ms)
     found += yield from rejected_front_ends.find_problems(state, display_names, now_ms)
     for key in tuple(state.keys(ROLES)):

@@ -74,6 +74,8 @@ def checks_password(options: Options) -> bool:
     match options.get("kind"):
         case "radius":
             return bool(options.get("password", "passcode") != "passcode")
+        case "program" if options.get("own_users"):
+            return False  # it can't ask for an exemption
         case "plugin" | "oidc" | "program":
             return bool(options.get("password_checked")) or first_factor_of(options) == "directory"
     return True

@@ -175,5 +175,5 @@ OPTIONS: Final[Mapping[str, Mapping[str, str | None]]] = {
         nobody="""tenant_id client_id application_id cloud people_file only_bound_people application methods proxy
             ca_file timeout_s stand_in"""
     ),
-    "program": _options(password_checked=CODE_ONLY, nobody=""),
+    "program": _options(password_checked=CODE_ONLY, nobody="own_users users_max"),
 }

@@ -7,12 +7,14 @@ and `applications.methods_for` read from these records.
 """
 
 from collections.abc import Generator, Hashable, Iterable, Iterator
-from itertools import islice
+from itertools import filterfalse, islice
 from typing import Final, NamedTuple, TypeAlias
 
 from cluster.state.app.records import APP_DEVICES
 from cluster.state.apply import State
+from cluster.state.core.owned_names import is_owned_key
 from cluster.state.core.results import PHONE_CALL, RECOVERY_CODE
+from cluster.state.owned.owners import site_keys_from
 from cluster.state.rules import named_users
 from cluster.state.rules.deciding import RuleIndex
 from cluster.state.rules.records import DELETED, MEMBERSHIPS
@@ -84,7 +86,8 @@ def find_special_users(state: State, after: State, index: RuleIndex, now_ms: int
     found = {name.encode() for each in named for name in (each, each.removeprefix(DELETED))}
     for table in (STAFF, BYPASSES, BLOCKS, FORMER_TIES, MAIN_FAILURES):
         for piece in filter(None, state.pieces(table)):
-            found.update([key for key in piece if table is not MAIN_FAILURES or is_held_up(state, key, now_ms)])
+            keys = filterfalse(is_owned_key, piece)
+            found.update([key for key in keys if table is not MAIN_FAILURES or is_held_up(state, key, now_ms)])
             yield
     return found
 
@@ -104,6 +107,6 @@ def read_samples(state: State, keys: Iterable[bytes], apart: set[bytes]) -> Samp
 
 def users_after(state: State, after: bytes) -> Iterator[bytes]:
     """Yield the users' keys in order. The state may change between two of them."""
-    while keys := list(islice(state.keys_from(USERS, after + b"\0"), _KEYS_AT_ONCE)):
+    while keys := list(islice(site_keys_from(state, after + b"\0"), _KEYS_AT_ONCE)):
         yield from keys
         after = keys[-1]

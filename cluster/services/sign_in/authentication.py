@@ -13,12 +13,14 @@ from cluster.services.core.gate import current_caller
 from cluster.services.core.state_gateway import StateGateway
 from cluster.services.core.streams import StreamLimits
 from cluster.services.errors import CallError, ErrorKind, invalid
+from cluster.services.owned.owner_calls import own_user_id, owned_application
 from cluster.services.roles import may_know_reasons
+from cluster.services.sign_in import restored_codes
 from cluster.services.sign_in.first_factor import FirstFactorCalls, code_identity_response, passkey_identity_response
 from cluster.services.sign_in.ms_chap import make_wrong_passcode
 from cluster.services.sign_in.programs import overwrite_claimed_application
 from cluster.services.sign_in.sign_ins import PinChange, RequestContext, SignIns, without_pin
-from cluster.services.sign_in.streams import VerifyStreams
+from cluster.services.sign_in.streams import Respond, VerifyStreams
 from cluster.services.tokens import offline_keys
 from cluster.services.tokens.passkeys import Passkeys
 from cluster.services.users.identities import IdentityAuthentication
@@ -27,6 +29,7 @@ from cluster.state.core.records import NO_ACCESS, AccessContext, PageAccess, Rol
 from cluster.state.core.results import Decision, Reason, Result
 from cluster.state.first_factor.commands import BeginPasswordChange, IdentifyByPasskey
 from cluster.state.first_factor.records import CHANGE_ID_BYTES
+from cluster.state.owned.commands import VerifyOwned
 from cluster.state.rules.records import METHODS
 from cluster.state.sessions.records import Proof
 from cluster.state.sign_in import commands
@@ -71,12 +74,13 @@ class AuthenticationService(IdentityAuthentication, FirstFactorCalls):
     async def Verify(self, request: messages.VerifyRequest, context: Context) -> messages.VerifyResponse:
         overwrite_claimed_application(self._gateway.state, current_caller().identity, request)
         origin = request_context_of(request.request_id, context, access_of(request.client))
-        if request.passkey:
+        owner = owned_application(self._gateway.state, current_caller().identity)
+        if request.passkey and not owner:
             result = await self._verify_passkey(request, origin, context)
         else:
-            result = await self._sign_ins.verify(verify_command(request), origin)
+            result = await self._sign_ins.verify(verify_command(request, owner), origin)
         respond = self._responder_for(current_caller().identity)
-        return respond(result, request.user_id)
+        return respond(result, request)
 
     async def _verify_passkey(
         self, request: messages.VerifyRequest, origin: RequestContext, context: Context
@@ -149,7 +153,7 @@ class AuthenticationService(IdentityAuthentication, FirstFactorCalls):
         origin = request_context_of(request.request_id, context, access_of(request.client))
         result, typed = await self._sign_ins.verify_ms_chap(command, exchange, origin)
         respond = self._responder_for(current_caller().identity)
-        response = messages.VerifyMsChapResponse(decision=respond(result, command.user_id))
+        response = messages.VerifyMsChapResponse(decision=respond(result, as_typed))
         if result.decision is Decision.ACCEPT:
             response.authenticator_response = ms_chap.authenticator_response(typed, exchange)
             response.master_key = ms_chap.master_key(typed, exchange)
@@ -161,7 +165,7 @@ class AuthenticationService(IdentityAuthentication, FirstFactorCalls):
         origin = request_context_of(request.request_id, context, access_of(request.client))
         result = await self._sign_ins.change_pin(change, origin)
         respond = self._responder_for(current_caller().identity)
-        response = respond(result, change.user_id)
+        response = respond(result, messages.VerifyRequest(user_id=change.user_id))
         return messages.ChangePinResponse(decision=response.decision, reason=response.reason, advice=response.advice)
 
     async def BeginPasskey(
@@ -232,9 +236,9 @@ class AuthenticationService(IdentityAuthentication, FirstFactorCalls):
     ) -> None:
         """Start one request of a stream. `answer` gets its outcome."""
         overwrite_claimed_application(self._gateway.state, identity, request)
-        command = verify_command(request)
+        command = verify_command(request, owned_application(self._gateway.state, identity))
         access = access_of(request.client)
-        if not self._sign_ins.pin_required and without_pin(command) is command:
+        if not self._sign_ins.needs_pin(command) and without_pin(command) is command:
             self._gateway.propose_with_callback(command, request.request_id, identity, timeout_s, answer, access)
             return
         loop = asyncio.get_running_loop()
@@ -254,19 +258,25 @@ class AuthenticationService(IdentityAuthentication, FirstFactorCalls):
         finally:
             answer(outcome)  # also after an exception, or the request would keep its slot on the stream
 
-    def _responder_for(self, identity: str) -> Callable[[Result, str], messages.VerifyResponse]:
-        """Return a function that builds this client's response from a result and the user name in the request."""
+    def _responder_for(self, identity: str) -> Respond:
+        """Return a function that builds this client's response from a result and its request."""
         state = self._gateway.state
-        shows_reasons = may_know_reasons(state.roles_of(identity))
+        roles = state.roles_of(identity)
+        shows_reasons = may_know_reasons(roles)
 
-        def respond(result: Result, user_id: str) -> messages.VerifyResponse:
+        def respond(result: Result, request: messages.VerifyRequest) -> messages.VerifyResponse:
             response = verify_response(result, reasons=shows_reasons)
             if result.decision is Decision.ACCEPT:
                 response.method = messages.Proof.ValueType(proof_of(state, result.token_id))
-                if has_details(state):
-                    details = get_details(state, normalised_name(user_id))
+                if Role.OWNER in roles:  # its names are not those of the site's users
+                    response.receipt = request.request_id
+                elif roles and has_details(state):  # without a role, it may be an owner that was just revoked
+                    details = get_details(state, normalised_name(request.user_id))
                     response.group = details.group
                     response.further_groups = details.other_groups
+            elif result.reason is Reason.RESTORED and restored_codes.may_be_told(state, identity):
+                response.reason = messages.REASON_RESTORED
+                response.retry_after_ms = restored_codes.wait_ms(state, result.token_id)
             return response
 
         return respond
@@ -314,11 +324,18 @@ def pin_change(request: messages.ChangePinRequest) -> PinChange:
     )
 
 
-def verify_command(request: messages.VerifyRequest) -> Verify:
-    """Validate a Verify request and build its command. Raises CallError (INVALID_ARGUMENT)."""
+def verify_command(request: messages.VerifyRequest, owner: str = "") -> Verify:
+    """Validate a Verify request and build its command. Raises CallError (INVALID_ARGUMENT).
+
+    `owner` is the caller's application, if that has users of its own.
+    """
     command_type = VerifyWithoutPassword if request.without_password else Verify
+    if owner:
+        if request.without_password:
+            raise invalid("without_password", "must not be set by a program that owns its users")
+        command_type = VerifyOwned
     return command_type(
-        user_id=fields.user_id(request.user_id),
+        user_id=own_user_id(owner, request.user_id) if owner else fields.user_id(request.user_id),
         passcode=fields.passcode("passcode", request.passcode),
         token_id=fields.token_id(request.token_id) if request.HasField("token_id") else "",
         application=fields.shown_text("client.application", request.client.application, limits.APPLICATION_BYTES_MAX),

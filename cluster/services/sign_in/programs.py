@@ -19,7 +19,8 @@ def overwrite_claimed_application(
     request: AssessRequest | BeginRequest | VerifyRequest | ChangePinRequest | RequestSetupLinkRequest,
 ) -> bool:
     """Rewrite the request if the client is a program. Returns whether it is one that has checked no password."""
-    if Role.PROGRAM not in state.roles_of(client):
+    roles = state.roles_of(client)
+    if Role.PROGRAM not in roles and Role.OWNER not in roles:
         return False
     claimed = request.client
     has_password = not (isinstance(request, VerifyRequest) and request.without_password)

@@ -41,6 +41,7 @@ from cluster.state.core import features
 from cluster.state.core.commands import Command
 from cluster.state.core.records import NO_ACCESS, AccessContext, PinFinding
 from cluster.state.core.results import Code, Decision, Result
+from cluster.state.owned.commands import VerifyOwned
 from cluster.state.sessions.commands import (
     ConfirmByPin,
     OpenByCode,
@@ -160,11 +161,14 @@ class SignIns:
     def pin_required(self) -> bool:
         return self._gateway.state.settings.oath_pin == OathPin.REQUIRED
 
+    def needs_pin(self, command: Verify) -> bool:
+        return self.pin_required and not isinstance(command, VerifyOwned)
+
     async def verify(self, command: Verify, origin: RequestContext) -> Result:
         """Decide a sign-in with a typed passcode, with or without a PIN as the settings require."""
 
         async def decide(pin: Pin | None, current: PinHash | None) -> Result:
-            if not self.pin_required:
+            if not self.needs_pin(command):
                 return await self._verify_without_pin(command, origin)
             pin_splits = self._split_passcode(command)
             cached = self._check_splits_in_cache(command, pin_splits, current)

@@ -32,7 +32,7 @@ TIMEOUT_MS_MAX: Final = round(limits.DEADLINE_S_MAX * 1000)
 # begin(request, identity, seconds, answered) starts a sign-in. `answered` is called once, after `begin` has returned.
 Begin: TypeAlias = Callable[[messages.VerifyRequest, str, float, Callable[[Result | CallError], None]], None]
 # Builds a client's response from a result. It depends on the client's roles, so each message needs a new one.
-Respond: TypeAlias = Callable[[Result, str], messages.VerifyResponse]
+Respond: TypeAlias = Callable[[Result, messages.VerifyRequest], messages.VerifyResponse]
 Answer: TypeAlias = tuple[messages.VerifyRequest, Result | CallError]
 
 
@@ -146,4 +146,4 @@ def fill_result(
     if isinstance(outcome, CallError):
         result.error.CopyFrom(outcome.status())
     else:
-        result.response.CopyFrom(respond(outcome, request.user_id))
+        result.response.CopyFrom(respond(outcome, request))

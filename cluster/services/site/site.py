@@ -15,6 +15,7 @@ from cluster.services.core.gate import current_caller
 from cluster.services.core.refusals import error_of_result
 from cluster.services.core.versions import refuse_newer
 from cluster.services.errors import CallError, ErrorKind, invalid
+from cluster.services.owned.site_options import owners_in
 from cluster.services.rules import group_checks
 from cluster.services.rules.current_file import with_names
 from cluster.services.site import node_names, permitted_groups, session_cookie
@@ -87,6 +88,7 @@ from cluster.state.site.records import (
     SECRET_NAME,
     SECRETS,
     Application,
+    FactsWithOwners,
     FactsWithPrograms,
     Kit,
     LaterFileFacts,
@@ -438,6 +440,9 @@ async def _packed_facts(state: State, command: ActivateSite, *, is_bound: bool) 
     later = LaterFileFacts(**asdict(facts), permitted=dict(listed), origins=origins)
     if len(programs := await asyncio.to_thread(programs_in, after)) > PROGRAMS_MAX:
         raise invalid("file", f"must have at most {PROGRAMS_MAX} applications of the kind program")
+    if users_max := await asyncio.to_thread(owners_in, after):
+        refuse_newer(state, features.OWNED_USERS)
+        return msgspec.msgpack.encode(FactsWithOwners(**asdict(later), programs=programs, users_max=users_max))
     if programs:
         return msgspec.msgpack.encode(FactsWithPrograms(**asdict(later), programs=programs))
     return msgspec.msgpack.encode(later if listed or origins else facts)

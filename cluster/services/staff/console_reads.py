@@ -27,6 +27,7 @@ from cluster.services.core.paging import decode_page_token, encode_page_token
 from cluster.services.core.slices import run_in_slices
 from cluster.services.core.state_gateway import StateGateway
 from cluster.services.errors import CallError, ErrorKind, invalid
+from cluster.services.owned import listing as owned_listing
 from cluster.services.problems.listing import Listing
 from cluster.services.rules import exemptions, policies, population, traits
 from cluster.services.rules.exemption_causes import RISKS
@@ -36,9 +37,10 @@ from cluster.services.staff.user_index import NO_PIN, STATES, Found, UserIndex, 
 from cluster.services.views import group_messages
 from cluster.state.apply import State
 from cluster.state.clients.records import ROLES
+from cluster.state.core.owned_names import is_owned
 from cluster.state.core.records import Role
+from cluster.state.owned.owners import count_site_users
 from cluster.state.tokens import reads as token_reads
-from cluster.state.users import reads as user_reads
 from cluster.state.users.reads import get_details
 from watchword.health import for_dashboard
 from watchword.v1 import console_pb2 as messages
@@ -123,7 +125,10 @@ class ConsoleReads(console_pb2_grpc.ConsoleServicer):
         await self._refresh()
         state = self._gateway.state
         now_ms = self._wall_ms()
-        found = await run_in_slices(self._index.find(state, search, after, limit, now_ms))
+        if is_owned(text):
+            found = await run_in_slices(owned_listing.find_users(state, request, after, limit))
+        else:
+            found = await run_in_slices(self._index.find(state, search, after, limit, now_ms))
         if not found.total and not group and not request.states:
             token = token_reads.find_token(state, "".join(text.split()))
             found = Found((token.user_id,), True, 1) if token is not None and token.user_id else found
@@ -179,7 +184,7 @@ class ConsoleReads(console_pb2_grpc.ConsoleServicer):
             for each in STATES
             if counts[each] or each != NO_PIN  # irrelevant if PINs are not required
         ]
-        return messages.GetOverviewResponse(people=user_reads.user_count(state), states=states)
+        return messages.GetOverviewResponse(people=count_site_users(state), states=states)
 
     # The audit trail
 
@@ -232,6 +237,8 @@ class ConsoleReads(console_pb2_grpc.ConsoleServicer):
     async def ListChanges(self, request: messages.ListChangesRequest, context: Context) -> messages.ListChangesResponse:
         search = history.changes_wanted(self._gateway.state, request)
         page = await self._trail.page(search, _place(request.page_token), _page_size(request.page_size, 100), SEARCH_S)
+        if not request.user_id and not request.by:
+            page = replace(page, events=owned_listing.without_owners_changes(self._gateway.state, page.events))
         rows = await run_in_slices(history.change_rows(page.events, await self._names(page.events)))
         if (count := count_fitting(rows)) < len(rows):
             last = page.events[count - 1]
@@ -342,6 +349,8 @@ class ConsoleReads(console_pb2_grpc.ConsoleServicer):
             of_events.row(event, names.get(event.pseudonym, f"~{event.pseudonym}"), client_shown(event.client, names))
             for event in found.events
         ]
+        if request.kind == messages.REPORT_KIND_LEAVERS:
+            rows = [row for row in rows if not is_owned(row[1])]
         rows = [(*row, get_details(state, row[1]).display_name) for row in rows]
         return _build_trail_report((*of_events.columns, "display_name"), rows, _token(found.older), found, now_ms)
 

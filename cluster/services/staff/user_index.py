@@ -24,8 +24,10 @@ from cluster.state.apply import State
 from cluster.state.challenges.records import LEASE_OF
 from cluster.state.clients.records import LEASES
 from cluster.state.core.copy_on_write import FrozenPieces
+from cluster.state.core.owned_names import is_owned_key
 from cluster.state.core.results import ACCEPTANCES
 from cluster.state.core.store import Table
+from cluster.state.owned.owners import count_site_users, site_keys_from
 from cluster.state.rules import memberships
 from cluster.state.rules.records import DIRECTORY_REPORTS, MEMBERSHIPS
 from cluster.state.rules.sourced_groups import LOCAL
@@ -287,7 +289,10 @@ class UserIndex:
         for table, owners in _OWNERS.items() if before else [(USERS, changed_keys)]:
             for piece, former in changed_pieces(pieces[table], before.get(table, ())):
                 for key in owners(piece, former):
-                    if table is ATTEMPTS:
+                    if is_owned_key(key):  # only the audit trail needs these users, for their names
+                        if table is USERS:
+                            self._name(state, key)
+                    elif table is ATTEMPTS:
                         self._note_attempt(state, key)
                     else:
                         changed[hash(key) % PARTS].add(key)
@@ -392,9 +397,9 @@ class UserIndex:
         best = list[bytes]()
         total = 0
         if not any(search):
-            keys = (key for key in state.keys_from(USERS, begin) if key != begin)
+            keys = (key for key in site_keys_from(state, begin) if key != begin)
             best = list(islice(keys, limit + 1))
-            total = state.count(USERS)
+            total = count_site_users(state)
         else:
             for matching in self._find_matches(state, search, now_ms):
                 total += len(matching)
@@ -475,7 +480,8 @@ class UserIndex:
     def states_of(self, state: State, user_id: str, now_ms: int) -> list[int]:
         """The states of one user."""
         key = user_id.encode()
-        known = _states_in(self._flags_of(key), _set_up(state, now_ms))
+        user = self._user_of(state, key) if is_owned_key(key) else None  # the index omits the users of programs
+        known = _states_in(user.known if user else self._flags_of(key), _set_up(state, now_ms))
         return [each for each in STATES if each in known or (each in _IS_IN and _IS_IN[each][1](state, key, now_ms))]
 
 
@@ -484,7 +490,7 @@ def _scan_small_table(state: State, states: Sequence[int], now_ms: int) -> Gener
     seen: set[bytes] = set()
     for table in _IS_IN[states[0]][0]:
         for piece in filter(None, state.pieces(table)):
-            keys = [key for key in piece if key not in seen]
+            keys = [key for key in piece if key not in seen and not is_owned_key(key)]
             seen.update(keys)
             yield [
                 key

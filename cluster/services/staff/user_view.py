@@ -24,6 +24,7 @@ from cluster.state.challenges.commands import CountryRule, SetCountries, VerifyC
 from cluster.state.challenges.jobs import BACKUP_MARK
 from cluster.state.clients import reads as client_reads
 from cluster.state.core.commands import Command
+from cluster.state.core.owned_names import is_owned
 from cluster.state.core.results import PHONE_CALL, TEXT_MESSAGE, Code
 from cluster.state.mail.commands import RetryMail
 from cluster.state.mail.records import MAILS, MAILS_FAILED, USER_MAILS, MailKind
@@ -175,13 +176,15 @@ def _list_allowed_remedies(gateway: StateGateway, user: UserView, tokens: Sequen
         Remedy.DISABLE_TOKEN: may(DisableToken(token_id)),
         Remedy.DELETE_TOKEN: may(DeleteToken(token_id)),
     }
-    if state.settings.oath_pin and links.lacks_pin(state, user_id.encode()):
+    if state.settings.oath_pin and not is_owned(user_id) and links.lacks_pin(state, user_id.encode()):
         del exact[Remedy.BYPASS]  # a bypass is entered after the PIN, which the user lacks
     found = [remedy for remedy, code in exact.items() if code is Code.OK]
     if Remedy.DELETE_TOKEN in found:  # these need the same permissions
         found.append(Remedy.RESYNC_TOKEN)
         if any(token.status is TokenStatus.PENDING for token in tokens):
             found.append(Remedy.CONFIRM_TOKEN)
+    if is_owned(user_id):
+        return sorted(set(found) - {Remedy.CONFIRM_TOKEN})
     if may(AssignToken("0", user_id)) is not Code.PERMISSION_DENIED:
         found.append(Remedy.ASSIGN_TOKEN)
     if may(VerifyCaller(user_id, Method.APP)) is not Code.PERMISSION_DENIED:

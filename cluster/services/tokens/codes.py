@@ -11,6 +11,7 @@ from cluster.services.core import fields
 from cluster.services.core.gate import current_caller
 from cluster.services.core.state_gateway import StateGateway
 from cluster.services.errors import CallError, ErrorKind, invalid
+from cluster.services.owned.owner_calls import calls_of_owner
 from cluster.services.rules.review import refusing_bypass
 from cluster.services.sign_in.authentication import request_context_of
 from cluster.services.sign_in.sign_ins import SignIns
@@ -57,7 +58,11 @@ class CodeAdministration(administration_pb2_grpc.AdministrationServicer):
     async def IssueRecoveryCodes(
         self, request: messages.IssueRecoveryCodesRequest, context: Context
     ) -> messages.IssueRecoveryCodesResponse:
-        user_id = fields.user_id(request.user_id)
+        owner = calls_of_owner(self._gateway)
+        command = (
+            owner.recovery_codes_command(request) if owner else IssueRecoveryCodes(fields.user_id(request.user_id))
+        )
+        user_id = command.user_id
         generated = make_fingerprints(
             self._gateway.state,
             request.request_id,
@@ -65,7 +70,7 @@ class CodeAdministration(administration_pb2_grpc.AdministrationServicer):
             recovery.RECOVERY_CODES,
             self._random_bytes(recovery.SALT_BYTES),
         )
-        await self._gateway.propose_or_raise(IssueRecoveryCodes(user_id), request.request_id, context, generated)
+        await self._gateway.propose_or_raise(command, request.request_id, context, generated)
         stored = self._gateway.state.read(RECOVERY_CODES, user_id.encode())
         if stored is None:
             raise CallError(ErrorKind.CODES_REPLACED)

@@ -39,7 +39,7 @@ _TYPES: Final = {
 }
 
 
-def add_token_command(request: administration_pb2.AddTokenRequest) -> AddToken:
+def add_token_command(request: administration_pb2.AddTokenRequest, owned_id: str = "") -> AddToken:
     """The command, with defaults for what the request leaves out. Raises CallError (INVALID_ARGUMENT)."""
     kind = _TYPES.get(request.type)
     if kind is None:
@@ -51,7 +51,7 @@ def add_token_command(request: administration_pb2.AddTokenRequest) -> AddToken:
     if digits not in DIGITS:
         raise invalid("digits", "must be 6 or 8")
     command = AddToken(
-        user_id=fields.user_id(request.user_id) if request.user_id or not request.serial else "",
+        user_id=owned_id or (fields.user_id(request.user_id) if request.user_id or not request.serial else ""),
         type=kind,
         algorithm=algorithm,
         digits=digits,
@@ -117,17 +117,23 @@ def _counter(request: administration_pb2.AddTokenRequest, kind: TokenType) -> in
     return 0
 
 
-def account_label(reads: Reads, token_id: str, token: Token) -> str:
+def label_of(request: administration_pb2.AddTokenRequest) -> str:
+    """The account's name that the request asks for, if any. Raises CallError (INVALID_ARGUMENT)."""
+    return fields.shown_text("label", request.label, limits.USER_ID_BYTES_MAX)
+
+
+def account_label(reads: Reads, token_id: str, token: Token, name: str = "") -> str:
     """Return the account's name in an authenticator app. Some apps overwrite an entry that has the same label.
 
     So a user's further authenticators get the beginning of their token ID. A number could repeat after a deletion.
     """
+    name = name or token.user_id
     user = reads.read(USERS, token.user_id.encode())
     for earlier_id in takewhile(lambda other_id: other_id != token_id, user.token_ids if user else ()):
         earlier = reads.read(TOKENS, earlier_id.encode())
         if earlier is not None and earlier.type.has_codes and not earlier.serial:
-            return f"{token.user_id} ({token_id[:LABEL_ID_CHARACTERS]})"
-    return token.user_id
+            return f"{name} ({token_id[:LABEL_ID_CHARACTERS]})"
+    return name
 
 
 def provisioning_uri(command: AddToken, token: Token, account: str, issuer: str) -> str:

@@ -12,6 +12,7 @@ from cluster.services.core.gate import current_caller
 from cluster.services.core.slices import run_in_slices
 from cluster.services.core.state_gateway import StateGateway
 from cluster.services.errors import CallError, ErrorKind, invalid
+from cluster.services.owned.owner_calls import calls_of_owner
 from cluster.state.apply import State
 from cluster.state.browsers.commands import ForgetBrowser
 from cluster.state.core import expiring
@@ -63,9 +64,11 @@ class AccountAdministration(administration_pb2_grpc.AdministrationServicer):
 
     async def ReportLost(self, request: messages.ReportLostRequest, context: Context) -> messages.ReportLostResponse:
         kept = _names("keep", list(request.keep))
-        await self._gateway.propose_or_raise(
-            ReportLost(fields.user_id(request.user_id), kept), request.request_id, context
+        owner = calls_of_owner(self._gateway)
+        command = (
+            owner.report_lost_command(request, kept) if owner else ReportLost(fields.user_id(request.user_id), kept)
         )
+        await self._gateway.propose_or_raise(command, request.request_id, context)
         return messages.ReportLostResponse()
 
     async def ReleasePhones(

@@ -18,6 +18,7 @@ from cluster.state.apply import State
 from cluster.state.browsers import forgetting
 from cluster.state.core import features
 from cluster.state.core.names import SOURCED_GROUPS_BYTES_MAX, client_prefix
+from cluster.state.owned.owners import site_keys_from
 from cluster.state.rules.known_groups import Membership, Purpose, membership
 from cluster.state.rules.sourced_groups import SourcedGroup, is_spelling
 from cluster.state.tokens.commands import LinkPasskey
@@ -180,7 +181,7 @@ class IdentityAdministration(administration_pb2_grpc.AdministrationServicer):
         if of_leavers or request.selection == messages.USER_SELECTION_UNMATCHED:  # each synchronization asks for these
             candidates = await self._unbound.keys_from(state, after + b"\0")
         else:
-            candidates = state.keys_from(USERS, after + b"\0")
+            candidates = site_keys_from(state, after + b"\0")
         keys = list(islice(candidates, USERS_SCANNED_MAX))
         selected = [key for key in keys if is_selected(state, key)]
         return messages.SelectUsersResponse(

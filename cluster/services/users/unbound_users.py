@@ -2,12 +2,14 @@
 
 import asyncio
 from collections.abc import Generator, Iterator
+from itertools import filterfalse
 from typing import Any
 
 from cluster.services.core.changed_keys import changed_keys, changed_pieces
 from cluster.services.core.slices import run_in_slices
 from cluster.state.apply import State
 from cluster.state.core.copy_on_write import FrozenPieces
+from cluster.state.core.owned_names import is_owned_key
 from cluster.state.core.sorted_keys import SortedKeys
 from cluster.state.core.store import Table
 from cluster.state.users.records import USER_DETAILS, USERS
@@ -32,7 +34,7 @@ class UnboundUsers:
         pieces: dict[Table[Any], FrozenPieces] = {table: state.pieces(table) for table in (USERS, USER_DETAILS)}
         for table, own in pieces.items():
             for piece, former in changed_pieces(own, self._seen.get(table, ())):
-                for key in changed_keys(piece, former):
+                for key in filterfalse(is_owned_key, changed_keys(piece, former)):
                     is_unbound = state.read_packed(USERS, key) is not None and not bound_account(state, key.decode())
                     if is_unbound != (next(self._keys.starting_at(key), None) == key):
                         (self._keys.add if is_unbound else self._keys.remove)(key)

@@ -18,6 +18,7 @@ from cluster.state.core.context import Context, Reads
 from cluster.state.core.records import Role
 from cluster.state.core.results import Code, Refused, Result
 from cluster.state.core.store import Transaction
+from cluster.state.owned import owners
 from cluster.state.site import programs
 from cluster.state.staff import protection, scopes
 
@@ -68,6 +69,8 @@ def add_api_key(transaction: Transaction, command: AddApiKey, context: Context) 
         application=command.application if isinstance(command, AddProgramApiKey) else "",
     )
     programs.check_credential(transaction, key.roles, key.application)
+    if owners.is_owner(transaction, key.application):
+        raise Refused(Code.FAILED_PRECONDITION, "owner_needs_certificate")
     if isinstance(command, AddScopedApiKey):
         key = replace(key, scope=scopes.check_new_scope(transaction, command.scope, command.roles, context.now_ms))
     if wrong := out_of_range(command.name, key):

@@ -87,7 +87,7 @@ class ReplaceExposed(Command, frozen=True):
 
     KIND = 1341
     SINCE = 11
-    ACCESS = allow(Role.OPERATOR, effect=Effect.FACTORS)
+    ACCESS = allow(Role.OPERATOR, effect=Effect.FACTORS, owned=True)
     COST = 40
     ANSWER = AnswerType[Outcome](str, Outcome)
     user_id: str

@@ -43,10 +43,10 @@ TABLES_BY_FATE: Final[Mapping[Fate | tuple[Kind, ...], str]] = {
         site_kept_secrets""",
     Fate.ENDED: """activations browsers bypasses challenges compared comparison continuations disconnect_sweeps
         disconnects failover failure_budgets invitations join_codes links machine_reports member_reports own_access
-        backup_request reached restorable_tokens sessions spent transfers user_challenges web_sessions""",
+        backup_request reached receipts restorable_tokens sessions spent transfers user_challenges web_sessions""",
     Fate.HELD: "mails mails_failed",
     Fate.WITH_SITE: """added_with adopted_users bindings bound_groups bound_names bound_users console_url local_users
-        memberships permitted_groups plugin_origins revision_bindings rule_entries site_programs users""",
+        memberships owners permitted_groups plugin_origins revision_bindings rule_entries site_programs users""",
     Fate.HARMLESS: """access_changed application_groups attempts awaited_mails backup_folders blocks bound_codes
         break_in_values closed_codes countries deleted_tokens deletions directory_reports disconnect_holds
         console_failures

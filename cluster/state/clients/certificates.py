@@ -66,7 +66,7 @@ def add_client(transaction: Transaction, command: AddClient, context: Context) -
         if not latest.revoked_ms:
             raise Refused(Code.ALREADY_EXISTS, "name")
     client = Roles(
-        tuple(sorted(set(command.roles))),
+        programs.roles_to_store(transaction, command.roles, application),
         created_ms=context.now_ms,
         created_by=context.client_short,
         certificates=(_certificate(command, context),),

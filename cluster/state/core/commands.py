@@ -48,6 +48,7 @@ class Access(NamedTuple):
     passkey: Passkey | None = None  # every command of the console declares it
     key: bool = False  # whether an API key with one of these roles may propose the command
     effect: Effect | None = None  # `command_registry.check_declaration` says which commands need it
+    owned: bool = False  # whether staff may use it on the users that programs own: see `owned.isolation`
 
 
 def allow(
@@ -57,9 +58,10 @@ def allow(
     passkey: Passkey | None = None,
     key: bool = False,
     effect: Effect | None = None,
+    owned: bool = False,
 ) -> Access:
     """Declare who has access. In the console, whatever outlasts a stolen session needs a passkey."""
-    return Access(frozenset(roles), console, proposer, passkey, key, effect)
+    return Access(frozenset(roles), console, proposer, passkey, key, effect, owned)
 
 
 class Command(Record, frozen=True):

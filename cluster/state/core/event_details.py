@@ -14,7 +14,9 @@ from cluster.state.core.results import Event, FieldsEvent, Result
 from cluster.state.users.records import UserDetails
 
 # Events that a sign-in causes. Those that record its decision get the address from their handlers.
-_AFTER_SIGN_IN: Final = frozenset({"session_opened", "console_opened", "link_used", "user_locked", "pin_changed"})
+_AFTER_SIGN_IN: Final = frozenset(
+    {"session_opened", "console_opened", "link_used", "user_locked", "owned_user_locked", "pin_changed"}
+)
 # These fields follow from other changes.
 _DERIVED: Final = frozenset(
     {"phones_before", "phones_changed_ms", "phones_removed", "phones_removed_ms", "awaits_source"}

@@ -56,6 +56,8 @@ EVENT_KINDS: Final[Mapping[str, Kind]] = {
     "password_spraying": Kind("Wrong passwords for many users"),
     "user_locked": Kind("User locked out"),
     "verify": Kind(NO_ALERT),
+    "owned_user_locked": Kind(NO_ALERT),
+    "owned_user_erased": Kind(NO_ALERT),
     "user_unlocked": Kind(NO_ALERT),
     "bypass_revoked": Kind(NO_ALERT),
     "user_added": Kind(NO_ALERT),

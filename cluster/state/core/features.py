@@ -144,3 +144,4 @@ REVOKED_SECRETS: Final = 15  # a secret that was reported lost or deleted for go
 REVOKED_USERS: Final = 15  # an import doesn't undo the disabling or the deletion of a user by others
 LOST_APPS: Final = 15  # a reported loss also ends apps with a serial number, and reaches deleted users by their name
 RANDOM_NONCES: Final = 15  # new journal segments give each record a random nonce
+OWNED_USERS: Final = 15  # a program can have users of its own

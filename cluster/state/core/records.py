@@ -42,6 +42,7 @@ class Role(StrEnum):
     AGENT = "agent"  # only the certificates of machines have it
     ALERTS = "alerts"  # holds the lease of the alerts connector; only that service of a site has it
     PROGRAM = "program"  # signs users in to the one application that its credential names: see `site.programs`
+    OWNER = "owner"  # as PROGRAM, for an application with users of its own, whom it also enrolls: see `owned`
     SESSIONS = "sessions"  # pages that are configured by hand have single sign-on: see `browsers.callers`
 
 

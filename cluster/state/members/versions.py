@@ -44,6 +44,7 @@ ROLES_SINCE: Final = {
     Role.ALERTS: features.ALERTS,
     Role.PROGRAM: features.PROGRAMS,
     Role.SESSIONS: features.OWN_FACTORS,
+    Role.OWNER: features.OWNED_USERS,
 }
 
 

@@ -177,7 +177,9 @@ class IssueBypass(Command, frozen=True):
     """Replaces a user's bypass. `generated`: salt and fingerprint of the new one (factors.recovery)."""
 
     KIND = 41
-    ACCESS = allow(Role.OPERATOR, Role.HELPDESK, console=True, passkey=Passkey.NEVER, key=True, effect=Effect.FACTORS)
+    ACCESS = allow(
+        Role.OPERATOR, Role.HELPDESK, console=True, passkey=Passkey.NEVER, key=True, effect=Effect.FACTORS, owned=True
+    )
     user_id: str
     seconds: int
     reason: str
@@ -188,7 +190,9 @@ class RevokeBypass(Command, frozen=True):
 
     KIND = 1102
     SINCE = 10
-    ACCESS = allow(Role.OPERATOR, Role.HELPDESK, console=True, passkey=Passkey.NEVER, key=True, effect=Effect.ACCOUNT)
+    ACCESS = allow(
+        Role.OPERATOR, Role.HELPDESK, console=True, passkey=Passkey.NEVER, key=True, effect=Effect.ACCOUNT, owned=True
+    )
     user_id: str
 
 

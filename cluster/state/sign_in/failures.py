@@ -2,6 +2,7 @@
 
 from cluster.state.core import features
 from cluster.state.core.context import Context, Reads
+from cluster.state.core.owned_names import is_owned
 from cluster.state.core.results import Event
 from cluster.state.core.store import Table, Transaction
 from cluster.state.mail import lockouts as notices
@@ -39,7 +40,7 @@ def count_failure(
         return ()
     if is_long or (is_ordinary and guess.after_password):  # anyone can cause an ordinary lock without a password
         notices.notify_of_lock(transaction, user_id, context, after_password=guess.after_password)
-    return (context.event("user_locked", user_id),)
+    return (context.event("owned_user_locked" if is_owned(user_id) else "user_locked", user_id),)
 
 
 def has_failures(reads: Reads, key: bytes, lockout_table: Table[Failures]) -> bool:

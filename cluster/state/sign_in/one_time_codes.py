@@ -11,6 +11,7 @@ from cluster.state.core import results
 from cluster.state.core.command_registry import handles
 from cluster.state.core.context import Context, Reads
 from cluster.state.core.names import client_name
+from cluster.state.core.owned_names import is_owned
 from cluster.state.core.records import Role
 from cluster.state.core.results import RESULT_OK, Code, Refused, Result
 from cluster.state.core.store import REQUEST_KEY, SINGLE, Transaction
@@ -153,6 +154,8 @@ def comparable_name(name: str) -> str:
 
     Two users whose names differ only by the domain count as one. An operator must then do what the helpdesk may not.
     """
+    if is_owned(name):
+        return name
     bare_name = name.rpartition("\\")[2].partition("@")[0]
     # Names of certificates are ASCII, and names of users are case-folded.
     return "".join(chr(ord(letter) | 0x20) if "A" <= letter <= "Z" else letter for letter in bare_name)

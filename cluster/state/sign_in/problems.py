@@ -26,6 +26,7 @@ from cluster.state.challenges.records import (
     UserChallenges,
 )
 from cluster.state.clients.records import LEASES, ROLES
+from cluster.state.core.owned_names import is_owned_key
 from cluster.state.core.records import AccessContext
 from cluster.state.core.results import ACCEPTANCES, BYPASS, RECOVERY_CODE, TEXT_MESSAGE, Reason
 from cluster.state.first_factor import allowance
@@ -305,6 +306,7 @@ def _find_barring_problems(case: _UserFacts) -> Iterator[Problem]:
         count = case.rules.lockout.failures_max
         yield Problem(Kind.LOCKED, remedies, since_ms, lockout.locked_until_ms, count, wrong)
     is_missing = case.rules.pin_required and links.needed_mail_kind(state, key, now_ms) is MailKind.CHOOSE_PIN
+    is_missing = is_missing and not is_owned_key(key)
     is_missing = is_missing and links.lacks_pin(state, key)  # an imported PIN may well work
     if is_missing and working_factors.working_methods(state, key, now_ms, slack_ms=working_factors.SET_UP_MS):
         yield from _explain_missing_pin(case)

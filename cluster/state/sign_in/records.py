@@ -4,6 +4,7 @@ import re
 from collections.abc import Iterable
 from typing import Final, cast
 
+from cluster.state.core.owned_names import is_owned_key
 from cluster.state.core.records import Record
 from cluster.state.core.store import DISCARDED, ERASED, ERASED_IF_LOST, KEPT, RESTORED, Table
 from factors import pin as pins
@@ -144,7 +145,9 @@ def _logon_names(_key: bytes, packed: bytes) -> list[bytes]:
     return [each.encode() for each in LOGON_NAMES.decode(packed)]
 
 
-def _terms_of_streaks(_key: bytes, packed: bytes) -> list[bytes]:
+def _terms_of_streaks(key: bytes, packed: bytes) -> list[bytes]:
+    if is_owned_key(key):  # the warning about long locks is for the site's users
+        return []
     return [WAS_LOCKED] if any(each.locked_until_ms for _, each in STREAKS.decode(packed).by_lockout) else []
 
 

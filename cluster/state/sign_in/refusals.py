@@ -14,6 +14,7 @@ from cluster.state.core.command_registry import handles
 from cluster.state.core.context import Context, Reads
 from cluster.state.core.results import ACCEPTANCES, Code, CountedEvent, Event, Reason, Refused, Result
 from cluster.state.core.store import Transaction
+from cluster.state.owned.owners import count_site_users
 from cluster.state.sessions.records import Proof
 from cluster.state.sign_in import spraying, tallies
 from cluster.state.sign_in.commands import RecordRefusals, ReportedRefusal
@@ -170,7 +171,7 @@ def _limit_events(transaction: Transaction, event: Event, context: Context) -> t
     hour = context.now_ms // HOUR_MS
     counted_hour, left = transaction.read(REFUSAL_EVENTS, key) or (None, 0)
     if counted_hour != hour:
-        left = max(EVENTS_MAX, transaction.count(USERS) // 10)
+        left = max(EVENTS_MAX, count_site_users(transaction) // 10)
     if not left:
         return ()
     transaction.write(REFUSAL_EVENTS, key, (hour, left - 1))

@@ -10,8 +10,8 @@ from cluster.state.core.context import Context
 from cluster.state.core.expiring import MINUTE_MS
 from cluster.state.core.results import Event
 from cluster.state.core.store import SINGLE, Transaction
+from cluster.state.owned.owners import count_site_users
 from cluster.state.sign_in.records import SPRAYING, WRONG_PASSWORDS, Spraying
-from cluster.state.users.records import USERS
 
 USERS_MIN: Final = 20
 PERCENT_MIN: Final = 5
@@ -30,7 +30,7 @@ def count_wrong_password(transaction: Transaction, key: bytes, context: Context)
     is_due = (
         users >= USERS_MIN
         and not 0 <= context.now_ms - before.alerted_ms < QUIET_MS  # a restore may have set the time back
-        and 100 * users >= PERCENT_MIN * transaction.count(USERS)
+        and 100 * users >= PERCENT_MIN * count_site_users(transaction)
     )
     alerted_ms = context.now_ms if is_due else before.alerted_ms
     transaction.write(WRONG_PASSWORDS, key, present)

@@ -12,6 +12,7 @@ from cluster.state.core.command_registry import handles
 from cluster.state.core.context import Context
 from cluster.state.core.results import Code, Refused, Result
 from cluster.state.core.store import Transaction
+from cluster.state.owned import owners
 from cluster.state.rules import permitted
 from cluster.state.site import applications, contents, permitted_option, revisions, upgrades, writing
 from cluster.state.site.commands import PermitGroups
@@ -28,6 +29,8 @@ def permit_groups(transaction: Transaction, command: PermitGroups, context: Cont
         raise Refused(Code.FAILED_PRECONDITION, "machine_outdated")
     if not permitted.is_of_site(transaction, name):
         raise Refused(Code.FAILED_PRECONDITION, "application_fixed")
+    if command.groups and owners.is_owner(transaction, name):
+        raise Refused(Code.FAILED_PRECONDITION, "owner_has_no_groups")
     written = {
         key: each for key, each in (permitted.written_groups(transaction) | {name: command.groups}).items() if each
     }

@@ -16,6 +16,7 @@ from cluster.state.core.names import KEY
 from cluster.state.core.records import AccessContext, Role
 from cluster.state.core.results import Code, Event, Refused
 from cluster.state.core.store import Table, Transaction
+from cluster.state.owned import owners
 from cluster.state.site.declarations import OWN_PROGRAMS
 from cluster.state.site.records import NEEDS, PROGRAMS, Program
 
@@ -30,7 +31,7 @@ def applications_by_service(reads: Reads) -> dict[str, Sequence[str]]:
 
 
 def access_of(reads: Reads, client: str, claimed: AccessContext) -> AccessContext | None:
-    """What rules match in a sign-in by this client, which has the role `program`. None if it belongs to no program."""
+    """What rules match in a sign-in by this client, which is a program's. None if it belongs to no program."""
     path = client.split("/", 3)[-1]
     is_key = path.startswith(KEY)
     credential = reads.read(API_KEYS, path.split("/")[1].encode()) if is_key else reads.read(ROLES, client.encode())
@@ -46,10 +47,16 @@ def lacks_password(context: Context) -> bool:
 
 def check_credential(reads: Reads, roles: tuple[Role, ...], application: str) -> None:
     """Refuse a new credential unless it has either an existing program and only that role, or neither."""
-    if (application or Role.PROGRAM in roles) and not (application and set(roles) == {Role.PROGRAM}):
+    is_for_program = bool(application) or Role.PROGRAM in roles
+    if Role.OWNER in roles or (is_for_program and not (application and set(roles) == {Role.PROGRAM})):
         raise Refused(Code.INVALID_ARGUMENT, "roles")
     if application and reads.read_packed(PROGRAMS, application.encode()) is None:
         raise Refused(Code.FAILED_PRECONDITION, "no_program")
+
+
+def roles_to_store(reads: Reads, roles: tuple[Role, ...], application: str) -> tuple[Role, ...]:
+    """The roles of a new certificate. That of a program with users of its own has `owner` in the place of `program`."""
+    return (Role.OWNER,) if owners.is_owner(reads, application) else tuple(sorted(set(roles)))
 
 
 def with_application(subject: str, application: str) -> str:
@@ -57,13 +64,19 @@ def with_application(subject: str, application: str) -> str:
     return f"{subject} application={application}" if application else subject
 
 
-def store(transaction: Transaction, programs: Mapping[str, Program], context: Context) -> list[Event]:
-    """Take the programs of a new site file, and revoke the credentials of all others."""
+def store(
+    transaction: Transaction, programs: Mapping[str, Program], users_max: Mapping[str, int], context: Context
+) -> list[Event]:
+    """Take the programs of a new site file, and revoke the credentials of all others.
+
+    `users_max` has those that own users. A program that gains or loses this option counts as a new one.
+    """
     removed = {key.decode() for key in transaction.keys(PROGRAMS)} - programs.keys()
     for name in sorted(removed):
         transaction.delete(PROGRAMS, name.encode())
     for name, program in sorted(programs.items()):
         transaction.write(PROGRAMS, name.encode(), program)
+    removed |= owners.store(transaction, users_max)
     if not removed:
         return []
     certificates = (key.decode().split("/", 3)[3] for key, _ in _revoke(transaction, ROLES, removed, context))

@@ -26,6 +26,8 @@ BACKUP_REQUEST_PAUSE_MS: Final = 300_000  # between two requests for a scheduled
 REVISIONS_KEPT: Final = 20
 SECRETS_MAX: Final = 2_000
 APPLICATIONS_MAX: Final = 1_000
+USERS_MAX_DEFAULT: Final = 100_000  # of a program with users of its own
+USERS_MAX_MOST: Final = 1_000_000
 PROGRAMS_MAX: Final = 200  # the command that activates a file lists them all
 APPLICATION_GROUPS_BYTES_MAX: Final = 8_000  # a connector reports on these and on the rules' groups in one request
 MACHINES_MAX: Final = 64
@@ -122,6 +124,12 @@ class FactsWithPrograms(LaterFileFacts, frozen=True):
     """The facts of a file with programs. Nodes before command version 10 can't decode them."""
 
     programs: dict[str, Program] = {}  # noqa: RUF012 - msgspec copies it
+
+
+class FactsWithOwners(FactsWithPrograms, frozen=True):
+    """The facts of a file with programs that own users. Nodes before command version 15 can't decode them."""
+
+    users_max: dict[str, int] = {}  # noqa: RUF012 - msgspec copies it
 
 
 class Permission(Record, frozen=True):

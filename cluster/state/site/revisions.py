@@ -50,6 +50,7 @@ from cluster.state.site.records import (
     SERVICE_ROLES,
     ApplicationIndex,
     Drill,
+    FactsWithOwners,
     FactsWithPrograms,
     FileFacts,
     Head,
@@ -126,7 +127,8 @@ def activate_site(transaction: Transaction, command: ActivateSite, context: Cont
     if wanted.directories is not msgspec.UNSET:
         retire_others(transaction, wanted.directories, context)
     if isinstance(facts, FactsWithPrograms):
-        events += programs.store(transaction, facts.programs, context)
+        users_max = facts.users_max if isinstance(facts, FactsWithOwners) else {}
+        events += programs.store(transaction, facts.programs, users_max, context)
     if isinstance(facts, LaterFileFacts):
         events += permitted.store(transaction, facts.permitted, context)
         _write_origins(transaction, facts)
@@ -153,6 +155,7 @@ def _facts_in(context: Context) -> FileFacts | None:
         return None
     kind = LaterFileFacts if context.command_version >= features.PERMITTED_GROUPS else FileFacts
     kind = FactsWithPrograms if context.command_version >= features.PROGRAMS else kind
+    kind = FactsWithOwners if context.command_version >= features.OWNED_USERS else kind
     try:
         return msgspec.msgpack.decode(context.generated, type=kind)
     except (msgspec.DecodeError, UnicodeDecodeError):

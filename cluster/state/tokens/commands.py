@@ -19,7 +19,7 @@ class AddToken(Command, frozen=True):
     """
 
     KIND = 20
-    ACCESS = allow(Role.OPERATOR, key=True, effect=Effect.FACTORS)
+    ACCESS = allow(Role.OPERATOR, key=True, effect=Effect.FACTORS, owned=True)
     user_id: str
     type: TokenType
     algorithm: Algorithm = Algorithm.SHA1
@@ -34,7 +34,7 @@ class AddUsedToken(AddToken, frozen=True):
     """Enrolls a TOTP token that was used in another cluster. Codes that were accepted there are not accepted here."""
 
     KIND = 26
-    ACCESS = allow(Role.OPERATOR, key=True, effect=Effect.FACTORS)
+    ACCESS = allow(Role.OPERATOR, key=True, effect=Effect.FACTORS, owned=True)
     last_step: int = STEP_NONE
     drift_steps: int = 0
 
@@ -56,7 +56,9 @@ class ConfirmToken(Command, frozen=True):
 
 class ResyncToken(Command, frozen=True):
     KIND = 22
-    ACCESS = allow(Role.OPERATOR, Role.HELPDESK, console=True, passkey=Passkey.NEVER, key=True, effect=Effect.FACTORS)
+    ACCESS = allow(
+        Role.OPERATOR, Role.HELPDESK, console=True, passkey=Passkey.NEVER, key=True, effect=Effect.FACTORS, owned=True
+    )
     COST = 1_000
     token_id: str
     first_code: str
@@ -65,13 +67,17 @@ class ResyncToken(Command, frozen=True):
 
 class EnableToken(Command, frozen=True):
     KIND = 23
-    ACCESS = allow(Role.OPERATOR, Role.HELPDESK, console=True, passkey=Passkey.NEVER, key=True, effect=Effect.FACTORS)
+    ACCESS = allow(
+        Role.OPERATOR, Role.HELPDESK, console=True, passkey=Passkey.NEVER, key=True, effect=Effect.FACTORS, owned=True
+    )
     token_id: str
 
 
 class DisableToken(Command, frozen=True):
     KIND = 24
-    ACCESS = allow(Role.OPERATOR, Role.HELPDESK, console=True, passkey=Passkey.NEVER, key=True, effect=Effect.FACTORS)
+    ACCESS = allow(
+        Role.OPERATOR, Role.HELPDESK, console=True, passkey=Passkey.NEVER, key=True, effect=Effect.FACTORS, owned=True
+    )
     token_id: str
 
 
@@ -79,7 +85,16 @@ class DeleteToken(Command, frozen=True):
     """Deletes a token. With the setting `keep_deleted_tokens`, it can be restored: see `restorable_tokens`."""
 
     KIND = 25
-    ACCESS = allow(Role.OPERATOR, Role.HELPDESK, console=True, passkey=Passkey.NEVER, key=True, effect=Effect.FACTORS)
+    ACCESS = allow(
+        Role.OPERATOR,
+        Role.HELPDESK,
+        Role.OWNER,
+        console=True,
+        passkey=Passkey.NEVER,
+        key=True,
+        effect=Effect.FACTORS,
+        owned=True,
+    )
     token_id: str
 
 
@@ -99,7 +114,7 @@ class RestoreToken(Command, frozen=True):
 
     KIND = 1641
     SINCE = 14
-    ACCESS = allow(Role.OPERATOR, effect=Effect.FACTORS)
+    ACCESS = allow(Role.OPERATOR, effect=Effect.FACTORS, owned=True)
     token_id: str
     deleted_ms: int
     is_chosen_by_id: bool = False
@@ -127,7 +142,7 @@ class PutToken(AddUsedToken, frozen=True):
 
     KIND = 120
     SINCE = 6
-    ACCESS = allow(Role.OPERATOR, key=True, effect=Effect.FACTORS)
+    ACCESS = allow(Role.OPERATOR, key=True, effect=Effect.FACTORS, owned=True)
     serial: str = ""
 
 
@@ -203,7 +218,16 @@ class ReportLost(Command, frozen=True):
 
     KIND = 204
     SINCE = 7
-    ACCESS = allow(Role.OPERATOR, Role.HELPDESK, console=True, passkey=Passkey.NEVER, key=True, effect=Effect.FACTORS)
+    ACCESS = allow(
+        Role.OPERATOR,
+        Role.HELPDESK,
+        Role.OWNER,
+        console=True,
+        passkey=Passkey.NEVER,
+        key=True,
+        effect=Effect.FACTORS,
+        owned=True,
+    )
     user_id: str
     kept: tuple[str, ...] = ()
 

@@ -9,6 +9,7 @@ from cluster.state.core import features
 from cluster.state.core.command_registry import handles
 from cluster.state.core.context import Context
 from cluster.state.core.names import serial_key
+from cluster.state.core.records import Role
 from cluster.state.core.results import Code, Refused, Result
 from cluster.state.core.store import IDENTITY, SINGLE, Transaction
 from cluster.state.sign_in import attempts, long_locks
@@ -235,7 +236,7 @@ def disable_token(transaction: Transaction, command: DisableToken, context: Cont
 def delete_token(transaction: Transaction, command: DeleteToken, context: Context) -> Result:
     token = existing_token(transaction, command.token_id)
     # Staff remove a device in the console because it is lost. The console of an earlier release can't say so.
-    if isinstance(command, EraseToken) or context.person is not None:
+    if isinstance(command, EraseToken) or context.person is not None or Role.OWNER in context.roles:
         revoke_token(transaction, command.token_id, token, context)
     else:
         deleted_tokens.remember(transaction, token, context)

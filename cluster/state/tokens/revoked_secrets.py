@@ -44,6 +44,8 @@ def _is_revoked(reads: Reads, token: Token, context: Context) -> bool:
 
 def mark(transaction: Transaction, token: Token, context: Context) -> None:
     """Record that a token is lost, or deleted for good. Nobody can add the secret of a device without codes."""
+    if deleted_tokens.is_from_program(token):
+        return
     has_room = transaction.count(REVOKED_SECRETS) < deleted_tokens.REMEMBERED_MAX
     if context.command_version >= features.REVOKED_SECRETS and token.type.has_codes and has_room:
         transaction.write(REVOKED_SECRETS, _key_of(token), True)

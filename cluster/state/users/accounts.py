@@ -16,6 +16,7 @@ from cluster.state.core.store import USER_TABLES, Transaction
 from cluster.state.disconnects import signed_in
 from cluster.state.first_factor import allowance
 from cluster.state.mail import outbox
+from cluster.state.owned import owners
 from cluster.state.rules import memberships, named_users
 from cluster.state.rules.records import FORWARDED, MEMBERSHIPS
 from cluster.state.sessions import sessions
@@ -41,6 +42,7 @@ def add_user(transaction: Transaction, command: AddUser, context: Context) -> Re
     if transaction.read_packed(USERS, key) is not None:
         raise Refused(Code.ALREADY_EXISTS, "user_id")
     resolver.check_new_name(transaction, command.user_id, context)
+    owners.check_new_user(transaction, command.user_id)
     transaction.write(USERS, key, User(enabled=True, created_ms=context.now_ms))
     former_users.follow_new_user(transaction, key)
     return context.user_result("user_added", command.user_id)

@@ -13,20 +13,31 @@ from cluster.state.users.records import Method
 class AddUser(Command, frozen=True):
     KIND = 10
     ACCESS = allow(
-        Role.OPERATOR, Role.CONNECTOR, console=True, passkey=Passkey.FOR_ACCESS, key=True, effect=Effect.ACCOUNT
+        Role.OPERATOR,
+        Role.CONNECTOR,
+        Role.OWNER,
+        console=True,
+        passkey=Passkey.FOR_ACCESS,
+        key=True,
+        effect=Effect.ACCOUNT,
+        owned=True,
     )
     user_id: str
 
 
 class EnableUser(Command, frozen=True):
     KIND = 11
-    ACCESS = allow(Role.OPERATOR, Role.CONNECTOR, console=True, passkey=Passkey.NEVER, key=True, effect=Effect.ENABLING)
+    ACCESS = allow(
+        Role.OPERATOR, Role.CONNECTOR, console=True, passkey=Passkey.NEVER, key=True, effect=Effect.ENABLING, owned=True
+    )
     user_id: str
 
 
 class DisableUser(Command, frozen=True):
     KIND = 12
-    ACCESS = allow(Role.OPERATOR, Role.CONNECTOR, console=True, passkey=Passkey.NEVER, key=True, effect=Effect.ACCOUNT)
+    ACCESS = allow(
+        Role.OPERATOR, Role.CONNECTOR, console=True, passkey=Passkey.NEVER, key=True, effect=Effect.ACCOUNT, owned=True
+    )
     user_id: str
 
 
@@ -35,7 +46,13 @@ class DeleteUser(Command, frozen=True):
 
     KIND = 13
     ACCESS = allow(
-        Role.OPERATOR, Role.CONNECTOR, console=True, passkey=Passkey.FOR_ACCESS, key=True, effect=Effect.DELETION
+        Role.OPERATOR,
+        Role.CONNECTOR,
+        console=True,
+        passkey=Passkey.FOR_ACCESS,
+        key=True,
+        effect=Effect.DELETION,
+        owned=True,
     )
     user_id: str
 
@@ -45,7 +62,7 @@ class RestoreUser(Command, frozen=True):
 
     KIND = 1010
     SINCE = 9
-    ACCESS = allow(Role.OPERATOR, console=True, passkey=Passkey.ALWAYS, effect=Effect.FACTORS)
+    ACCESS = allow(Role.OPERATOR, console=True, passkey=Passkey.ALWAYS, effect=Effect.FACTORS, owned=True)
     ANSWER = answers.TEXT
     COST = 8
     user_id: str
@@ -54,7 +71,9 @@ class RestoreUser(Command, frozen=True):
 
 class UnlockUser(Command, frozen=True):
     KIND = 14
-    ACCESS = allow(Role.OPERATOR, Role.HELPDESK, console=True, passkey=Passkey.NEVER, key=True, effect=Effect.ACCOUNT)
+    ACCESS = allow(
+        Role.OPERATOR, Role.HELPDESK, console=True, passkey=Passkey.NEVER, key=True, effect=Effect.ACCOUNT, owned=True
+    )
     user_id: str
 
 
@@ -188,7 +207,7 @@ class BlockUser(Command, frozen=True):
 
     KIND = 52
     SINCE = 6
-    ACCESS = allow(Role.OPERATOR, console=True, passkey=Passkey.NEVER, key=True, effect=Effect.ACCOUNT)
+    ACCESS = allow(Role.OPERATOR, console=True, passkey=Passkey.NEVER, key=True, effect=Effect.ACCOUNT, owned=True)
     user_id: str
     seconds: int
     reason: str
@@ -197,7 +216,9 @@ class BlockUser(Command, frozen=True):
 class UnblockUser(Command, frozen=True):
     KIND = 53
     SINCE = 6
-    ACCESS = allow(Role.OPERATOR, Role.HELPDESK, console=True, passkey=Passkey.NEVER, key=True, effect=Effect.ACCOUNT)
+    ACCESS = allow(
+        Role.OPERATOR, Role.HELPDESK, console=True, passkey=Passkey.NEVER, key=True, effect=Effect.ACCOUNT, owned=True
+    )
     user_id: str
 
 
@@ -206,7 +227,7 @@ class ForgetUser(Command, frozen=True):
 
     KIND = 56
     SINCE = 6
-    ACCESS = allow(Role.OPERATOR, effect=Effect.ACCOUNT)
+    ACCESS = allow(Role.OPERATOR, effect=Effect.ACCOUNT, owned=True)
     user_id: str
 
 

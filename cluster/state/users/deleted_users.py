@@ -14,6 +14,7 @@ from cluster.state.app.records import APP_DEVICES
 from cluster.state.core import features
 from cluster.state.core.context import Context, Reads
 from cluster.state.core.expiring import FORGOTTEN_MAX
+from cluster.state.core.records import Role
 from cluster.state.core.results import Event
 from cluster.state.core.store import RESTORED, SINGLE, USER_TABLES, Store, Table, Transaction
 from cluster.state.rules import named_users
@@ -175,6 +176,8 @@ def count_token(transaction: Transaction, context: Context) -> tuple[Event, ...]
 
 
 def _count(transaction: Transaction, key: bytes, kind: str, context: Context) -> tuple[Event, ...]:
+    if Role.OWNER in context.roles:  # a program's deletions are routine, and must not use up the alert
+        return ()
     before = transaction.read(DELETIONS, key) or Deletions()
     now_ms = context.now_ms
     recent = (*(each for each in before.times_ms if 0 <= now_ms - each < HOUR_MS), now_ms)

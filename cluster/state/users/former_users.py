@@ -156,15 +156,21 @@ def extend_block(transaction: Transaction, key: bytes, block: Block | None) -> N
 @handles(ForgetUser)
 def forget_user(transaction: Transaction, command: ForgetUser, context: Context) -> Result:
     """Erase all that is kept of the deleted users with a name. NOT_FOUND: `former_user`, if there is nothing."""
-    key = command.user_id.encode()
-    kept = [(table, each) for table in (DELETED_USERS, FORMER_ACCOUNTS) for each in transaction.find(table, key)]
-    if transaction.read_packed(FORMER_USERS, key) is None and not kept:
+    if not erase_kept(transaction, command.user_id):
         raise Refused(Code.NOT_FOUND, "former_user")
+    return context.user_result("user_forgotten", command.user_id)
+
+
+def erase_kept(transaction: Transaction, user_id: str) -> bool:
+    """Erase the deleted users with this name, and their deleted tokens. Returns whether there was such a user."""
+    key = user_id.encode()
+    kept = [(table, each) for table in (DELETED_USERS, FORMER_ACCOUNTS) for each in transaction.find(table, key)]
+    was_kept = bool(kept) or transaction.read_packed(FORMER_USERS, key) is not None
     transaction.delete(FORMER_USERS, key)
     for table, record_key in kept:
         transaction.delete(table, record_key)
-    restorable_tokens.follow_forgotten_user(transaction, command.user_id)
-    return context.user_result("user_forgotten", command.user_id)
+    restorable_tokens.follow_forgotten_user(transaction, user_id)
+    return was_kept
 
 
 def is_named(reads: Reads, key: bytes) -> bool:

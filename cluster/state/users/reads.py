@@ -5,6 +5,8 @@ from dataclasses import dataclass
 from typing import Final
 
 from cluster.state.apply import State
+from cluster.state.core import owned_names
+from cluster.state.owned import owners
 from cluster.state.settings.records import Rules
 from cluster.state.sign_in import working_factors
 from cluster.state.sign_in.attempts import locked_until_ms, other_lockouts_end_ms
@@ -45,7 +47,7 @@ class UserView:
 class UserFilter:
     """Which users to list. None and empty texts match all users."""
 
-    prefix: str = ""
+    prefix: str = ""  # only one that begins with `APP:` selects the users of programs
     enabled: bool | None = None
     locked: bool | None = None
     source: str = ""  # the connector that manages the user
@@ -99,11 +101,12 @@ def list_users(state: State, after: str, limit: int, now_ms: int, wanted: UserFi
 
 
 def _keys_from(state: State, first: bytes, wanted: UserFilter) -> Iterable[bytes]:
+    of_programs = owned_names.is_owned(wanted.prefix)
     if not wanted.user_ids and not wanted.source_ids:
-        return state.keys_from(USERS, first)
+        return state.keys_from(USERS, first) if of_programs else owners.site_keys_from(state, first)
     keys = {key for each in wanted.source_ids for key in state.find(USER_DETAILS, each.encode())}
     keys.update(each.encode() for each in wanted.user_ids if has_user(state, each))
-    return sorted(key for key in keys if key >= first)
+    return sorted(key for key in keys if key >= first and owned_names.is_owned_key(key) == of_programs)
 
 
 def user_count(state: State) -> int:

@@ -9,6 +9,7 @@ from unicodedata import combining, normalize
 from msgspec.structs import astuple, replace
 
 from cluster.state.app.records import AppDevice
+from cluster.state.core import owned_names
 from cluster.state.core.records import Record
 from cluster.state.core.results import Code, Refused
 from cluster.state.core.store import KEPT, RESTORED, Table, Transaction
@@ -315,7 +316,7 @@ def _terms_of_deleted(_key: bytes, packed: bytes) -> set[bytes]:
     accounts = [account_term(deleted.account)] if deleted.account else []
     fingerprints = [device.fingerprint for device in deleted.devices]
     token_ids = [token_id_term(device.token_id) for device in deleted.devices if device.token is not None]
-    return {deleted.user_id.encode(), *accounts, *fingerprints, *token_ids}
+    return {deleted.user_id.encode(), *accounts, *fingerprints, *token_ids, *_owner_terms(deleted.user_id)}
 
 
 def token_id_term(token_id: str) -> bytes:
@@ -339,6 +340,15 @@ def _short_name(key: bytes, _packed: bytes) -> tuple[bytes, ...]:
     """A name without a domain needs no term, because it is the key."""
     short = split_name(key)[0]
     return () if short == key else (short,)
+
+
+def _owner_terms(user_id: str) -> tuple[bytes, ...]:
+    application = owned_names.application_of(user_id)
+    return (owned_names.application_term(application),) if application else ()
+
+
+def _terms_of_user(key: bytes, packed: bytes) -> tuple[bytes, ...]:
+    return _owner_terms(key.decode()) if owned_names.is_owned_key(key) else _short_name(key, packed)
 
 
 def email_term(email: str) -> bytes:
@@ -374,7 +384,7 @@ def _unheld(_key: bytes, packed: bytes) -> list[bytes]:
 UNHELD: Final = b"unheld"  # the index term of the users with a disabled account that has not disabled them
 _USER_FIELDS_AT_FIRST: Final = 12  # in release 0.1.0
 
-USERS: Final = Table("users", User, later_fields=4, of_user=RESTORED, revoked=KEPT, in_order=True, terms=_short_name)
+USERS: Final = Table("users", User, later_fields=4, of_user=RESTORED, revoked=KEPT, in_order=True, terms=_terms_of_user)
 USER_DETAILS: Final = Table(
     "people",
     UserDetails,

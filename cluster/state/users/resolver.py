@@ -10,6 +10,7 @@ from typing import Final, NamedTuple
 
 from cluster.state.core import features
 from cluster.state.core.context import Context, Reads, command_version_of
+from cluster.state.core.owned_names import is_owned_key
 from cluster.state.core.results import Code, Refused
 from cluster.state.core.store import Transaction
 from cluster.state.users.records import FORMER_NAMES, FORMER_USERS, LOCAL_USERS, NOBODY, USER_DETAILS, USERS
@@ -64,8 +65,8 @@ def bound_account(reads: Reads, user_id: str) -> str:
 
 
 def is_local(reads: Reads, key: bytes) -> bool:
-    """Whether an operator has marked the user as one without a directory account: see `standing`."""
-    return reads.read_packed(LOCAL_USERS, key) is not None
+    """Whether an operator has marked the user as one without a directory account, or a program owns the user."""
+    return is_owned_key(key) or reads.read_packed(LOCAL_USERS, key) is not None
 
 
 def spelled_like(reads: Reads, name: str) -> list[str]:

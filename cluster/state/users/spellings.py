@@ -1,8 +1,12 @@
 """Compares the ways in which a user name can be written with a domain. Names are normalized, and in UTF-8."""
 
+from cluster.state.core.owned_names import is_owned_key
+
 
 def split_name(name: bytes) -> tuple[bytes, bytes]:
     r"""Split `corp\olga`, `corp/olga` or `olga@corp.example` into the short name and the domain, which may be empty."""
+    if is_owned_key(name):
+        return name, b""
     before, _, rest = name.replace(b"/", b"\\").rpartition(b"\\")
     short, _, after = rest.partition(b"@")
     return short.strip() or name, (after or before).strip(b" .\\")

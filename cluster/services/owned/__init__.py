@@ -1,0 +1,1 @@
+"""The calls of programs that own their users."""
