@@ -32,5 +32,5 @@ def bare_name(name: str) -> str:
 
 
 def stored_name(name: str) -> str:
-    """Return the user ID that staff mean by a name. That of a program's user, such as `APP:shop:Ann`, keeps its case."""
+    """The user ID that staff mean by a name. That of a program's user, such as `APP:shop:Ann`, keeps its case."""
     return name if name.startswith("APP:") else normalised_name(name)

@@ -23,7 +23,7 @@ class Verification(WithoutTruthValue):
     - `group`: the user's group, after an acceptance. `further_groups`: additional groups, separated by "; ".
     - `method`: the method that was accepted: "CODE", "PASSKEY", "PHONE_CALL", "TEXT_MESSAGE", "RECOVERY_CODE" or
       "BYPASS". Empty if an older node responds.
-    - `receipt`: after an acceptance, for a program with users of its own. `add_token` and `issue_recovery_codes` take it.
+    - `receipt`: after the acceptance of a program's own user, for `add_token` and `issue_recovery_codes`.
     - `retry_after_s`: with the reason "RESTORED", which a program that checks passwords also gets, how long the user
       must wait for a code that works. It is 0 if waiting doesn't help, as for a recovery code.
     """

@@ -1,4 +1,4 @@
-"""The programs of docs/program-site-users.md and the examples take a user from enrollment to a lost phone, as they are printed."""
+"""The printed programs for the site's users, and the examples, take a user from enrollment to a lost phone."""
 
 import os
 import shutil

@@ -28,7 +28,10 @@ GROUPS, AT = {"group": "A", "further_groups": "B; C D"}, datetime.fromtimestamp(
 BEGIN, PINS = {"showsNumber": True, "pin": "1", "language": "de"}, {"oldPin": "1", "code": "2", "newPin": "3"}
 SHOWN = {"where": "…12", "number": "42", "attempt": 2, "reply": True}
 # test_own_users.py makes these against a node.
-OWNERS_CALLS = "AddUser GetUser DeleteUser AddToken ConfirmToken DeleteToken IssueRecoveryCodes ReportLost".split()
+OWNERS_CALLS = (
+    *("AddUser", "GetUser", "DeleteUser", "AddToken"),
+    *("ConfirmToken", "DeleteToken", "IssueRecoveryCodes", "ReportLost"),
+)
 # For each call: the program's fields, the request, the response, and the result.
 CALLS = {
     "Assess": (

@@ -61,6 +61,16 @@ func main() {
 		"Cancel": decoding(func(ctx context.Context, r watchword.AwaitRequest) (any, error) {
 			return nil, client.Cancel(ctx, r.ChallengeID)
 		}),
+		"AddToken": decoding(client.AddToken),
+		"GetUser": decoding(func(ctx context.Context, r watchword.VerifyRequest) (watchword.User, error) {
+			return client.GetUser(ctx, r.User)
+		}),
+		"ReportLost": decoding(func(ctx context.Context, r watchword.VerifyRequest) (any, error) {
+			return nil, client.ReportLost(ctx, r.User)
+		}),
+		"DeleteUser": decoding(func(ctx context.Context, r watchword.VerifyRequest) (any, error) {
+			return nil, client.DeleteUser(ctx, r.User)
+		}),
 		"HasQuorum": func(ctx context.Context, _ []byte) (any, error) {
 			return map[string]bool{"quorum": client.HasQuorum(ctx)}, nil
 		},
