@@ -15,7 +15,7 @@ from functools import partial
 from pathlib import Path
 from statistics import median
 from tempfile import TemporaryDirectory
-from typing import Final
+from typing import Any, Final
 
 from bench.cluster_under_test import ClusterUnderTest, running
 from bench.console_reads import READS
@@ -85,9 +85,9 @@ def work_of(client: Client) -> dict[str, Work]:
         answers = await client.get_statuses()
         await asyncio.gather(client.list_machines(), client.list_problems(dict(answers)))
 
-    calls = {"FindPeople": client.find_people, "GetReport": client.get_report}
+    calls: dict[str, Any] = {"FindPeople": client.find_people, "GetReport": client.get_report}
     lists = {name: partial(calls[method], request) for name, (method, request) in READS.items() if method in calls}
-    return {"sign-in": sign_in, "status": status, **lists}  # type: ignore[dict-item]  # each request fits its call
+    return {"sign-in": sign_in, "status": status, **lists}
 
 
 async def compare(without: Work, with_owned: Work) -> dict[str, float]:

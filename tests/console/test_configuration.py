@@ -12,6 +12,7 @@ from frontends.console.setting_hints import HINTS
 from frontends.site.reading import parse_site_file
 from tests.support.console.desk import SITE, desk, fields_in, text_of
 from tests.support.console.fake import MARKUP
+from tests.support.owned import table_of
 from tests.support.portal.visitor import alert
 from tests.support.services.site import CSR
 from tests.support.state.applications import PNG, TENANT
@@ -65,6 +66,20 @@ async def test_a_program_has_a_page_with_its_credentials_and_its_permitted_group
     assert "Only for shop" in text_of(await desk.get("/staff"))
     await add(desk, "radius", name="VPN", id="other", peers="192.0.2.77")
     assert not any(each.revoked_ms for each in await desk.operator.list_api_keys()), "another change keeps them"
+
+
+async def test_staff_find_and_help_a_programs_own_user(desk):
+    await changes.activate(desk.operator, SITE + table_of("shop"), 1)
+    for name in ("Ann", "ann"):
+        await desk.operator.add_user(f"APP:shop:{name}")
+    page = await desk.get("/application?name=shop")
+    assert "permitted groups" not in text_of(page).lower()
+    assert 'href="/console/people?text=APP%3Ashop%3A"' in page.text
+    assert "APP:shop:Ann" in text_of(await desk.get("/people?text=APP%3Ashop%3A"))
+    assert "APP:shop" not in text_of(await desk.get("/people"))
+    text = text_of(await desk.get("/person?user=APP%3Ashop%3AAnn"))
+    assert "belongs to the program shop" in text
+    assert [words for words in ("setup link", "Add to group", "Ask an operator", "local user") if words in text] == []
 
 
 async def with_directory(desk):

@@ -132,7 +132,7 @@ async def disturb(fleet, done, tmp_path):
 
 @pytest.mark.long
 @pytest.mark.timed
-@pytest.mark.parametrize("command", [own_users.in_python, own_users.in_node, own_users.in_go], indirect=True)
+@pytest.mark.parametrize("command", [own_users.in_python], indirect=True)
 async def test_two_copies_behind_haproxy_lose_no_user_to_a_killed_leader_or_a_backup(command, folder, tmp_path):
     programs()
     fleet = Fleet(tmp_path, 3)

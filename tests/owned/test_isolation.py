@@ -60,9 +60,9 @@ def fill(message, values, depth=0):
         target = getattr(message, field.name)
         is_list = hasattr(target, "extend")
         if field.type == FieldDescriptor.TYPE_MESSAGE:
-            if depth < 1 and not field.message_type.GetOptions().map_entry:
-                if not values.keys().isdisjoint(field.message_type.fields_by_name):
-                    fill(target.add() if is_list else target, values, depth + 1)
+            inner = field.message_type
+            if depth < 1 and not inner.GetOptions().map_entry and not values.keys().isdisjoint(inner.fields_by_name):
+                fill(target.add() if is_list else target, values, depth + 1)
         elif field.name in values and isinstance(values[field.name], str) == (field.type == field.TYPE_STRING):
             if is_list:
                 target.append(values[field.name])

@@ -1,13 +1,18 @@
 """Owned users are users like any other for staff, and stay out of what concerns employees."""
 
 import json
+from types import SimpleNamespace
 
 import pytest
 
+from cluster.services.owned.listing import without_owners_changes
 from cluster.services.problems import owners as problems
 from cluster.state import invariants
+from cluster.state.core.commands import VERSION
+from cluster.state.core.context import Context
 from cluster.state.core.event_kinds import causes_alert
 from cluster.state.owned.owners import count_site_users
+from cluster.state.sign_in import spraying
 from cluster.state.tokens.records import DELETED_TOKENS, REVOKED_SECRETS
 from cluster.state.users.records import DELETED_USERS, DELETIONS, FORMER_USERS, RESTORABLE_TOKENS
 from tests.support.owned import ADD_OWNER, owned_records, restore, shop_of, table_of
@@ -105,6 +110,25 @@ async def test_lists_reports_and_limits_count_only_employees(org, shop):
         report = await org.operator.get_report(console.GetReportRequest(kind=kind))
         assert [row.cells[0] for row in report.rows] == employees
     assert (await org.operator.get_overview()).people == count_site_users(org.node.state) == 2
+
+
+async def test_the_list_of_changes_omits_what_a_program_does_to_its_users(org, shop):
+    by_program = SimpleNamespace(client="client/shop", pseudonym="a")
+    others = [
+        SimpleNamespace(client="client/operator", pseudonym="a"),
+        SimpleNamespace(client="client/shop", pseudonym=""),
+    ]
+    assert without_owners_changes(org.node.state, [by_program, *others]) == others
+
+
+async def test_customers_hide_no_password_spraying(org, shop):
+    for number in range(100 * spraying.USERS_MIN // spraying.PERCENT_MIN):
+        await shop.client.add_user(str(number))
+    await org.add("anna")
+    draft = org.node.state.begin_draft()
+    context = Context(org.node.now_ms, None, "", "", "", b"", frozenset(), VERSION)
+    events = [spraying.count_wrong_password(draft, bytes([number]), context) for number in range(spraying.USERS_MIN)]
+    assert [event.kind for event in events[-1]] == ["password_spraying"]
 
 
 async def test_an_owners_deletions_are_final_and_leave_nothing(org, shop):

@@ -21,6 +21,7 @@ from cluster.services.core.state_gateway import StateGateway
 from cluster.state.core.records import Role
 from cluster.state.core.store import SINGLE
 from cluster.state.members.records import LAST_BACKUP
+from cluster.state.owned.records import OWNERS, Owner
 from cluster.state.tokens.commands import AddToken
 from cluster.state.tokens.records import TokenType
 from cluster.state.users.commands import AddUser
@@ -294,6 +295,21 @@ async def test_only_the_recipients_can_read_exported_tokens(server: RunningServe
     assert "'=anna,hotp,GEZDGNBVGY3TQOJQGEZDGNBVGY3TQOJQ,sha1,6,,7,,," in lines
     with pytest.raises(WrongKey):
         SealedReader(BackupFiles(), str(path), KEYS, None, "export")
+
+
+async def test_an_export_has_a_programs_own_users_only_on_request(server: RunningServer, stage: Stage) -> None:
+    draft = stage.node.state.begin_draft()
+    draft.write(OWNERS, b"shop", Owner(10))
+    stage.node.state = stage.node.state.copy_with_draft(draft)
+    proposals = StateGateway(stage.node)
+    for number, name in enumerate(("anna", "APP:shop:1", "APP:shop:2")):
+        for step, command in enumerate((AddUser(name), AddToken(name, TokenType.TOTP))):
+            await proposals.propose(command, f"{number}-{step}", client_uri("operator"), 5, bytes([number] * 30))
+    recipients = [recipient_text(new_recovery_key(os.urandom).recipient)]
+    for application, count in (("", 1), ("shop", 2)):
+        asked = ExportTokensRequest(request_id=str(count), recipients=recipients, application=application)
+        end = (await exported(server, asked))[-1].end
+        assert (end.tokens, end.left_out) == (count, 0)
 
 
 async def test_an_export_needs_a_valid_recipient(server: RunningServer, stage: Stage) -> None:

@@ -21,7 +21,8 @@ def methods_of(role):
 )
 def test_only_an_operators_certificate_gets_secrets_or_changes_the_cluster(method):
     """The one exception is that an operator can also change settings in the console."""
-    assert roles.ALLOWED[f"/watchword.v1.{method}"] == {Role.OPERATOR}
+    for_own_users = {Role.OWNER} if method.endswith(("AddToken", "IssueRecoveryCodes")) else set()
+    assert roles.ALLOWED[f"/watchword.v1.{method}"] == {Role.OPERATOR} | for_own_users
     assert (f"/watchword.v1.{method}" in roles.FOR_STAFF) is (method == "Administration/SetSettings")
 
 
@@ -31,7 +32,8 @@ def test_only_staff_roles_and_connectors_read_user_records():
     reads |= {"People/CheckPeople", "Events/Read"}
     assert reads <= methods_of(Role.OPERATOR)
     readers = {role for role in Role if reads & methods_of(role)}
-    assert readers == {Role.OPERATOR, Role.HELPDESK, Role.AUDITOR, Role.CONNECTOR}
+    assert readers == {Role.OPERATOR, Role.HELPDESK, Role.AUDITOR, Role.CONNECTOR, Role.OWNER}
+    assert reads & methods_of(Role.OWNER) == {"Administration/GetUser"}  # for its own users
 
 
 def test_connectors_for_phones_and_email_start_no_sign_in_and_edit_no_user():

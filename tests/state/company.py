@@ -61,8 +61,10 @@ class Company(Site, Accounts):
         return person(grant.user_id)
 
     def callers(self):
-        """Yield the kind, the role, whether it has a scope, and the identity of every kind of caller."""
-        yield from (("certificate", role, False, CLIENTS[role]) for role in Role if role is not Role.PROGRAM)
+        """Yield the kind, the role, whether it has a scope, and the identity of every kind of caller but an owner."""
+        yield from (
+            ("certificate", role, False, CLIENTS[role]) for role in Role if role not in (Role.PROGRAM, Role.OWNER)
+        )
         for role in sorted(STAFF_ROLES):
             yield "console", role, False, self.signed_in(SetUserRole(f"an-{role}", role))
         for role in sorted(KEY_ROLES - {Role.PROGRAM}):

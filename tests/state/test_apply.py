@@ -139,7 +139,7 @@ def test_any_value_in_any_place_of_an_envelope_has_an_answer(place: int, value: 
 
 @given(st.sampled_from(sorted(CURRENT.rows)), st.lists(values, max_size=9))
 def test_any_contents_of_any_kind_have_an_answer(kind: int, contents: list[object]) -> None:
-    driver = Driver(new_state(roles={OPERATOR: sorted(set(Role) - {Role.PROGRAM})}))
+    driver = Driver(new_state(roles={OPERATOR: sorted(set(Role) - {Role.PROGRAM, Role.OWNER})}))
     driver.add_user("anna")
     packed = encode([VERSION, kind, "any", OPERATOR, encode(contents), bytes(30)])
     ((result,),) = driver.entry([packed])

@@ -146,7 +146,7 @@ entries = st.builds(Entry, waits_ms, st.lists(payloads, max_size=3))
 
 
 def fresh() -> State:
-    return new_state(SETTINGS, {client: sorted(set(Role) - {Role.PROGRAM}) for client in CLIENTS})
+    return new_state(SETTINGS, {client: sorted(set(Role) - {Role.PROGRAM, Role.OWNER}) for client in CLIENTS})
 
 
 def apply(state: State, log: list[Entry], now_ms: int) -> tuple[list[list[list[Result]]], int]:

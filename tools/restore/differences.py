@@ -31,7 +31,7 @@ _IRRELEVANT_BECAUSE: Final = {
         page_factors password_tries reached recent_addresses streak_epoch streaks long_lock_notices
         refusal_events refusals released_disconnects revoked_sign_ins signed_in spraying tallies wrong_passwords""",
     "a restore ends them all": """activations browsers challenges continuations invitations join_codes links own_access
-        disconnect_sweeps disconnects restorable_tokens sessions spent user_challenges web_sessions""",
+        disconnect_sweeps disconnects receipts restorable_tokens sessions spent user_challenges web_sessions""",
     "without them, a break-in only leaves more to review": "break_in_users",
     "they follow from the record of a break-in": "break_in_values",
     "they track email": "awaited_mails invited lockout_notices mails mails_failed notice_mails unwelcomed user_mails",
@@ -45,7 +45,7 @@ _IRRELEVANT_BECAUSE: Final = {
         serial_numbers used_codes""",
     "`revocations.py` compares the site file itself, and who may enter": """access_changed application_index
         permitted_groups revision_bindings site_head site_kept_secrets site_parts site_programs site_revisions
-        site_uploads""",
+        site_uploads owners""",
 }
 IRRELEVANT_TABLES: Final = frozenset(" ".join(_IRRELEVANT_BECAUSE.values()).split())
 # Counters, timestamps and authors, and lists of records that are compared themselves.

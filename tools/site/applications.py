@@ -144,13 +144,10 @@ async def add(
     kind, peers = _kind_in(by_kind | {"program": [name] * program}, only_for)
     if api_key and out:
         return session.output.wrong_use("--out and --api-key cannot be combined", "choose one of them")
-    if own_users:
-        programs.check_own_users(password_checked=password_checked, api_key=api_key, has_groups=bool(permitted_group))
     further, notes = saml_options(peers, acs_url or [], name_id or "", has_groups=bool(group)) if saml else ({}, [])
     further |= _sign_in_options(first_factor, subject, passwordless=passwordless, single_sign_on=single_sign_on)
     lists = {"service_accounts": service_account, "groups": group, "permitted_groups": permitted_group}
-    flags = {"password_checked": password_checked, "own_users": own_users}
-    further |= {option: each for option, each in (lists | flags).items() if each}
+    further |= programs.given_options(lists, password_checked=password_checked, own_users=own_users, api_key=api_key)
     secret = changes.new_value(name).decode() if KINDS[kind].secret and not public else None
     async with session.client() as client:
         await warn_of_groups(client, [*(group or ()), *(permitted_group or ())], session.output.note)

@@ -52,14 +52,16 @@ async def add(
     return ExitCode.OK
 
 
-def check_own_users(*, password_checked: bool, api_key: bool, has_groups: bool) -> None:
-    """Raise InvalidArgument unless these options fit `--own-users`."""
-    if not password_checked:
+def given_options(lists: dict[str, Any], *, password_checked: bool, own_users: bool, api_key: bool) -> dict[str, Any]:
+    """The lists and flags that were given for a new application. Raises InvalidArgument unless they fit `own_users`."""
+    if own_users and not password_checked:
         raise InvalidArgument("--own-users needs --password-checked", advice="add it if the program checks passwords")
-    if api_key:
+    if own_users and api_key:
         raise InvalidArgument("--own-users works only with a certificate", advice="remove --api-key")
-    if has_groups:
+    if own_users and lists["permitted_groups"]:
         raise InvalidArgument("a program's own users have no groups", advice="remove --permitted-group")
+    options = lists | {"password_checked": password_checked, "own_users": own_users}
+    return {option: value for option, value in options.items() if value}
 
 
 async def _free_name(client: Client, application: str) -> str:

@@ -286,9 +286,7 @@ async def list_(
             metavar="TEXT",
         ),
     ] = "",
-    application: Annotated[
-        str, typer.Option(help="List the users that this program owns, instead of the site's.", metavar="NAME")
-    ] = "",
+    application: Annotated[str, typer.Option(help="This program's own users, not the site's.", metavar="NAME")] = "",
     state: Annotated[State | None, typer.Option(help="Only users in this state.", show_default=False)] = None,
     locked: Annotated[
         bool | None,

@@ -489,8 +489,10 @@ def _scan_small_table(state: State, states: Sequence[int], now_ms: int) -> Gener
     """Yield the keys of the users who are in all of these states, in batches."""
     seen: set[bytes] = set()
     for table in _IS_IN[states[0]][0]:
-        for piece in filter(None, state.pieces(table)):
-            keys = [key for key in piece if key not in seen and not is_owned_key(key)]
+        after = b""
+        while part := list(islice(site_keys_from(state, after + b"\0", table), USERS_A_STEP)):
+            after = part[-1]
+            keys = [key for key in part if key not in seen]
             seen.update(keys)
             yield [
                 key

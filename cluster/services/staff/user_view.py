@@ -8,6 +8,7 @@ from cluster.services.challenges.phones import country_of
 from cluster.services.core.state_gateway import DRY_RUN_REQUEST_ID, StateGateway
 from cluster.services.disconnects import receipts
 from cluster.services.errors import CallError
+from cluster.services.owned import remedies as owned_remedies
 from cluster.services.users.user_details import mail_message
 from cluster.services.views import (
     add_user_status,
@@ -67,8 +68,9 @@ def explain_user(
 ) -> messages.ExplainPersonResponse:
     state = gateway.state
     found = problems.explain(state, user_id, now_ms, country_of, has_quorum=has_quorum)
+    shown = owned_remedies.fit_problems(found.problems) if is_owned(user_id) else found.problems
     answer = messages.ExplainPersonResponse(
-        hindrances=[_problem(state, each) for each in found.problems],
+        hindrances=[_problem(state, each) for each in shown],
         works=map(people_pb2.Method.ValueType, found.works),
     )
     user = user_reads.get_user(state, user_id, now_ms)
@@ -183,10 +185,8 @@ def _list_allowed_remedies(gateway: StateGateway, user: UserView, tokens: Sequen
         found.append(Remedy.RESYNC_TOKEN)
         if any(token.status is TokenStatus.PENDING for token in tokens):
             found.append(Remedy.CONFIRM_TOKEN)
-    if is_owned(user_id):
-        return sorted(set(found) - {Remedy.CONFIRM_TOKEN})
     if may(AssignToken("0", user_id)) is not Code.PERMISSION_DENIED:
         found.append(Remedy.ASSIGN_TOKEN)
     if may(VerifyCaller(user_id, Method.APP)) is not Code.PERMISSION_DENIED:
         found.append(Remedy.VERIFY_CALLER)
-    return sorted(found)
+    return sorted(set(found) - owned_remedies.IMPOSSIBLE if is_owned(user_id) else found)

@@ -35,10 +35,10 @@ def count_site_users(reads: CountingReads) -> int:
     return reads.count(USERS) - sum(count_users_of(reads, key.decode()) for key in reads.keys(OWNERS))
 
 
-def site_keys_from(reads: CountingReads, first: bytes) -> Iterator[bytes]:
-    """The sorted keys of the site's users from `first` on. It skips all owned users in one step."""
-    before = takewhile(FIRST_KEY.__gt__, reads.keys_from(USERS, first))
-    return chain(before, reads.keys_from(USERS, max(first, KEY_AFTER)))
+def site_keys_from(reads: CountingReads, first: bytes, table: Table[Any] = USERS) -> Iterator[bytes]:
+    """The sorted keys of the site's users in a table, from `first` on. It skips all owned users in one step."""
+    before = takewhile(FIRST_KEY.__gt__, reads.keys_from(table, first))
+    return chain(before, reads.keys_from(table, max(first, KEY_AFTER)))
 
 
 def keys_with_prefix(reads: CountingReads, prefix: bytes, first: bytes) -> Iterator[bytes]:

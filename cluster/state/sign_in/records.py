@@ -152,16 +152,20 @@ def _terms_of_streaks(key: bytes, packed: bytes) -> list[bytes]:
 
 
 # The lockouts of docs/lockouts.md.
-MAIN_FAILURES: Final = Table("failures", Failures, later_fields=3, of_user=RESTORED, revoked=KEPT)
-FAILURES_WITHOUT_PASSWORD: Final = Table("failures_apart", Failures, later_fields=3, of_user=RESTORED, revoked=KEPT)
-SECOND_PROOF_FAILURES: Final = Table("failed_confirmations", Failures, later_fields=2, of_user=RESTORED, revoked=KEPT)
-CONSOLE_FAILURES: Final = Table("console_failures", Failures, of_user=RESTORED, revoked=KEPT)
+MAIN_FAILURES: Final = Table("failures", Failures, later_fields=3, of_user=RESTORED, revoked=KEPT, in_order=True)
+FAILURES_WITHOUT_PASSWORD: Final = Table(
+    "failures_apart", Failures, later_fields=3, of_user=RESTORED, revoked=KEPT, in_order=True
+)
+SECOND_PROOF_FAILURES: Final = Table(
+    "failed_confirmations", Failures, later_fields=2, of_user=RESTORED, revoked=KEPT, in_order=True
+)
+CONSOLE_FAILURES: Final = Table("console_failures", Failures, of_user=RESTORED, revoked=KEPT, in_order=True)
 OTHER_LOCKOUTS: Final = (FAILURES_WITHOUT_PASSWORD, SECOND_PROOF_FAILURES, CONSOLE_FAILURES)
 LOCKOUTS: Final = (MAIN_FAILURES, *OTHER_LOCKOUTS)
 WAS_LOCKED: Final = b"locked"
 # See `long_locks`.
 STREAKS: Final[Table[Streaks]] = Table(
-    "streaks", Streaks, of_user=RESTORED, revoked=ERASED_IF_LOST, terms=_terms_of_streaks
+    "streaks", Streaks, of_user=RESTORED, revoked=ERASED_IF_LOST, terms=_terms_of_streaks, in_order=True
 )
 STREAK_EPOCH: Final = Table("streak_epoch", int)  # at most one record: how often `long_locks` was turned off
 FAILURE_BUDGETS: Final = Table("failure_budgets", int)  # failures without a password, by hour and application

@@ -34,5 +34,5 @@ class WaitingChange(Record, frozen=True):
     renamed: bool = False
 
 
-STAFF: Final = Table("staff", StaffRole, later_fields=2, of_user=DISCARDED, revoked=KEPT)
+STAFF: Final = Table("staff", StaffRole, later_fields=2, of_user=DISCARDED, revoked=KEPT, in_order=True)
 WAITING_CHANGES: Final = Table("waiting_changes", WaitingChange, of_user=RESTORED, revoked=KEPT)

@@ -394,7 +394,7 @@ USER_DETAILS: Final = Table(
     terms=_terms_of_details,
 )  # by user id
 GROUP_METHODS: Final = Table("group_methods", tuple[Method, ...])  # by the group's name
-BLOCKS: Final = Table("blocks", Block, of_user=RESTORED, revoked=KEPT)
+BLOCKS: Final = Table("blocks", Block, of_user=RESTORED, revoked=KEPT, in_order=True)
 FRAUD_REPORTS: Final = Table("fraud_reports", FraudReport, of_user=RESTORED, revoked=KEPT, in_order=True)
 FORMER_USERS: Final = Table("former_users", FormerUser, terms=_short_name)  # by user id
 FORMER_ACCOUNTS: Final = Table("former_accounts", FormerAccount, later_fields=4, terms=_name_of_former)

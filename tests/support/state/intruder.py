@@ -100,7 +100,9 @@ class Intrusion(Accounts):
         # An agent reaches users only through the roles of its services, which are among these. A program has a
         # part of a front end's commands, and the role `sessions` has no commands of its own.
         roles = [
-            role for role in Role if role not in (Role.OPERATOR, Role.AGENT, Role.ALERTS, Role.PROGRAM, Role.SESSIONS)
+            role
+            for role in Role
+            if role not in (Role.OPERATOR, Role.AGENT, Role.ALERTS, Role.PROGRAM, Role.OWNER, Role.SESSIONS)
         ]
         roles += [role for role in roles if role not in OWN_PROOFS]  # these differ by the stolen proof
         self.role = roles[seed % len(roles)]
