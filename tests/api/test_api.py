@@ -114,7 +114,10 @@ async def test_the_cluster_refuses_a_key_all_other_methods(scripts, server):
 
 
 def test_the_role_api_can_do_nothing_without_a_key():
-    common = set.intersection(*({path for path, allowed in roles.ALLOWED.items() if role in allowed} for role in Role))
+    others = set(Role) - {Role.OWNER}  # which can't even report failed servers
+    common = set.intersection(
+        *({path for path, allowed in roles.ALLOWED.items() if role in allowed} for role in others)
+    )
     assert {path for path, allowed in roles.ALLOWED.items() if Role.API in allowed} == common
 
 

@@ -46,7 +46,8 @@ def test_it_has_every_method_of_the_client() -> None:
 
 def test_it_has_every_call_that_the_manual_makes() -> None:
     docs = Path(__file__).parents[2] / "docs"
-    guide = (docs / "program.md").read_text().partition("### Python")[2].partition("### Node")[0]
+    pages = ((docs / page).read_text() for page in ("program.md", "program-site-users.md"))
+    guide = "".join(page.partition("### Python")[2].partition("### Node")[0] for page in pages)
     calls = set(re.findall(r"client\.([a-z_]+)\(", guide + (docs / "client.md").read_text()))
     assert {"assess", "verify"} <= calls
     assert {name for name in calls if not hasattr(BlockingClient, name)} == set()

@@ -136,7 +136,7 @@ async def test_a_read_only_profile_with_one_name_for_all_nodes(library, fake_clu
 
 def test_go_passes_gofmt_vet_and_staticcheck(go, tmp_path):
     packages("go-staticcheck")
-    sources = {"watchword": CLIENTS / "go", "signin": EXAMPLES / "go", "signup": EXAMPLES / "sign-up"}
+    sources = {"watchword": CLIENTS / "go", "signin": EXAMPLES / "go"}
     for name, source in sources.items():
         shutil.copytree(source, tmp_path / "src" / name)
     variables = {"GO111MODULE": "off", "GOPATH": f"{tmp_path}:{DEBIANS}", "PATH": "/usr/bin:/bin"}

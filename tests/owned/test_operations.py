@@ -13,7 +13,7 @@ from cluster.state.core.context import Context
 from cluster.state.core.event_kinds import causes_alert
 from cluster.state.owned.owners import count_site_users
 from cluster.state.sign_in import spraying
-from cluster.state.tokens.records import DELETED_TOKENS, REVOKED_SECRETS
+from cluster.state.tokens.records import DELETED_TOKENS, REVOKED_SECRETS, USED_CODES
 from cluster.state.users.records import DELETED_USERS, DELETIONS, FORMER_USERS, RESTORABLE_TOKENS
 from tests.support.owned import ADD_OWNER, owned_records, restore, shop_of, table_of
 from tests.support.rules.organization import organization
@@ -137,12 +137,13 @@ async def test_an_owners_deletions_are_final_and_leave_nothing(org, shop):
     before = [org.node.state.read_packed(DELETIONS, key) for key in (b"", b"tokens")]
     for name in map(str, range(12)):
         user = await shop.sign_up(name)
-        await shop.sign_in(user)
+        for steps in (1, 2):  # the app's clock runs ahead
+            assert (await shop.client.verify(name, user.app.at(org.node.now_ms // 1000 + 30 * steps))).accepted
         await (shop.client.delete_token(user.token_id) if int(name) % 2 else shop.client.report_lost(name))
         await shop.client.delete_user(name)
     state = org.node.state
     assert owned_records(org) == []
-    tables = (DELETED_USERS, FORMER_USERS, RESTORABLE_TOKENS, DELETED_TOKENS, REVOKED_SECRETS)
+    tables = (DELETED_USERS, FORMER_USERS, RESTORABLE_TOKENS, DELETED_TOKENS, REVOKED_SECRETS, USED_CODES)
     assert [table.name for table in tables if state.count(table)] == []
     assert [state.read_packed(DELETIONS, key) for key in (b"", b"tokens")] == before
     assert await reason(shop.client.delete_user("0")) == "NO_SUCH_USER"
@@ -150,11 +151,14 @@ async def test_an_owners_deletions_are_final_and_leave_nothing(org, shop):
 
 async def test_staff_can_undo_their_own_deletions(org, shop):
     alice = await shop.sign_up("Alice")
+    used = shop.code(alice)
+    assert (await shop.client.verify("Alice", used)).accepted
     assert await org.command("user", "delete", ALICE, "--yes") == 0
-    assert not await shop.sign_in(alice)
+    assert await reason(shop.client.get_user("Alice")) == "NO_SUCH_USER"
     await org.operator.restore_user(ALICE)
     await org.operator.delete_token(alice.token_id)
     await org.operator.restore_token(*await org.operator.list_deleted_tokens())
+    assert not (await shop.client.verify("Alice", used)).accepted
     assert await shop.sign_in(alice)
 
 

@@ -10,10 +10,9 @@ from typing import Final
 from cluster.state.break_in import exposure
 from cluster.state.core import features
 from cluster.state.core.context import Context, Reads
-from cluster.state.core.owned_names import is_owned
 from cluster.state.core.store import Transaction
 from cluster.state.tokens import used_codes
-from cluster.state.tokens.records import DELETED_TOKENS, AddedBy, Token, TokenStatus
+from cluster.state.tokens.records import DELETED_TOKENS, Token, TokenStatus
 from factors.otp import Otp
 
 REMEMBERED_MAX: Final = 1_000_000  # later deletions are not remembered
@@ -26,7 +25,7 @@ def remember(transaction: Transaction, token: Token, context: Context) -> None:
         context.command_version < features.DELETED_TOKENS
         or not token.type.has_codes
         or token.status is TokenStatus.PENDING
-        or is_from_program(token)
+        or used_codes.is_from_program(token)
     ):
         return
     if transaction.count(DELETED_TOKENS) < REMEMBERED_MAX:
@@ -34,11 +33,6 @@ def remember(transaction: Transaction, token: Token, context: Context) -> None:
         record = True if break_in is None or exposure.is_old(break_in, token.created_ms) else break_in.stamp
         transaction.write(DELETED_TOKENS, list_keys(token.otp, context.command_version)[0], record)
         used_codes.note_deleted(transaction, token, context)
-
-
-def is_from_program(token: Token) -> bool:
-    """Whether a program has enrolled the token. It could fill the tables of deleted secrets, so they omit these."""
-    return is_owned(token.user_id) and token.added_by is not AddedBy.OPERATOR
 
 
 def was_deleted(reads: Reads, otp: Otp, command_version: int) -> bool:

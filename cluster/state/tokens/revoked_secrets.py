@@ -18,7 +18,7 @@ from cluster.state.core import features
 from cluster.state.core.context import Context, Reads
 from cluster.state.core.results import Code, Refused
 from cluster.state.core.store import Transaction
-from cluster.state.tokens import deleted_tokens, restorable_tokens
+from cluster.state.tokens import deleted_tokens, restorable_tokens, used_codes
 from cluster.state.tokens.records import REVOKED_SECRETS, Token
 from cluster.state.users import deleted_users
 
@@ -44,7 +44,7 @@ def _is_revoked(reads: Reads, token: Token, context: Context) -> bool:
 
 def mark(transaction: Transaction, token: Token, context: Context) -> None:
     """Record that a token is lost, or deleted for good. Nobody can add the secret of a device without codes."""
-    if deleted_tokens.is_from_program(token):
+    if used_codes.is_from_program(token):
         return
     has_room = transaction.count(REVOKED_SECRETS) < deleted_tokens.REMEMBERED_MAX
     if context.command_version >= features.REVOKED_SECRETS and token.type.has_codes and has_room:

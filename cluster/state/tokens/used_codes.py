@@ -33,8 +33,9 @@ from msgspec.structs import replace
 
 from cluster.state.core import features
 from cluster.state.core.context import Context, Reads
+from cluster.state.core.owned_names import is_owned
 from cluster.state.core.store import Transaction
-from cluster.state.tokens.records import USED_CODES, Token, TokenType, UsedCodes
+from cluster.state.tokens.records import USED_CODES, AddedBy, Token, TokenType, UsedCodes
 from factors.otp import STEP_NONE, Otp, shortest_key, step_at
 
 POSITIONS_MAX: Final = 100  # of one secret
@@ -225,6 +226,11 @@ def note_deleted(transaction: Transaction, token: Token, context: Context) -> No
     _update_record(transaction, token, context, keeps_claim=False)
 
 
+def is_from_program(token: Token) -> bool:
+    """Whether a program has enrolled the token for its own user. The tables of secrets omit it, or they'd fill up."""
+    return is_owned(token.user_id) and token.added_by is not AddedBy.OPERATOR
+
+
 def _update_record(
     transaction: Transaction,
     token: Token,
@@ -235,7 +241,7 @@ def _update_record(
     keeps_claim: bool = True,
 ) -> None:
     """Add the last position that `token` has accepted, and those in `accepted`, to the record of its secret."""
-    if context.command_version < features.USED_CODES:
+    if context.command_version < features.USED_CODES or is_from_program(token):
         return
     known = read_record(transaction, token, context.command_version)
     positions = {*known.positions, *accepted}

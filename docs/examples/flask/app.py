@@ -71,7 +71,8 @@ def password():
         return page("Sign-in failed.", "/", "Username", "Password"), 403
     user, _, enrolled = account
     session.update(name=name, pending=user, new_phone="new-phone" in request.args)
-    if not enrolled:  # our own record decides this, because a restore of Watchword may forget an enrollment
+    # Our own record counts too, because a restore of Watchword may forget an enrollment.
+    if not enrolled and not watchword.get_user(user).user.had_token:
         return begin_app()
     return page("Enter your code, or a recovery code.", "/code", "Code")
 
