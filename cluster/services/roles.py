@@ -206,21 +206,15 @@ LEASES: Final = READERS | {Role.CONNECTOR, Role.MAILER, Role.CALLER}
 # The caller decides which of the two commands is proposed.
 _PUT_TOKENS: Final = ImportToken.ACCESS._replace(key=PutToken.ACCESS.key, owned=PutToken.ACCESS.owned)
 
-
-def _and_owners(access: Access) -> Access:
-    """Add the programs that own users. They get a command of their own: see `owned.owner_calls`."""
-    return access._replace(roles=access.roles | {Role.OWNER})
-
-
 # A helpdesk sees no secrets, so it can't enroll a token: the answer shows the secret. Only the email connector reads
 # emails, which contain PINs and links. `caller` is a role of its own, so that no other connector can answer a call.
 _SERVICES: Final[Mapping[str, Mapping[str, Access]]] = {
     "Authentication": {
-        "Verify": _and_owners(Verify.ACCESS),
+        "Verify": Verify.ACCESS,
         "VerifyMsChap": VerifyHidden.ACCESS,
         "BeginPasskey": allow(Role.CONSOLE, Role.FRONTEND, Role.PORTAL),
         "CheckOfflineKey": CheckOfflineKey.ACCESS,
-        "VerifyStream": _and_owners(Verify.ACCESS),
+        "VerifyStream": Verify.ACCESS,
         "ChangePin": ChangePin.ACCESS,
         "PutContinuation": PutContinuation.ACCESS,
         "GetContinuation": allow(Role.FRONTEND),
@@ -259,16 +253,16 @@ _SERVICES: Final[Mapping[str, Mapping[str, Access]]] = {
         "ListUsers": allow(*READERS, Role.CONNECTOR, console=True),
         "EnableUser": EnableUser.ACCESS,
         "DisableUser": DisableUser.ACCESS,
-        "DeleteUser": _and_owners(DeleteUser.ACCESS),
+        "DeleteUser": DeleteUser.ACCESS,
         "UnlockUser": UnlockUser.ACCESS,
-        "AddToken": _and_owners(AddToken.ACCESS),
+        "AddToken": AddToken.ACCESS,
         "CheckToken": AddToken.ACCESS,
         "PutTokens": _PUT_TOKENS,
         "CheckTokens": _PUT_TOKENS,
         "AssignToken": AssignToken.ACCESS,
         "UnassignToken": UnassignToken.ACCESS,
         "ListTokens": allow(*READERS, console=True, owned=True),
-        "ConfirmToken": _and_owners(ConfirmToken.ACCESS),
+        "ConfirmToken": ConfirmToken.ACCESS,
         "ResyncToken": ResyncToken.ACCESS,
         "EnableToken": EnableToken.ACCESS,
         "DisableToken": DisableToken.ACCESS,
@@ -281,7 +275,7 @@ _SERVICES: Final[Mapping[str, Mapping[str, Access]]] = {
         "RenewClient": RenewClient.ACCESS,
         "SetPin": SetPin.ACCESS,
         "ImportPin": ImportPin.ACCESS,
-        "IssueRecoveryCodes": _and_owners(IssueRecoveryCodes.ACCESS),
+        "IssueRecoveryCodes": IssueRecoveryCodes.ACCESS,
         "IssueBypass": IssueBypass.ACCESS,
         "SendEnrolment": SendEnrollment.ACCESS,
         "IssueActivation": IssueActivation.ACCESS,
@@ -487,7 +481,15 @@ _METHODS: Final = {
     for service, methods in _SERVICES.items()
     for method, access in methods.items()
 }
-ALLOWED: Final = MappingProxyType({method: access.roles for method, access in _METHODS.items()})
+# In these, a program that owns users gets a command of its own instead of the row's: see `owned.owner_calls`.
+_ALSO_FOR_OWNERS: Final = {
+    f"/watchword.v1.{name}": _METHODS[f"/watchword.v1.{name}"].roles | {Role.OWNER}
+    for name in (
+        *("Authentication/Verify", "Authentication/VerifyStream", "Administration/DeleteUser"),
+        *("Administration/AddToken", "Administration/ConfirmToken", "Administration/IssueRecoveryCodes"),
+    )
+}
+ALLOWED: Final = MappingProxyType({method: access.roles for method, access in _METHODS.items()} | _ALSO_FOR_OWNERS)
 # The methods that staff may call from the console, if they have one of the method's roles.
 FOR_STAFF: Final = frozenset(method for method, access in _METHODS.items() if access.console)
 # The methods in which staff may name the users that programs own.
