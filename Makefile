@@ -13,8 +13,6 @@ FUZZ_SECONDS ?= 180
 COPIES ?= 5
 # The long tests that assert a time need spare processor time. They mostly wait, so four at a time leave enough.
 TIMED_COPIES ?= 4
-# With RELEASES=all, `make test-long` starts the programs of all releases, and not only of the oldest and the last two.
-RELEASES ?=
 # With CONTINUE=1, a long suite leaves out the tests that have passed on this commit.
 CONTINUE ?=
 RESULTS ?= build/test-results
@@ -41,8 +39,7 @@ help:
 	@echo "make test [TESTS=PATH]       run the linters and the quick tests, or all tests at PATH; make quick is an alias"
 	@echo "make test-slow               run the tests in tests/slow.txt; as root, this installs Debian packages"
 	@echo "make test-all                run both"
-	@echo "make test-long [TESTS=PATH]  run the scenarios that take over 10 s, and further cases of costly tests;"
-	@echo "                             RELEASES=all starts the programs of all releases, not only the oldest and the last two"
+	@echo "make test-long [TESTS=PATH]  run the scenarios that take over 10 s, and further cases of costly tests"
 	@echo "make test-install            install the package on machines with a real systemd, and test it (as root)"
 	@echo "make flakes [TESTS=PATH]     repeat the tests that changed since BASE=$(BASE), for ROUNDS=$(ROUNDS), beside BUSY=$(BUSY) processes;"
 	@echo "                             ARGS=--only-concurrent repeats only those that start processes or threads"
@@ -131,7 +128,7 @@ ON_MACHINES = exec .venv/bin/python -m pytest -v -s --whole-files $(RECORDED)
 test-long: install
 	@.venv/bin/python -m tests.support.debian_packages
 	exec .venv/bin/python -m tests.run --copies $(COPIES) --timed-copies $(TIMED_COPIES) \
-		-m "long$(if $(filter all,$(RELEASES)),, and not weekly)" $(RECORDED) $(or $(strip $(TESTS)),tests)
+		-m long $(RECORDED) $(or $(strip $(TESTS)),tests)
 
 test-install: install
 	$(ON_MACHINES) --timeout 1800 $(or $(strip $(TESTS)),tests/install)

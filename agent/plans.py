@@ -40,7 +40,7 @@ def plans_of(delivery: Delivery, machine: MachineOptions, kept: PurePath) -> lis
 def _without_undelivered_directory(program: services.Program, delivery: Delivery) -> services.Program:
     """Leave out directories that OpenID Connect needs only by default, if their secrets were not delivered.
 
-    A revision that release 0.10.0 or an earlier one has stored doesn't give those secrets to this service. Only the
+    Stored by 0.10.0: a revision that doesn't give those secrets to this service. Only the
     applications without `first_factor` then refuse sign-ins, and the machine's other services run.
     """
     oidc = program.options.get("oidc", {})

@@ -30,7 +30,7 @@ from cluster.state.core.records import Role
 from cluster.state.sign_in.records import PinHash
 from datastore.files import RealFiles, write_file
 from datastore.keys import KeyRing, key_text, new_kek, write_kek_file
-from watchword.calls import CHANNEL_OPTIONS
+from watchword.transport.grpc_core import CHANNEL_OPTIONS
 from watchword.v1 import cluster_pb2
 from watchword.v1.cluster_pb2_grpc import ClusterStub
 

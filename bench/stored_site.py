@@ -14,7 +14,7 @@ from collections.abc import Iterable, Iterator
 from dataclasses import replace
 from itertools import chain, cycle, islice
 from pathlib import Path
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from bench.cluster_under_test import CLIENT, KEK_FILE, NO_DATA_FILES
 from bench.population import LoadUser, users_and_tokens
@@ -40,10 +40,6 @@ from datastore.datafile import Identity, Position, write_data_file
 from datastore.files import RealFiles, write_file
 from datastore.keys import KeyRing, key_text, new_kek, write_kek_file
 from datastore.segment import JournalEntry
-from watchword.version import __version__
-
-if not TYPE_CHECKING and __version__ == "0.9.0":
-    State.pack_group = State.group  # its name in that release
 
 A_SECOND: Final = 10  # sign-ins
 FIRST, BACKUPS, SUMMARY = "node-1", "backups", "site.json"

@@ -9,7 +9,6 @@ import asyncio
 import os
 import shutil
 import socket
-import time
 from collections.abc import Awaitable, Callable, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field
@@ -27,14 +26,13 @@ from tools.cluster.services_view import is_pending, problems_of
 from tools.nodes.development_layout import LOOPBACK
 from tools.output import Output, shown_path
 from watchword.client import TIMEOUT_S_MAX, Client
-from watchword.errors import FailedPrecondition, Unavailable, WatchwordError
+from watchword.errors import WatchwordError
 from watchword.profile import load_profile
 
 MACHINE: Final = "development"
 DIRECTORY: Final = "agent"
 LOOPBACK_V6: Final = "::1"  # for programs that resolve `localhost` to IPv6 only
 RETRY_S: Final = 0.3
-UPGRADE_S: Final = 10.0  # enough for the nodes of an earlier release's directory to agree on the new version
 
 # Adds to the site with an operator's client, before the agent starts. Returns further options for agent.toml.
 Preparation = Callable[[Client], Awaitable[dict[str, Any]]]
@@ -81,17 +79,10 @@ class DevelopmentAgent(DevelopmentProgram):
         options: dict[str, Any] = {}
         async with Client(operator, timeout_s=TIMEOUT_S_MAX) as client:  # all programs start at once
             await wait_until_serving(client)
-            deadline = time.monotonic() + UPGRADE_S
-            while not await self._is_enrolled():
+            if not await self._is_enrolled():
                 shutil.rmtree(profile_path(self.directory).parent, ignore_errors=True)
                 (self.directory / "last-good").unlink(missing_ok=True)  # it may be newer than a restored site
-                try:
-                    await enroll(client, MACHINE, self.directory, operator.endpoints)
-                    break
-                except (Unavailable, FailedPrecondition):
-                    if time.monotonic() > deadline:
-                        raise
-                await asyncio.sleep(RETRY_S)
+                await enroll(client, MACHINE, self.directory, operator.endpoints)
             for prepare in self.preparations:
                 options |= await prepare(client)
         return options

@@ -22,7 +22,6 @@ from cluster.node.bootstrap import CA_FILE
 from cluster.node.clock import system_wall_ms
 from cluster.node.configuration.options import SITE_BACKUPS
 from cluster.node.signals import handling_signals
-from cluster.state.site.upgrades import BEFORE_0_6, FIRST_WITH_AGENTS
 from demo.calls import has_calls
 from demo.directory import entries, site
 from demo.directory.server import LdapServer
@@ -36,7 +35,6 @@ from demo.web import APPS_FILE
 from frontends.site import reading, texts
 from frontends.site.machine_options import MachineOptions
 from tools.output import shown_path
-from tools.site.changes import unfinished_upgrade
 from watchword.client import Client
 from watchword.errors import FailedPrecondition, WatchwordError
 from watchword.profile import load_profile
@@ -78,11 +76,8 @@ class DevelopmentCompany(DevelopmentProgram):
     async def prepare(self, client: Client) -> dict[str, Any]:
         """Complete the site. Returns further options for the agent."""
         present = await client.get_site()
-        oldest, _ = await unfinished_upgrade(client)
-        tables = self.add_missing_tables(
-            reading.parse_site_file(present.file), takes_alerts=oldest != FIRST_WITH_AGENTS
-        )
-        for sample in SAMPLES if self.is_demo and oldest not in BEFORE_0_6 else ():
+        tables = self.add_missing_tables(reading.parse_site_file(present.file))
+        for sample in SAMPLES if self.is_demo else ():
             logout = f"http://{self.place.layout.demo}{sample.logout}"
             own = tables["applications"][sample.key]
             own.update({"single_sign_on": True, "backchannel_logout_uri": logout} | own)
@@ -90,7 +85,7 @@ class DevelopmentCompany(DevelopmentProgram):
         text = texts.with_tables(present.file.decode(errors="replace"), tables)
         await store(client, present, text, {site.SECRET: entries.PASSWORD.encode})
         await site.bind_unsynchronized(client)
-        if self.is_demo and oldest not in BEFORE_0_6:
+        if self.is_demo:
             with suppress(FailedPrecondition):  # during an upgrade, the next start adds it
                 await add_program(client, self.place)
         if self.is_demo and not self.had_users:  # users can then choose between a call and a text message
@@ -99,7 +94,7 @@ class DevelopmentCompany(DevelopmentProgram):
         node = next(iter(self.place.configurations().values()))
         return {"node": str(node), "backup_folders": [str(self.directory), *MachineOptions().backup_folders]}
 
-    def add_missing_tables(self, present: reading.Tables, *, takes_alerts: bool = True) -> reading.Tables:
+    def add_missing_tables(self, present: reading.Tables) -> reading.Tables:
         """The site's tables, with those of the demo that are missing."""
         tables = dict(present)
         backups = {"directory": str(self.directory / BACKUPS)}
@@ -108,8 +103,7 @@ class DevelopmentCompany(DevelopmentProgram):
         if not self.is_demo:
             return tables
         tables.setdefault("backups", backups)
-        if takes_alerts:  # not until the agent of a folder from release 0.3.0 has run; the next start adds the table
-            tables.setdefault("alerts", {"to": [mail_of("operator")]})
+        tables.setdefault("alerts", {"to": [mail_of("operator")]})
         if not (tables.get("directory") or tables.get("directories")):
             tables["directory"] = site.table_for(self.place.layout.directory_server, synchronized=not self.had_users)
             for name in ("portal", "console"):  # users who are added by hand have no account in the directory

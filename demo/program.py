@@ -15,6 +15,7 @@ from multiprocessing.context import ForkContext, ForkProcess
 from pathlib import Path
 from typing import ClassVar, NoReturn
 
+from cluster.state.core.commands import VERSION_SERVED_MIN
 from watchword.client import Client
 from watchword.errors import WatchwordError
 
@@ -25,9 +26,11 @@ _PR_SET_PDEATHSIG = 1
 
 
 async def wait_until_serving(client: Client) -> None:
+    """In the folder of an old release, the cluster's version must rise first."""
     while True:
         answers = (await client.get_statuses()).values()
-        if any(not isinstance(answer, WatchwordError) and answer.node.serving for answer in answers):
+        statuses = [answer for answer in answers if not isinstance(answer, WatchwordError)]
+        if any(status.node.serving and status.command_version >= VERSION_SERVED_MIN for status in statuses):
             return
         await asyncio.sleep(POLL_S)
 

@@ -42,7 +42,7 @@ async def store(client: Client, site: GetSiteResponse, text: str, secrets: Mappi
 
 
 def _with_plain_simulator(text: str) -> str:
-    """The simulated SMS center has no TLS. A directory from release 0.10.0 or earlier doesn't say so."""
+    """The simulated SMS center has no TLS. Stored by 0.10.0: a site file that doesn't say so."""
     tables = reading.parse_site_file(text.encode())
     smpp = tables.get("texts", {}).get("smpp", {})
     if smpp.get("password") != f"{reading.PREFIX}{SMPP_SECRET}" or "tls" in smpp:

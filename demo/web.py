@@ -7,7 +7,7 @@
     DIR/web/stand-in.pem      the stand-in's key; the site has only its public part
     DIR/app/chromium          starts a browser that trusts the certificate
 
-Release 0.2.0 kept entra.pem, state.key and plugin-secret in DIR/web. They are the first values of the site's secrets.
+Stored by 0.2.0: entra.pem, state.key and plugin-secret in DIR/web. They are the first values of the site's secrets.
 
 The pages have two names with one certificate: `https://127.0.0.1:PORT`, the `base` in addresses.json, and
 `https://localhost:PORT`, to which browsers are redirected from there, since passkeys need a host name.
@@ -39,7 +39,6 @@ from cluster.node.bootstrap import CA_FILE
 from cluster.node.certificates.x509 import Credential, issue_server
 from cluster.node.clock import system_wall_ms
 from cluster.state.site.records import SIGNING_KEYS
-from cluster.state.site.upgrades import FIRST_WITH_AGENTS
 from demo import agent
 from demo.files import NAME, ROOT_KEY_FILE, DevelopmentDirectory
 from demo.mail import BOX
@@ -133,8 +132,6 @@ class DevelopmentWeb:
         earlier = {name: self.directory / file for name, file in FILES_OF_0_2_0.items()}
         first_values |= {name: file.read_bytes for name, file in earlier.items() if file.exists()}
         wanted = self._tables()
-        if self.demo and (await changes.unfinished_upgrade(client))[0] == FIRST_WITH_AGENTS:
-            del wanted["applications"][SAMPLES[1].key]  # that release lacks its options, so the next start adds it
         await add_missing(client, wanted, first_values)
         async with Client(load_profile(profile_path(self.place.path / agent.DIRECTORY))) as machine:
             delivery = await machine.deliver_site()

@@ -81,7 +81,7 @@ async def _send_all(send: Sender, batch: Sequence[Disconnect], log: FilteringBou
 
 
 def _make_finished_disconnect(disconnect: Disconnect, result: DisconnectResult.ValueType) -> FinishedDisconnect:
-    """A node of release 0.6.0 would refuse the result PARTLY_ENDED."""
+    """The call has a flag in place of the result PARTLY_ENDED."""
     is_partial = result == PARTLY_ENDED
     return FinishedDisconnect(
         disconnect_id=disconnect.disconnect_id, result=ENDED if is_partial else result, is_partial=is_partial

@@ -75,7 +75,7 @@ def test_the_workflow_is_valid_and_runs_the_long_tests_weekly():
     subprocess.run([conda_program("actionlint", "1"), *WORKFLOW.parent.iterdir()], check=True)
     jobs = yaml.safe_load(WORKFLOW.read_text())["jobs"]
     assert jobs["tests"]["steps"][-1]["run"] == "bash .ci/run"
-    assert jobs["long"]["steps"][-1]["run"] == "make test-long RELEASES=all"
+    assert jobs["long"]["steps"][-1]["run"] == "make test-long"
     assert "schedule" in jobs["long"]["if"]
 
 

@@ -36,5 +36,5 @@ def test_each_named_test_exists():
 def test_the_page_lists_each_role_that_is_a_proof_and_each_unsafe_setting():
     assert [role for role in OWN_PROOFS if f"`{role}`" not in section("How to read this page")] == []
     unsafe = [name for name, each in DECLARATIONS.items() if each.risk]
-    listed = section("Unsafe settings of upgraded clusters", (TESTS.parent / "docs/upgrade.md").read_text("utf-8"))
+    listed = (TESTS.parent / "CHANGELOG.md").read_text("utf-8")
     assert [name for name in unsafe if f"`{name}`" not in listed] == []

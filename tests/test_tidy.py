@@ -11,6 +11,10 @@ from pathlib import Path
 import grimp
 import pytest
 
+from cluster.state.core import features
+from cluster.state.core.commands import VERSION
+from cluster.state.handlers import CURRENT
+
 ROOT = Path(__file__).resolve().parent.parent
 PACKAGES = ("factors", "datastore", "cluster", "watchword", "connectors", "frontends", "agent", "demo", "tools")
 FUNCTION_LINES_MAX = 70
@@ -149,6 +153,30 @@ def test_no_code_orders_releases_as_text() -> None:
 @pytest.mark.parametrize("line", ['name >= "0.3.0"', '"0.9" < name', "name < __version__", "float(release[:3])"])
 def test_ordering_releases_as_text_is_noticed(line: str) -> None:
     assert ORDERS_RELEASES_AS_TEXT.search(line)
+
+
+def find_closed_version_checks(source: str) -> list[str]:
+    """The features and commands of released versions that the source asks the cluster for, and versions by number."""
+    commands = {row.command.__name__: row.command.SINCE for row in CURRENT.rows.values()}
+    named = [(name, getattr(features, name)) for name in re.findall(r"\bfeatures\.([A-Z_0-9]+)", source)]
+    named += [(name, commands.get(name, 0)) for name in re.findall(r"\b(\w+)\.SINCE\b", source)]
+    named += [(name, int(since)) for name, since in re.findall(r"(?m)^(\w+ING_VERSION|SINCE): Final = (\d+)", source)]
+    named += [(text, int(since)) for text, since in re.findall(r"(command_version [<>]=? (\d+))", source)]
+    named += [(name, 0) for name in re.findall(r"takes_options_of_\w+|BEFORE_0_\d|FIRST_WITH_AGENTS", source)]
+    return [name for name, since in named if since < VERSION]
+
+
+def test_only_the_state_checks_for_released_versions() -> None:
+    """No node serves below the previous release's version. So when a new version opens, delete what this finds."""
+    outside = [path for path in sources(*PACKAGES) if not path.is_relative_to("cluster/state")]
+    assert [f"{path}: {name}" for path in outside for name in find_closed_version_checks(text(path))] == []
+
+
+@pytest.mark.parametrize(
+    "line", ["version >= features.API_KEYS", "version < EraseToken.SINCE", "command_version < 9", "SINCE: Final = 8"]
+)
+def test_a_check_for_a_released_version_is_noticed(line: str) -> None:
+    assert find_closed_version_checks(line)
 
 
 def is_broad(handler: ast.ExceptHandler) -> bool:

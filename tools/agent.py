@@ -8,7 +8,7 @@ import typer
 from tools.output import ExitCode, Output
 from tools.session import Session, command
 
-CHILD_MODULE: Final = "tools.agent_child"  # installed units and running agents of earlier releases use this name too
+CHILD_MODULE: Final = "tools.agent_child"  # installed units use this name too
 
 
 def register(app: typer.Typer) -> None:

@@ -49,9 +49,9 @@ def _from_cluster(context: typer.Context, ask: "Callable[[Client], Awaitable[Ite
 
 
 def setting_names(incomplete: str) -> list[str]:
-    from watchword.v1.settings_pb2 import Settings
+    from cluster.state.settings.declarations import OFFERED
 
-    return [name for name in sorted(Settings.DESCRIPTOR.fields_by_name) if name.startswith(incomplete)]
+    return [name for name in sorted(OFFERED) if name.startswith(incomplete)]
 
 
 def _with_parents(context: Any) -> Iterator[Any]:

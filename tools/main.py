@@ -96,7 +96,6 @@ MODULES: Final = {
     "cluster.leases": {"lease"},
     "users.verify": {"verify"},
     "cluster.settings": {"settings"},
-    "site.tighten": {"tighten"},
     "audit.events": {"events"},
     "cluster.keys": {"key"},
     "authority.commands": {"authority"},
@@ -126,7 +125,7 @@ WORDS: Final = frozenset().union(*MODULES.values(), OWN)
 
 # In the order in which help lists the commands.
 SECTIONS: Final = {
-    "Install": ("up", "setup", "join", "machine", "restart", "drain", "tighten", "leave"),
+    "Install": ("up", "setup", "join", "machine", "restart", "drain", "leave"),
     "Users": ("user", "group", "token", "pin", "unlock", "bypass", "verify", "export"),
     "Configure": ("application", "rules", "settings", "site", "secret", "directory", "mail", "phones"),
     "Monitor": ("status", "acknowledge", "alerts", "events", "report"),

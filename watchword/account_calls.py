@@ -2,7 +2,7 @@
 
 from collections.abc import Iterable
 
-from watchword.calls import Calls, newer_call
+from watchword.calls import Calls
 from watchword.v1 import accounts_pb2 as accounts
 from watchword.v1.administration_pb2 import User
 from watchword.verification import text
@@ -23,8 +23,7 @@ class AccountCalls(Calls):
         request = accounts.ShowLinkRequest(
             request_id=self._request_id(request_id), user_id=text("user_id", user_id), for_staff=for_staff
         )
-        with newer_call():
-            return await self._call(lambda stubs: stubs.administration.ShowLink, request)
+        return await self._call(lambda stubs: stubs.administration.ShowLink, request)
 
     async def report_lost(self, user_id: str, *, keep: Iterable[str] = (), request_id: str | None = None) -> None:
         """Revoke everything that a lost phone gives access to.
@@ -36,8 +35,7 @@ class AccountCalls(Calls):
             user_id=text("user_id", user_id),
             keep=[text("keep", each) for each in keep],
         )
-        with newer_call():
-            await self._call(lambda stubs: stubs.administration.ReportLost, request)
+        await self._call(lambda stubs: stubs.administration.ReportLost, request)
 
     async def release_phones(self, user_id: str, *, phones: Iterable[str] = (), request_id: str | None = None) -> None:
         """Allow calls and text messages again to the numbers that `report_lost` barred, or only to `phones`."""
@@ -46,8 +44,7 @@ class AccountCalls(Calls):
             user_id=text("user_id", user_id),
             phones=[text("phones", phone) for phone in phones],
         )
-        with newer_call():
-            await self._call(lambda stubs: stubs.administration.ReleasePhones, request)
+        await self._call(lambda stubs: stubs.administration.ReleasePhones, request)
 
     async def confirm_phones(self, user_id: str, phones: Iterable[str], *, request_id: str | None = None) -> None:
         """Put a directory's change of the user's numbers into effect. `phones`: the new ones, as they were shown."""
@@ -56,14 +53,12 @@ class AccountCalls(Calls):
             user_id=text("user_id", user_id),
             phones=[text("phones", phone) for phone in phones],
         )
-        with newer_call():
-            await self._call(lambda stubs: stubs.administration.ConfirmPhones, request)
+        await self._call(lambda stubs: stubs.administration.ConfirmPhones, request)
 
     async def list_approvals(self, user_id: str = "") -> list[accounts.Approvals]:
         """Return what is waiting for an operator's approval, for one staff member or for all."""
         request = accounts.ListApprovalsRequest(user_id=text("user_id", user_id))
-        with newer_call():
-            return list((await self._call(lambda stubs: stubs.administration.ListApprovals, request)).users)
+        return list((await self._call(lambda stubs: stubs.administration.ListApprovals, request)).users)
 
     async def approve_devices(self, user_id: str, token_ids: Iterable[str], *, request_id: str | None = None) -> None:
         """Approve these devices of the user for signing in to the console."""
@@ -72,8 +67,7 @@ class AccountCalls(Calls):
             user_id=text("user_id", user_id),
             token_ids=[text("token_ids", each) for each in token_ids],
         )
-        with newer_call():
-            await self._call(lambda stubs: stubs.administration.ApproveDevices, request)
+        await self._call(lambda stubs: stubs.administration.ApproveDevices, request)
 
     async def decide_change(
         self, user_id: str, change: accounts.WaitingChange, *, approve: bool, request_id: str | None = None
@@ -82,5 +76,4 @@ class AccountCalls(Calls):
         request = accounts.DecideChangeRequest(
             request_id=self._request_id(request_id), user_id=text("user_id", user_id), change=change, approve=approve
         )
-        with newer_call():
-            await self._call(lambda stubs: stubs.administration.DecideChange, request)
+        await self._call(lambda stubs: stubs.administration.DecideChange, request)

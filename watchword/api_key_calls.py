@@ -8,14 +8,13 @@ from google.protobuf.descriptor import MethodDescriptor
 from google.protobuf.message import Message
 
 from watchword import api_keys
-from watchword.calls import PINS_S_MAX, Stubs, newer_call
-from watchword.scopes import ScopeCalls
+from watchword.calls import PINS_S_MAX, Calls, Stubs
 from watchword.v1 import administration_pb2 as administration
 from watchword.v1 import api_keys_pb2 as messages
 from watchword.verification import text
 
 
-class ApiKeyCalls(ScopeCalls):
+class ApiKeyCalls(Calls):
     """A part of `watchword.client.Client`."""
 
     async def add_api_key(
@@ -35,31 +34,25 @@ class ApiKeyCalls(ScopeCalls):
             name=text("name", name),
             digest=api_keys.digest_of(key),
             roles=roles,
-            scope=await self._check_scope(scope),
+            scope=[text("scope", group) for group in scope],
             application=text("application", application),
             networks=[text("networks", each) for each in networks],
             lifetime_ms=lifetime_ms,
         )
-        with newer_call():
-            return key, (await self._call(lambda stubs: stubs.api_keys.AddApiKey, request)).key
+        return key, (await self._call(lambda stubs: stubs.api_keys.AddApiKey, request)).key
 
     async def list_api_keys(self) -> list[messages.ApiKey]:
         """The latest key of each name, including expired and revoked ones."""
-        with newer_call():
-            response = await self._call(lambda stubs: stubs.api_keys.ListApiKeys, messages.ListApiKeysRequest())
+        response = await self._call(lambda stubs: stubs.api_keys.ListApiKeys, messages.ListApiKeysRequest())
         return list(response.keys)
 
     async def revoke_api_key(self, name: str, *, request_id: str | None = None) -> None:
         """Revoke a key, immediately and permanently."""
         request = messages.RevokeApiKeyRequest(request_id=self._request_id(request_id), name=text("name", name))
-        with newer_call():
-            await self._call(lambda stubs: stubs.api_keys.RevokeApiKey, request)
+        await self._call(lambda stubs: stubs.api_keys.RevokeApiKey, request)
 
     async def call_with_key(self, method: MethodDescriptor, request: Message, key: str, address: str) -> Message:
-        """Call one of `api_keys.METHODS` for a script at this IP address. Requires a certificate with the role `api`.
-
-        First make sure that the cluster's command version is 7 or later: an older node would ignore the key.
-        """
+        """Call one of `api_keys.METHODS` for a script at this IP address. The certificate needs the role `api`."""
 
         def method_of(stubs: Stubs) -> Any:
             return getattr(getattr(stubs, method.containing_service.name.lower()), method.name)

@@ -2,7 +2,6 @@
 
 from collections.abc import Mapping, Sequence
 
-from watchword.calls import newer_call
 from watchword.site_calls import SiteCalls
 from watchword.v1 import authority_pb2 as authority
 
@@ -13,13 +12,12 @@ class AuthorityCalls(SiteCalls):
     async def get_authority(self, *, with_holders: bool = False) -> authority.GetAuthorityResponse:
         """The latest replacement and the caller's part in it; `with_holders` adds all nodes, machines and clients."""
         request = authority.GetAuthorityRequest(with_holders=with_holders)
-        with newer_call():
-            response = await self._call(lambda stubs: stubs.cluster.GetAuthority, request)
-            while response.next_after:
-                request.after = response.next_after
-                page = await self._call(lambda stubs: stubs.cluster.GetAuthority, request)
-                response.holders.extend(page.holders)
-                response.next_after = page.next_after
+        response = await self._call(lambda stubs: stubs.cluster.GetAuthority, request)
+        while response.next_after:
+            request.after = response.next_after
+            page = await self._call(lambda stubs: stubs.cluster.GetAuthority, request)
+            response.holders.extend(page.holders)
+            response.next_after = page.next_after
         return response
 
     async def step_authority(
@@ -45,8 +43,7 @@ class AuthorityCalls(SiteCalls):
         )
         for number, file in (cleaned or {}).items():
             request.revisions.add(number=number, file=await self._upload(file))
-        with newer_call():
-            await self._call(lambda stubs: stubs.cluster.StepAuthority, request)
+        await self._call(lambda stubs: stubs.cluster.StepAuthority, request)
 
     async def report_holder(self, request: authority.ReportHolderRequest) -> None:
         """Report the caller's step, and ask for new certificates."""

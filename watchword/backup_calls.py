@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 import grpc
 import grpc.aio
 
-from watchword.calls import Calls, Request, Response, newer_call
+from watchword.calls import Calls, Request, Response
 from watchword.v1 import backup_pb2 as backup
 
 if TYPE_CHECKING:
@@ -38,8 +38,7 @@ class BackupCalls(Calls):
     async def confirm_backup(self, index: int, digest: bytes, *, request_id: str | None = None) -> None:
         """Report that a backup with `needs_confirmation` is stored. The values are those of its description."""
         request = backup.ConfirmBackupRequest(request_id=self._request_id(request_id), index=index, digest=digest)
-        with newer_call():
-            await self._call(lambda stubs: stubs.backup.Confirm, request)
+        await self._call(lambda stubs: stubs.backup.Confirm, request)
 
     async def export_tokens(
         self, recipients: Sequence[str], *, request_id: str | None = None

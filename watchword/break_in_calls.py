@@ -2,7 +2,7 @@
 
 from collections.abc import Sequence
 
-from watchword.calls import Calls, newer_call
+from watchword.calls import Calls
 from watchword.v1 import break_in_pb2 as messages
 from watchword.verification import text
 
@@ -15,8 +15,7 @@ class BreakInCalls(Calls):
         request = messages.GetBreakInRequest()
         response = messages.GetBreakInResponse()
         while True:
-            with newer_call():
-                page = await self._call(lambda stubs: stubs.site.GetBreakIn, request)
+            page = await self._call(lambda stubs: stubs.site.GetBreakIn, request)
             response.MergeFrom(page)
             if not page.next_after:
                 return response
@@ -35,8 +34,7 @@ class BreakInCalls(Calls):
         request = messages.ChangeBreakInRequest(
             request_id=self._request_id(None), step=step, began_ms=began_ms, kind=kind, version=version, items=items
         )
-        with newer_call():
-            await self._call(lambda stubs: stubs.site.ChangeBreakIn, request)
+        await self._call(lambda stubs: stubs.site.ChangeBreakIn, request)
 
     async def replace_exposed(
         self, also: Sequence[str], *, owners: Sequence[bytes] = (), group: str = "", after: bytes = b""
@@ -45,5 +43,4 @@ class BreakInCalls(Calls):
         request = messages.ReplaceExposedRequest(
             request_id=self._request_id(None), also=also, owners=owners, group=text("group", group), after=after
         )
-        with newer_call():
-            return await self._call(lambda stubs: stubs.site.ReplaceExposed, request)
+        return await self._call(lambda stubs: stubs.site.ReplaceExposed, request)

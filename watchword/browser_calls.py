@@ -4,7 +4,7 @@ from collections.abc import Iterable
 from dataclasses import dataclass
 
 from watchword.access import AccessContext
-from watchword.calls import Calls, newer_call
+from watchword.calls import Calls
 from watchword.v1 import authentication_pb2 as authentication
 from watchword.v1 import browsers_pb2 as browsers
 from watchword.verification import describe_client, name_of, text
@@ -19,9 +19,6 @@ class SignInDescription:
     application: str
     address: str = ""
     needs_factor: bool = False
-
-
-SignIn = SignInDescription  # the released name, which programs still import
 
 
 @dataclass(frozen=True, slots=True)
@@ -43,8 +40,7 @@ class BrowserCalls(Calls):
         """Remember the browser in which the user has just given a second factor. Returns its expiry, or else 0."""
         request = browsers.RememberBrowserRequest(secret=secret, method=_proof_of(method), name=text("name", name))
         self._fill_sign_in_fields(request, sign_in)
-        with newer_call():
-            return (await self._call(lambda stubs: stubs.challenges.RememberBrowser, request)).until_ms
+        return (await self._call(lambda stubs: stubs.challenges.RememberBrowser, request)).until_ms
 
     async def use_browser(
         self, sign_in: SignInDescription, secret: bytes, methods: Iterable[str], max_age_s: int | None = None
@@ -53,8 +49,7 @@ class BrowserCalls(Calls):
         proofs = map(_proof_of, methods)
         request = browsers.UseBrowserRequest(secret=secret, methods=proofs, max_age_seconds=max_age_s)
         self._fill_sign_in_fields(request, sign_in)
-        with newer_call():
-            used = await self._call(lambda stubs: stubs.challenges.UseBrowser, request)
+        used = await self._call(lambda stubs: stubs.challenges.UseBrowser, request)
         if used.decision != authentication.DECISION_ACCEPT:
             return None
         return Remembered(name_of(authentication.Proof, used.method, "PROOF_"), used.signed_in_ms)
@@ -63,18 +58,16 @@ class BrowserCalls(Calls):
         """Return the cluster's time if an accepted second factor still stands, or None if the user must start over."""
         request = browsers.RecheckSignInRequest(method=_proof_of(method), proved_ms=proved_ms)
         self._fill_sign_in_fields(request, sign_in)
-        with newer_call():
-            return (await self._call(lambda stubs: stubs.challenges.RecheckSignIn, request)).checked_ms or None
+        return (await self._call(lambda stubs: stubs.challenges.RecheckSignIn, request)).checked_ms or None
 
     async def finish_sign_in(
         self, sign_in: SignInDescription, proved: browsers.FinishSignInRequest
     ) -> browsers.FinishSignInResponse:
-        """End a sign-in on a page. `proved` has the fields that `sign_in` lacks. Needs release 0.5.0."""
+        """End a sign-in on a page. `proved` has the fields that `sign_in` lacks."""
         request = browsers.FinishSignInRequest()
         request.CopyFrom(proved)
         self._fill_sign_in_fields(request, sign_in)
-        with newer_call():
-            return await self._call(lambda stubs: stubs.challenges.FinishSignIn, request)
+        return await self._call(lambda stubs: stubs.challenges.FinishSignIn, request)
 
     async def use_web_session(
         self, sign_in: SignInDescription, asked: browsers.UseWebSessionRequest
@@ -83,8 +76,7 @@ class BrowserCalls(Calls):
         asked.request_id = self._request_id(None)
         asked.user_id = text("user_id", sign_in.user_id)
         describe_client(asked.client, sign_in.application, sign_in.address, sign_in.access)
-        with newer_call():
-            return await self._call(lambda stubs: stubs.challenges.UseWebSession, asked)
+        return await self._call(lambda stubs: stubs.challenges.UseWebSession, asked)
 
     async def end_web_session(
         self, sign_in: SignInDescription, secret: bytes, cause: browsers.EndCause.ValueType, index: str | None = None
@@ -98,8 +90,7 @@ class BrowserCalls(Calls):
             index=index,
         )
         describe_client(request.client, sign_in.application, sign_in.address, sign_in.access)
-        with newer_call():
-            return not (await self._call(lambda stubs: stubs.challenges.EndWebSession, request)).is_open
+        return not (await self._call(lambda stubs: stubs.challenges.EndWebSession, request)).is_open
 
     async def request_setup_link(
         self, sign_in: SignInDescription, *, by_email: bool, request_id: str | None = None
@@ -107,8 +98,7 @@ class BrowserCalls(Calls):
         """Get a user who has never had a factor a link to the portal, as `Client.assess` has offered."""
         request = browsers.RequestSetupLinkRequest(by_email=by_email)
         self._fill_sign_in_fields(request, sign_in, request_id)
-        with newer_call():
-            return await self._call(lambda stubs: stubs.challenges.RequestSetupLink, request)
+        return await self._call(lambda stubs: stubs.challenges.RequestSetupLink, request)
 
     async def email_setup_link(
         self, user_id: str, *, access: AccessContext | None = None, request_id: str | None = None
@@ -124,8 +114,7 @@ class BrowserCalls(Calls):
             user_id=text("user_id", user_id),
             browser_id=text("browser_id", browser_id),
         )
-        with newer_call():
-            await self._call(lambda stubs: stubs.administration.ForgetBrowser, request)
+        await self._call(lambda stubs: stubs.administration.ForgetBrowser, request)
 
     def _fill_sign_in_fields(
         self,

@@ -1,7 +1,6 @@
 """The base class of the mixins that make up `watchword.client.Client`."""
 
 from collections.abc import AsyncGenerator, Callable, Iterator
-from contextlib import contextmanager
 from typing import TypeVar, cast
 
 import grpc
@@ -12,7 +11,6 @@ from watchword import errors
 from watchword.call_stream import SharingChannel
 from watchword.failover import FailoverPolicy
 from watchword.incarnation import IncarnationMemory
-from watchword.transport import grpc_core, interface
 from watchword.transport.interface import Channel
 from watchword.v1.administration_pb2_grpc import AdministrationStub
 from watchword.v1.api_keys_pb2_grpc import ApiKeysStub
@@ -32,12 +30,6 @@ from watchword.v1.site_pb2_grpc import SiteStub
 from watchword.v1.store_app_pb2_grpc import StoreAppStub
 
 TIMEOUT_S_MAX = 30.0  # the cluster remembers request ids for 60 s, so a retry within this time is safe
-
-# Programs may import these from here.
-CHANNEL_OPTIONS = grpc_core.CHANNEL_OPTIONS
-PING_AFTER_MS = interface.PING_AFTER_MS
-PING_TIMEOUT_MS = interface.PING_TIMEOUT_MS
-channel_to = grpc_core.channel_to
 
 
 # A node compares a new PIN with earlier ones by slow hashes. On a busy node that takes seconds, and after a failover
@@ -113,17 +105,3 @@ class Calls:
 
     def _request_id(self, given: str | None) -> str:
         raise NotImplementedError
-
-
-@contextmanager
-def newer_call() -> Iterator[None]:
-    """Report a node that doesn't know the call in the same way as a cluster that doesn't allow it yet."""
-    try:
-        yield
-    except errors.Unexpected as error:
-        cause = error.__cause__
-        if isinstance(cause, grpc.aio.AioRpcError) and cause.code() is grpc.StatusCode.UNIMPLEMENTED:
-            raise errors.FailedPrecondition(
-                "a node is too old for this", reason="CLUSTER_VERSION", advice="upgrade all nodes, then try again"
-            ) from error
-        raise

@@ -5,7 +5,7 @@ from collections.abc import Iterable
 
 from watchword import errors
 from watchword.access import AccessContext
-from watchword.calls import Calls, newer_call
+from watchword.calls import Calls
 from watchword.challenge import Challenge, challenge_of
 from watchword.v1 import challenges_pb2 as challenges
 from watchword.v1 import disconnects_pb2 as disconnects
@@ -95,7 +95,7 @@ class ChallengeCalls(Calls):
     async def get_enrollment(self, user_id: str) -> str:
         """Whether a user needs a second factor: "UNKNOWN_USER", "NOT_ENROLLED" or "FACTOR_REQUIRED".
 
-        This needs the role exemptions or auditor. Nodes of release 0.2.0 don't have this call.
+        This needs the role exemptions or auditor.
         """
         request = challenges.GetEnrollmentRequest(user_id=text("user_id", user_id))
         answer = await self._call(lambda stubs: stubs.challenges.GetEnrollment, request)
@@ -134,8 +134,7 @@ class ChallengeCalls(Calls):
             name=name,
             place=place,
         )
-        with newer_call():
-            return (await self._call(lambda stubs: stubs.challenges.RecordSignedIn, request)).admitted
+        return (await self._call(lambda stubs: stubs.challenges.RecordSignedIn, request)).admitted
 
     async def record_without_session(self, user_id: str, application: str, subject: bytes, index: bytes) -> bytes:
         """Internal: The same for an ID token. Returns the user's `sid` there, or else `index`; empty if refused."""
@@ -147,8 +146,7 @@ class ChallengeCalls(Calls):
             place=index,
             without_session=True,
         )
-        with newer_call():
-            answer = await self._call(lambda stubs: stubs.challenges.RecordSignedIn, request)
+        answer = await self._call(lambda stubs: stubs.challenges.RecordSignedIn, request)
         return (answer.place or index) if answer.admitted else b""
 
     async def take_disconnects(
@@ -158,8 +156,7 @@ class ChallengeCalls(Calls):
         request = disconnects.TakeDisconnectsRequest(
             request_id=self._request_id(None), applications=applications, finished=finished
         )
-        with newer_call():
-            return await self._call(lambda stubs: stubs.challenges.TakeDisconnects, request)
+        return await self._call(lambda stubs: stubs.challenges.TakeDisconnects, request)
 
 
 def method_of(name: str) -> people.Method.ValueType:

@@ -452,7 +452,7 @@ class Client(
     ) -> None:
         """Tell each node which of this program's outside servers have failed. Nodes show the report for 90 s.
 
-        Each node is asked once. Errors are ignored, since a node may be offline or too old to have this call.
+        Each node is asked once. Errors are ignored, since a node may be offline.
         """
         request = cluster.ReportFailedServersRequest(reporter=reporter, servers=servers, load=load)
 

@@ -2,12 +2,12 @@
 
 from collections.abc import Sequence
 
-from watchword.scopes import ScopeCalls
+from watchword.calls import Calls
 from watchword.v1 import administration_pb2 as administration
 from watchword.verification import text
 
 
-class ClientCalls(ScopeCalls):
+class ClientCalls(Calls):
     """A part of `watchword.client.Client`."""
 
     async def add_client(
@@ -25,7 +25,7 @@ class ClientCalls(ScopeCalls):
             request_id=self._request_id(request_id),
             name=text("name", name),
             roles=roles,
-            scope=await self._check_scope(scope),
+            scope=[text("scope", group) for group in scope],
             application=text("application", application),
             csr=csr,
         )

@@ -378,7 +378,6 @@ def _end_error(ended: Exception | None, endpoint: str, incarnations: Incarnation
     if details_of(ended).reason:
         return error
     # This error comes from gRPC, not from the node. gRPC reports INTERNAL if the connection breaks during a write.
-    # UNIMPLEMENTED comes from a node of an older version, and during an upgrade other nodes are newer.
     return errors.Unavailable(error.message, advice=error.advice)
 
 

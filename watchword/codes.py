@@ -112,7 +112,7 @@ class CodeCalls(Calls):
         return await self._call(lambda stubs: stubs.administration.IssueBypass, request)
 
     async def revoke_bypass(self, user_id: str, *, request_id: str | None = None) -> None:
-        """Revoke the user's bypass, if there is one. Needs release 0.6.0."""
+        """Revoke the user's bypass, if there is one."""
         request = codes.IssueBypassRequest(
             request_id=self._request_id(request_id), user_id=text("user_id", user_id), revoke=True
         )

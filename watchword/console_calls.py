@@ -11,8 +11,7 @@ import grpc.aio
 
 from watchword import errors
 from watchword.access import AccessContext
-from watchword.calls import Stubs, newer_call
-from watchword.scopes import ScopeCalls
+from watchword.calls import Calls, Stubs
 from watchword.v1 import administration_pb2 as administration
 from watchword.v1 import console_pb2 as console
 from watchword.verification import describe_client, text
@@ -26,7 +25,7 @@ _AnyPage = console.ListSignInsResponse | console.ListChangesResponse | console.G
 _Page = TypeVar("_Page", console.ListSignInsResponse, console.ListChangesResponse, console.GetReportResponse)
 
 
-class ConsoleCalls(ScopeCalls):
+class ConsoleCalls(Calls):
     """A part of `watchword.client.Client`.
 
     With a certificate of the role `console`, sign a user in, and make all other calls on behalf of that user:
@@ -79,7 +78,7 @@ class ConsoleCalls(ScopeCalls):
             request_id=self._request_id(request_id),
             user_id=text("user_id", user_id),
             role=role,
-            scope=await self._check_scope(scope),
+            scope=[text("scope", group) for group in scope],
         )
         await self._call(lambda stubs: stubs.console.SetUserRole, request)
 
@@ -98,8 +97,7 @@ class ConsoleCalls(ScopeCalls):
     async def request_backup(self, *, request_id: str | None = None) -> None:
         """Make the scheduled backup due. The nodes' statuses show when it is written."""
         request = console.RequestBackupRequest(request_id=self._request_id(request_id))
-        with newer_call():
-            await self._call(lambda stubs: stubs.console.RequestBackup, request)
+        await self._call(lambda stubs: stubs.console.RequestBackup, request)
 
     def with_session(self, session: bytes, *, unattended: bool = False) -> Self:
         """Return a client that makes all calls in a user's session. It shares the connections, and needs no `close`.
@@ -131,8 +129,7 @@ class ConsoleCalls(ScopeCalls):
 
     async def list_changes(self, request: console.ListChangesRequest) -> console.ListChangesResponse:
         """Return a page of changes, from the same node as `list_sign_ins` would."""
-        with newer_call():
-            page = await self._call(lambda stubs: stubs.console.ListChanges, request)
+        page = await self._call(lambda stubs: stubs.console.ListChanges, request)
         return await self._choose_most_complete(page, lambda stubs: stubs.console.ListChanges, request)
 
     async def _choose_most_complete(self, page: _Page, method: Callable[[Stubs], Any], request: _Search) -> _Page:

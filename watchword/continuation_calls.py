@@ -14,7 +14,7 @@ class ContinuationCalls(Calls):
         """Store the state of a sign-in, up to 4,608 encrypted bytes, for 1 to 660 seconds. Returns its id.
 
         Raises:
-            FailedPrecondition: with reason CLUSTER_VERSION if a node is too old for this call, or LIMIT_REACHED.
+            FailedPrecondition: with reason LIMIT_REACHED.
         """
         request = authentication.PutContinuationRequest(
             request_id=self._request_id(request_id),
@@ -38,11 +38,7 @@ class ContinuationCalls(Calls):
         return response.contents or None
 
     async def take_continuation(self, continuation_id: bytes, *, request_id: str | None = None) -> bytes | None:
-        """As `get_continuation`, and only once: a later call with another request id gets None.
-
-        Raises:
-            FailedPrecondition: with reason CLUSTER_VERSION if a node is too old for this call.
-        """
+        """As `get_continuation`, and only once: a later call with another request id gets None."""
         request = authentication.TakeContinuationRequest(
             request_id=self._request_id(request_id), continuation_id=continuation_id
         )

@@ -1,14 +1,11 @@
-"""Decides whether a user has enrolled. Nodes use this, and so do RADIUS servers with nodes of release 0.2.0."""
+"""Decides whether a user has enrolled."""
 
 from watchword.v1.administration_pb2 import USER_STATE_ENABLED, User
 from watchword.v1.people_pb2 import METHOD_APP, METHOD_OATH_TOKEN, METHOD_PASSKEY, METHOD_UNSPECIFIED
 
 
 def never_enrolled(user: User) -> bool:
-    """Return whether the user may sign in, never had a token, and has no recovery code, bypass or usable phone.
-
-    A node of release 0.1.0 doesn't report whether the user ever had a token. In that case the result is False.
-    """
+    """Return whether the user may sign in, never had a token, and has no recovery code, bypass or usable phone."""
     has_code_or_block = bool(user.recovery_codes or user.bypass_until_ms or user.HasField("block"))
     person = user.person
     by_device = {METHOD_UNSPECIFIED, METHOD_OATH_TOKEN, METHOD_APP, METHOD_PASSKEY}

@@ -4,7 +4,7 @@ from collections.abc import Mapping, Sequence
 from typing import Final, NamedTuple
 
 from watchword.browser_calls import SignInDescription
-from watchword.calls import Calls, newer_call
+from watchword.calls import Calls
 from watchword.password_change import PasswordChange
 from watchword.v1 import first_factor_pb2 as messages
 from watchword.v1.authentication_pb2 import (
@@ -65,8 +65,7 @@ class FirstFactorCalls(Calls):
             familiar=familiar,
             logon=logon,
         )
-        with newer_call():
-            return await self._call(lambda stubs: stubs.authentication.ReservePasswordTry, request)
+        return await self._call(lambda stubs: stubs.authentication.ReservePasswordTry, request)
 
     async def release_password_try(self, user_id: str, reserve_request_id: str, *, accepted: bool) -> str:
         """Give a try back after a correct password, and return the user's permanent ID.
@@ -79,8 +78,7 @@ class FirstFactorCalls(Calls):
             reserve_request_id=text("reserve_request_id", reserve_request_id),
             accepted=accepted,
         )
-        with newer_call():
-            return (await self._call(lambda stubs: stubs.authentication.ReleasePasswordTry, request)).permanent_id
+        return (await self._call(lambda stubs: stubs.authentication.ReleasePasswordTry, request)).permanent_id
 
     async def begin_password_change(
         self, sign_in: SignInDescription, proof: ChangeProof, change_id: bytes, *, request_id: str
@@ -96,8 +94,7 @@ class FirstFactorCalls(Calls):
             session=proof.session,
         )
         describe_client(request.client, sign_in.application, sign_in.address, sign_in.access)
-        with newer_call():
-            state = (await self._call(lambda stubs: stubs.authentication.BeginPasswordChange, request)).state
+        state = (await self._call(lambda stubs: stubs.authentication.BeginPasswordChange, request)).state
         return PasswordChange(state) if state in map(int, PasswordChange) else PasswordChange.NOT_ALLOWED
 
     async def finish_password_change(self, user_id: str, begin_request_id: str, outcome: PasswordChange) -> None:
@@ -108,26 +105,22 @@ class FirstFactorCalls(Calls):
             begin_request_id=text("begin_request_id", begin_request_id),
             outcome=messages.PasswordChange.ValueType(outcome),
         )
-        with newer_call():
-            await self._call(lambda stubs: stubs.authentication.FinishPasswordChange, request)
+        await self._call(lambda stubs: stubs.authentication.FinishPasswordChange, request)
 
     async def record_refusals(self, refusals: Sequence[messages.RefusedSignIn]) -> None:
         """Add up to 64 sign-ins that this program has refused to the users' histories and the audit trail."""
         request = messages.RecordRefusalsRequest(request_id=self._request_id(None), refusals=refusals)
-        with newer_call():
-            await self._call(lambda stubs: stubs.authentication.RecordRefusals, request)
+        await self._call(lambda stubs: stubs.authentication.RecordRefusals, request)
 
     async def find_known_names(self, names: Sequence[str]) -> list[bool]:
         """For each of up to 256 typed names, whether it has signed in before."""
         request = messages.FindKnownNamesRequest(names=[text("names", each) for each in names])
-        with newer_call():
-            return [*(await self._call(lambda stubs: stubs.authentication.FindKnownNames, request)).known]
+        return [*(await self._call(lambda stubs: stubs.authentication.FindKnownNames, request)).known]
 
     async def record_logon_names(self, users: Mapping[str, str]) -> None:
         """Tell the cluster whose names up to 64 typed names are, so that `find_known_names` knows them."""
         request = messages.RecordLogonNamesRequest(request_id=self._request_id(None), users=users)
-        with newer_call():
-            await self._call(lambda stubs: stubs.authentication.RecordLogonNames, request)
+        await self._call(lambda stubs: stubs.authentication.RecordLogonNames, request)
 
     async def begin_users_passkey(self, sign_in: SignInDescription) -> str:
         """Return the WebAuthn options for a user at a plug-in, or an empty string if no passkey works there."""
@@ -146,8 +139,7 @@ class FirstFactorCalls(Calls):
             offered=offered,
         )
         describe_client(request.client, sign_in.application, sign_in.address, sign_in.access)
-        with newer_call():
-            return await self._call(lambda stubs: stubs.authentication.CheckOfflineKey, request)
+        return await self._call(lambda stubs: stubs.authentication.CheckOfflineKey, request)
 
     async def identify_by_passkey(
         self, sign_in: SignInDescription, passkey: str, *, request_id: str | None = None
@@ -155,8 +147,7 @@ class FirstFactorCalls(Calls):
         """Verify a passkey, and return its user. `sign_in.user_id` is ignored."""
         request = IdentifyByPasskeyRequest(request_id=self._request_id(request_id), passkey=text("passkey", passkey))
         describe_client(request.client, sign_in.application, sign_in.address, sign_in.access)
-        with newer_call():
-            return await self._call(lambda stubs: stubs.authentication.IdentifyByPasskey, request)
+        return await self._call(lambda stubs: stubs.authentication.IdentifyByPasskey, request)
 
     async def identify_by_code(
         self, sign_in: SignInDescription, directory_id: str, passcode: str, *, request_id: str | None = None
@@ -169,8 +160,7 @@ class FirstFactorCalls(Calls):
             passcode=text("passcode", passcode),
         )
         describe_client(request.client, sign_in.application, sign_in.address, sign_in.access)
-        with newer_call():
-            response = await self._call(lambda stubs: stubs.authentication.IdentifyByCode, request)
+        response = await self._call(lambda stubs: stubs.authentication.IdentifyByCode, request)
         method = name_of(Proof, response.method, "PROOF_")
         return CodeIdentity(response.user_id, method, response.proved_ms) if response.user_id else None
 
@@ -182,5 +172,4 @@ class FirstFactorCalls(Calls):
             directory_id=text("directory_id", directory_id),
             by_pin=by_pin,
         )
-        with newer_call():
-            return (await self._call(lambda stubs: stubs.authentication.RecheckFirstFactor, request)).stands
+        return (await self._call(lambda stubs: stubs.authentication.RecheckFirstFactor, request)).stands

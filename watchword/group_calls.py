@@ -2,8 +2,7 @@
 
 from collections.abc import Iterable, Mapping
 
-from watchword import errors
-from watchword.calls import Calls, newer_call
+from watchword.calls import Calls
 from watchword.site_calls import PART_BYTES
 from watchword.v1 import groups_pb2 as groups
 from watchword.v1.people_pb2 import HeldLease
@@ -21,30 +20,21 @@ class GroupCalls(Calls):
             group=text("group", group),
             member=member,
         )
-        with newer_call():
-            await self._call(lambda stubs: stubs.people.SetMembership, request)
+        await self._call(lambda stubs: stubs.people.SetMembership, request)
 
     async def list_groups(self, request: groups.ListGroupsRequest) -> groups.ListGroupsResponse:
         """Return a page of the local groups and of the directory groups that Watchword follows."""
-        with newer_call():
-            return await self._call(lambda stubs: stubs.console.ListGroups, request)
+        return await self._call(lambda stubs: stubs.console.ListGroups, request)
 
     async def check_groups(self, names: Iterable[str], *, in_rules: bool = False) -> list[groups.GroupFinding]:
-        """Find the groups that exist nowhere, are gone, or share their name. A node before release 0.5 finds none."""
+        """Find the groups that exist nowhere, are gone, or share their name."""
         request = groups.CheckGroupsRequest(groups=[text("groups", each) for each in names], in_rules=in_rules)
-        try:
-            with newer_call():
-                return list((await self._call(lambda stubs: stubs.rules.CheckGroups, request)).findings)
-        except errors.FailedPrecondition as error:
-            if error.reason != "CLUSTER_VERSION":
-                raise
-            return []
+        return list((await self._call(lambda stubs: stubs.rules.CheckGroups, request)).findings)
 
     async def rebind_group(self, group: str, *, request_id: str | None = None) -> None:
         """Ask the connector to bind a directory's group, written SOURCE:NAME, to the group that has this name now."""
         request = groups.RebindGroupRequest(request_id=self._request_id(request_id), group=text("group", group))
-        with newer_call():
-            await self._call(lambda stubs: stubs.rules.RebindGroup, request)
+        await self._call(lambda stubs: stubs.rules.RebindGroup, request)
 
     # For directory connectors
 

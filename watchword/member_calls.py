@@ -2,7 +2,7 @@
 
 from collections.abc import Sequence
 
-from watchword.calls import Calls, newer_call
+from watchword.calls import Calls
 from watchword.v1 import members_pb2 as members
 from watchword.verification import text
 from watchword.version import __version__
@@ -61,25 +61,21 @@ class MemberCalls(Calls):
             with_node=with_node,
             services=[text("services", each) for each in services],
         )
-        with newer_call():
-            return await self._call(lambda stubs: stubs.cluster.CreateJoinCode, request)
+        return await self._call(lambda stubs: stubs.cluster.CreateJoinCode, request)
 
     async def list_join_codes(self) -> Sequence[members.JoinCodeSummary]:
         """The join codes that have not expired, oldest first."""
-        with newer_call():
-            return (await self._call(lambda stubs: stubs.cluster.ListJoinCodes, members.ListJoinCodesRequest())).codes
+        return (await self._call(lambda stubs: stubs.cluster.ListJoinCodes, members.ListJoinCodesRequest())).codes
 
     async def revoke_join_code(self, code_id: str) -> None:
         """Make a join code expire now. Machines that have joined with it stay."""
         request = members.RevokeJoinCodeRequest(request_id=self._request_id(None), id=text("id", code_id))
-        with newer_call():
-            await self._call(lambda stubs: stubs.cluster.RevokeJoinCode, request)
+        await self._call(lambda stubs: stubs.cluster.RevokeJoinCode, request)
 
     async def add_node_operator(self, csr: bytes) -> members.AddNodeOperatorResponse:
         """Get an operator's certificate for a node's machine. The client must use that node's credentials."""
         request = members.AddNodeOperatorRequest(request_id=self._request_id(None), csr=csr)
-        with newer_call():
-            return await self._call(lambda stubs: stubs.cluster.AddNodeOperator, request)
+        return await self._call(lambda stubs: stubs.cluster.AddNodeOperator, request)
 
     async def remove_member(self, node: str, *, request_id: str | None = None) -> members.RemoveMemberResponse:
         """Remove a node, given by its name or member id. Returns when it is no longer a member."""

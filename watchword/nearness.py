@@ -112,7 +112,7 @@ class Nearness:
         return wanted if self.leader is None else not (wanted and _leads(status))
 
     def _wants_leader(self, status: GetStatusResponse) -> bool:
-        """Whether calls should go to the leader. Nodes before release 0.4.0 don't say whether PINs are required."""
+        """Whether calls should go to the leader."""
         return self._prefer_leader and status.HasField("pins_required") and not status.pins_required
 
     async def _measure(self, *, had_locations: bool) -> bool:

@@ -3,7 +3,7 @@
 from collections.abc import Sequence
 from typing import Literal, NamedTuple
 
-from watchword.calls import Calls, newer_call
+from watchword.calls import Calls
 from watchword.errors import WatchwordError
 from watchword.grpc_errors import failed_of
 from watchword.v1 import disconnects_pb2 as disconnects
@@ -12,7 +12,7 @@ from watchword.verification import text
 
 CHANGES_MAX = 100  # in one call
 
-# What a change would do to its user. An older node says only that it is accepted.
+# What a change would do to its user.
 Effect = Literal["added", "changed", "unchanged", "accepted"]
 
 
@@ -28,9 +28,9 @@ class _PlannedTuple(NamedTuple):
 class PlannedChange(_PlannedTuple):
     """What a change would do, or why it would be refused.
 
-    `changed_fields`: the fields of an existing user that would get another value. Nodes of release 0.2.0 name none.
+    `changed_fields`: the fields of an existing user that would get another value.
     `disconnects`: the user would be disconnected at an application.
-    `old_values`: the values that would be replaced. Nodes before release 0.10.0 report none.
+    `old_values`: the values that would be replaced.
     `phone_stays_delayed`: the change repeats a directory's phone number that is not in effect yet.
     `stays_disabled`: an import asks for an enabled user, whom others have disabled or deleted.
     """
@@ -161,8 +161,7 @@ class PeopleCalls(Calls):
     async def report_lockout_policy(self, lease: people.HeldLease, policy: people.LockoutPolicy | None) -> None:
         """Store the lockout policy of the connector's directory. None means that it is unknown."""
         request = people.ReportLockoutPolicyRequest(request_id=self._request_id(None), lease=lease, policy=policy)
-        with newer_call():
-            await self._call(lambda stubs: stubs.people.ReportLockoutPolicy, request)
+        await self._call(lambda stubs: stubs.people.ReportLockoutPolicy, request)
 
     async def approve_connector(self, name: str, run: str, *, request_id: str | None = None) -> None:
         """Let a connector continue a run that it paused until an operator approves it."""
@@ -181,14 +180,12 @@ class PeopleCalls(Calls):
         request = disconnects.SettleDisconnectsRequest(
             request_id=self._request_id(None), lease=lease.name, epoch=lease.epoch, allowed=allowed
         )
-        with newer_call():
-            return (await self._call(lambda stubs: stubs.people.SettleDisconnects, request)).users
+        return (await self._call(lambda stubs: stubs.people.SettleDisconnects, request)).users
 
     async def request_sync(self, name: str, *, request_id: str | None = None) -> None:
         """Ask the directory connector with this lease to compare all users now."""
         request = people.RequestSyncRequest(request_id=self._request_id(request_id), name=text("name", name))
-        with newer_call():
-            await self._call(lambda stubs: stubs.people.RequestSync, request)
+        await self._call(lambda stubs: stubs.people.RequestSync, request)
 
 
 def _refusals_in(response: people.PutPeopleResponse) -> Sequence[WatchwordError | None]:

@@ -2,7 +2,7 @@
 
 from collections.abc import Sequence
 
-from watchword.calls import Calls, newer_call
+from watchword.calls import Calls
 from watchword.challenge import Challenge, challenge_of
 from watchword.challenge_calls import method_of
 from watchword.v1 import phones_pb2 as phones
@@ -46,8 +46,7 @@ class PhoneCalls(Calls):
         request = phones.VerifyCallerRequest(
             request_id=self._request_id(request_id), user_id=text("user_id", user_id), method=method_of(method)
         )
-        with newer_call():
-            return challenge_of(await self._call(lambda stubs: stubs.phones.VerifyCaller, request))
+        return challenge_of(await self._call(lambda stubs: stubs.phones.VerifyCaller, request))
 
     async def begin_caller_check(
         self, user_id: str, *, request_id: str | None = None
@@ -56,8 +55,7 @@ class PhoneCalls(Calls):
         request = phones.BeginCallerCheckRequest(
             request_id=self._request_id(request_id), user_id=text("user_id", user_id)
         )
-        with newer_call():
-            return await self._call(lambda stubs: stubs.phones.BeginCallerCheck, request)
+        return await self._call(lambda stubs: stubs.phones.BeginCallerCheck, request)
 
     async def finish_caller_check(
         self, user_id: str, word: str, *, request_id: str | None = None
@@ -66,16 +64,14 @@ class PhoneCalls(Calls):
         request = phones.FinishCallerCheckRequest(
             request_id=self._request_id(request_id), user_id=text("user_id", user_id), word=text("word", word)
         )
-        with newer_call():
-            return await self._call(lambda stubs: stubs.phones.FinishCallerCheck, request)
+        return await self._call(lambda stubs: stubs.phones.FinishCallerCheck, request)
 
     async def report_fraud(self, user_id: str, *, application: str = "", address: str = "") -> None:
         """Tell the helpdesk that the user has disowned a sign-in whose password was correct."""
         request = phones.ReportFraudRequest(request_id=self._request_id(None), user_id=text("user_id", user_id))
         request.client.application = text("application", application)
         request.client.address = text("address", address)
-        with newer_call():
-            await self._call(lambda stubs: stubs.phones.ReportFraud, request)
+        await self._call(lambda stubs: stubs.phones.ReportFraud, request)
 
     async def block_user(self, user_id: str, reason: str, *, seconds: int = 0, request_id: str | None = None) -> None:
         """Refuse all sign-ins of a user for `seconds`; with 0, for as long as after a fraud report."""

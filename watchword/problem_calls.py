@@ -7,7 +7,7 @@ from contextlib import suppress
 import grpc.aio
 
 from watchword import errors, problems
-from watchword.calls import Calls, Stubs, newer_call
+from watchword.calls import Calls, Stubs
 from watchword.incarnation import checked_error
 from watchword.v1 import problems_pb2 as messages
 from watchword.verification import text
@@ -53,8 +53,7 @@ class ProblemCalls(Calls):
         request = messages.AcknowledgeProblemRequest(
             request_id=self._request_id(request_id), id=text("id", problem_id), days=days
         )
-        with newer_call():
-            await self._call(lambda stubs: stubs.site.AcknowledgeProblem, request)
+        await self._call(lambda stubs: stubs.site.AcknowledgeProblem, request)
 
     async def report_problems(self, found: Sequence[messages.SiteProblem]) -> list[messages.SiteProblem]:
         """For agents: tell each node this machine's problems. Returns those of its own node.

@@ -28,9 +28,7 @@ NO_NODE_SERVES: Final = "no_node_serves"
 NODE_AWAY: Final = "node_away"
 UNKNOWN: Final = "problems_unknown"
 MACHINE_PROBLEMS_MAX: Final = 32  # in an agent's report
-# How front ends up to release 0.5.0, and directory connectors, report that the service account is refused.
-BIND_NAME_REFUSED: Final = "it refuses ldap.bind_name, or its password"
-ACCOUNT_REFUSED: Final = "refuses the account"
+ACCOUNT_REFUSED: Final = "refuses the account"  # how a directory connector reports its service account
 ENDS_CRITICAL_MS: Final = 3 * 86_400_000  # before a credential expires
 ARCHIVE_LAGS_MS: Final = 10 * 60_000
 _MAY_BE_FULL: Final = (
@@ -216,7 +214,7 @@ def _find_server_problems(statuses: Iterable[GetStatusResponse]) -> Iterator[Sit
         cause = "; ".join(sorted(causes))
         level = warning
         text = f"client {client} can't use {cause}; check that server and the network"
-        if BIND_NAME_REFUSED in cause or any(each.outage for each in reports if each.client == client):
+        if any(each.outage for each in reports if each.client == client):
             level = outage
             text = f"{client} can use no directory server, so it can't check passwords: {cause}"
             text += "; `watchword site check` tests the servers from each machine"

@@ -7,11 +7,9 @@ from functools import cache
 from hashlib import sha256
 from typing import Final
 
-import grpc.aio
-
 from watchword import errors
 from watchword.access import AccessContext, Requirement
-from watchword.calls import Calls, newer_call
+from watchword.calls import Calls
 from watchword.challenge import method_names
 from watchword.names import is_visible
 from watchword.site_calls import CONTENT_BYTES_MAX, PART_BYTES
@@ -43,7 +41,7 @@ class ProposedSite:
 class ProposedChange:
     """What a review compares with the present state: a rule file, a site file, or both.
 
-    `permitted_groups` are those that change, by application. With `site`, only nodes before release 0.6.0 use them.
+    `permitted_groups` are those that change, by application. `site` takes their place.
     `bindings` and `replaces`, the present revision of the rules, are for `repeat_access`.
     """
 
@@ -101,19 +99,12 @@ class RuleCalls(Calls):
             after_failure=after_failure,
         )
         describe_client(request.client, application or access.key, address or access.user_address, access)
-        try:
-            return requirement_of(await self._call(lambda stubs: stubs.challenges.Assess, request))
-        except errors.Unexpected as error:
-            cause = error.__cause__
-            if isinstance(cause, grpc.aio.AioRpcError) and cause.code() is grpc.StatusCode.UNIMPLEMENTED:
-                return Requirement()
-            raise
+        return requirement_of(await self._call(lambda stubs: stubs.challenges.Assess, request))
 
     async def get_rules(self, *, only_warnings: bool = False) -> rules.GetRulesResponse:
         """The latest rule file, its revision, its directory groups, and warnings. `only_warnings` needs no quorum."""
         request = rules.GetRulesRequest(only_warnings=only_warnings)
-        with newer_call():
-            return await self._call(lambda stubs: stubs.rules.GetRules, request)
+        return await self._call(lambda stubs: stubs.rules.GetRules, request)
 
     async def replace_rules(
         self,
@@ -145,15 +136,12 @@ class RuleCalls(Calls):
         """The dry run of a change: who gains and who loses, and the warnings. It has the errors of the real change.
 
         With `reading_s`, new directory groups are read first, for about this long at most.
-        The answer has no `review` if a node of an earlier release has compared nothing, or too little to find anybody.
         """
         request = await self._request_for(change, dry_run=True)
         deadline = time.monotonic() + reading_s
         request.read_groups = reading_s > 0
         while (checked := await self._replace_rules(request)).HasField("still_reading"):
             request.read_groups = checked.still_reading and time.monotonic() < deadline
-        if change.site is not None and not (checked.review.with_site or checked.review.changes):
-            checked.ClearField("review")
         return checked
 
     async def list_affected(self, change: ProposedChange) -> AsyncIterator[rules.AccessReview]:
@@ -162,9 +150,6 @@ class RuleCalls(Calls):
         request.list_after = ""
         while True:
             page = (await self._replace_rules(request)).review
-            if not page.is_page:
-                advice = "upgrade all nodes, then try again"
-                raise errors.FailedPrecondition("a node is too old for this", reason="CLUSTER_VERSION", advice=advice)
             yield page
             if not page.next_after:
                 return
@@ -206,16 +191,14 @@ class RuleCalls(Calls):
 
     async def _put_parts(self, content: bytes) -> list[bytes]:
         parts = [content[start : start + PART_BYTES] for start in range(0, len(content), PART_BYTES)]
-        with newer_call():
-            for part in parts:
-                upload = rules.PutRulesPartRequest(request_id=self._request_id(None), data=part)
-                await self._call(lambda stubs: stubs.rules.PutRulesPart, upload)
+        for part in parts:
+            upload = rules.PutRulesPartRequest(request_id=self._request_id(None), data=part)
+            await self._call(lambda stubs: stubs.rules.PutRulesPart, upload)
         return [sha256(part).digest() for part in parts]
 
     async def _replace_rules(self, request: rules.ReplaceRulesRequest) -> rules.ReplaceRulesResponse:
         request.request_id = self._request_id(None)
-        with newer_call():
-            return await self._call(lambda stubs: stubs.rules.ReplaceRules, request, attempt_s_max=CHECK_S)
+        return await self._call(lambda stubs: stubs.rules.ReplaceRules, request, attempt_s_max=CHECK_S)
 
     async def review_permitted_groups(self, groups: Mapping[str, Iterable[str]]) -> rules.ReplaceRulesResponse:
         """The dry run of new permitted groups, by application, under the rules that are in effect."""
@@ -228,16 +211,14 @@ class RuleCalls(Calls):
             application=text("application", application),
             address=text("address", address),
         )
-        with newer_call():
-            return await self._call(lambda stubs: stubs.rules.ExplainRules, request)
+        return await self._call(lambda stubs: stubs.rules.ExplainRules, request)
 
     async def list_forwarded(self) -> list[rules.ForwardedUser]:
         """All users whose sign-ins were forwarded to another RADIUS server, and who still have no factor."""
         users = list[rules.ForwardedUser]()
         request = rules.ListForwardedRequest()
         while True:
-            with newer_call():
-                page = await self._call(lambda stubs: stubs.rules.ListForwarded, request)
+            page = await self._call(lambda stubs: stubs.rules.ListForwarded, request)
             users += page.users
             if not page.next_after:
                 return users
@@ -248,11 +229,10 @@ class RuleCalls(Calls):
     async def get_wanted_groups(self, lease: str, *, with_digests: bool = False) -> rules.GetWantedGroupsResponse:
         """The groups in use, their bindings, and the last report under this lease."""
         request = rules.GetWantedGroupsRequest(lease=text("lease", lease), with_digests=with_digests)
-        with newer_call():
-            return await self._call(lambda stubs: stubs.rules.GetWantedGroups, request)
+        return await self._call(lambda stubs: stubs.rules.GetWantedGroups, request)
 
     async def get_membership_digests(self, lease: str) -> list[bytes]:
-        """The digest of each part of `list_memberships`. A node before release 0.6.0 has none."""
+        """The digest of each part of `list_memberships`."""
         request = rules.ListMembershipsRequest(lease=text("lease", lease), only_digests=True)
         return [*(await self._call(lambda stubs: stubs.rules.ListMemberships, request)).digests]
 
@@ -261,7 +241,7 @@ class RuleCalls(Calls):
     ) -> dict[str, frozenset[str]]:
         """The groups of each account, as they were stored under this lease.
 
-        With `part` or `user_ids`, only of those accounts. A node before release 0.6.0 lists all.
+        With `part` or `user_ids`, only of those accounts.
         """
         groups_by_user = dict[str, frozenset[str]]()
         shared = cache(frozenset[str])

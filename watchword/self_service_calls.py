@@ -4,7 +4,7 @@ from collections.abc import Sequence
 
 from watchword import errors
 from watchword.access import AccessContext
-from watchword.calls import PINS_S_MAX, Calls, newer_call
+from watchword.calls import PINS_S_MAX, Calls
 from watchword.challenge import Challenge, challenge_of
 from watchword.challenge_calls import method_of
 from watchword.v1 import app_pb2 as app
@@ -98,8 +98,7 @@ class SelfServiceCalls(Calls):
         else:
             request.passcode = text("passcode", passcode)
         describe_client(request.client, application, address, access)
-        with newer_call():
-            return await self._call(lambda stubs: stubs.self_service.ProveCaller, request)
+        return await self._call(lambda stubs: stubs.self_service.ProveCaller, request)
 
     async def get_link(self, link: portal.Link) -> portal.GetLinkResponse:
         """Return the link's user; `user_id` is empty if it no longer works in this browser. Changes nothing."""

@@ -8,7 +8,7 @@ from typing import Final
 import grpc.aio
 
 from watchword import errors
-from watchword.calls import Calls, Stubs, newer_call
+from watchword.calls import Calls, Stubs
 from watchword.incarnation import checked_error
 from watchword.v1 import site_pb2 as site
 from watchword.v1.rules_pb2 import PutRulesPartRequest
@@ -24,8 +24,7 @@ class SiteCalls(Calls):
 
     async def get_site(self, revision: int = 0) -> site.GetSiteResponse:
         """The site file in this revision, by default the present one."""
-        with newer_call():
-            return await self._call(lambda stubs: stubs.site.GetSite, site.GetSiteRequest(revision=revision))
+        return await self._call(lambda stubs: stubs.site.GetSite, site.GetSiteRequest(revision=revision))
 
     async def activate_site(
         self, file: bytes, needs: bytes, replaces: int, *, restore_kept: bool = False, reverts: int = 0
@@ -56,8 +55,7 @@ class SiteCalls(Calls):
             name=text("name", name), application=application, replaces=replaces, new_secret=new_secret
         )
         request.request_id = self._request_id(request_id)
-        with newer_call():
-            return await self._call(lambda stubs: stubs.site.ChangeApplication, request)
+        return await self._call(lambda stubs: stubs.site.ChangeApplication, request)
 
     async def permit_groups(
         self, name: str, groups: Iterable[str], replaces: int, *, request_id: str | None = None
@@ -67,8 +65,7 @@ class SiteCalls(Calls):
             name=text("name", name), groups=[text("groups", each) for each in groups], replaces=replaces
         )
         request.request_id = self._request_id(request_id)
-        with newer_call():
-            return await self._call(lambda stubs: stubs.site.PermitGroups, request)
+        return await self._call(lambda stubs: stubs.site.PermitGroups, request)
 
     async def change_branding(
         self, branding: site.ChangeBrandingRequest, logo: bytes = b"", *, request_id: str | None = None
@@ -76,17 +73,15 @@ class SiteCalls(Calls):
         """Change the organization's look, with a new logo if one is given. Returns the new revision."""
         request = site.ChangeBrandingRequest(request_id=self._request_id(request_id))
         request.MergeFrom(branding)
-        with newer_call():
-            for part in _parts_of(logo):
-                upload = PutRulesPartRequest(request_id=self._request_id(None), data=part)  # a console may send these
-                await self._call(lambda stubs: stubs.rules.PutRulesPart, upload)
-                request.logo.append(sha256(part).digest())
-            return (await self._call(lambda stubs: stubs.site.ChangeBranding, request)).revision
+        for part in _parts_of(logo):
+            upload = PutRulesPartRequest(request_id=self._request_id(None), data=part)  # a console may send these
+            await self._call(lambda stubs: stubs.rules.PutRulesPart, upload)
+            request.logo.append(sha256(part).digest())
+        return (await self._call(lambda stubs: stubs.site.ChangeBranding, request)).revision
 
     async def list_applications(self) -> dict[str, str]:
         """The display name of each application, by its name in the site file and in rules."""
-        with newer_call():
-            response = await self._call(lambda stubs: stubs.site.ListApplications, site.ListApplicationsRequest())
+        response = await self._call(lambda stubs: stubs.site.ListApplications, site.ListApplicationsRequest())
         return dict(sorted(response.display_names.items()))
 
     async def is_service_account(self, name: str, other_names: Sequence[str], directory_id: str) -> bool:
@@ -94,27 +89,23 @@ class SiteCalls(Calls):
         request = site.CheckServiceAccountRequest(
             user_id=text("name", name), other_names=other_names, directory_id=directory_id
         )
-        with newer_call():
-            return (await self._call(lambda stubs: stubs.site.CheckServiceAccount, request)).is_no_user
+        return (await self._call(lambda stubs: stubs.site.CheckServiceAccount, request)).is_no_user
 
     async def get_saml_certificates(self, application: str) -> Sequence[site.SamlCertificate]:
         """The certificate of the key that signs for a SAML application, and then that of a prepared key."""
         request = site.GetSiteRequest(certificates_of=text("application", application))
-        with newer_call():
-            return (await self._call(lambda stubs: stubs.site.GetSite, request)).saml_certificates
+        return (await self._call(lambda stubs: stubs.site.GetSite, request)).saml_certificates
 
     async def change_saml_key(self, name: str, *, activate: bool) -> None:
         """Prepare the next signing key of a SAML application, or activate the prepared one."""
         request = site.ChangeSamlKeyRequest(
             request_id=self._request_id(None), name=text("name", name), activate=activate
         )
-        with newer_call():
-            await self._call(lambda stubs: stubs.site.ChangeSamlKey, request)
+        await self._call(lambda stubs: stubs.site.ChangeSamlKey, request)
 
     async def record_drill(self, drill: site.Drill) -> None:
         request = site.RecordDrillRequest(request_id=self._request_id(None), drill=drill)
-        with newer_call():
-            await self._call(lambda stubs: stubs.site.RecordDrill, request)
+        await self._call(lambda stubs: stubs.site.RecordDrill, request)
 
     async def set_secret(self, name: str, value: bytes, replaces: int) -> None:
         """Store a secret. `replaces` is its present version, or 0 for a new one."""
@@ -124,71 +115,60 @@ class SiteCalls(Calls):
 
     async def _upload(self, content: bytes) -> list[bytes]:
         parts = _parts_of(content)
-        with newer_call():
-            for part in parts:
-                request = site.PutPartRequest(request_id=self._request_id(None), data=part)
-                await self._call(lambda stubs: stubs.site.PutPart, request)
+        for part in parts:
+            request = site.PutPartRequest(request_id=self._request_id(None), data=part)
+            await self._call(lambda stubs: stubs.site.PutPart, request)
         return [sha256(part).digest() for part in parts]
 
     async def remove_secret(self, name: str) -> None:
         request = site.RemoveSecretRequest(request_id=self._request_id(None), name=text("name", name))
-        with newer_call():
-            await self._call(lambda stubs: stubs.site.RemoveSecret, request)
+        await self._call(lambda stubs: stubs.site.RemoveSecret, request)
 
     async def list_secrets(self) -> Sequence[site.SecretSummary]:
         """All secrets, without their values."""
-        with newer_call():
-            return (await self._call(lambda stubs: stubs.site.ListSecrets, site.ListSecretsRequest())).secrets
+        return (await self._call(lambda stubs: stubs.site.ListSecrets, site.ListSecretsRequest())).secrets
 
     async def add_machine(self, name: str, csr: bytes, services: Sequence[str] = ()) -> site.MachineCertificate:
         """Add a machine, or end all certificates of a known one. Returns the certificate for its agent."""
         request = site.AddMachineRequest(
             request_id=self._request_id(None), name=text("name", name), services=services, csr=csr
         )
-        with newer_call():
-            return await self._call(lambda stubs: stubs.site.AddMachine, request)
+        return await self._call(lambda stubs: stubs.site.AddMachine, request)
 
     async def renew_expired(self, identity: str, expired_ms: int, csr: bytes) -> site.MachineCertificate:
         """Renew the certificate of a node's agent or root. The client must use that node's credentials."""
         request = site.RenewExpiredRequest(
             request_id=self._request_id(None), identity=identity, expired_ms=expired_ms, csr=csr
         )
-        with newer_call():
-            return await self._call(lambda stubs: stubs.site.RenewExpired, request)
+        return await self._call(lambda stubs: stubs.site.RenewExpired, request)
 
     async def set_machine(self, name: str, services: Sequence[str]) -> None:
         """Set the services that a machine may run."""
         request = site.SetMachineRequest(request_id=self._request_id(None), name=text("name", name), services=services)
-        with newer_call():
-            await self._call(lambda stubs: stubs.site.SetMachine, request)
+        await self._call(lambda stubs: stubs.site.SetMachine, request)
 
     async def set_location(self, name: str, location: str) -> None:
         """Set the location of a machine or a node. An empty one removes it."""
         request = site.SetLocationRequest(
             request_id=self._request_id(None), name=text("name", name), location=text("location", location)
         )
-        with newer_call():
-            await self._call(lambda stubs: stubs.site.SetLocation, request)
+        await self._call(lambda stubs: stubs.site.SetLocation, request)
 
     async def remove_machine(self, name: str) -> None:
         request = site.RemoveMachineRequest(request_id=self._request_id(None), name=text("name", name))
-        with newer_call():
-            await self._call(lambda stubs: stubs.site.RemoveMachine, request)
+        await self._call(lambda stubs: stubs.site.RemoveMachine, request)
 
     async def list_machines(self) -> site.ListMachinesResponse:
-        with newer_call():
-            return await self._call(lambda stubs: stubs.site.ListMachines, site.ListMachinesRequest())
+        return await self._call(lambda stubs: stubs.site.ListMachines, site.ListMachinesRequest())
 
     async def request_site_check(self) -> int:
         """Ask the agents to try their outside connections. Returns the `checked_ms` of reports that answer this."""
         request = site.RequestCheckRequest(request_id=self._request_id(None))
-        with newer_call():
-            return (await self._call(lambda stubs: stubs.site.RequestCheck, request)).check_ms
+        return (await self._call(lambda stubs: stubs.site.RequestCheck, request)).check_ms
 
     async def record_kit(self, kit: site.RecoveryKit) -> None:
         request = site.RecordKitRequest(request_id=self._request_id(None), kit=kit)
-        with newer_call():
-            await self._call(lambda stubs: stubs.site.RecordKit, request)
+        await self._call(lambda stubs: stubs.site.RecordKit, request)
 
     # For agents
 

@@ -3,7 +3,7 @@
 from collections.abc import Sequence
 from typing import NamedTuple
 
-from watchword.calls import Calls, newer_call
+from watchword.calls import Calls
 from watchword.errors import AlreadyExists, FailedPrecondition, WatchwordError
 from watchword.grpc_errors import failed_of
 from watchword.v1 import administration_pb2 as administration
@@ -15,7 +15,7 @@ TOKENS_MAX = 100  # in one call
 class StoredToken(NamedTuple):
     """A token in the cluster. `user_tokens` is the number of tokens that its user has.
 
-    `settings` is set only by `check_tokens`, if the token already exists. Older nodes don't report it.
+    `settings` is set only by `check_tokens`, if the token already exists.
     """
 
     token_id: str
@@ -185,7 +185,7 @@ class TokenCalls(Calls):
     async def list_deleted_tokens(
         self, token_ids: Sequence[str] = (), *, since_ms: int = 0
     ) -> list[administration.DeletedToken]:
-        """List the deleted tokens that are kept, oldest first. Needs release 0.10.0.
+        """List the deleted tokens that are kept, oldest first.
 
         `token_ids` selects up to TOKENS_MAX of them.
         """
@@ -193,18 +193,17 @@ class TokenCalls(Calls):
             token_ids=[text("token_ids", token_id) for token_id in token_ids], since_ms=since_ms
         )
         tokens: list[administration.DeletedToken] = []
-        with newer_call():
-            while True:
-                page = await self._call(lambda stubs: stubs.administration.ListDeletedTokens, request)
-                tokens += page.tokens
-                if not page.next_after:
-                    return tokens
-                request.after = page.next_after
+        while True:
+            page = await self._call(lambda stubs: stubs.administration.ListDeletedTokens, request)
+            tokens += page.tokens
+            if not page.next_after:
+                return tokens
+            request.after = page.next_after
 
     async def restore_token(
         self, deleted: administration.DeletedToken, *, chosen_by_id: bool = False, request_id: str | None = None
     ) -> None:
-        """Restore a token from `list_deleted_tokens`. Needs an operator's certificate, and release 0.10.0.
+        """Restore a token from `list_deleted_tokens`. Needs an operator's certificate.
 
         Without `chosen_by_id`, the tokens of staff and of users who have enrolled again are refused.
         """
@@ -214,8 +213,7 @@ class TokenCalls(Calls):
             deleted_ms=deleted.deleted_ms,
             chosen_by_id=chosen_by_id,
         )
-        with newer_call():
-            await self._call(lambda stubs: stubs.administration.RestoreToken, request)
+        await self._call(lambda stubs: stubs.administration.RestoreToken, request)
 
 
 def _parse_token_results(response: administration.PutTokensResponse) -> Sequence[StoredToken | WatchwordError]:

@@ -2,7 +2,7 @@
 
 Text is repaired once, when a command reads a person's file. A program's own output is read with `exact_toml_of`.
 Nodes accept a site file or rules only if `check_repaired` passes, so what they store means exactly what TOML says.
-Releases up to 0.3.0 stored text as it was pasted. `bounded_toml_of` gives it the meaning that it had then, so a change
+Stored by 0.3.0: text as it was pasted. `bounded_toml_of` gives it the meaning that it had then, so a change
 to `as_typed` must not reach stored text.
 """
 

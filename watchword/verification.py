@@ -21,7 +21,7 @@ class Verification(WithoutTruthValue):
     - `token_id`: the token that matched. After a rejection, it is empty for a client whose role may not see the reason.
     - `group`: the user's group, after an acceptance. `further_groups`: additional groups, separated by "; ".
     - `method`: the method that was accepted: "CODE", "PASSKEY", "PHONE_CALL", "TEXT_MESSAGE", "RECOVERY_CODE" or
-      "BYPASS". Empty if an older node responds.
+      "BYPASS".
     """
 
     accepted: bool

@@ -71,4 +71,4 @@ jobs:
           persist-credentials: false
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
       - uses: mamba-org/setup-micromamba@v3
-      - run: make test-long RELEASES=all
+      - run: make test-long

@@ -226,10 +226,6 @@ class Host:
     def is_enabled(self, unit: str) -> bool:
         return _systemctl("is-enabled", unit).stdout.strip() == b"enabled"
 
-    def lacks_status(self, unit: str) -> bool:
-        """Whether systemd confirms that the unit's program has sent no STATUS; see sd_notify(3)."""
-        return _systemctl("show", "--property=StatusText", unit).stdout.strip() == b"StatusText="
-
     def active_units(self) -> list[str]:
         listed = _systemctl("list-units", "--plain", "--no-legend", "--state=active", "watchword*").stdout
         return [line.split()[0] for line in listed.decode(errors="replace").splitlines()]

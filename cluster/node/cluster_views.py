@@ -22,7 +22,6 @@ from cluster.services.members.keys import keys_message
 from cluster.state.apply import State
 from cluster.state.clients import reads as client_reads
 from cluster.state.clients.reads import list_leases
-from cluster.state.core import features
 from cluster.state.core.digest import hash_to_show
 from cluster.state.core.store import SINGLE
 from cluster.state.genesis import UNFILLED_INDEX
@@ -30,7 +29,7 @@ from cluster.state.members import locations
 from cluster.state.members import reads as member_reads
 from cluster.state.members.reads import key_status
 from cluster.state.members.records import BACKUP_REQUEST, LAST_BACKUP, BackupRequest, Member, MemberReport
-from cluster.state.members.versions import common_version
+from cluster.state.members.versions import is_served
 from cluster.state.settings.declarations import unsafe_settings
 from cluster.state.staff.records import WAITING_CHANGES
 from datastore.keys import key_text
@@ -103,7 +102,9 @@ class ClusterViews:
         consensus = self._consensus
         if consensus.failed or consensus.replica.out_of_service or consensus.state.position.index == UNFILLED_INDEX:
             return False
-        return not log_ahead_ms(consensus.state.position.stamp_ms, consensus.clock.wall_ms())
+        return is_served(consensus.state) and not log_ahead_ms(
+            consensus.state.position.stamp_ms, consensus.clock.wall_ms()
+        )
 
     def cluster_status(self) -> cluster_pb2.GetStatusResponse:
         """Return the cluster's status. Fields that this node does not know are left unset."""
@@ -167,8 +168,6 @@ class ClusterViews:
         stopped_at = consensus.state.position if consensus.replica.out_of_service else None
         digest = stopped_at.running_digest if stopped_at else status.digest
         state = consensus.state
-        # A node of an earlier release shows the digest anyway, and programs compare this node's value with that one.
-        is_hashed = max(state.identity.command_version, common_version(state)) >= features.HASHED_DIGESTS
         return cluster_pb2.NodeStatus(
             id=member.name,
             member_id=status.member_id,
@@ -183,8 +182,8 @@ class ClusterViews:
             last_index=status.last_index,
             synced_index=status.synced_index,
             lag=status.lag + (max(0, status.applied_index - stopped_at.index) if stopped_at else 0),
-            digest=hash_to_show(digest) if is_hashed else digest,
-            digest_is_hashed=is_hashed,
+            digest=hash_to_show(digest),
+            digest_is_hashed=True,
             digest_index=stopped_at.index if stopped_at else status.digest_index,
             data_file_age_ms=max(0, consensus.clock.wall_ms() - data_file.created_ms),
             data_file_index=data_file.position.index,

@@ -79,6 +79,7 @@ from cluster.services.core.health import Health
 from cluster.services.core.slices import run_at_once
 from cluster.services.core.state_gateway import StateGateway
 from cluster.services.core.streams import Streams
+from cluster.services.core.versions import explain_unserved_version, refuse_unserved
 from cluster.services.members.cluster import ClusterService
 from cluster.services.members.membership import Hosting
 from cluster.services.members.redemption import Redemption
@@ -333,6 +334,7 @@ class Node:
             sessions=ConsoleSessions(self._gateway, self._clock.wall_ms),
             api_keys=ApiKeysService(self._gateway, self._clock.wall_ms),
             is_current=self._views.is_ready,
+            check_version=lambda method, metadata: refuse_unserved(self._consensus.state, method, metadata),
             incarnation=f"{self._opened.identity.incarnation_counter}-{self._opened.identity.incarnation_id}",
             log=self._log,
             on_call=measures.record_call,
@@ -540,6 +542,7 @@ class Node:
         services = ServicesWait(None if self._is_temporary else control_file(SERVICES_STARTING), self._options.name)
         while True:
             self._set_serving(serving=self._views.is_ready())
+            self._consensus.observation.problems.set("version_too_old", explain_unserved_version(self._consensus.state))
             if self._views.serving:
                 services.update(self._consensus.state, self._clock.monotonic())
             self._views.awaits_services = not services.is_over

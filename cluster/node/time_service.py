@@ -14,9 +14,9 @@ import grpc
 
 from cluster.node.certificates.tls_files import TlsFiles
 from cluster.node.clock import AGREEMENT_MAX_MS, system_wall_ms
-from watchword.calls import channel_to
 from watchword.lookups import host_of, lookups
 from watchword.problems import serves
+from watchword.transport.grpc_core import channel_to
 from watchword.v1.cluster_pb2 import GetStatusRequest, GetStatusResponse
 from watchword.v1.cluster_pb2_grpc import ClusterStub
 

@@ -38,7 +38,7 @@ class Introduction:
     """What a node says about itself. The ids are those of its certificate and its data file.
 
     Peers that do not know the node's address yet take it from `host` and `port`. `session` is random for each process.
-    `intended` is the member that a dialing node wants to reach. Releases before 0.7.0 name none.
+    `intended` is the member that a dialing node wants to reach.
     """
 
     cluster_id: str

@@ -187,6 +187,9 @@ class ErrorKind(Enum):
     OUT_OF_SERVICE = _unavailable("this node took itself out of service; its log says why")
     CATCHING_UP = _unavailable("this node is behind the other nodes and still catching up")
     NOT_FILLED = _unavailable("this node has not received the cluster's current state yet", advice="ask another node")
+    VERSION_TOO_OLD = _unavailable(
+        "the cluster's command version is too old for this node's release", advice="see `watchword status`"
+    )
     BACKUP_FAILED = _unavailable("this node could not write the backup", advice="read its log, or ask another node")
     CHANGE_PENDING = _unavailable(
         "{another membership change} is still in progress",

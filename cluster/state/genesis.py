@@ -30,13 +30,12 @@ def genesis(
     roles: Mapping[str, Iterable[Role]],
     issuing_key: IssuingKey,
     digest_key: bytes,
-    settings: Settings | None = None,
+    settings: Settings = FIRST_SETTINGS,
 ) -> State:
     """The state at index 1, term 0, stamped `cluster.created_ms`.
 
     `members` are by member id, `roles` by certificate identity (a URI). `digest_key` is REQUEST_KEY_BYTES random bytes.
     """
-    settings = settings or Settings()
     assert len(digest_key) == REQUEST_KEY_BYTES, f"the digest key has {REQUEST_KEY_BYTES} bytes"
     assert settings_out_of_range(settings) is None, f"setting {settings_out_of_range(settings)} is out of range"
     encode = msgspec.msgpack.Encoder().encode

@@ -16,9 +16,9 @@ What a release has written must keep its meaning, since nodes of two releases ap
 - A released command never gets another field or another meaning. Add a new command instead.
 - A record may get a field at its end, with a default. Raise `later_fields` of its table. Only commands of the new
   version may give the field another value.
-- A new setting is declared in `settings.declarations`. Its default is what earlier releases did, since upgraded
-  clusters get it. If that is unsafe, declare its `risk`, whom it `affects`, and a safe `initial` value: new clusters
-  get that value, `status` and the console warn the others, and `watchword tighten` offers it.
+- A new setting is declared in `settings.declarations`. Its default is what earlier releases did, since their logs
+  replay with it. If another value is safer, declare it as `initial` for new clusters, and set it in `migrations`
+  for all others. Add a setting only if some sites have a good reason for each of its values.
 - A new field of a user is declared in `users.fields`.
 - A new role has its version in `members.versions.ROLES_SINCE`.
 - A new table is written by commands of the new version only.

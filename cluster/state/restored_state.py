@@ -119,6 +119,7 @@ class Options:
     - `keep_one_time_codes` is unsafe, because used recovery codes and bypasses would work again.
     - With `failover`, the new cluster fences the former members, and the nodes at `further_peers`.
     - With `trial`, it is only a rehearsal, and forgets the former machines.
+    - `has_directories_apart` is for `migrations.upgrade_records`.
     """
 
     counter_jump: int = COUNTER_JUMP
@@ -127,6 +128,7 @@ class Options:
     failover: bool = False
     further_peers: tuple[str, ...] = ()
     trial: Trial | None = None
+    has_directories_apart: bool = False
 
 
 @dataclass(slots=True)
@@ -145,6 +147,7 @@ class InvalidationReport:
     invitations: int = 0
     leases: list[str] = field(default_factory=list)  # names of those that were held
     totp_from_ms: int = 0  # when all time-based tokens accept codes again; 0 if there are none
+    migrated: tuple[str, ...] = ()  # what was changed because the data is from an earlier release
 
 
 def reincarnate(
@@ -169,10 +172,21 @@ def reincarnate(
     new_position = Position(position.index, position.term, converter.now_ms, running)
     restored = state.copy(new_position, changed, records)
     if state.identity.command_version < RaiseWithMigration.SINCE:
-        draft = restored.begin_draft()
-        migrations.upgrade_records(draft, converter.now_ms)
-        restored = restored.copy_with_draft(draft)
+        restored, converter.closed.migrated = _migrate(restored, options)
     return restored, converter.closed
+
+
+def _migrate(restored: State, options: Options) -> tuple[State, tuple[str, ...]]:
+    """Apply the migration of a version's rise. Its changes become events together with the restore itself."""
+    draft = restored.begin_draft()
+    changes = migrations.upgrade_records(
+        draft, restored.position.stamp_ms, has_directories_apart=options.has_directories_apart
+    )
+    key = origins.key_of(restored.identity.incarnation_counter)
+    origin = draft.read(ORIGINS, key)
+    assert origin is not None, "the restore has just written it"
+    draft.write(ORIGINS, key, replace(origin, migrated=changes))
+    return restored.copy_with_draft(draft), changes
 
 
 def _has_other_records(state: State, name: str, records: list[Record]) -> bool:

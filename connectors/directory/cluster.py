@@ -63,10 +63,6 @@ async def list_known_users_among(
         began_s = time.monotonic()
         own_ids, own_names = (each[start : start + ASKED] for each in asked)
         page = await client.list_users(page_size=PAGE_SIZE, source=source, source_ids=own_ids, user_ids=own_names)
-        if page.next_page_token:  # a node of an earlier release has ignored the lists
-            async for users in all_known(client, source):
-                yield users
-            return
         yield [*map(to_known_user, page.users)]
         if start + ASKED < most:
             await give_way(time.monotonic() - began_s)
@@ -97,15 +93,12 @@ async def stored_memberships(
 
 
 async def memberships_among(client: Client, source: str, names: Iterable[str]) -> dict[str, frozenset[str]]:
-    """Return the stored groups of these accounts. The result may include other accounts."""
+    """Return the stored groups of these accounts."""
     stored = dict[str, frozenset[str]]()
     asked = _askable(names)
     for start in range(0, len(asked), ASKED):
         own = asked[start : start + ASKED]
-        found = await client.list_memberships(source, user_ids=own)
-        if found.keys() - own:  # a node of an earlier release has listed all
-            return found
-        stored |= found
+        stored |= await client.list_memberships(source, user_ids=own)
     return stored
 
 

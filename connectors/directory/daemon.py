@@ -11,7 +11,7 @@ from structlog.typing import FilteringBoundLogger
 from connectors.certificates import cluster_client
 from connectors.directory.configuration import Configuration
 from connectors.directory.disconnects import DisconnectAllowance
-from connectors.directory.rule_groups import follow_groups, wanted_groups
+from connectors.directory.rule_groups import follow_groups
 from connectors.directory.run import now_ms, synchronise
 from connectors.directory.run_state import due_ms, unpack_memory
 from connectors.errors import ConfigurationError
@@ -64,10 +64,10 @@ async def _follow_new_groups(
     while (left_s := until_s - loop.time()) > 0:
         await asyncio.sleep(min(left_s, GROUPS_POLL_S))
         with suppress(WatchwordError):  # the next run reports what is wrong
-            wanted = await wanted_groups(client, lease)
-            if wanted is not None and wanted.requested_ms > known_request_ms and seconds > POLL_S:
+            wanted = await client.get_wanted_groups(lease)
+            if wanted.requested_ms > known_request_ms and seconds > POLL_S:
                 return  # a shorter wait may follow a failed run, which must not be repeated any sooner
-            if wanted is not None and (new := _new_groups(wanted) - tried):
+            if new := _new_groups(wanted) - tried:
                 await run_under_lease(client, lease, partial(_read_groups, client, configuration))
                 tried.update(new)
 

@@ -3,8 +3,6 @@
 from connectors.directory.approval import departures_allowed
 from connectors.directory.options import Options
 from watchword.client import Client
-from watchword.errors import FailedPrecondition
-from watchword.identity_calls import CLUSTER_VERSION
 from watchword.v1.people_pb2 import HeldLease
 
 
@@ -18,8 +16,4 @@ class DisconnectAllowance:
 
     async def settle(self) -> None:
         """Call this after each step that changes groups. It includes what an interrupted run has left behind."""
-        try:
-            self._left = max(0, self._left - await self._client.settle_disconnects(self._lease, self._left))
-        except FailedPrecondition as error:
-            if error.reason != CLUSTER_VERSION:
-                raise
+        self._left = max(0, self._left - await self._client.settle_disconnects(self._lease, self._left))

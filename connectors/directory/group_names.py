@@ -16,7 +16,6 @@ from connectors.directory.configuration import Configuration
 from connectors.directory.connection import Connection, read_from_any
 from connectors.directory.group_entries import names_of
 from connectors.directory.reading import GROUP_NAMES, OVERLAP_S, reader_of
-from connectors.directory.rule_groups import wanted_groups
 from connectors.errors import DirectoryRefused, DirectoryUnavailable
 from connectors.ldap_entries import LdapEntry
 from watchword.client import Client
@@ -26,9 +25,7 @@ from watchword.v1.people_pb2 import HeldLease
 
 async def publish_names(client: Client, configuration: Configuration, lease: HeldLease, since_ms: int = 0) -> None:
     """With `since_ms`, nothing is listed unless a group was created after that time."""
-    wanted = await wanted_groups(client, lease.name)
-    if wanted is None or not wanted.binds:
-        return
+    wanted = await client.get_wanted_groups(lease.name)
 
     async def read(connection: Connection) -> list[LdapEntry] | None:
         reader = reader_of(connection, configuration.options)

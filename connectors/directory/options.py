@@ -21,7 +21,7 @@ Percentage = Annotated[str, Meta(pattern=r"^(100|[1-9]?[0-9])%$")]
 DAY_S = 86_400
 MOBILE = "mobile"
 MOBILE_FIRST = (MOBILE, "telephoneNumber", "homePhone", "pager", "ipPhone")
-DESK_PHONE_FIRST = ("telephoneNumber", "homePhone", MOBILE, "pager", "ipPhone")  # in clusters from before release 0.10
+DESK_PHONE_FIRST = ("telephoneNumber", "homePhone", MOBILE, "pager", "ipPhone")  # without mobile_first
 
 
 class DirectoryOptions(Struct, frozen=True, forbid_unknown_fields=True):

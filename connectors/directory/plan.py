@@ -57,14 +57,13 @@ def plan(
     remove_after_ms: int,
     examined: AbstractSet[str] | None = None,
     by_names: bool = False,
-    ends_overrides: bool = True,
 ) -> tuple[Change, ...]:
     """Compute the changes, in the order in which they must be applied.
 
     `wanted` has the users in the directory, keyed by their entries' ids. Two can have the same name if one of them
     could not be renamed; the cluster then refuses the second. If only some entries were read, `examined` has their ids,
     and other users are left unchanged. With `by_names`, a new entry with the name of a deleted one is the same user.
-    With `ends_overrides`, the cluster is told when the directory agrees with an operator who has enabled a user.
+    The cluster is told when the directory agrees with an operator who has enabled a user.
     """
     before = {each.id: each for each in known}
     by_name = {each.user_id: each for each in before.values()}
@@ -104,7 +103,7 @@ def plan(
                 difference = user.person.find_differences(there.person, there.overrides)
                 former_id = moved[user.id].id if user.id in moved else ""
                 welcome = user.welcome and becomes_reachable(there.person, difference)
-                if ends_overrides and "enabled" in there.overrides and there.person.enabled and user.person.enabled:
+                if "enabled" in there.overrides and there.person.enabled and user.person.enabled:
                     difference = replace(difference, enabled=True)
                 if former or former_id or there.left_ms or difference != NOTHING:
                     change = Change(Action.CHANGE, user.id, user.user_id, difference, welcome, former)

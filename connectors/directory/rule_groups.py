@@ -18,7 +18,6 @@ from typing import Final, NamedTuple
 
 from msgspec.structs import replace
 
-from cluster.state.core import features
 from cluster.state.rules.records import GROUP_CHARACTERS_MAX, MISSES_UNTIL_GONE
 from cluster.state.users.fields import FOREIGN, POSSIBLY
 from connectors.directory import group_entries
@@ -31,7 +30,6 @@ from connectors.directory.reading import GroupMembers, Reader, reader_of
 from connectors.directory.users import NAME_BYTES_MAX, Trouble
 from connectors.errors import DirectoryRefused, DirectoryUnavailable
 from watchword.client import Client
-from watchword.errors import FailedPrecondition
 from watchword.names import is_visible, normalised_name
 from watchword.v1.groups_pb2 import BoundGroup
 from watchword.v1.people_pb2 import HeldLease
@@ -80,16 +78,6 @@ class Followed(NamedTuple):
     mark: str
 
 
-async def wanted_groups(client: Client, lease: str) -> GetWantedGroupsResponse | None:
-    """The groups in use. None if the cluster is too old to have rules."""
-    try:
-        return await client.get_wanted_groups(lease)
-    except FailedPrecondition as error:
-        if error.reason != "CLUSTER_VERSION":
-            raise
-        return None
-
-
 async def follow_groups(
     client: Client,
     configuration: Configuration,
@@ -107,9 +95,7 @@ async def follow_groups(
     Members are compared with the users by ID if their groups have changed, or their names were `reassigned`. In a
     `full` run, that is then done for all members.
     """
-    wanted = await wanted_groups(client, lease.name)
-    if wanted is None:
-        return Followed([], "")
+    wanted = await client.get_wanted_groups(lease.name)
     before = {each.name: each for each in wanted.reported}
     was_bound = {each.name: each for each in wanted.bound}
     last_digest, _, position = since.partition("/")
@@ -128,9 +114,7 @@ async def follow_groups(
         found[name] = "it was deleted, or the account may no longer read it"
     # Members are stored only under a binding, or a namesake could get them after a crash. But the last members of a
     # group that was gone must be replaced before it counts again.
-    changed = [
-        each for name, each in bound.items() if wanted.binds and each != was_bound.get(name, BoundGroup(name=name))
-    ]
+    changed = [each for name, each in bound.items() if each != was_bound.get(name, BoundGroup(name=name))]
     await client.bind_groups(lease, [each for each in changed if each.name not in was_bound])
     if found or before:
         gone = {each.name for each in missing if each.id and each.misses >= MISSES_UNTIL_GONE}
@@ -140,7 +124,7 @@ async def follow_groups(
     await client.bind_groups(lease, [each for each in changed if each.name in was_bound])
     await client.report_groups(lease.name, lease.epoch, report := _report(found, before))
     mark = "" if missing else await _mark_of(client, lease, read, report)
-    return Followed([each for each in missing if wanted.binds and each.misses < MISSES_UNTIL_GONE], mark)
+    return Followed([each for each in missing if each.misses < MISSES_UNTIL_GONE], mark)
 
 
 async def _mark_of(client: Client, lease: HeldLease, read: _Read, report: Iterable[RuleGroup]) -> str:
@@ -201,8 +185,6 @@ async def _store_members(
         desired = await asyncio.to_thread(memberships_of, found, stored, attribute, users)
     for name, groups in possible.items():
         desired[name] = _drop_redundant_memberships({*desired.get(name, ()), *(POSSIBLY + each for each in groups)})
-    if desired != stored and (await client.get_status()).command_version < features.POSSIBLE_MEMBERSHIPS:
-        desired = {name: own.intersection(found) for name, own in desired.items()}
     changed = {name: desired.get(name, ()) for name in {*stored, *desired} if stored.get(name) != desired.get(name)}
     await client.put_memberships(lease.name, lease.epoch, changed)
 
@@ -297,8 +279,7 @@ async def _read(configuration: Configuration, wanted: GetWantedGroupsResponse, s
             )
             while stopped:  # a server that has really failed does so again with the next connection
                 servers.record_answer(stopped.pop())
-    if wanted.binds:
-        _pass_on_foreign(result)
+    _pass_on_foreign(result)
     return result
 
 

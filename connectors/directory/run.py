@@ -10,8 +10,6 @@ from functools import partial
 
 import msgspec
 
-from cluster.state.core import features
-from cluster.state.users.fields import FIELDS, PERSONAL_NAMES
 from connectors.directory.approval import Losses, Waiting, departures_allowed, required_approval
 from connectors.directory.attributes import find_hidden_attribute, missing_attributes
 from connectors.directory.cluster import all_known, apply, list_known_users_among
@@ -47,8 +45,7 @@ from connectors.directory.users import Problem, Trouble
 from connectors.errors import DirectoryRefused
 from connectors.lease import run_under_lease
 from watchword.client import Client
-from watchword.errors import FailedPrecondition, WatchwordError
-from watchword.identity_calls import CLUSTER_VERSION
+from watchword.errors import WatchwordError
 from watchword.v1.people_pb2 import HeldLease, LockoutPolicy
 
 DAY_MS = 86_400_000
@@ -122,20 +119,16 @@ async def compare(
         return Comparison((), (), 0, 0, full=False, mark=mark, known=memory.known)
     if examined is None:
         check_ids(found)
-    version = (await client.get_status()).command_version
-    later = {name: () for name in PERSONAL_NAMES if version < FIELDS[name].since}  # during an upgrade
-    attributes = msgspec.structs.replace(options.attributes, **later)
     planner = partial(
         plan,
         now_ms=now_ms(),
         remove_after_ms=options.remove_after_days * DAY_MS,
         examined=examined,
         by_names=by_names,
-        ends_overrides=version >= features.ENDED_OVERRIDES,
     )
     # These steps run in a thread, so that the lease can be renewed meanwhile.
     comparing = await asyncio.to_thread(
-        Comparing, found, reader.possible, attributes, examined, planner, options.directory.bind_name
+        Comparing, found, reader.possible, options.attributes, examined, planner, options.directory.bind_name
     )
     # Removals that wait for an approval are of users whose entries have not changed.
     asks_all = examined is None or memory.waiting is not None or not memory.known
@@ -143,7 +136,7 @@ async def compare(
     async for page in ask(client, options.lease):
         await asyncio.to_thread(comparing.add, page)
     changes = await asyncio.to_thread(comparing.finish)
-    if version >= features.LEAVERS_BY_ID and any(each.action is Action.ADD or each.former_user_id for each in changes):
+    if any(each.action is Action.ADD or each.former_user_id for each in changes):
         changes = with_successions(changes, await client.list_unmatched_leavers(), by_names=by_names)
     if examined is None and not comparing.people and not comparing.undecided and comparing.present:
         raise DirectoryRefused(
@@ -311,13 +304,8 @@ class Run:
         return refused + await apply(self._client, self._lease, added, partial(progress, len(first)))
 
     async def _report_policy(self, compared: Comparison) -> None:
-        if not compared.full:
-            return
-        try:
+        if compared.full:
             await self._client.report_lockout_policy(self._lease, compared.policy)
-        except FailedPrecondition as error:
-            if error.reason != CLUSTER_VERSION:
-                raise
 
     def _update_memory(self, memory: Memory, compared: Comparison) -> Memory:
         actions = Counter(each.action for each in compared.changes)

@@ -19,10 +19,16 @@ ERROR_MAX = 500
 SERVERS_MAX = 4
 BACKOFF_S_MAX = 3600
 CLOCKS_MS = 60_000  # allowed difference between the clocks of the connectors' machines
-_HIDDEN = frozenset(
-    {Trouble.HIDDEN_STATE, Trouble.HIDDEN_MEMBERS, Trouble.MISSING_GROUP, Trouble.UNWATCHED, Trouble.WELL_KNOWN}
-)
-_URGENT = _HIDDEN | {Trouble.REFUSED, Trouble.STAYS, Trouble.NEW_ID}
+_URGENT = {
+    Trouble.HIDDEN_STATE,
+    Trouble.HIDDEN_MEMBERS,
+    Trouble.MISSING_GROUP,
+    Trouble.UNWATCHED,
+    Trouble.WELL_KNOWN,
+    Trouble.REFUSED,
+    Trouble.STAYS,
+    Trouble.NEW_ID,
+}
 
 
 class StoredProblem(Struct, frozen=True):
@@ -55,7 +61,7 @@ class Memory(Struct, frozen=True, omit_defaults=True):
     told: tuple[StoredProblem, ...] = field(default=())
     failed_servers: tuple[tuple[str, str], ...] = ()  # each with its problem
     troubles: tuple[str, ...] = ()  # the kinds of all problems, for `watchword status`
-    hidden: tuple[StoredProblem, ...] = ()  # a part of `told`, and only while it is packed
+    hidden: tuple[StoredProblem, ...] = ()  # Stored by 0.10.0: a part of `told`
     requested_ms: int = 0  # the operator's last request for which a run was begun, by the cluster's clock
     pause_s: int | None = None  # the next run follows within this time; nodes report a problem if it doesn't
     own_user: str = ""  # the user whose entry is the account in `bind_name`, for `watchword status`
@@ -96,10 +102,7 @@ _decoder = msgspec.msgpack.Decoder(Memory)
 
 
 def pack_memory(memory: Memory) -> bytes:
-    """Encode the state. `directory status` of release 0.3.0 fails on an unknown trouble, so those are stored apart."""
-    hidden = tuple(each for each in memory.told if each.trouble in {trouble.value for trouble in _HIDDEN})
-    told = tuple(each for each in memory.told if each not in hidden)
-    return msgspec.msgpack.encode(replace(memory, told=told, hidden=hidden))
+    return msgspec.msgpack.encode(memory)
 
 
 def unpack_memory(data: bytes) -> Memory:

@@ -19,8 +19,6 @@ from connectors.directory.users import Entry, Problem, Trouble
 from connectors.errors import DirectoryRefused, DirectoryUnavailable
 from connectors.ldap_entries import domain_of
 from watchword.client import Client
-from watchword.errors import FailedPrecondition
-from watchword.identity_calls import CLUSTER_VERSION
 from watchword.names import normalised_name
 from watchword.v1 import identities_pb2 as identities
 from watchword.v1.people_pb2 import HeldLease
@@ -38,10 +36,6 @@ async def watch_accounts(
         return await _watch(client, configuration, lease, by_names=by_names)
     except (DirectoryRefused, DirectoryUnavailable) as error:
         return [Problem("unmatched users", Trouble.UNWATCHED, error.message)]
-    except FailedPrecondition as error:
-        if error.reason != CLUSTER_VERSION:
-            raise
-        return []
 
 
 async def _watch(client: Client, configuration: Configuration, lease: HeldLease, *, by_names: bool) -> list[Problem]:

@@ -1,34 +1,27 @@
 """Guesses about a file, which take effect only after the operator has accepted them.
 
 A reader passes its guesses to `select_accepted`, which raises Unconfirmed until each has an answer. `settle` gets the
-answers from the setting `import_guesses` or from a terminal, and runs the reader again.
+answers from a terminal, and runs the reader again.
 """
 
 import asyncio
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 from types import MappingProxyType
-from typing import Final, Protocol, TypeVar
+from typing import Final, TypeVar
 
-from connectors.imports.pace import with_retries
-from watchword.errors import FailedPrecondition, NotAllowed
-from watchword.v1.settings_pb2 import Settings
+from watchword.errors import FailedPrecondition
 
 T = TypeVar("T")
 
 
 @dataclass(frozen=True, slots=True)
 class Proposal:
-    """A guess. `option` and `value` are the command-line option that makes it explicit; both are empty if none does.
-
-    `by_setting`: whether `import_guesses` may accept it. That setting keeps the behavior of release 0.2.0, except that
-    it never lets an unknown heading decide who may sign in, or a file's name decide how a token computes codes.
-    """
+    """A guess. `option` and `value` are the command-line option that makes it explicit; both are empty if none does."""
 
     reason: str
     option: str = ""
     value: str = ""
-    by_setting: bool = True
 
     @property
     def question(self) -> str:
@@ -70,11 +63,7 @@ def select_accepted(proposals: Sequence[Proposal], answers: Answers) -> list[Pro
     return [each for each in proposals if answers[each]]
 
 
-class HasSettings(Protocol):
-    async def get_settings(self) -> Settings: ...
-
-
-async def settle(read: Callable[[Answers], T], cluster: HasSettings, ask: Callable[[str], bool] | None = None) -> T:
+async def settle(read: Callable[[Answers], T], ask: Callable[[str], bool] | None = None) -> T:
     """Run `read` until all its proposals have answers. Raises Unconfirmed if one needs `ask`, and there is none."""
     answers: dict[Proposal, bool] = {}
     while True:
@@ -82,19 +71,7 @@ async def settle(read: Callable[[Answers], T], cluster: HasSettings, ask: Callab
             # Reading can take long (a key derivation, a large workbook), and a lease must be renewed meanwhile.
             return await asyncio.to_thread(read, answers)
         except Unconfirmed as error:
+            if ask is None:
+                raise
             proposals = error.proposals
-        if await _accepts_guesses(cluster):
-            answers |= {each: True for each in proposals if each.by_setting}
-        unanswered = [each for each in proposals if each not in answers]
-        if unanswered and ask is None:
-            raise Unconfirmed(unanswered)
-        answers |= {each: ask(each.question) for each in unanswered if ask}
-
-
-async def _accepts_guesses(cluster: HasSettings) -> bool:
-    """A node of release 0.2.0 has no such setting, and does not show its settings to a connector."""
-    try:
-        settings = await with_retries(cluster.get_settings)
-    except NotAllowed:
-        return True  # if the caller may not import either, the next call is refused
-    return settings.import_guesses or not settings.HasField("import_guesses")
+        answers |= {each: ask(each.question) for each in proposals}

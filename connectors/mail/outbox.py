@@ -307,7 +307,7 @@ def _text_of(templates: Templates, mail: Mail, values: Mapping[str, Any]) -> Tex
 
 
 def link_of(url: str, mail: Mail) -> str:
-    """Build the link to the portal, or return "" if there is none. An older node provides no secret.
+    """Build the link to the portal, or return "" if there is none.
 
     The first email to a user with a phone has a link if that phone can't be called or texted.
     """

@@ -30,11 +30,12 @@ class Behavior:
     ringing_tone: bool = False  # send a ringback tone as early media
     in_band: bool = False
     hangs_up_s: float | None = None  # the delay after answering, or after playing the sound
+    listens: bool = False  # wait for the instruction, and press the digit that it names before the `keys`
     by_hand: bool = False  # a person answers it, if there is a `Handset`
 
 
 BEHAVIORS: Final = {
-    "001": Behavior("answers, presses #", keys="#"),
+    "001": Behavior("answers, approves", keys="#", listens=True),
     "002": Behavior("answers, hangs up", hangs_up_s=1.0),
     "003": Behavior("answers, says nothing"),
     "004": Behavior("voicemail: greeting, beep, hangs up after some seconds", sound="voicemail", hangs_up_s=4.0),

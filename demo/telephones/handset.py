@@ -17,6 +17,8 @@ class Handset:
         self.state: Literal["", "ringing", "answered"] = ""
         self.caller = ""
         self.typed = ""
+        # The digit that the call asks for: None until it has said so, and empty if it asks for none.
+        self.digit: str | None = None
         self.text = ""  # the last text message, until the next call
         self._actions = Actions()
 
@@ -26,6 +28,7 @@ class Handset:
         self.state = "ringing"
         self.caller = caller
         self.typed = ""
+        self.digit = None
         self.text = ""
         actions = self._actions = Actions()
         try:

@@ -7,6 +7,8 @@ import struct
 from collections.abc import Callable, Iterable, Sequence
 from typing import Final, cast
 
+from demo.telephones.hearing import Ear
+
 RATE_HZ: Final = 8_000
 PACKET_SAMPLES: Final = 160  # 20 ms
 PACKET_S: Final = PACKET_SAMPLES / RATE_HZ
@@ -66,6 +68,7 @@ class Sound(asyncio.DatagramProtocol):
         self._events = events
         self._on_answer = on_answer
         self.keys = ""
+        self.ear = Ear()
         self._key_time = -1
         self._pressed_s: float | None = None
         self._silent_packets = 0
@@ -88,6 +91,8 @@ class Sound(asyncio.DatagramProtocol):
                 self.keys += KEYS[data[HEAD_BYTES]]
         elif self._pressed_s is not None:
             self._listen(data[HEAD_BYTES:])
+        else:
+            self.ear.hear(data[HEAD_BYTES:])
 
     def _listen(self, samples: bytes) -> None:
         """Detect the caller's response to a key press, which is the first audio after a pause, and report its delay."""

@@ -5,6 +5,7 @@ import secrets
 from collections.abc import AsyncIterator, Callable
 from contextlib import asynccontextmanager, suppress
 from dataclasses import dataclass, field
+from itertools import chain
 from typing import Final, cast
 
 from demo.telephones.behavior import Behavior, behavior_of
@@ -23,6 +24,7 @@ from demo.telephones.sound import (
 
 RINGS_S: Final = 0.5
 LISTENS_S: Final = 1.0  # the delay between answering and pressing a key
+HEARS_S: Final = 8.0  # for an instruction; a phone understands only the built-in ones
 RESEND_S: Final = 0.5
 RESENDS: Final = 7
 _COPIED: Final = ("via", "from", "to", "call-id", "cseq", "record-route")
@@ -94,7 +96,7 @@ class Call:
 class Telephones(asyncio.DatagramProtocol):
     """A SIP server that calls `on_call` with the caller ID, number and behavior for each call.
 
-    `on_key` is called with a phone's number just before that phone presses a key.
+    `on_hash` is called with a phone's number just before that phone presses #.
     """
 
     def __init__(
@@ -102,12 +104,12 @@ class Telephones(asyncio.DatagramProtocol):
         host: str,
         on_call: Callable[[str, str, Behavior], None] = lambda *_: None,
         behaviour: Callable[[str], Behavior] = behavior_of,
-        on_key: Callable[[str], None] = lambda _: None,
+        on_hash: Callable[[str], None] = lambda _: None,
     ) -> None:
         self._host = host
         self._on_call = on_call
         self._behavior = behaviour
-        self._on_key = on_key
+        self._on_hash = on_hash
         self._calls: dict[str, Call] = {}
         self.handset = Handset()
         self.answers_s: list[float] = []  # the delay between each # and the caller's response
@@ -121,10 +123,12 @@ class Telephones(asyncio.DatagramProtocol):
         port: int = 0,
         on_call: Callable[[str, str, Behavior], None] = lambda *_: None,
         behaviour: Callable[[str], Behavior] = behavior_of,
-        on_key: Callable[[str], None] = lambda _: None,
+        on_hash: Callable[[str], None] = lambda _: None,
     ) -> AsyncIterator["Telephones"]:
         loop = asyncio.get_running_loop()
-        _, telephones = await loop.create_datagram_endpoint(lambda: cls(host, on_call, behaviour, on_key), (host, port))
+        _, telephones = await loop.create_datagram_endpoint(
+            lambda: cls(host, on_call, behaviour, on_hash), (host, port)
+        )
         try:
             yield telephones
         finally:
@@ -223,8 +227,10 @@ class Telephones(asyncio.DatagramProtocol):
             await _wait_for_keys(sound, behaviour.extension)
         if behaviour.keys:
             await asyncio.sleep(LISTENS_S)
-        for key in behaviour.keys:
-            self._on_key(call.invitation.number)
+        digit = await _wait_for_digit(sound) if behaviour.listens else ""
+        for key in chain(digit, behaviour.keys):
+            if key == "#":
+                self._on_hash(call.invitation.number)
             await (sound.play(key_tones(key) + silence(0.1), to) if behaviour.in_band else sound.press(key, to))
             await asyncio.sleep(LISTENS_S if key == "#" else RINGS_S / 5)
         if behaviour.hangs_up_s is not None:
@@ -241,6 +247,7 @@ class Telephones(asyncio.DatagramProtocol):
             sound = await self._open_sound(call, 200, events)
             await self._resend_until_acknowledged(call)
             await asyncio.sleep(LISTENS_S)
+            self.handset.digit = await _wait_for_digit(sound)
             while key is not None:
                 if key:
                     await sound.press(key, to)
@@ -310,6 +317,15 @@ class Telephones(asyncio.DatagramProtocol):
 async def _wait_for_keys(sound: Sound, keys: str) -> None:
     while sound.keys != keys:  # noqa: ASYNC110 - packets arrive 50 times per second anyway
         await asyncio.sleep(PACKET_S)
+
+
+async def _wait_for_digit(sound: Sound) -> str:
+    """The digit that the call asks for; empty if it asks for none."""
+    with suppress(TimeoutError):
+        async with asyncio.timeout(HEARS_S):
+            while sound.ear.digit is None:  # noqa: ASYNC110 - as above
+                await asyncio.sleep(PACKET_S)
+    return sound.ear.digit or ""
 
 
 def _message(lines: list[str], body: str) -> bytes:

@@ -8,7 +8,6 @@ from starlette.requests import Request
 from starlette.responses import JSONResponse, Response
 from starlette.routing import Route
 
-from cluster.state.core import features
 from frontends.addresses import parse_network
 from frontends.api import messages
 from frontends.api.options import ApiOptions
@@ -43,7 +42,6 @@ class Api:
         self._client = site.sign_ins.cluster
         self._log = site.log
         self._document = DOCUMENT.read_bytes()
-        self._has_keys = False  # whether all nodes are known to check keys
         self._wrong_keys = RateLimit(1, WRONG_KEYS_MAX)
         # Keys' digests, with addresses from which they have worked. The cluster still checks the key with each call.
         self._accepted: set[tuple[bytes, str]] = set()
@@ -106,17 +104,9 @@ class Api:
                 reason="API_KEY_MISSING",
                 advice="send the header `Authorization: Bearer KEY`, with a key from `watchword api-key add`",
             )
-        await self._check_version()
         get_user = messages.METHODS[f"{messages.PREFIX}Administration/GetUser"]
         try:
             await self._client.call_with_key(get_user, GetUserRequest(), key, address)
         except (errors.InvalidArgument, errors.NotAllowed) as error:
             if isinstance(error, errors.NotAllowed) and error.reason != "NOT_ALLOWED":  # more than a missing role
                 raise
-
-    async def _check_version(self) -> None:
-        """A node of release 0.2.0 would ignore the key, and give the script the roles of this server's certificate."""
-        self._has_keys = self._has_keys or (await self._client.get_status()).command_version >= features.API_KEYS
-        if not self._has_keys:
-            advice = "upgrade all nodes, then try again"
-            raise errors.FailedPrecondition("a node is too old for API keys", reason="CLUSTER_VERSION", advice=advice)

@@ -3,7 +3,6 @@
 import asyncio
 from typing import Any
 
-from cluster.state.core import features
 from frontends.console import charts
 from frontends.console.pages import Staff, address
 from frontends.console.sign_ins import SIGN_INS
@@ -27,7 +26,7 @@ async def activity_of(staff: Staff, name: str, display_name: str, days: int) -> 
     return {
         "last": next(iter(found.sign_ins), None),
         "searched_since_ms": max([coverage.searched_since_ms, *gaps_ms]),
-        "bars": bars if status.command_version >= features.APPLICATION_FIGURES else [],
+        "bars": bars,
         "scale": charts.scale_of(bars),
         "days": days,
         "periods": charts.PERIODS,

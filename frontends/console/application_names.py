@@ -6,17 +6,11 @@ from collections import Counter
 from collections.abc import Iterable, Mapping
 
 from frontends.console.pages import Staff
-from watchword import errors
 
 
 async def names_of(staff: Staff) -> dict[str, str]:
-    """The display name of each application of the site, by its ID. With older nodes, pages show the IDs."""
-    try:
-        return await staff.client.list_applications()
-    except errors.FailedPrecondition as error:
-        if error.reason != "CLUSTER_VERSION":
-            raise
-        return {}
+    """The display name of each application of the site, by its ID."""
+    return await staff.client.list_applications()
 
 
 async def labels_of(staff: Staff, listed: Iterable[str] = ()) -> dict[str, str]:

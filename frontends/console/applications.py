@@ -31,7 +31,7 @@ from cluster.state.site.records import (
     Details,
     options_of,
 )
-from frontends.console import reviews, rule_texts
+from frontends.console import reviews
 from frontends.console.application_activity import activity_of
 from frontends.console.application_names import id_for, labels_of, names_of
 from frontends.console.group_checks import unusable
@@ -241,7 +241,6 @@ class ApplicationPages:
         certificates = await staff.client.get_saml_certificates(name) if options["kind"] == "saml" else ()
         details = connection_details(name, tables, machines, secret or None, certificates)
         details["application_id"] = options.get("application_id")
-        rules = await asyncio.to_thread(rule_texts.rules_in, (await staff.client.get_rules()).file)
         is_starting = details.get("servers") == [] and any(
             options["kind"] in each.services for each in machines.machines
         )
@@ -262,7 +261,6 @@ class ApplicationPages:
             options=options,
             permitted=list(site.permitted_groups[name].names) if name in site.permitted_groups else [],
             unusable_group=await unusable(staff, (*options.get("permitted_groups", ()), *options.get("groups", ()))),
-            pair=[rules[each] for each in rule_texts.pair_for(rules, name)],
             fixed_peers=KINDS_WITH_FIXED_PEERS,
             is_removable=options["kind"] not in KINDS_WITHOUT_REMOVAL,
             password=options.get("password", "passcode"),
@@ -460,7 +458,6 @@ def parse_application_form(form: Mapping[str, str], tables: Tables) -> Entered:
     listed = saml.acs_urls if saml else listed
     application = Application(kind, listed, checks_passwords)
     revision = number_in(form, "revision")
-    # Older nodes take only applications without details.
     is_simple = kind in KINDS_WITH_SECRET and not is_web and details == Details()
     has_details = not is_simple or (stored and editable.details_of(stored))
     return Entered(

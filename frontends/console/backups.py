@@ -20,7 +20,7 @@ from frontends.console import timeline
 from frontends.console.change_labels import author
 from frontends.console.charts import PERIODS
 from frontends.console.clock import Clock
-from frontends.console.health import health_for, machines_for, shown_problems
+from frontends.console.health import health_for, shown_problems
 from frontends.console.pages import Console, Staff, number_in, requires_session
 from frontends.console.trail_search import LAST_MS, gap_text
 from frontends.web.forms import form_of
@@ -56,7 +56,7 @@ class BackupPages:
 
     @requires_session
     async def console_backups(self, request: Request, staff: Staff) -> Response:
-        site = await machines_for(staff)
+        site = await staff.client.list_machines()
         clock = staff.clock
         health, trail = await asyncio.gather(health_for(staff, site), _drill_events(staff))
         recovery = health.recovery

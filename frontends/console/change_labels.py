@@ -153,6 +153,7 @@ KINDS: Final = {
         "member_kept": said("Node removal failed"),
         "leadership_transferred": said("Leader changed"),
         "cluster_version_raised": said("Upgrade completed"),
+        "cluster_migrated": said("Changed by an upgrade"),
         "clock_accepted": said("Clock accepted"),
         "keys_rotated": said("Data keys rotated"),
         "kek_exchanged": said("Key encryption key replaced"),

@@ -32,12 +32,12 @@ MORE: Final = said("Type to find more.")
 NONE: Final = said("No matches. The name is used as you type it.")
 NO_GROUP: Final = said("No groups found.")
 
-OF_EXISTING: Final = ("groups", "sourced-groups")  # their forms refuse other names
+OF_EXISTING: Final = ("groups", "groups")  # their forms refuse other names
 
 Choices = list[tuple[str, str]]  # each value with its description
 
 
-async def _groups(staff: Staff, text: str, *, source: str = "", with_source: bool = False) -> Choices:
+async def _groups(staff: Staff, text: str, *, source: str = "") -> Choices:
     """Groups with exactly this name come first, or thousands that contain it could hide them."""
     typed_source, colon, name = text.partition(":")
     if colon and not source and (typed_source == LOCAL or typed_source.partition("-")[0] == "directory"):
@@ -48,11 +48,10 @@ async def _groups(staff: Staff, text: str, *, source: str = "", with_source: boo
     request = partial(ListGroupsRequest, source=within, page_size=SHOWN + 1, with_unused=True)
     found = await staff.client.list_groups(request(text=text))
     exact = (await staff.client.list_groups(request(name=text))).groups if text and found.next_page_token else []
-    is_bare = bool(source) or not (with_source or found.rules_have_sources)
     unusable = () if source else (GROUP_STATE_MISSING, GROUP_STATE_GONE, GROUP_STATE_AMBIGUOUS)
     ordered = sorted((*exact, *found.groups), key=lambda each: each.name.casefold() != text.casefold())
     choices = {
-        each.name if is_bare else spelling_of(each): _describe_group(each)
+        each.name if source else spelling_of(each): _describe_group(each)
         for each in ordered
         if each.state not in unusable
     }
@@ -81,7 +80,6 @@ async def _applications(staff: Staff, text: str) -> Choices:
 KINDS: Final[Mapping[str, Callable[[Staff, str], Awaitable[Choices]]]] = {
     "groups": _groups,
     "local-groups": partial(_groups, source=LOCAL),
-    "sourced-groups": partial(_groups, with_source=True),
     "users": _users,
     "applications": _applications,
 }

@@ -116,7 +116,7 @@ class GroupPages:
             staff,
             summary=group,
             shown_state=STATES.get(group.state),
-            spelling=spelling_of(group) if named.rules_have_sources else group.name,
+            spelling=spelling_of(group),
             rules=[(number, each) for number, each in enumerate(rules, 1) if each["name"] in group.rules],
             words=WORDS,
             labels=await labels_of(staff),

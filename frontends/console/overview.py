@@ -8,7 +8,7 @@ from starlette.routing import Route
 
 from frontends.console import charts, checklist
 from frontends.console.application_names import names_of
-from frontends.console.health import health_for, machines_for, shown_problems
+from frontends.console.health import health_for, shown_problems
 from frontends.console.pages import START, Console, Staff, address, number_in, requires_session
 from frontends.console.sign_ins import SIGN_INS
 from frontends.console.words import STATES
@@ -43,7 +43,7 @@ class Overview:
         names = await names_of(staff)
         bars = charts.bars_of(found, edges, staff.clock)
         since_ms = max(edges[0], charts.counted_since_ms(found))
-        health = await health_for(staff, await machines_for(staff))
+        health = await health_for(staff, await staff.client.list_machines())
         return self.console.page(
             "overview",
             staff,

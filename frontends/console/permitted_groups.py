@@ -1,9 +1,5 @@
-"""The pages that change an application's permitted groups. Each change is reviewed before it is saved.
+"""The pages that change an application's permitted groups. Each change is reviewed before it is saved."""
 
-Earlier releases limited an application with a pair of rules. These pages can replace such a pair.
-"""
-
-import asyncio
 from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Final
@@ -13,7 +9,7 @@ from starlette.requests import Request
 from starlette.responses import Response
 from starlette.routing import Route
 
-from frontends.console import reviews, rule_texts
+from frontends.console import reviews
 from frontends.console.application_names import labels_of, names_of
 from frontends.console.applications import APPLICATION, APPLICATIONS, site_of
 from frontends.console.group_checks import unusable
@@ -23,7 +19,6 @@ from frontends.web.forms import form_of
 from frontends.web.languages import said
 from watchword import errors
 from watchword.rule_calls import ProposedChange
-from watchword.v1.rules_pb2 import GetRulesResponse
 
 GROUPS: Final = f"{APPLICATION}/groups"
 SEALED: Final = "console permitted groups"
@@ -36,18 +31,16 @@ ESCAPES: Final = said(
 
 
 class Change(msgspec.Struct, frozen=True, array_like=True):
-    """What a review has shown. `pair` are the indexes of the rules that the groups replace, if there are any."""
+    """What a review has shown."""
 
     name: str
     groups: tuple[str, ...]
     site_revision: int
     rules_revision: int
-    pair: tuple[int, ...] = ()
 
 
-async def _build_proposed_change(present: GetRulesResponse, change: Change) -> ProposedChange:
-    rules = await asyncio.to_thread(rule_texts.remove_rules, present.file, change.pair) if change.pair else None
-    return ProposedChange(rules, permitted_groups={change.name: change.groups})
+def _build_proposed_change(change: Change) -> ProposedChange:
+    return ProposedChange(permitted_groups={change.name: change.groups})
 
 
 @dataclass(frozen=True, slots=True)
@@ -68,13 +61,11 @@ class PermittedGroupPages:
         (_, tables) = await site_of(staff)
         if (options := tables.get("applications", {}).get(name)) is None:
             return self._redirect_for_missing_application(staff)
-        rules = await asyncio.to_thread(rule_texts.rules_in, (await staff.client.get_rules()).file)
-        pair = rule_texts.pair_for(rules, name)
-        groups = options.get("permitted_groups") or (rules[pair[0]]["groups"] if pair else ())
-        return await self._form(staff, name, groups, [rules[each]["name"] for each in pair], is_limited=bool(groups))
+        groups = options.get("permitted_groups", ())
+        return await self._form(staff, name, groups, is_limited=bool(groups))
 
     async def _form(
-        self, staff: Staff, name: str, groups: Sequence[str], pair: Sequence[str], *, is_limited: bool, wrong: str = ""
+        self, staff: Staff, name: str, groups: Sequence[str], *, is_limited: bool, wrong: str = ""
     ) -> Response:
         return self.console.page(
             "permitted-form",
@@ -82,7 +73,6 @@ class PermittedGroupPages:
             name=name,
             display_name=(await names_of(staff)).get(name, name),
             groups=groups,
-            pair=pair,
             is_limited=is_limited,
             objections={"groups": wrong} if wrong else {},
         )
@@ -95,15 +85,12 @@ class PermittedGroupPages:
         found = await staff.client.get_rules()
         if (options := tables.get("applications", {}).get(name)) is None:
             return self._redirect_for_missing_application(staff)
-        rules = await asyncio.to_thread(rule_texts.rules_in, found.file)
-        pair = rule_texts.pair_for(rules, name)
         is_limited = form.get("who") != "everyone"
         typed = tuple(dict.fromkeys(filter(None, map(str.strip, form.get("groups", "").splitlines()))))
-        change = Change(name, typed * is_limited, site.revision, found.revision, pair)
-        pair_names = [rules[each]["name"] for each in pair]
+        change = Change(name, typed * is_limited, site.revision, found.revision)
 
         async def show_refusal(wrong: str) -> Response:
-            return await self._form(staff, name, typed, pair_names, is_limited=is_limited, wrong=wrong)
+            return await self._form(staff, name, typed, is_limited=is_limited, wrong=wrong)
 
         if is_limited and not typed:
             return await show_refusal(NO_GROUP)
@@ -112,7 +99,7 @@ class PermittedGroupPages:
         if wrong := await unusable(staff, change.groups):
             return await show_refusal(wrong)
         try:
-            checked = await reviews.dry_run_change(staff, await _build_proposed_change(found, change))
+            checked = await reviews.dry_run_change(staff, _build_proposed_change(change))
         except errors.InvalidArgument:
             return await show_refusal(WRONG_GROUPS)
         return self.console.page(
@@ -122,14 +109,13 @@ class PermittedGroupPages:
             display_name=(await names_of(staff)).get(name, name),
             before=options.get("permitted_groups", ()),
             after=change.groups,
-            pair=pair_names,
             review=reviews.review_of(checked, await labels_of(staff), staff.clock),
             sealed=self.console.site.forms.seal(SEALED, change, VALID_S),
         )
 
     @requires_session
     async def console_permitted_saved(self, request: Request, staff: Staff) -> Response:
-        """Save exactly what the review has shown. A pair of rules stays until the groups are in effect."""
+        """Save exactly what the review has shown."""
         change = self.console.site.forms.open(SEALED, (await form_of(request)).get("change", ""), Change)
         if change is None:
             return self.console.go(APPLICATIONS, staff.visit.but(next="", notice="changed_meanwhile"))
@@ -138,9 +124,6 @@ class PermittedGroupPages:
         if (found.revision, (await staff.client.get_site()).revision) != (change.rules_revision, change.site_revision):
             return self.console.go(page, staff.visit.but(next="", notice="changed_meanwhile"))
         saved = await staff.client.permit_groups(change.name, change.groups, change.site_revision)
-        if change.pair and not saved.waits:
-            file = await asyncio.to_thread(rule_texts.remove_rules, found.file, change.pair)
-            await staff.client.replace_rules(file, found.revision)
         return self.console.go(
             page, staff.visit.but(next="", notice="permitted_wait" if saved.waits else "permitted_saved")
         )
@@ -151,7 +134,7 @@ class PermittedGroupPages:
         found = await staff.client.get_rules()
         if change is None or found.revision != change.rules_revision:
             return self.console.go(APPLICATIONS, staff.visit.but(next="", notice="changed_meanwhile"))
-        return await reviews.download(staff, await _build_proposed_change(found, change))
+        return await reviews.download(staff, _build_proposed_change(change))
 
     def _redirect_for_missing_application(self, staff: Staff) -> Response:
         return self.console.go(APPLICATIONS, staff.visit.but(next="", notice="no_application"))

@@ -225,7 +225,8 @@ PROBLEMS: Final[Mapping[str, Plain]] = {
     "service_failed": Plain(said("The service %(subject)s has failed.")),
     "machine_silent": Plain(said("The agent of %(subject)s is offline."), said("Start that machine, or its agent.")),
     **dict.fromkeys(
-        ("node_stopped", "node_fenced", "node_waiting", "out_of_service"), Plain(said("%(subject)s is offline."))
+        ("node_stopped", "node_fenced", "node_waiting", "out_of_service", "version_too_old"),
+        Plain(said("%(subject)s is offline.")),
     ),
     "disk_full": Plain(
         said("The disk of %(subject)s is full."), said("Free up space there. The node then starts by itself.")

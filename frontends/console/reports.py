@@ -193,9 +193,8 @@ def _sections(
 
 
 def _gaps(kind: str, page: console.GetReportResponse, clock: Clock) -> list[str]:
-    """Describe the missing periods. A node before release 0.5.0 only says when the last one ends."""
-    last = [console.TrailGap(until_ms=page.complete_since_ms)] if page.complete_since_ms else []
-    found = [gap_text(each, clock) for each in page.coverage.gaps or last]
+    """Describe the missing periods."""
+    found = [gap_text(each, clock) for each in page.coverage.gaps]
     if kind == "exemptions" and page.coverage.searched_since_ms:
         found.append(
             translated(exemptions.NOT_COUNTED) % {"time": clock.text(clock.at(page.coverage.searched_since_ms))}

@@ -189,9 +189,6 @@ class Row(NamedTuple):
 
 
 class Review(NamedTuple):
-    """`is_compared` is false with a node of an earlier release."""
-
-    is_compared: bool
     rows: list[Row]
     omitted: int
     warnings: list[Sentence]
@@ -215,9 +212,8 @@ def review_of(checked: ReplaceRulesResponse, labels: Mapping[str, str], clock: C
     rows = sorted(
         alike.values(), key=lambda row: (not row.change.gain, (*_FIRST, row.change.kind).index(row.change.kind))
     )
-    is_compared = checked.HasField("review")
-    shown = (each for each in checked.warnings if each.kind != "no_usable_method" or not is_compared)
-    return Review(is_compared, rows, checked.review.omitted, sentences_of(shown, labels, clock), has_gains(checked))
+    shown = (each for each in checked.warnings if each.kind != "no_usable_method")
+    return Review(rows, checked.review.omitted, sentences_of(shown, labels, clock), has_gains(checked))
 
 
 async def dry_run_change(staff: Staff, change: ProposedChange) -> ReplaceRulesResponse:

@@ -117,24 +117,3 @@ def choices_of(rule: Rule) -> dict[str, str]:
         "remembering": remember if remember in {LATER, NEVER} else PERIOD,
         "unenrolled": rule.get("unenrolled") or (LATER if rule.get("continue") else "email-link"),
     }
-
-
-def pair_for(rules: Sequence[Rule], application: str) -> tuple[int, ...]:
-    """The indexes of two rules that do no more than limit the application to groups; empty if there is no such pair."""
-
-    def has_only(rule: Rule, option: str) -> bool:
-        options = {key for key, value in rule.items() if value and (key, value) != ("action", "require")}
-        named = [each.lower() for each in rule.get("applications", ())]
-        return options == {"name", "applications", option} and named == [application]
-
-    denials = (index for index, each in enumerate(rules) if has_only(each, "action") and each["action"] == "deny")
-    last = next(denials, 0)
-    admitting = [index for index, each in enumerate(rules[:last]) if has_only(each, "groups")]
-    return (admitting[0], last) if len(admitting) == 1 else ()
-
-
-def remove_rules(file: bytes, indexes: Sequence[int]) -> bytes:
-    """The file without these rules."""
-    for index in sorted(indexes, reverse=True):
-        file = apply_edit(file, Edit(0, index, 0))
-    return file

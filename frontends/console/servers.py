@@ -7,7 +7,7 @@ from starlette.requests import Request
 from starlette.responses import Response
 from starlette.routing import Route
 
-from frontends.console.health import health_for, machines_for, shown_problems
+from frontends.console.health import health_for, shown_problems
 from frontends.console.pages import Console, Staff, requires_session
 from frontends.site.running import services_of
 from frontends.web.languages import said
@@ -38,7 +38,7 @@ class ServerPages:
     @requires_session
     async def console_servers(self, _: Request, staff: Staff) -> Response:
         status = await staff.client.get_status()
-        site = await machines_for(staff)
+        site = await staff.client.list_machines()
         health = await health_for(staff, site)
         return self.console.page(
             "servers",

@@ -40,8 +40,9 @@ from frontends.console.user_forms import UserForms
 from frontends.console.user_import import IMPORT, ImportPages
 from frontends.console.user_list import UserListPages
 from frontends.console.user_page import UserPage
-from frontends.console.visit import VISIT_S, ConsoleVisit, CookieSealer
+from frontends.console.visit import VISIT_S, ConsoleVisit
 from frontends.sign_in.sessions import Passwords
+from frontends.web.forms import FormSealer
 from frontends.web.site import WebService, WebSite
 from frontends.web.visits import Visits
 
@@ -88,7 +89,8 @@ def console_service(options: ConsoleOptions, site: WebSite) -> WebService:
         else Passwords.from_options(options.ldap, site.directory, site.sign_ins, APPLICATION)
     )
     keys = [read_secret_bytes(each, site.directory, "console.cookie_keys") for each in options.cookie_keys]
-    forms = CookieSealer(keys, site) if keys else site.forms
+    # With keys of its own, staff stay signed in when the program gets another service.
+    forms = FormSealer(keys, site.now_s) if keys else site.forms
     visits = Visits(forms, Console.service, ConsoleVisit, VISIT_S, "/" if options.own_host_name else "/console")
     console = Console(site, visits, client, passwords)
     pages = (route for part in PARTS for route in part(console).routes())

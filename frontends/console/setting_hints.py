@@ -66,25 +66,14 @@ HINTS: Final = {
     "deleted_users_days": said("Their devices and PINs are kept this long. With 0, a deletion is final."),
     "keep_deleted_tokens": said("They are kept as long as deleted users. Removing a device in the console is final."),
     "former_names_days": said("Reports and the audit trail show these names. 0 keeps none."),
-    "self_code_alone": said("If it is on, one stolen code is enough to add a device."),
-    "acr_any_method": said("Turn it off, so that only passkeys are reported as phishing-resistant."),
-    "frontends_exempt": said("If it is off, only certificates with the role “exemptions” can do this."),
-    "frontends_open_sessions": said("If it is off, only certificates with the role “sessions” can do this."),
     "long_locks": said("From the 15th failed attempt on, the locks double. Turning this off ends them for all users."),
     "disconnects_max": said("This counts users who leave the permitted groups. With 0, only a directory is limited."),
     "failure_budget_hour": said("Above this number, the application refuses codes from new IP addresses."),
-    "import_guesses": said("This applies to the command line. The console always asks."),
     "preferred_location": said("If it is empty, the location with the majority of the nodes is preferred."),
-    "lenient_unknown_address": said("If it is on, users can avoid a rule by hiding their IP address."),
     "protected_groups": said("Use it for administrators, whose methods the helpdesk must not reset."),
-    "pages_without_console": said("Such a machine could take over staff sessions."),
     "passwords_by_name": said(
         "Leave it on only if one directory supplies the users and another checks their passwords."
     ),
-    "lenient_directory": said("The command “watchword tighten” shows the affected users, and turns this off."),
-    "follow_disabled_accounts": said("The command “watchword tighten” shows the affected users, and turns this on."),
-    "access_without_passkey": said("Turn this off once your operators have passkeys."),
-    "subject_by_name": said("This applies to the command line. The console always uses the permanent ID."),
     "follow_directory_lockout": said(
         "Each domain’s own threshold and observation window apply, if they are known. En"
         "tering a threshold turns this off."

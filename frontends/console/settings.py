@@ -10,7 +10,7 @@ from starlette.requests import Request
 from starlette.responses import Response
 from starlette.routing import Route
 
-from cluster.state.settings.declarations import DECLARATIONS, Group, Needs, Range, remedy_of
+from cluster.state.settings.declarations import DECLARATIONS, OFFERED, Group, Needs, Range, remedy_of
 from frontends.console.pages import Console, Staff, requires_session
 from frontends.console.setting_hints import HINTS
 from frontends.web.forms import form_of
@@ -74,7 +74,7 @@ class SettingsPages:
     async def console_settings(self, request: Request, staff: Staff) -> Response:
         found = await staff.client.get_settings()
         group = Group.__members__.get(request.query_params.get("group", "").upper(), Group.LOCKOUT)
-        lines = [line(found, name) for name, each in DECLARATIONS.items() if each.group is group]
+        lines = [line(found, name) for name, each in OFFERED.items() if each.group is group]
         return self.console.page("settings", staff, groups=list(Group), group=group, lines=lines)
 
     @requires_session
@@ -85,6 +85,7 @@ class SettingsPages:
         changes = [
             Changed(name, DECLARATIONS[name].label, before, after, WARNINGS.get((name, after), ""))
             for name in FIELDS
+            if name in OFFERED
             if (after := form.get(name, before := text_of(found, name)).strip()[:VALUE_MAX]) != before
         ]
         if not changes:
@@ -138,7 +139,7 @@ def text_of(found: Settings, name: str) -> str:
 
 
 def label_of(name: str) -> str:
-    return DECLARATIONS[name].label if name in DECLARATIONS else name
+    return OFFERED[name].label if name in OFFERED else name
 
 
 def recorded_text(name: str, recorded: str) -> str:

@@ -8,7 +8,7 @@ from starlette.responses import Response
 from starlette.routing import Route
 
 from frontends.console.pages import Console, Staff, number_in, requires_session
-from frontends.console.trail_search import INVALID, OLD_SERVER, Found, Search
+from frontends.console.trail_search import INVALID, Found, Search
 from frontends.console.words import REASONS
 from frontends.web.languages import said, translated
 from frontends.web.method_labels import PROOFS
@@ -74,11 +74,7 @@ async def _read(search: Search, filters: dict[str, Any]) -> Found[console.SignIn
             filters[name] = number_in(search.asked, name)
     decision = ANSWERS.get(search.asked.get("answer", ""), authentication.DECISION_UNSPECIFIED)
     found = await search.staff.client.list_sign_ins(console.ListSignInsRequest(decision=decision, **filters))
-    if found.HasField("coverage"):
-        return Found(found.sign_ins, found.next_page_token, found.coverage)
-    if search.asked.keys() & {"application", "address", "method"}:  # the older node has ignored them
-        return Found(problem=OLD_SERVER)
-    return Found(found.sign_ins, found.next_page_token, problem=OLD_SERVER)
+    return Found(found.sign_ins, found.next_page_token, found.coverage)
 
 
 def _is_accepted(row: console.SignInRow) -> bool:

@@ -10,7 +10,6 @@ from typing import Any, Final, Generic, NamedTuple, TypeVar
 from starlette.requests import Request
 from starlette.responses import Response
 
-from cluster.state.core import features
 from frontends.console.application_names import names_of
 from frontends.console.clock import Clock
 from frontends.console.pages import Staff, address, number_in
@@ -29,7 +28,6 @@ LAST_MS: Final = 32_503_680_000_000  # the year 3000
 # How many days ago each period begins and ends.
 PERIODS: Final = {said("Today"): (0, 0), said("Yesterday"): (1, 1), said("7 days"): (6, 0), said("30 days"): (29, 0)}
 INVALID: Final = said("This search isn’t valid. Check the dates and the names.")
-OLD_SERVER: Final = said("Searches and figures are limited until all nodes are upgraded.")
 MISSING_BETWEEN: Final = said("Entries between %(since)s and %(until)s may be missing.")
 MISSING_BEFORE: Final = said("Entries before %(until)s may be missing.")
 MISSING_AFTER: Final = said("The latest entries may be missing.")
@@ -170,9 +168,6 @@ class Search:
             if error.reason != "OUTSIDE_SCOPE":
                 raise
             return Found() if "user" in self._unknown() else Found(problem=OUTSIDE_SCOPE)
-        if not found.rows and addresses.network_in(filters["address"]):
-            is_upgraded = (await self.staff.client.get_status()).command_version >= features.EVENT_VALUES
-            return found if is_upgraded else found._replace(problem=found.problem or OLD_SERVER)
         return found
 
     def warnings(self, *pages: Found[Any]) -> list[str]:

@@ -1,11 +1,6 @@
 """The console's state for a staff member between two pages, which is stored in a cookie."""
 
-from collections.abc import Sequence
-
 import msgspec
-
-from frontends.web.forms import FormSealer, T
-from frontends.web.site import WebSite
 
 VISIT_S = 8 * 3600  # the cluster ends the session after this time, or after 15 minutes without use
 
@@ -36,21 +31,3 @@ class ConsoleVisit(msgspec.Struct, frozen=True, array_like=True):
 
     def but(self, **changes: object) -> "ConsoleVisit":
         return msgspec.structs.replace(self, **changes)
-
-
-class CookieSealer(FormSealer):
-    """Seals with the console's own keys, so that staff stay signed in when the program gets another service.
-
-    A server of release 0.4.0 knows only the program's keys.
-    """
-
-    def __init__(self, keys: Sequence[bytes], site: WebSite) -> None:
-        super().__init__(keys, site.now_s)
-        self._site = site
-
-    def seal(self, purpose: str, value: object, seconds: int) -> str:
-        seal = super().seal if self._site.sign_ins.is_upgraded else self._site.forms.seal
-        return seal(purpose, value, seconds)
-
-    def open(self, purpose: str, sealed: str, kind: type[T]) -> T | None:
-        return super().open(purpose, sealed, kind) or self._site.forms.open(purpose, sealed, kind)

@@ -50,7 +50,7 @@ class NotAsked(Exception):
 class EntraRequest(msgspec.Struct, frozen=True, array_like=True):
     """The request values that the response to Microsoft must echo. `subject` is set once the hint is verified.
 
-    `all_ways` is unused, and only keeps its position for pages that release 0.2.0 has sealed. `unbound` is the account
+    `all_ways` is unused, and only keeps its position for pages that release 0.10.0 seals. `unbound` is the account
     to bind to the user after a successful sign-in, or empty if it is already bound.
     """
 

@@ -20,11 +20,10 @@ PROOF_BYTES = 16
 class CodeContents(Struct, frozen=True, array_like=True):
     """The completed sign-in that a code stands for. It holds nothing that the cluster does not already know.
 
-    For a recovery code or a bypass, `method` is CODE and `fallback` says which one was used, since web servers of
-    release 0.2.0 don't know these methods. `method` is empty if a rule has exempted the user. With a remembered browser
-    or a session, `remembered_s` is the time of the original sign-in.
-    `claims` has those about the user, and the `amr` of a sign-in
-    that began with the first factor. `holder` is the user's permanent ID if it is known, whatever the subject is.
+    For a recovery code or a bypass, `method` is CODE and `fallback` says which one was used. `method` is empty if a
+    rule has exempted the user. With a remembered browser or a session, `remembered_s` is the time of the original
+    sign-in. `claims` has those about the user, and the `amr` of a sign-in that began with the first factor.
+    `holder` is the user's permanent ID if it is known, whatever the subject is.
     """
 
     client: str
@@ -54,7 +53,7 @@ class Codes:
 
     async def issue(self, answered: CodeContents, request_id: str) -> str:
         """Issue a code. The same `request_id` gives the same code, so a resubmitted form yields only one."""
-        # Without the later fields, these are the bytes that releases 0.4.0 and 0.3.0 store if they get the same form.
+        # A server of release 0.10.0 may get the same form, and must send the same bytes for its request ID.
         end = None if answered.scope else CodeContents.__struct_fields__.index("scope" if answered.claims else "claims")
         contents = msgspec.msgpack.encode(msgspec.structs.astuple(answered)[:end])
         stored = await self._cluster.put_continuation(answered.user, contents, seconds=VALID_S, request_id=request_id)

@@ -14,7 +14,7 @@ from starlette.routing import Route
 from connectors.outgoing import http_access
 from frontends.names import Domains
 from frontends.oidc import asked, sign_out, user_claims
-from frontends.oidc.acr import AcrValues
+from frontends.oidc.acr import methods_by_acr
 from frontends.oidc.asked import OidcRefusal, OidcRequest, Unanswerable
 from frontends.oidc.back_channel import deliver_logouts
 from frontends.oidc.clients import browser_origins, load_clients
@@ -99,7 +99,8 @@ class OidcPages:
         self._flow = SignInFlow(site, "oidc", ANSWER, options.ldap, self._domains)
         self._has_directory = bool(options.ldap)
         self._codes = Codes(site.forms, site.cluster)
-        self._acrs = AcrValues(options, site.sign_ins)
+        # By whether Watchword checks the first factor too.
+        self._acrs = {strict: methods_by_acr(options, strict=strict) for strict in (False, True)}
         self.origins = browser_origins(self._clients.values())
         self.pushed = PushedRequests(site, self._clients, self._acr_values)
         self.tokens = Tokens(self._issuer, self._clients, self._codes, self._signing_keys, site)
@@ -219,7 +220,7 @@ class OidcPages:
         has_first_factor = self._has_first_factor(wanted)
         methods = methods_of(client.methods)
         if wanted.essential:
-            earning = await self._acrs.methods(strict=has_first_factor)
+            earning = self._acrs[has_first_factor]
             methods &= {method for acr in wanted.acrs for method in earning.get(acr, ())}
         needs_passkey = has_first_factor and wanted.essential and all(map(is_phishing_resistant, wanted.acrs))
         question = SignInQuestion(
@@ -278,7 +279,7 @@ class OidcPages:
             wanted = msgspec.structs.replace(wanted, permanent_id=question.permanent_id)
         is_wanted_user = await self._is_wanted_user(wanted, question)
         method = answered.method
-        earning = await self._acrs.methods(strict=question.first is not None)
+        earning = self._acrs[question.first is not None]
         if question.first and answered.remembered_s:  # a cookie is no passkey
             earning = {acr: each for acr, each in earning.items() if not is_phishing_resistant(acr)}
         acr = next((each for each in wanted.acrs or (wanted.acr,) if method in earning.get(each, ())), "")
@@ -328,23 +329,15 @@ class OidcPages:
     async def _code(
         self, contents: CodeContents, wanted: OidcRequest, answered: SignInResult, once: str, found: Claims
     ) -> str:
-        """A server of release 0.4.0 may get the same form. Its request ID then gives a code only for its contents."""
-        if self._site.sign_ins.is_upgraded:
-            earlier_s = 0 if answered.password_checked and not wanted.essential else answered.remembered_s
-            complete = msgspec.structs.replace(
-                contents,
-                scope=wanted.scope,
-                generation=found.generation,
-                holder=wanted.permanent_id or answered.question.permanent_id,
-                remembered_s=found.signed_in_s or earlier_s,
-            )
-            try:
-                return await self._codes.issue(complete, once)
-            except InvalidArgument as error:
-                if error.field != "request_id":
-                    raise
-        claims = {name: value for name, value in contents.claims.items() if name not in user_claims.NAME_PARTS}
-        return await self._codes.issue(msgspec.structs.replace(contents, claims=claims), once)
+        earlier_s = 0 if answered.password_checked and not wanted.essential else answered.remembered_s
+        complete = msgspec.structs.replace(
+            contents,
+            scope=wanted.scope,
+            generation=found.generation,
+            holder=wanted.permanent_id or answered.question.permanent_id,
+            remembered_s=found.signed_in_s or earlier_s,
+        )
+        return await self._codes.issue(complete, once)
 
     async def _is_wanted_user(self, wanted: OidcRequest, question: SignInQuestion) -> bool:
         """Whether the permanent ID is the one that the application asked for, and still belongs to this name.

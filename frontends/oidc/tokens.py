@@ -13,7 +13,6 @@ from frontends.oidc.clients import OidcClient, authenticate_client, credentials_
 from frontends.oidc.codes import CodeContents, Codes
 from frontends.oidc.refusals import OidcRefusalLog, error_answer
 from frontends.oidc.user_claims import NAMES, UserClaims, scopes_of
-from frontends.sign_in.cluster import skip_if_not_upgraded
 from frontends.web.forms import FormError, form_of
 from frontends.web.signing import SigningKeys
 from frontends.web.site import WebSite
@@ -113,11 +112,10 @@ class Tokens:
         cluster = self._site.cluster
         named = (access.user, client.options.key, access.subject.encode())
         index = bytes.fromhex(str(answered.claims.get("sid", ""))) or secrets.token_bytes(INDEX_BYTES)
-        with skip_if_not_upgraded():
-            if "sid" not in answered.claims:
-                index = await cluster.record_without_session(*named, index)
-            elif not await cluster.record_signed_in(*named, index):
-                return b""
+        if "sid" not in answered.claims:
+            index = await cluster.record_without_session(*named, index)
+        elif not await cluster.record_signed_in(*named, index):
+            return b""
         return index if await self._site.sign_ins.is_active(access.user, access.holder, access.generation) else b""
 
     def _id_token(self, answered: CodeContents, lifetime_s: int) -> str:
@@ -150,9 +148,6 @@ class Tokens:
         return error_answer("invalid_token", "the access token is invalid or expired", 401, headers)
 
     async def _stands(self, access: AccessTokenContents) -> bool:
-        """A token of release 0.4.0 names no user, and lasts five minutes."""
-        if not access.user:
-            return True
         if access.client in self._clients and await self._site.sign_ins.is_active(
             access.user, access.holder, access.generation
         ):

@@ -50,6 +50,6 @@ def ldap_access(options: LdapOptions, base: Path) -> LdapAccess:
         raise ConfigurationError(
             "ldap.base: missing; set it, such as DC=corp,DC=example, or use the global catalog (port 3269) for a forest"
         )
-    # Released configurations may have a password with an invisible character, such as a tab.
+    # Stored by 0.2.0: a password may have an invisible character, such as a tab.
     password = read_secret(options.password, base, "ldap.password", allow_invisible=True) if options.password else ""
     return LdapAccess(path if options.ca_file else None, password)

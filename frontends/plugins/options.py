@@ -18,7 +18,7 @@ Computer = Annotated[str, Meta(pattern=r"^[\w*-]{1,15}\Z")]
 class PluginPrompts(PinPrompts, frozen=True, forbid_unknown_fields=True):
     """[plugins.prompts] The prompts that plug-ins show to users, in the users' language."""
 
-    calling: Text = "Answer your phone, and press #:"
+    calling: Text = "Answer your phone, and follow the instructions:"
     number: Text = "Type this number on the phone:"
     asking: Text = "Approve the sign-in in the Watchword app."
     asking_number: Text = "Type this number in your app: {number}"

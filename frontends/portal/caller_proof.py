@@ -11,7 +11,6 @@ from frontends.password.results import NO_ACCOUNT
 from frontends.pins import without_separators
 from frontends.portal.pages import APPLICATION, Portal
 from frontends.portal.visit import PortalVisit
-from frontends.sign_in.cluster import skip_if_not_upgraded
 from frontends.web.forms import form_of
 from frontends.web.site import origin_at
 from watchword import errors
@@ -52,21 +51,20 @@ class CallerProof:
         if self.portal.passwords and not passkey:
             async with self.portal.site.wait_for_admission(request, APPLICATION, user):
                 account = await self.portal.passwords.account_of(user)
-        with skip_if_not_upgraded():  # until then, no check can be open
-            try:
-                proved = await self.portal.cluster.prove_caller(
-                    user,
-                    passcode=code,
-                    passkey=passkey,
-                    account_name=account.name,
-                    directory_id=account.directory_id,
-                    **origin_at(APPLICATION, request),
-                    request_id=self.portal.request_id(form, VERIFY, user, code, passkey),
-                )
-            except errors.InvalidArgument:
-                return self.portal.go(VERIFY, rejected)
-            if not proved.accepted:
-                return self.portal.go(VERIFY, rejected)
-            if proved.word:
-                return self.portal.show("verify-word", visit, word=proved.word)
+        try:
+            proved = await self.portal.cluster.prove_caller(
+                user,
+                passcode=code,
+                passkey=passkey,
+                account_name=account.name,
+                directory_id=account.directory_id,
+                **origin_at(APPLICATION, request),
+                request_id=self.portal.request_id(form, VERIFY, user, code, passkey),
+            )
+        except errors.InvalidArgument:
+            return self.portal.go(VERIFY, rejected)
+        if not proved.accepted:
+            return self.portal.go(VERIFY, rejected)
+        if proved.word:
+            return self.portal.show("verify-word", visit, word=proved.word)
         return self.portal.go(VERIFY, visit.but(notice="no_caller_check"))

@@ -29,7 +29,7 @@ from frontends.radius.eap import with_failure
 from frontends.radius.packets import HEADER_BYTES, NO_AUTHENTICATOR, Code, Hop, Request, Type
 from frontends.radius.relay import hides_name
 from frontends.radius.upstream_servers import exchange
-from frontends.sign_in.cluster import await_until, skip_if_not_upgraded
+from frontends.sign_in.cluster import await_until
 from watchword.v1.disconnects_pb2 import Disconnect
 
 SESSION_NOT_FOUND: Final = 503
@@ -47,11 +47,10 @@ async def record_before_accepting(
     if options.on_unavailable != "accept":
         deadline = max(deadline, (request.arrived or now_s) + options.timeout_s)
     try:
-        with skip_if_not_upgraded():
-            for name in _names_of(accepted, request):
-                recording = cluster.record_signed_in(accepted.user, options.name, name, request.source)
-                if not await await_until(deadline, recording):
-                    return with_failure(Rejected("no_longer_valid"), request)
+        for name in _names_of(accepted, request):
+            recording = cluster.record_signed_in(accepted.user, options.name, name, request.source)
+            if not await await_until(deadline, recording):
+                return with_failure(Rejected("no_longer_valid"), request)
     except NoDecision:
         if options.on_unavailable != "accept":
             raise

@@ -87,7 +87,7 @@ class Prompts(PinPrompts, frozen=True, forbid_unknown_fields=True):
     """[prompts] The prompts that users see during a sign-in, in their language."""
 
     password: Text = "Password:"  # noqa: S105  # only EAP-GTC shows it
-    calling: Text = "We are calling {where}. Press # there, then Enter here."
+    calling: Text = "We are calling {where}. Approve there, then press Enter here."
     calling_number: Text = "We are calling {where}. Type {number} and # there, then press Enter here."
     asking: Text = "Approve the sign-in in the Watchword app, then press Enter here."
     asking_number: Text = "Type {number} in your app, then press Enter here."

@@ -34,7 +34,7 @@ from frontends.sign_in.sign_in import StepOutcome
 from frontends.sign_in.steps import Obstacle, Stage
 from watchword import errors
 from watchword.challenge import Challenge
-from watchword.methods import APP, CALL, TEXT
+from watchword.methods import APP
 from watchword.password_change import PasswordChange
 from watchword.verification import Verification
 
@@ -72,7 +72,7 @@ class Prompter:
         chosen = self.parse_chosen_method(attempt)
         if stage is Stage.NEXT_CODE:
             passcode = _without_pin(without_separators(passcode), progress.new_pin)
-        method = progress.method or (TEXT if stage is Stage.PIN else CALL)  # States of older releases have none
+        method = progress.method
         asked = steps.Ask(stage, None, progress.passcode, progress.new_pin, method)
         word = chosen.method if chosen is not None and not chosen.pin else ""
         step = steps.after_answer(asked, steps.UserAnswer(attempt.typed.digits, passcode, word, dialog.change_pin))

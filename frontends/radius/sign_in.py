@@ -93,10 +93,7 @@ class AccessRequests:
         except (AmbiguousDomain, AmbiguousName) as error:
             why = "ambiguous_domain" if isinstance(error, AmbiguousDomain) else error.because
             return Rejected(self.dialog(attempt).sign_in.refuse(why).because)
-        except errors.InvalidArgument as error:
-            written = written_address(attempt.request, attempt.client.address_attribute)
-            if error.field == "request_id" and attempt.address != written:  # a server of release 0.3.0 was first
-                return await self._answer(replace(attempt, address=written), state, hidden)
+        except errors.InvalidArgument:
             return Rejected("not_to_be_asked")  # a name or passcode is empty, too long, or has control characters
 
     def attempt_of(self, request: Request, client: RadiusClient, request_id: str, typed: bytes) -> RadiusAttempt:

@@ -27,7 +27,7 @@ def user_address(request: Request, attribute: AddressAttribute) -> str:
 
 
 def written_address(request: Request, attribute: AddressAttribute) -> str:
-    """Return Calling-Station-Id with its port or prefix, as release 0.3.0 records it, or else `user_address`."""
+    """Return Calling-Station-Id with its port or prefix, as the audit trail records it, or else `user_address`."""
     if attribute != AddressAttribute():
         return user_address(request, attribute)
     return address_of(request.value(Type.CALLING_STATION_ID) or b"")[:LENGTH_MAX]

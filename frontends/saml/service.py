@@ -203,7 +203,7 @@ class SamlPages:
             sent = f"{wanted.issuer} with {'no index' if wanted.acs_index is None else f'index {wanted.acs_index}'}"
             if options.acs_indexes is not None:
                 return self._stop(provider, "ambiguous_reply_url", cause, UNREGISTERED, sent)
-            self._note(provider, "ambiguous_reply_url", cause, sent)  # as up to release 0.4.0, which may work there
+            self._note(provider, "ambiguous_reply_url", cause, sent)  # Stored by 0.4.0: no acs_indexes
             url = options.acs_urls[0]
         own = relay_state, classes, wanted.subject, wanted.is_passive
         asked = SamlRequest(os.urandom(20).hex(), wanted.id, wanted.issuer, url, *own)

@@ -230,7 +230,7 @@ class FrontEndAdmission:
             await asyncio.sleep(RECORD_PAUSE_S)
             unsent = iter(self._unrecorded.items())
             self._unrecorded = {}
-            with suppress(errors.WatchwordError):  # also from a node of an earlier release
+            with suppress(errors.WatchwordError):
                 while part := dict(islice(unsent, LOGON_NAMES_MAX)):
                     await cluster.record_logon_names(part)
 
@@ -248,7 +248,7 @@ class FrontEndAdmission:
     async def _ask(self, cluster: Client, entries: list[_Entry]) -> bool:
         try:
             answers = await cluster.find_known_names([each.typed for each in entries])
-        except errors.WatchwordError:  # also from a node of an earlier release
+        except errors.WatchwordError:
             return False
         for entry in compress(entries, answers):
             self.note_accepted(entry.name)

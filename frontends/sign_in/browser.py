@@ -7,7 +7,6 @@ from typing import Final
 from structlog.typing import FilteringBoundLogger
 
 from frontends.password.results import NO_ACCOUNT
-from frontends.sign_in.cluster import skip_if_not_upgraded
 from frontends.sign_in.questions import SignInQuestion
 from frontends.sign_in.sign_in import (
     ProtocolTurn,
@@ -32,7 +31,6 @@ class WebSignIns(SharedSignIns):
 
     cluster: Client
     log: FilteringBoundLogger
-    is_upgraded = True  # false while the cluster reports that a machine may still run release 0.4.0
 
     def make_sign_in(
         self,
@@ -57,29 +55,18 @@ class WebSignIns(SharedSignIns):
         return await self.cluster.get_permanent_id(user)
 
     async def is_active(self, user: str, permanent_id: str, generation: int) -> bool:
-        """Whether a user who has signed in earlier still may. A node of release 0.4.0 can't say that they may not."""
-        with skip_if_not_upgraded():
-            return await self.cluster.is_user_active(user, permanent_id, generation)
-        return True
-
-    async def acr_any_method(self) -> bool:
-        """The setting of this name. It is on in a cluster whose nodes don't know it yet."""
-        with skip_if_not_upgraded():
-            return (await self.cluster.get_acr_rules()).any_method
-        return True
+        """Whether a user who has signed in earlier still may."""
+        return await self.cluster.is_user_active(user, permanent_id, generation)
 
     async def user_of_account(self, account: str, name: str) -> tuple[str, bool]:
         """Return the user for an Entra ID account (empty if there is none), and whether the account is bound."""
-        with skip_if_not_upgraded():
-            found = await self.cluster.find_account(account, name)
-            return found.user_id, found.bound
-        return name, False
+        found = await self.cluster.find_account(account, name)
+        return found.user_id, found.bound
 
     async def bind_account(self, account: str, user: str) -> bool:
         """Bind an Entra ID account to a user. Returns False if the user is already bound to another account."""
         try:
-            with skip_if_not_upgraded():
-                await self.cluster.bind_account(account, user)
+            await self.cluster.bind_account(account, user)
         except errors.FailedPrecondition:
             return False
         return True

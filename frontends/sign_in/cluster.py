@@ -1,29 +1,22 @@
 """The cluster as front ends see it. Each call raises the errors of `watchword.errors`."""
 
 import asyncio
-from collections.abc import Awaitable, Iterator
-from contextlib import contextmanager
+from collections.abc import Awaitable
 from typing import Protocol, TypeVar
 
 from frontends.errors import ClusterOverloaded, NoDecision
 from watchword.client import Client
 from watchword.coalesce import CoalescingVerifier
-from watchword.enrollment import never_enrolled
 from watchword.errors import (
-    FailedPrecondition,
     InvalidArgument,
     NoAnswerInTime,
     NoConnection,
     NoQuorum,
-    NotAllowed,
-    NotFound,
     Overloaded,
     Unavailable,
-    Unexpected,
     WatchwordError,
 )
 from watchword.gateway_exemptions import EnrollmentStatus
-from watchword.identity_calls import CLUSTER_VERSION
 
 T = TypeVar("T")
 
@@ -57,7 +50,7 @@ async def claim(storage: Storage, user: str, mark: str, claimant: bytes, *, seco
 
 
 class WatchwordCluster:
-    """A RADIUS server's calls. Passcodes have a stream of their own, which nodes of earlier releases offer too."""
+    """A RADIUS server's calls. Passcodes have a stream of their own."""
 
     def __init__(self, client: Client, verifier: CoalescingVerifier) -> None:
         self.assess = client.assess
@@ -81,16 +74,7 @@ class WatchwordCluster:
 
     async def get_enrollment_status(self, user: str) -> EnrollmentStatus:
         """Raises NotAllowed if the certificate may not read a user's enrollment status."""
-        try:
-            return _STANDINGS.get(await self._client.get_enrollment(user), EnrollmentStatus.USER)
-        except (Unexpected, NotAllowed) as refusal:  # a node of release 0.2.0 answers only an auditor's GetUser
-            try:
-                found = await self._client.get_user(user)
-            except NotFound:
-                return EnrollmentStatus.UNKNOWN
-            except NotAllowed:
-                raise refusal from None
-        return EnrollmentStatus.NEVER_HAD_A_TOKEN if never_enrolled(found.user) else EnrollmentStatus.USER
+        return _STANDINGS.get(await self._client.get_enrollment(user), EnrollmentStatus.USER)
 
     async def serves(self) -> bool:
         """Whether at least one node reports that the cluster has a quorum."""
@@ -122,13 +106,3 @@ async def await_until(deadline: float, answer: Awaitable[T]) -> T:
         raise ClusterOverloaded(error.reason) from error
     except Unavailable as error:
         raise NoDecision(error.reason) from error
-
-
-@contextmanager
-def skip_if_not_upgraded() -> Iterator[None]:
-    """Skip the rest of the block if the cluster can't answer one of its calls because a node is not upgraded yet."""
-    try:
-        yield
-    except FailedPrecondition as error:
-        if error.reason != CLUSTER_VERSION:
-            raise

@@ -143,7 +143,7 @@ class SignInDialog:
         if self.phones is not PhoneOffer.START:
             return await self.sign_in.submit_step(step)
         if self.sign_in.proved is Proved.PASSWORD:
-            with suppress(errors.WatchwordError):  # for example from an older node; a code may still work
+            with suppress(errors.WatchwordError):  # a code may still work
                 outcome = await self.sign_in.submit_step(step)
                 match outcome.step:
                     case Accept() | Ask(challenge=Challenge()):

@@ -1,6 +1,5 @@
 """Completes a browser sign-in. The cluster checks it again, because a form can be submitted after a revocation."""
 
-import asyncio
 from hashlib import blake2b
 from typing import Final, NamedTuple
 
@@ -11,10 +10,8 @@ from frontends.password.account_state import AccountStatus
 from frontends.password.directories import Directories
 from frontends.sign_in import web_sessions
 from frontends.sign_in.browser import BrowserSignIn, WebSignIns
-from frontends.sign_in.cluster import skip_if_not_upgraded
 from frontends.sign_in.questions import FirstFactorKind, SignInQuestion, SignInResult
 from frontends.sign_in.sign_in import SignInAddress
-from watchword.methods import CODE, FALLBACKS
 from watchword.v1 import browsers_pb2 as browsers
 from watchword.v1.authentication_pb2 import Proof
 
@@ -25,10 +22,6 @@ NO_EMAIL: Final = "no_email_address"
 UNSUITABLE: Final = "request_not_met"
 OUTSIDE_HOURS: Final = "outside_logon_hours"
 _ASK_DIRECTORY: Final = "ask_directory"
-_BY_DIRECTORY: Final = {
-    browsers.ACCOUNT_CHECK_DISABLED: "account_disabled",
-    browsers.ACCOUNT_CHECK_NO_ANSWER: "no_directory",
-}
 _SIGN_IN_ID_BYTES: Final = 8
 
 
@@ -75,13 +68,11 @@ async def finish(
             request.single_sign_on.password_ms = account.password_ms
         elif lacks_time:
             request.single_sign_on.new_secret = b""
-    with skip_if_not_upgraded():
-        found = await shared.cluster.finish_sign_in(sign_in.described, request)
-        if found.cause != _ASK_DIRECTORY:
-            return found
-        request.account_check = _check_of(await _account_of(sign_in, request.directory_id, directories, now_s))
-        return await shared.cluster.finish_sign_in(sign_in.described, request)
-    return await _as_released(sign_in, answered, terms, request.account_check)
+    found = await shared.cluster.finish_sign_in(sign_in.described, request)
+    if found.cause != _ASK_DIRECTORY:
+        return found
+    request.account_check = _check_of(await _account_of(sign_in, request.directory_id, directories, now_s))
+    return await shared.cluster.finish_sign_in(sign_in.described, request)
 
 
 def _request(
@@ -145,10 +136,8 @@ async def first_factor_stands(shared: WebSignIns, question: SignInQuestion) -> b
 
 
 async def recheck(sign_in: BrowserSignIn, method: str, proved_ms: int) -> int | None:
-    """The cluster's time if the second factor still stands, or else None. It is 0 until all nodes are upgraded."""
-    with skip_if_not_upgraded():
-        return await sign_in.shared.cluster.recheck_sign_in(sign_in.described, method, proved_ms)
-    return 0
+    """The cluster's time if the second factor still stands, or else None."""
+    return await sign_in.shared.cluster.recheck_sign_in(sign_in.described, method, proved_ms)
 
 
 async def bind(shared: WebSignIns, address: SignInAddress, answered: SignInResult, account: str) -> bool:
@@ -157,39 +146,3 @@ async def bind(shared: WebSignIns, address: SignInAddress, answered: SignInResul
         await recheck(shared.make_sign_in(answered.question, address), answered.method, answered.proved_ms) is not None
     )
     return stands and await shared.bind_account(account, answered.question.user)
-
-
-async def _as_released(
-    sign_in: BrowserSignIn, answered: SignInResult, terms: ApplicationTerms, check: browsers.AccountCheck.ValueType
-) -> browsers.FinishSignInResponse:
-    """Decide as release 0.4.0 did, with its calls. Nothing records the outcome."""
-    question = answered.question
-    wanted = terms.claims
-    if cause := _BY_DIRECTORY.get(check) or await _refusal_as_released(sign_in, answered, terms):
-        return browsers.FinishSignInResponse(cause=cause)
-    if wanted is None:
-        return browsers.FinishSignInResponse(accepted=True)
-    found = await sign_in.shared.cluster.get_claims(question.user, wanted.groups)
-    faults = {
-        ENDED: not found.signed_in or question.permanent_id != found.permanent_id,
-        GROUPS_UNKNOWN: bool(found.unknown_groups),
-        NO_EMAIL: wanted.needs_email and not found.email,
-        UNSUITABLE: wanted.email.lower() not in {"", found.email.lower()},
-    }
-    cause = next((each for each, applies in faults.items() if applies), "")
-    return browsers.FinishSignInResponse(accepted=not cause, cause=cause, claims=found)
-
-
-async def _refusal_as_released(sign_in: BrowserSignIn, answered: SignInResult, terms: ApplicationTerms) -> str:
-    async def second_factor_stands() -> bool:
-        is_just_decided = not answered.method or bool(answered.remembered_s)
-        return is_just_decided or await recheck(sign_in, answered.method, answered.proved_ms) is not None
-
-    # Calls that leave together share a log entry.
-    second, first = await asyncio.gather(second_factor_stands(), first_factor_stands(sign_in.shared, answered.question))
-    if second and answered.pin_checked and not (first and answered.method in {CODE, *FALLBACKS}):
-        return "pin_not_sufficient"
-    is_allowed = answered.method in {"", *terms.methods} and (terms.passwordless or not _skips_password(answered))
-    if not (first and second and is_allowed):
-        return ENDED
-    return UNSUITABLE if terms.unsuitable else ""

@@ -231,7 +231,7 @@ class GatewayDialog(SignInDialog):
         """Begin with a passcode, a PIN alone, or a PIN and a method. The cluster checks the PIN before it calls."""
         step = chosen or BeginByPhone("", "" if may_be_passcode(passcode) else passcode)
         if self.phones is not PhoneOffer.NONE and (pin := without_separators(step.pin)).isdigit():
-            with suppress(errors.FailedPrecondition, errors.Unexpected):  # an older node
+            with suppress(errors.FailedPrecondition):  # the text may still be a passcode
                 outcome = await self.sign_in.submit_step(BeginByPhone(step.method, pin))
                 if step.method or outcome.challenge.method != OATH_TOKEN:
                     return outcome

@@ -57,7 +57,7 @@ class SignInQuestion(msgspec.Struct, frozen=True, array_like=True):
     - `methods`: no other method is offered or accepted.
     - `needs_factor`: the application takes every acceptance as proof of a second factor, so no rule exempts the user.
     - `max_age_s`: a remembered browser counts only if its second factor is more recent than this.
-    - `asked_s`: when the request arrived, with its proof of the password. Pages of release 0.3.0 lack it.
+    - `asked_s`: when the request arrived, with its proof of the password.
     - `first`: set only by `web.first_factor`. `permanent_id` is the user's before the second factor; claims need it.
     - `tab`: names the sign-in's cookie; see `web.history`.
     """

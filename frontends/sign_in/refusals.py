@@ -14,7 +14,6 @@ from structlog.typing import FilteringBoundLogger
 
 from watchword.errors import WatchwordError
 from watchword.first_factor_calls import REFUSALS_MAX
-from watchword.identity_calls import CLUSTER_VERSION
 from watchword.v1.first_factor_pb2 import RefusedSignIn
 
 PAUSE_S: Final = 1.0
@@ -78,8 +77,7 @@ class Refusals:
                     await self._cluster.record_refusals(left[:REFUSALS_MAX])
                     del left[:REFUSALS_MAX]
             except WatchwordError as error:
-                if error.reason != CLUSTER_VERSION:
-                    self._log_lost(error.reason, sum(each.count for each in left))
+                self._log_lost(error.reason, sum(each.count for each in left))
 
     async def _run(self) -> None:
         while self._waiting:

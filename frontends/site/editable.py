@@ -83,28 +83,24 @@ def application_of(name: str, options: Tables) -> Application | None:
     return found if options_of(name, found, details) == options and has_plain_peers(found) else None
 
 
-def index_of(file: bytes, tables: Tables, *, extended: bool = True, keeps: bool = True) -> ApplicationIndex:
-    """The index of a site file, whose validated tables are `tables`.
-
-    `extended`: all nodes know an IndexExtension. `keeps`: all nodes copy the lines of `kept_options`.
-    """
+def index_of(file: bytes, tables: Tables) -> ApplicationIndex:
+    """The index of a site file, whose validated tables are `tables`."""
     written = parse_site_file(file)
     applications = written.get("applications", {})
     editable = {
         name: Editable(application, *places)
         for name, *places in _tables_in(file, _HEADER)
         if (application := application_of(name, applications.get(name, {}))) is not None
-        and (extended or details_of(applications[name]) is None)
         and (_KEPT not in applications[name] or METHOD_LINE in file[places[1] : places[2]].splitlines())
-        and _are_kept(applications[name], file[places[1] : places[2]] if keeps else b"")
+        and _are_kept(applications[name], file[places[1] : places[2]])
     }
     if not _can_be_edited(file, written, editable):
         return ApplicationIndex()
     fixed = {name: each for name, each in tables["applications"].items() if name not in editable}
     offers = {}
     uses = dict[str, tuple[str, ...]]()
-    for kind in EDITABLE_KINDS if extended else KINDS_WITH_SECRET:
-        if (found := _offer(kind, written, tables | {"applications": fixed}, first_factors=extended)) is not None:
+    for kind in EDITABLE_KINDS:
+        if (found := _offer(kind, written, tables | {"applications": fixed})) is not None:
             offers[kind] = found[0]
             uses |= found[1]
     labels = {each[key] for each in fixed.values() for key in ("id", display_option(each["kind"])) if key in each}
@@ -121,7 +117,7 @@ def index_of(file: bytes, tables: Tables, *, extended: bool = True, keeps: bool 
         organization=_organization(file, written, tables),
     )
     index = ApplicationIndex(editable, offers, uses, tuple(sorted(names)), _addresses(fixed, "radius"))
-    return replace(index, extension=extension) if extended else index
+    return replace(index, extension=extension)
 
 
 def _are_kept(options: Tables, table: bytes) -> bool:
@@ -190,9 +186,7 @@ def _can_be_edited(file: bytes, written: Tables, editable: dict[str, Editable]) 
         return False
 
 
-def _offer(
-    kind: str, written: Tables, tables: Tables, *, first_factors: bool
-) -> tuple[Offer, dict[str, tuple[str, ...]]] | None:
+def _offer(kind: str, written: Tables, tables: Tables) -> tuple[Offer, dict[str, tuple[str, ...]]] | None:
     """What the kind's service needs for one more application, and the uses of those secrets. None: it can't run."""
     service = EDITABLE_KINDS[kind][0]
 
@@ -201,7 +195,7 @@ def _offer(
         uses = uses_in(services.all_options_of(service, site))
         return {name: each for name, each in uses.items() if name != saml_key_of(_NEW)}
 
-    may_check = first_factors if kind in WEB_KINDS else kind == "radius"
+    may_check = kind in WEB_KINDS or kind == "radius"
     has_directory = may_check and _takes(written, kind, checks_passwords=True)
     if not (has_directory or _takes(written, kind)):
         return None

@@ -11,6 +11,7 @@ from typing import Any, Final, NamedTuple
 import msgspec
 import tomli_w
 
+from cluster.state.settings.declarations import OFFERED
 from frontends.site.reading import SiteError, Tables, parse_site_file
 from watchword.text_files import UnusableFile
 from watchword.toml_files import as_typed, check_repaired, escaped, settings_in
@@ -42,9 +43,13 @@ def digest_of(settings: Mapping[str, Any]) -> str:
 def format_site_file(
     text: str, revision: int, settings: Mapping[str, Any], rules: str = "", rules_revision: int = 0
 ) -> str:
-    """The stored text, with its revision, and the cluster's settings and access rules."""
+    """The stored text, with its revision, and the cluster's settings and access rules.
+
+    The stamp covers the retired settings too, which are not shown, because the previous release's stamp does.
+    """
     head = "# Keep this line: it protects changes that others make meanwhile.\n"
     stamp = f'revision = "{revision}-{digest_of(settings)}{f"-r{rules_revision}" if rules_revision else ""}"\n'
+    settings = {name: value for name, value in settings.items() if name in OFFERED}
     listed = parse_site_file(rules.encode()).get("rules")
     site = {}
     with suppress(SiteError):  # an operator must be able to see and correct an invalid file
@@ -65,7 +70,7 @@ def format_site_file(
 
 
 def repair_text(text: str) -> str:
-    """The text to store for one that a person has written, or that a release up to 0.3.0 has stored."""
+    """The text to store for one that a person has written. Stored by 0.3.0: such text, as it was pasted."""
     try:
         tables = parse_site_file(text.encode())
     except SiteError:

@@ -66,11 +66,9 @@ def catalogues() -> Catalogs:
 
 
 def _catalog(path: Path, earlier: Mapping[str, str]) -> dict[str, str]:
-    """Read a catalog. If it was written for an earlier release, its translations also serve the reworded texts."""
+    """Read a catalog. If it was written for the previous release, its translations also serve the reworded texts."""
     own = messages_of(path)
-    for _ in range(2):  # some texts were reworded twice
-        own = own | {text: own[former] for text, former in earlier.items() if own.get(former) and not own.get(text)}
-    return own
+    return own | {text: own[former] for text, former in earlier.items() if own.get(former) and not own.get(text)}
 
 
 def read_added(folder: Path) -> Catalogs:

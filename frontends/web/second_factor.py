@@ -49,13 +49,11 @@ from watchword.challenge_calls import SESSION_BYTES
 from watchword.methods import (
     APP,
     BY_PHONE,
-    BYPASS,
     CALL,
     CODE,
     FALLBACKS,
     METHODS,
     PASSKEY,
-    RECOVERY_CODE,
     TEXT,
 )
 from watchword.verification import Verification
@@ -73,8 +71,6 @@ FALLBACK = "FALLBACK"
 LIST = "LIST"
 OPTIONS = (PASSKEY, APP, CODE, CALL, TEXT, FALLBACK)
 FIRST = (CODE, PASSKEY, APP, CALL, TEXT)  # the first of these is shown if nothing else is known
-# Nodes of release 0.1.0 report no method, but put these values in place of a token id.
-BY_TOKEN_ID = {"recovery-code": RECOVERY_CODE, "bypass": BYPASS}
 
 SAME = "same-origin"
 
@@ -207,7 +203,7 @@ async def _verify(context: PageContext, step: PromptStep, *, code: str = "", pas
             return FactorFailed(
                 _show_new_attempt(context, step, NOT_BY_PASSKEY if passkey else _advice_for_wrong_code(step))
             )
-        method = verification.method or BY_TOKEN_ID.get(verification.token_id, expected)
+        method = verification.method
         name = METHODS[method].name if method in METHODS else method
         outcome = f"{ACCEPTED if isinstance(decided, steps.Accept) else PIN_DUE}{BY}{name}".encode()
         _keep_outcome(site, outcome, request_id)

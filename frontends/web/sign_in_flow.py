@@ -173,10 +173,8 @@ class PageExchange:
 
     async def _begin(self, new: NewSignIn) -> NextStep | Response:
         context = self._context
-        question = new.question
-        if context.site.sign_ins.is_upgraded:  # a server of release 0.4.0 would not know the URLs of the history
-            question = replace(question, tab=new_tab())
-            self._history = BrowserHistory(context, question.tab)
+        question = replace(new.question, tab=new_tab())
+        self._history = BrowserHistory(context, question.tab)
         if not new.asks_first_factor:
             await self._admit(question.key or question.application, question.user)
             return around_factor.start(context, question)

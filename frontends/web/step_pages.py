@@ -7,7 +7,6 @@ import msgspec
 from starlette.responses import Response
 
 from frontends.sign_in.questions import VALID_S
-from frontends.web import released_steps
 from frontends.web.first_factor import WRONG
 from frontends.web.form_pages import shown_time
 from frontends.web.page_context import PageContext
@@ -42,11 +41,9 @@ def unseal_step(context: PageContext, form: Mapping[str, str]) -> tuple[PageStep
     sealed = form.get(field, "")
     parts = context.site.forms.open(_PURPOSES[field].format(context.purpose), sealed, list[Any])
     try:
-        match parts:
+        match parts:  # release 0.10.0 seals further parts between the two
             case [question, *_, [str() as name, *own]]:
                 return msgspec.convert([name, question, *own], PageStep), sealed
-            case [_, *_]:
-                return released_steps.step_of(field, parts, context.now_s()), sealed
     except msgspec.ValidationError:  # from a release with other steps
         pass
     return None, ""
@@ -56,7 +53,7 @@ def _seal_step(
     context: PageContext, field: str, step: FirstFactorStep | FindSession | RulesStep | PromptStep, seconds: int
 ) -> str:
     question, *own = msgspec.structs.astuple(step)
-    parts = question, *released_steps.fields_of(step), (type(step).__name__, *own)
+    parts = question, (type(step).__name__, *own)
     seconds = min(seconds, step.question.left_s(context.now_s()))
     return context.site.forms.seal(_PURPOSES[field].format(context.purpose), parts, seconds)
 
@@ -96,7 +93,7 @@ async def _first_factor(context: PageContext, step: FirstFactorStep, show: ShowS
         "is_identified": isinstance(step, AskPassword),
         "by_code": isinstance(step, AskPassword) and step.by_code,
         "by_session": step.first.session is not None,
-        "offers_code": show.problem == WRONG and context.site.sign_ins.is_upgraded,
+        "offers_code": show.problem == WRONG,
         "has_passkeys": has_passkeys,
         "autofill": has_passkeys and step.first.passwordless,
         "has_codes": CODE in question.methods,

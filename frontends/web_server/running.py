@@ -10,7 +10,6 @@ import uvicorn
 from starlette.types import ASGIApp
 from structlog.typing import FilteringBoundLogger
 
-from cluster.state.core import features
 from connectors.certificates import cluster_client
 from connectors.reporting import report_in_background
 from frontends.addresses import listen
@@ -128,14 +127,12 @@ def pages_of(configuration: Configuration) -> PageRenderer:
 
 
 async def follow_status(client: Client, site: WebSite) -> None:
-    """Poll the cluster's version and PIN setting for the pages. If a poll fails, the previous values are kept."""
+    """Poll the cluster's PIN setting for the pages. If a poll fails, the previous value is kept."""
     while True:
         with suppress(WatchwordError):
             status = await client.get_status()
             if status.quorum and status.HasField("pins_required"):
                 site.pages.share(pins=status.pins_required)
-            if status.quorum:
-                site.sign_ins.is_upgraded = status.command_version >= features.RESUMABLE_PAGES
         await asyncio.sleep(PIN_SETTING_S)
 
 

@@ -34,9 +34,6 @@ def read_arguments() -> argparse.Namespace:
     parser.add_argument("--out", type=Path, default=CHECKOUT / "dist", metavar="FOLDER")
     parser.add_argument("--fast", action="store_true", help="compress less, for a trial")
     parser.add_argument("--version", help="build under another version number, to try an upgrade")
-    # These two are accepted for existing scripts. One package fits all systems.
-    parser.add_argument("--release", help=argparse.SUPPRESS)
-    parser.add_argument("--here", action="store_true", help=argparse.SUPPRESS)
     given = parser.parse_args()
     if not re.fullmatch(r"[^<>\n]+ <[^\s<>]+@[^\s<>]+>", given.maintainer):
         parser.error("write the maintainer as 'NAME <ADDRESS>'")

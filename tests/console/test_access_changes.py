@@ -41,7 +41,7 @@ action = "skip"
 
 async def by_code(desk: Desk, name: str, role: Any = administration.ROLE_OPERATOR, *scope: str) -> Client:
     """A session that a code has opened. The desk's browser gets another one."""
-    await desk.operator.set_settings(Settings(console_code_alone=True, access_without_passkey=False))
+    await desk.operator.set_settings(Settings(console_code_alone=True))
     await desk.operator.set_user_role(name, role, scope=scope)
     await desk.post("/sign-out")
     assert title(await desk.post("/sign-in", user=name, code=desk.cluster.code(name))) == "Dashboard"
@@ -98,12 +98,11 @@ async def test_a_code_changes_nothing_that_grants_access(desk: Desk, phished: Cl
     for name, change in changes.items():
         assert await reason_of(change(phished)) == "PASSKEY_NEEDED", f"a code was enough to {name}"
         assert await reason_of(change(confirmed)) == "ok", name
-    assert await reason_of(confirmed.set_settings(Settings(access_without_passkey=True))) == "CERTIFICATE_NEEDED"
     desk.cluster.node.now_ms += PROOF_MS + 1
     assert await reason_of(put(confirmed, "anna", group="x")) == "PASSKEY_NEEDED", "an old passkey was enough"
 
 
-async def test_everyday_work_needs_no_passkey_and_an_upgraded_cluster_none_at_all(desk: Desk, phished: Client) -> None:
+async def test_everyday_work_needs_no_passkey(desk: Desk, phished: Client) -> None:
     await desk.cluster.apply(RULES)
     failures = (await phished.get_settings()).lockout_failures
     for call in (
@@ -114,9 +113,6 @@ async def test_everyday_work_needs_no_passkey_and_an_upgraded_cluster_none_at_al
         phished.set_settings(Settings(issuer="Us", lockout_failures=failures)),
     ):
         assert await reason_of(call) == "ok"
-    await desk.operator.set_settings(Settings(access_without_passkey=True))
-    assert await reason_of(put(phished, "anna", group="kiosks")) == "ok"
-    assert await reason_of(phished.set_settings(Settings(lockout_failures=100))) == "ok"
 
 
 @pytest.mark.usefixtures("phished")

@@ -130,7 +130,6 @@ async def test_an_import_changes_only_what_its_preview_has_shown(desk: Desk) -> 
 
 
 async def test_an_import_asks_before_it_uses_a_guessed_column(desk: Desk) -> None:
-    await desk.operator.set_settings(settings_pb2.Settings(import_guesses=True))
     asked = await desk.upload(b"user,xyz\nbert,+491701234567\ncarl,+491701234568\n")
     (question,) = set(re.findall('name="(guess-[0-9a-f]+)"', asked.text))
     for answer in ("yes", "no"):

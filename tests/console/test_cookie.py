@@ -1,13 +1,10 @@
 """Where browsers send the console's cookie."""
 
-import time
 from itertools import permutations
 from pathlib import PurePath
-from unittest.mock import Mock
 
 import pytest
 
-from frontends.console.visit import CookieSealer
 from frontends.site import services
 from frontends.site.machine_options import MachineOptions
 from frontends.web.forms import FormSealer
@@ -26,19 +23,15 @@ def test_no_other_service_receives_the_consoles_cookie(tmp_path, cluster, option
 
 
 def test_staff_stay_signed_in_when_the_only_web_program_gets_another_service():
-    def sealer(applications, *, is_upgraded=True):
+    def sealer(applications):
         tables = services.validate_site_file(
             f'[web]\naddress = "https://mfa.example.org"\n[console]\n{applications}'.encode()
         )
         (program,) = services.programs_of(tables, services.PAGES, MachineOptions(), PurePath())
         forms, own = FormSealer([program.options["state_keys"].name.encode()]), program.options["console"]
-        site = Mock(forms=forms, now_s=time.time, sign_ins=Mock(is_upgraded=is_upgraded))
-        return CookieSealer([own["cookie_keys"].name.encode()], site) if "cookie_keys" in own else forms
+        return FormSealer([own["cookie_keys"].name.encode()]) if "cookie_keys" in own else forms
 
     oidc = '[applications.wiki]\nkind = "oidc"\nredirect_uris = ["https://wiki.example.org"]\n'
     saml = '[applications.vpn]\nkind = "saml"\nfirst_factor = "directory"\nentity_ids = ["a"]\nacs_urls = ["https://a"]'
     for before, after in permutations(map(sealer, ("", oidc, oidc + saml)), 2):
         assert after.open("console", before.seal("console", "visit", 60), str) == "visit"
-    during_upgrade = sealer(saml, is_upgraded=False).seal("console", "visit", 60)
-    for each in (FormSealer([b"watchword.saml-state"]), sealer(saml)):
-        assert each.open("console", during_upgrade, str) == "visit"

@@ -11,10 +11,9 @@ from tests.support.console.desk import Desk, desk, text_of
 from tests.support.portal.visitor import alert
 from tests.support.rules.directory import Connector
 from tests.support.rules.organization import PHONE, organization, problems
-from tools.site.tighten_previews import PREVIEWS
 from watchword import errors
 from watchword.v1.console_pb2 import FindPeopleRequest
-from watchword.v1.groups_pb2 import BoundGroup, ListGroupsRequest
+from watchword.v1.groups_pb2 import ListGroupsRequest
 from watchword.v1.rules_pb2 import RuleGroup
 
 __all__ = ["desk"]
@@ -82,19 +81,6 @@ async def test_the_pickers_offer_unused_directory_groups_and_forms_refuse_other_
     assert "acounting – Doesn’t exist" in text_of(await desk.get("/groups"))
     assert "No group has this name" in text_of(await desk.get("/group?name=acounting&source="))
     assert "group_missing" in problems(desk.cluster)
-
-
-async def test_tighten_lists_the_groups_that_it_changes(tmp_path, capsys) -> None:
-    async with organization(tmp_path) as cluster:
-        own, other = await Connector.of(cluster), await Connector.of(cluster, "directory-b")
-        await other.put("bea", "1")
-        await cluster.apply(RULES.replace(f'"{NAME}"', '"directory:old", "directory:forest"'), at_once=True)
-        await own.store_groups({}, ["old", "forest"])
-        await other.store_groups({"bea": [" directory:forest"]}, [])
-        bound = [BoundGroup(name="old", misses=2), BoundGroup(name="forest", id="1", foreign=["S-1-5-21-1-2-3-4"])]
-        await cluster.role("connector").bind_groups(own.lease, bound)
-        affected = await PREVIEWS["lenient_directory"](cluster.operator, None)
-        assert [each.names for each in affected] == [["directory:old"], ["directory:forest"], ["bea"]]
 
 
 async def test_groups_of_one_name_stay_apart_and_an_unread_one_is_not_empty(tmp_path, capsys) -> None:

@@ -137,10 +137,6 @@ async def test_pages_and_exports_say_what_is_missing(desk: Desk, trail: Trail, m
         assert "No entries match" not in text
         assert "may be missing" in sheet_of(file)[0][0]
         assert "incomplete" in file.headers["content-disposition"]
-    monkeypatch.setattr(history, "coverage", lambda _: None)  # as from a node of release 0.3.0
-    for query, count in {"user=anna": 3, "method=1": 0}.items():
-        page = await desk.get(f"/sign-ins?{query}")
-        assert (len(rows_of(page)), trail_search.OLD_SERVER in page.text) == (count, True)
 
 
 @pytest.mark.parametrize(("zone", "hours"), [("Europe/Berlin", {24, 25}), ("Asia/Kolkata", {24})])

@@ -90,7 +90,7 @@ def test_every_problem_of_the_site_has_its_wording():
     ("name", "subject", "expected"),
     [
         ("kit_unverified", "", "Bewahren Sie es getrennt"),
-        ("unsafe_setting", "import_guesses", "Spalten. Um das zu verhindern, führen Sie „watchword settings set"),
+        ("unsafe_setting", "long_locks", "Um das zu verhindern, führen Sie „watchword settings set"),
         ("of_a_later_release", "vpn-1", '(auf Englisch): <span lang="en">&lt;b&gt;</span>'),
     ],
 )

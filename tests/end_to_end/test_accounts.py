@@ -77,7 +77,7 @@ async def test_staff_wait_for_an_operators_approval(start):
 async def test_status_names_unsafe_settings_and_a_new_cluster_has_none(start):
     cluster = start("--nodes", "1")
     assert (await run(cluster, "status", "--json"))["unsafe_settings"] == []
-    await run(cluster, "settings", "set", "self_code_alone", "on", "failure_budget_hour", "0")
+    await run(cluster, "settings", "set", "long_locks", "off", "failure_budget_hour", "0")
     for unsafe in (await run(cluster, "status", "--json"))["unsafe_settings"]:
         assert unsafe["text"] in await run(cluster, "status")
         async with cluster.client() as client:

@@ -20,7 +20,7 @@ from tests.end_to_end.sign_ins import add, call
 from tests.support.end_to_end.running import COMMAND, WAIT_S, Cluster, Process
 from tests.support.long import long_except
 from watchword.v1.settings_pb2 import (
-    CALL_EXPECTS_HASH,
+    CALL_EXPECTS_DIGIT,
     CALL_EXPECTS_NUMBER,
     OATH_PIN_OFF,
     OATH_PIN_REQUIRED,
@@ -35,7 +35,7 @@ PIN, WRONG_PIN = "8462", "9517"
 STEPS = {
     "101": Behavior("rings", answers=False),
     "102": Behavior("hears the greeting"),
-    PRESSES: Behavior("presses #", keys="#"),
+    PRESSES: Behavior("approves", keys="#", listens=True),
 }
 
 
@@ -46,15 +46,15 @@ class Calls:
         self.cluster = cluster
         self.connectors: list[Process] = []
         self.rung: Counter[str] = Counter()
-        self.before_key: Callable[[], None] = lambda: None
+        self.before_hash: Callable[[], None] = lambda: None
         self.typed: list[str] = []  # what the telephone TYPES types; a list can be filled while it rings
 
     def on_call(self, _caller: str, number: str, _behavior: Behavior) -> None:
         self.rung[number.removeprefix(PREFIX)] += 1
 
-    def on_key(self, number: str) -> None:
+    def on_hash(self, number: str) -> None:
         if number.endswith(PRESSES):
-            self.before_key()
+            self.before_hash()
 
     def behaviour(self, number: str) -> Behavior:
         if number.endswith(TYPES):
@@ -97,7 +97,7 @@ async def calls(tmp_path_factory: pytest.TempPathFactory) -> AsyncIterator[Calls
         async with Telephones.open(
             "127.0.0.1",
             on_call=made.on_call,
-            on_key=made.on_key,
+            on_hash=made.on_hash,
             behaviour=made.behaviour,
         ) as telephones:
             await made.connect(telephones.port)
@@ -123,14 +123,14 @@ async def test_a_user_types_the_number_from_the_screen_and_the_pin(calls: Calls)
             assert await sign_in(WRONG_PIN, PIN) == "ACCEPTED"
             assert await sign_in(WRONG_PIN, WRONG_PIN, WRONG_PIN, PIN) == "WRONG"
         finally:
-            await client.set_settings(Settings(oath_pin=OATH_PIN_OFF, call_expects=CALL_EXPECTS_HASH))
+            await client.set_settings(Settings(oath_pin=OATH_PIN_OFF, call_expects=CALL_EXPECTS_DIGIT))
 
 
 @pytest.mark.parametrize("number", long_except([signal.SIGSTOP, signal.SIGKILL], signal.SIGKILL))
 async def test_a_call_that_lost_its_connector_accepts_nobody(calls: Calls, number: signal.Signals) -> None:
     epoch = await calls.epoch()
     lost = calls.connectors[(epoch - 1) % 2]  # they take turns
-    calls.before_key = lambda: os.kill(lost.process.pid, number)
+    calls.before_hash = lambda: os.kill(lost.process.pid, number)
     calls.rung.clear()
     sessions = {phone: secrets.token_bytes(16) for phone in STEPS}
     async with calls.cluster.client() as client:
@@ -157,7 +157,7 @@ async def test_a_call_that_lost_its_connector_accepts_nobody(calls: Calls, numbe
 async def test_a_user_gets_in_although_the_leader_is_killed_when_they_press_hash(calls: Calls) -> None:
     leader = await calls.cluster.leader()
     pid = int((calls.cluster.node(leader) / "pid").read_text())
-    calls.before_key = lambda: os.kill(pid, signal.SIGKILL)
+    calls.before_hash = lambda: os.kill(pid, signal.SIGKILL)
     calls.rung.clear()
     async with calls.cluster.client(timeout_s=20) as client:
         await add(client, "leader-killed", PRESSES)

@@ -92,7 +92,10 @@ def answer_call(demo: Page, page: Page, button: str) -> None:
     number = shown.value.text.removeprefix("calling")
     demo.bring_to_front()
     demo.get_by_text("Incoming call").first.wait_for()
-    for key in ("Answer", *number, "#"):
+    press(demo, "Answer")
+    instruction = demo.get_by_text(re.compile("To approve the sign-in|Enter the number")).first.inner_text()
+    digit = re.findall(r"press (\d), and", instruction)
+    for key in (*(digit or number), "#"):
         press(demo, key)
     page.bring_to_front()
 

@@ -77,8 +77,6 @@ def test_a_name_that_passes_on_takes_nothing_along(
         assert shown["account"] == f"entra:{microsoft.tenant}/{OTHER_OBJECT}"
 
         assert at_the_wiki(code(3)) == [shown["permanent_id"], "possession", "otp"]
-        watchword("settings", "set", "acr_any_method", "on")
-        assert at_the_wiki(code(4))[1] == "phr"
         bypass = watchword("bypass", ANNA, "--reason", "a test")["passcode"]
         assert at_the_wiki(bypass)[1:] == ["possession", "bypass"]
 

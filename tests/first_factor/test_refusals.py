@@ -18,6 +18,7 @@ from tests.support.rules.organization import DAY_MS
 from tests.support.web.in_process import FakeCluster
 from watchword import errors
 from watchword.v1.first_factor_pb2 import RefusedSignIn
+from watchword.v1.settings_pb2 import Settings
 
 HOUR_MS = DAY_MS // 24
 LOST, FLOODED, LEAKED = "the refusal is not on record", "the flood has no limit", "a typed name was kept"
@@ -122,12 +123,11 @@ async def test_spraying_causes_one_alert_a_day(org, monkeypatch, users, percent)
         assert len(events(org, "password_spraying")) == alerts, "a false alert"
 
 
-@pytest.mark.parametrize(("reason", "lost"), [("NO_QUORUM", [3, 4]), ("CLUSTER_VERSION", [3])])
-async def test_the_recorder_is_bounded_and_outlives_errors(monkeypatch, reason, lost):
+async def test_the_recorder_is_bounded_and_outlives_errors(monkeypatch):
     class Failing:
         async def record_refusals(self, refusals):
             batches.put_nowait([each.count for each in refusals])
-            raise errors.FailedPrecondition("no", reason=reason, advice="")
+            raise errors.FailedPrecondition("no", reason="LIMIT_REACHED", advice="")
 
     monkeypatch.setattr(recording, "WAITING_MAX", 2)
     monkeypatch.setattr(recording, "PAUSE_S", 0)
@@ -137,7 +137,7 @@ async def test_the_recorder_is_bounded_and_outlives_errors(monkeypatch, reason, 
         for name in "abcdeab":
             note(recorder, name)
         assert await batches.get() == [2, 2]
-    assert [each.kwargs["count"] for each in log.calls] == lost * 2
+    assert [each.kwargs["count"] for each in log.calls] == [3, 4] * 2
 
 
 async def test_a_few_refusals_go_at_once_and_the_rest_together(monkeypatch):
@@ -155,6 +155,7 @@ def problems(org):
 
 
 async def test_the_helpdesk_sees_why_until_when_and_what_ends_it(org):
+    await org.operator.set_settings(Settings(directory_lockout_threshold=3))
     await (await Connector.of(org)).put("anna", "1")
     await org.add("anna")
     await org.frontend.verify("anna", org.code("anna"), address=HOME)

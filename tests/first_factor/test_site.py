@@ -1,6 +1,5 @@
 """Applications ask for the directory's password by default, and new options are refused during an upgrade."""
 
-import asyncio
 import json
 from pathlib import PurePath
 from unittest.mock import AsyncMock
@@ -14,20 +13,20 @@ from cluster.services.rules.loosening import list_loosened_options
 from cluster.services.site.new_options import new_options
 from cluster.state.core.commands import VERSION
 from cluster.state.site.records import NEEDS
-from cluster.state.site.upgrades import EARLIER_RELEASES, oldest_in_use, takes_options_of_0_4, takes_options_of_0_5
+from cluster.state.site.upgrades import EARLIER_RELEASES, oldest_in_use, takes_options_of_0_5
 from frontends.site import reading, services
 from frontends.site.machine_options import MachineOptions
-from tests.released.releases import COMMAND_VERSIONS
+from tests.released.releases import COMMAND_VERSIONS, PREVIOUS
 from tests.support.first_factor.wiki import LET_IN
 from tools.site import changes
 from watchword.errors import FailedPrecondition
 from watchword.v1.cluster_pb2 import GetStatusResponse
-from watchword.v1.settings_pb2 import Settings
 from watchword.v1.site_pb2 import Delivery, EditableApplication, MachineReport
 from watchword.version import __version__
 
 WEB = '[web]\naddress = "https://mfa.example.org"\n'
 WIKI = f'{WEB}[applications.wiki]\nkind = "oidc"\nredirect_uris = ["https://wiki.example.org/"]\n'
+NEW_OPTION = "later.option = 1"  # stands for any that the previous release doesn't know
 COMPLETE = f'{WIKI}first_factor = "directory"\n'
 ADD = ("application", "add", "wiki", "--oidc", "https://wiki.example.org/")
 OWN_PASSWORDS = ("--first-factor", "application")
@@ -130,54 +129,27 @@ def test_a_review_knows_the_default(before, after, is_loosened):
     assert bool(list_loosened_options({"kind": "oidc", **before}, {"kind": "oidc", **after})) == is_loosened
 
 
-async def test_new_applications_get_the_permanent_id_unless_the_cluster_keeps_names(org):
+@pytest.mark.parametrize(("options", "subject"), [((), "permanent_id"), (("--subject", "name"), "name")])
+async def test_new_applications_get_the_permanent_id_by_default(org, options, subject):
     await org.operator.set_secret("reader", b"a password", 0)
     await changes.activate(org.operator, WEB + DIRECTORY, 0)
-    for name, by_name, options, subject in (
-        ("upgraded", True, (), None),
-        ("complete", True, ("--first-factor", "directory"), "permanent_id"),
-        ("new", False, (), "permanent_id"),
-        ("told", False, ("--subject", "name"), "name"),
-    ):
-        await org.operator.set_settings(Settings(subject_by_name=by_name))
-        assert await org.command("application", "add", name, *ADD[3:], *options) == 0
-        assert (
-            reading.parse_site_file((await org.operator.get_site()).file)["applications"][name].get("subject")
-            == subject
-        )
+    assert await org.command("application", "add", "new", *ADD[3:], *options) == 0
+    stored = reading.parse_site_file((await org.operator.get_site()).file)
+    assert stored["applications"]["new"]["subject"] == subject
 
 
-async def test_new_options_wait_for_every_machine(org, capsys):
-    await changes.activate(org.operator, WEB, 0)
+async def test_new_options_wait_for_every_machine(org):
     agent = org.client(await org.machine("dmz"))
-    await agent.report_machine(MachineReport(release="0.3.0"))
-    assert not takes_options_of_0_4(org.node.state), LET_IN
-    (refusal,) = await asyncio.gather(changes.activate(org.operator, COMPLETE, 1), return_exceptions=True)
-    assert "applications.wiki.first_factor" in str(refusal), LET_IN
-    for text in (COMPLETE, "applications = 1", "directories.a = 1"):  # without the checks of the commands
-        (refusal,) = await asyncio.gather(org.manage(text), return_exceptions=True)
-        assert "previous release" in str(refusal), LET_IN
-    assert await org.command(*ADD, "--passwordless") != 0
-    assert "dmz" in capsys.readouterr().err
-    assert "wiki" not in str(await org.operator.list_secrets())
-    await agent.report_machine(MachineReport(release=__version__))
-    assert takes_options_of_0_4(org.node.state)
-    await changes.activate(org.operator, COMPLETE, 1)
-    await agent.report_machine(MachineReport(release="0.3.0"))
-    await changes.activate(org.operator, f"{COMPLETE}[portal]", 2)  # other changes remain possible
-
-
-async def test_a_machine_holds_back_only_the_options_that_its_release_does_not_know(org):
-    agent = org.client(await org.machine("dmz"))
-    await agent.report_machine(MachineReport(release="0.4.0"))
+    await agent.report_machine(MachineReport(release=PREVIOUS))
     await changes.activate(org.operator, COMPLETE, 0)
-    later = 'plugins.prompts.pin = "PIN:"'
-    with pytest.raises(FailedPrecondition, match=r"plugins\.prompts\.pin is new, and an earlier release runs on dmz"):
-        await changes.check_new_options(org.operator, later)
+    with pytest.raises(FailedPrecondition, match=r"is new, and an earlier release runs on dmz"):
+        await changes.check_new_options(org.operator, NEW_OPTION)
     with pytest.raises(FailedPrecondition, match="previous release"):
-        await org.manage(later)
+        await org.manage(NEW_OPTION)  # without the checks of the commands
     await agent.report_machine(MachineReport(release=__version__))
-    await org.manage(later)
+    await org.manage(NEW_OPTION)
+    await agent.report_machine(MachineReport(release=PREVIOUS))
+    await org.manage(f"{NEW_OPTION}\n[portal]")  # other changes remain possible
 
 
 async def test_a_machine_with_0_5_takes_no_feature_of_that_release_away(org):
@@ -198,29 +170,27 @@ def test_every_earlier_release_with_agents_is_listed():
 
 async def test_new_options_wait_for_the_command_version(org, monkeypatch):
     operator = org.operator
-    monkeypatch.setattr(operator, "get_status", AsyncMock(return_value=GetStatusResponse(command_version=7)))
+    monkeypatch.setattr(operator, "get_status", AsyncMock(return_value=GetStatusResponse(command_version=VERSION - 1)))
     await changes.check_new_options(operator, WIKI)
-    with pytest.raises(FailedPrecondition, match="command version 7"):
-        await changes.check_new_options(operator, COMPLETE)
+    with pytest.raises(FailedPrecondition, match=f"command version {VERSION - 1}"):
+        await changes.check_new_options(operator, NEW_OPTION)
 
 
 @pytest.mark.parametrize(
     ("text", "found"),
     [
-        ("alerts.to = []", ["alerts"]),
-        ('web = {console_url = "", acme.eab_key_id = ""}', ["web.console_url", "web.acme.eab_key_id"]),
-        ('applications.a.kind = "saml"', ["applications.a"]),
-        ('applications.a = {kind = "ldap", port = 1, code_digits = 6}', ["applications.a.port"]),
-        (
-            'applications.a = {kind = "radius", nas_identifiers = [], groups.x.y = 1}',
-            ["applications.a.nas_identifiers"],
-        ),
-        ('directories.b.items = [{method = "token"}, {method = "code"}]', ['directories.b.items.method = "code"']),
+        ("alerts.to = []", []),
+        ("later.to = []", ["later"]),
+        ('web = {console_url = "", acme.later = ""}', ["web.acme.later"]),
+        ('applications.a.kind = "later"', ["applications.a"]),
+        ('applications.a = {kind = "ldap", later = 1, code_digits = 6}', ["applications.a.later"]),
+        ('applications.a = {kind = "radius", groups.x.y = 1}', []),
+        ('directories.b.items = [{method = "code"}, {method = "later"}]', ['directories.b.items.method = "later"']),
         ("texts.http.fields.messages = [{to = {number = 1}}]", []),
     ],
 )
 def test_what_the_previous_release_does_not_know_is_found(text, found):
-    assert list(new_options(reading.parse_site_file(text.encode()), "0.3")) == found
+    assert list(new_options(reading.parse_site_file(text.encode()))) == found
 
 
 @pytest.mark.parametrize("text", [f"{WIKI}passwordless = true", f"{COMPLETE}password_checked = true"])

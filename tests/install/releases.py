@@ -12,18 +12,12 @@ from tests.install.machines import Lab
 from tests.install.terminal import typed
 
 COMMITS = {
-    "0.3.0": "41912b96",
-    "0.4.0": "973fde15",
-    "0.5.0": "3d1d5294",
-    "0.6.0": "d8e5538c",
-    "0.7.0": "3fbb7ab1",
-    "0.8.0": "d0d92076",
-    "0.9.0": "e20cdbb3",
+    "0.8.0": "d0d92076",  # an older site
     "0.10.0": "121bdce0",
 }
 
 
-def released_package(version: str, debian: int = 12) -> Path:
+def released_package(version: str) -> Path:
     """The package as that release's own `make deb` builds it."""
 
     def build(folder: Path) -> None:
@@ -32,10 +26,10 @@ def released_package(version: str, debian: int = 12) -> Path:
             bases.call("tar", "-C", source, "-xf", f"{source}/.tar")
             has_builder = Path(source, "packaging/builder").exists()  # from 0.9.0 on
             builder = ("packaging/builder", "deb") if has_builder else ("-m", "tests.install.packages")
-            options = (f"--release={debian}", "--fast", "--out", folder)
+            options = ("--release=12", "--fast", "--out", folder)
             bases.call("env", "--chdir", source, sys.executable, *builder, *options)
 
-    return next(bases.kept(f"package-{version}-debian{debian}", build).glob(f"watchword_{version}_*.deb"))
+    return next(bases.kept(f"package-{version}-debian12", build).glob(f"watchword_{version}_*.deb"))
 
 
 def released_site(

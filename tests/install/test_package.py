@@ -11,6 +11,7 @@ from tests.install import bases, packages
 from tests.install.machines import Lab, Machine
 from tests.install.releases import released_package
 from tests.install.single_node import INIT, PROFILE, PYTHON, check_byte_code, check_sign_in, start_node
+from tests.released.releases import PREVIOUS
 from tests.support.debian_packages import program
 
 # It keeps reading a file of its libraries, as a running service may at any moment.
@@ -136,13 +137,9 @@ def test_a_python_that_is_too_new_is_explained_and_keeps_the_package(lab: Lab) -
     machine.remove()
 
 
-@pytest.mark.parametrize("debian", [12, 13])
-def test_running_programs_keep_their_files_from_0_8_and_back(lab: Lab, debian: int) -> None:
-    """0.8.0 had a package for each version of Python."""
-    machine, earlier = (
-        lab.new(f"earlier{debian}", 100 + debian, bases.server(debian)),
-        released_package("0.8.0", debian),
-    )
+def test_running_programs_keep_their_files_from_the_previous_release_and_back(lab: Lab) -> None:
+    machine = lab.new("earlier", 112, bases.server(12))
+    earlier = released_package(PREVIOUS)
     machine.start()
     machine.install(earlier, packages.voice(earlier))
     start_node(machine)

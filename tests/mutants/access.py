@@ -11,7 +11,6 @@ from cluster.state.staff import scopes
 from tests.mutants.credentials import editing
 from tests.mutants.mutant import Mutant, Test
 from tools.restore import revocations
-from watchword.scopes import ScopeCalls
 
 GUARDS = "each command is limited in who may use it against whom"
 _STATE, _CALLS = "tests/state/test_access.py::test_", "tests/rules/test_helpdesk_scopes.py::test_"
@@ -56,7 +55,6 @@ MUTANTS = tuple(
         ("unknown-problems", calls.SiteWithProblems.ReportProblems, "each.name != UNKNOWN", "True", _HIDES),
         ("held", machines.find_holding_machine, ".intersection(", ".union(", _HOLDS),
         ("turn", leases._check_machine, "name == TURN", "False", _TURN),
-        ("old-node", ScopeCalls._check_scope, "if groups:", "if False:", _OLD_NODE),
         ("withdrawn", revocations._compare_machines, "elif old_machine and", "elif False and", _FAILOVER),
     )
 )

@@ -7,7 +7,7 @@ from cluster.state.api_keys import keys
 from cluster.state.api_keys.records import ApiKey
 from cluster.state.apply import State
 from cluster.state.core.context import Context
-from frontends.api.service import Api, api_service
+from frontends.api.service import api_service
 from tests.mutants.credentials import editing
 from tests.mutants.mutant import Mutant, Scenario, Test
 
@@ -63,7 +63,5 @@ API = (
           "only_the_role_api_forwards_a_key", "another role forwarded a key"),
     _call("staff-report", ConsoleReads.GetReport, "current_caller().is_api_key", "False",
           "a_key_does_not_reach_staff", "a key listed staff"),
-    _call("older-nodes", Api._check_version, "if not self._has_keys", "if False",
-          "nothing_is_forwarded_to_nodes_that_would_ignore_the_key", "an older node got the call"),
 )
 # fmt: on

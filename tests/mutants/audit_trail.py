@@ -7,7 +7,6 @@ from typing import Any
 import pytest
 import typer
 
-from cluster.node.consensus import observation
 from cluster.node.events import addresses, earlier_trails, pages, reader, user_names, verification
 from cluster.node.restore import period_replay
 from cluster.state.core import event_details, features
@@ -138,12 +137,6 @@ AUDIT_TRAIL: tuple[Mutant, ...] = (
         replacing(addresses, "_position", lambda *_: []),
         _SEALED,
         "two addresses are equal",
-    ),
-    _row(
-        "write_addresses_before_the_version_rises",
-        replacing(observation, "key_for_writing", addresses.key_of),
-        "node/test_event_addresses.py::test_no_address_is_written_while_a_node_can_go_back_to_an_earlier_release",
-        "b'address' not in",
     ),
     _row(
         "ignore_chain_values_from_elsewhere",

@@ -5,7 +5,7 @@ from cluster.state.rules import known_groups
 from cluster.state.users import claims as stored
 from frontends import web_applications
 from frontends.oidc import asked
-from frontends.oidc.acr import AcrValues
+from frontends.oidc.acr import methods_by_acr
 from frontends.oidc.codes import Codes
 from frontends.oidc.service import OidcPages
 from frontends.web import around_factor, claims, second_factor
@@ -41,7 +41,7 @@ MUTANTS = tuple(
         ("public-without-pkce", asked.check, " or client.needs_pkce(redirect_uri)", "", _PKCE),
         ("removed-challenge", Codes.exchange, "else not verifier", "else True", _PKCE),
         ("displaced-code", second_factor._keep_outcome, "_owner_of(kept_id)", "'alice'", _IN_A_ROW),
-        ("lenient-acr", AcrValues.methods, "if strict:", "if False:", _ACR),
+        ("lenient-acr", methods_by_acr, "if not strict:", "if True:", _ACR),
         ("cookie-as-passkey", OidcPages._finish, "question.first and answered.remembered_s", "False", _ACR),
         ("app-as-pop", claims.amr_of, "method == APP", "False", _AMR),
         ("barred-without-password", assessing.assess_sign_in, "access.password and (user", "(user", _BARRED),

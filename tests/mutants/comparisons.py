@@ -1,6 +1,7 @@
 """Mutants for the comparison of records: between running nodes, and with earlier releases."""
 
 from cluster.node.consensus.comparisons import Comparisons, hash_of
+from cluster.node.consensus.node_commands import NodeCommands
 from cluster.services.problems.comparisons import find_record_problems
 from cluster.state.mail import lockouts
 from cluster.state.members.comparisons import _judge_answers, begin_comparison, report_records
@@ -29,7 +30,7 @@ _ROWS = (
     ("records_missed_while_off", begin_comparison, "INTERVAL_MS", "2**60", _OFF),
     ("records_of_earlier_comparison", report_records, "command.begun_ms ==", "", _LATE),
     ("records_of_later_index", Comparisons.on_state_replaced, "comparisons.begun_ms(self._state())", "0", _MISSED),
-    ("records_compared_in_upgrade", Comparisons.tick, "BeginComparison.SINCE", "0", _OLDER),
+    ("records_compared_in_upgrade", NodeCommands.submit, "not can_propose(state, command)", "False", _OLDER),
     ("records_compared_as_packed", hash_of, "comparisons.comparable", "iter", _PACKED),
     (
         "records_hashed_without_pauses",

@@ -24,7 +24,7 @@ def _row(name, guards, function, old, new, test):
 _OF = "rules/test_continuing:"
 _NOTHING_NEW = "rules/test_continuing_properties:adding_a_rule_that_only_lists_methods_admits_nothing_new[150]"
 _MANUAL = "rules/test_continuing_properties:rules_that_continue_decide_as_the_manual_says"
-_RELEASES = "state/test_released_rules:rules_without_the_option_decide_as_in_each_release[0.5.0-15]"
+_RELEASES = "state/test_released_logs:random_rules_and_groups_decide_as_in_each_release[0.5.0]"
 _REPORT = "rules/test_exemption_report:"
 _AGREES = f"{_REPORT}the_report_agrees_with_real_sign_ins[3]"
 _Examination = exemptions._Examination

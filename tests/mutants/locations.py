@@ -24,7 +24,7 @@ _ROWS = (
     (("locate_a_node_as_an_agent", OWN, locations.set_location, " and command.name not in nodes", ""), _OWN),
     (("locate_another_machine", OWN, locations.set_location, "short) == command.name", "short)"), _OWN),
     (
-        ("locate_during_an_upgrade", OWN, versions.find_due_location, "< SetLocation.SINCE", "< 0"),
+        ("locate_during_an_upgrade", OWN, versions.find_due_location, " or not is_served(state)", ""),
         (*_ONCE, "older nodes would stop"),
     ),
     (("survive_by_offline_nodes", TRUE, locations.losses, "left.intersection(online)", "left"), _LOSS),

@@ -9,7 +9,7 @@ from cluster.state.sign_in import authentication
 from cluster.state.tokens import provenance
 from frontends.api.service import Api
 from frontends.sign_in.questions import SignInQuestion
-from frontends.web import around_factor, released_steps, second_factor
+from frontends.web import around_factor, second_factor
 from tests.mutants.credentials import editing
 from tests.mutants.mutant import Mutant, Test
 from tools import short_names
@@ -50,8 +50,6 @@ MUTANTS = (
          "wrong_codes_neither_end_nor_revive_a_sign_in"),
     _row("password_never_expires", SEALED, SignInQuestion.with_arrival_time, "self.asked_s or ", "",
          "no_button_extends_the_proof_of_the_password"),
-    _row("extended_page", SEALED, released_steps.step_of, "old.until_s > now_s + ASKED_S + VALID_S", "False",
-         "a_page_that_the_previous_release_has_extended_is_refused"),
     _row("unconfirmed_short_name", NAMES, short_names._choose_user, ", False)", ", True)",
          "a_change_takes_a_short_name_only_after_a_confirmation"),
     _row("any_token", DEVICES, enforcement.counts_for, "token.added_with", "()", _PASSKEY),

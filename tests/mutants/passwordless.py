@@ -20,21 +20,21 @@ _FILE, _COMPLAINT = "tests/sign_in/test_passwordless.py::test_", "it was let in|
 # By test: the mutants' names, and the functions with the text to replace.
 _ROWS = {
     "a_passkey_replaces_the_password_once_it_was_used_with_it": [
-        ("no_link", account_links.lacks_link, "standing.is_tightened(reads)", "False"),
+        ("no_link", account_links.lacks_link, "standing.is_strict(reads)", "False"),
     ],
     "the_portal_asks_for_the_password_after_a_pin_and_links_passkeys": [
-        ("pin_opens_portal", account_links.needs_password, "standing.is_tightened(reads)", "False"),
+        ("pin_opens_portal", account_links.needs_password, "standing.is_strict(reads)", "False"),
     ],
     "a_passkey_that_is_added_after_a_password_is_linked_only_to_the_users_own_account": [
         ("link_to_namesake", account_links.link, "bound_account(transaction, token.user_id)", "account"),
     ],
-    "before_tightening_only_an_adopted_user_needs_a_link": [
+    "while_the_version_is_held_only_an_adopted_user_needs_a_link": [
         ("adoption_forgotten", details._adopt, "transaction.write(ADOPTED, key, True)", "pass"),
     ],
     "an_unmatched_user_needs_the_mark_and_then_no_directory": [
-        ("no_mark", standing.needs_mark, "is_tightened(reads)", "False"),
+        ("no_mark", standing.needs_mark, "is_strict(reads)", "False"),
     ],
-    "before_tightening_a_disabled_account_stops_the_unmatched_user_of_its_name": [
+    "while_the_version_is_held_a_disabled_account_stops_the_unmatched_user_of_its_name": [
         ("leaver", _account_of, "if account else", "if directory_id else"),
     ],
     "a_local_user_gets_nothing_from_an_account_of_the_same_name": [
@@ -59,7 +59,7 @@ _ROWS = {
         ("chained_passkey", passkeys._is_phishable, "passkey.phishable", "False"),
         ("no_common_method", enforcement._narrow_rule, " or (Proof.LINK,)", ""),
     ],
-    "the_released_calls_decide_until_the_version_has_risen_and_obey_tightening": [
+    "a_pin_stops_standing_for_an_unmatched_user_when_the_version_rises": [
         ("released_pin", deciding.stands, "== directory_id", "is not None"),
         ("released_no_mark", deciding.stands, "standing.needs_mark(reads, user_id)", "False"),
     ],

@@ -6,7 +6,6 @@ from cluster.state.browsers import finishing
 from cluster.state.challenges import challenge_ends
 from cluster.state.rules import enforcement, permitted, unknown_applications
 from cluster.state.site import applications, permitted_option
-from frontends.console.permitted_groups import PermittedGroupPages
 from tests.mutants.directory import _of
 from tools.site import reviews
 
@@ -57,9 +56,6 @@ MUTANTS = (
           "KeyError: 'permitted_groups'")),
     *_of(ONLY, f"{_CONSOLE}the_option_is_found_in_the_file_or_the_change_is_refused",
          ("permitted-misplaced", permitted_groups.place_in, "== wanted", "", "DID NOT RAISE.*CallError")),
-    *_of(WAITS, f"{_CONSOLE}a_pair_of_rules_stays_while_the_groups_wait",
-         ("permitted-gap", PermittedGroupPages.console_permitted_saved.__wrapped__, " and not saved.waits", "",
-          _OUTSIDER)),
     *_of(REVIEW, f"{_REVIEW}the_gains_and_losses_equal_the_real_differences",
          ("review-no-networks", comparing.Comparison._situations, "one and one.has_address", "False", _WRONG),
          ("review-no-groups", comparing.Comparison._verdict, "side.limit(self._name) & ~user.groups", "False", _WRONG),

@@ -62,6 +62,7 @@ from tests.mutants import (
     speed,
     transport,
     trial,
+    upgrades,
     web_applications,
     web_tokens,
 )
@@ -119,6 +120,7 @@ MUTANTS: tuple[Mutant, ...] = (
     *alerts.MUTANTS,
     *directory.MUTANTS,
     *groups.MUTANTS,
+    *upgrades.MUTANTS,
     *permitted.MUTANTS,
     *guessing.MUTANTS,
     *reviews.MUTANTS,

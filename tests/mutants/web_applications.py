@@ -31,7 +31,7 @@ MUTANTS = tuple(
          _FLOW, "without_a_directory_only_an_application_that_states_nothing_is_refused", "it was let in"),
         ("added-without-directory", _with_first_factor, "not has_synchronized_passwords(tables)", "False",
          "first_factor/test_site", "without_a_directory_the_command_requires_the_option", "it was let in"),
-        ("userinfo-unchecked", Tokens._stands, "if not access.user", "if True", *_USERINFO),
+        ("userinfo-unchecked", Tokens._stands, "if access.client", "if True or access.client", *_USERINFO),
         ("userinfo-namesake", Tokens._stands, "access.holder, access.generation", "'', 0", *_USERINFO),
         ("guessed-index", SamlClientOptions.reply_url, "len(found) == 1", "found",
          "saml/test_responses", "an_index_is_followed_and_an_ambiguous_request_is_refused", "a response was sent"),
@@ -41,8 +41,6 @@ MUTANTS = tuple(
          _METADATA, "a_console_changes_no_name_id_and_writes_no_invalid_choice", "it was stored"),
         ("unasked-host-name", commands._confirm, "if yes or not risks", "if True",
          _HOST, "at_a_terminal_each_command_lists_what_is_affected_and_asks", "it was applied"),
-        ("unasked-floating-address", interruptions.stops_scripts, "each.kind not in", "False and each.kind not in",
-         _HOST, "a_mistyped_floating_address_replaces_no_working_one_unasked", "it was applied"),
         ("new-entity-id", interruptions.with_entity_ids, "_other_entity_ids(before, after)", "{}",
          _HOST, "a_saml_application_keeps_its_entity_id_until_it_names_another", "entity ID has changed"),
     )

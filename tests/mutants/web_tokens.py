@@ -56,13 +56,6 @@ _ROWS: tuple[tuple[str, str, Patch, str, str], ...] = (
         "the logo's script ran",
     ),
     (
-        "let_a_fallback_earn_phr_after_an_upgrade",
-        TRUE_TOKENS,
-        replacing(acr, "FALLBACKS", frozenset()),
-        f"{CLAIMS}::test_a_fallback_never_earns_a_phishing_resistant_acr",
-        "a fallback earned phr",
-    ),
-    (
         "report_a_bypass_as_a_code",
         TRUE_TOKENS,
         _report_a_bypass_as_a_code,

@@ -61,10 +61,6 @@ def test_all_nodes_write_the_same_lines(tmp_path: Path) -> None:
     assert written(tmp_path / "one", new_state(), [ONE]) == written(tmp_path / "other", new_state(), [ONE])
 
 
-def test_no_address_is_written_while_a_node_can_go_back_to_an_earlier_release(tmp_path: Path) -> None:
-    assert b"address" not in written(tmp_path / "events", new_state(command_version=6), [ONE])
-
-
 def test_the_format_is_as_documented(tmp_path: Path) -> None:
     line = msgspec.json.decode(written(tmp_path / "events", new_state(), [ONE]).splitlines()[1])
     key = blake2b(b"watchword event addresses", key=bytes(range(32)), digest_size=64).digest()

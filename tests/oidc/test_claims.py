@@ -60,21 +60,19 @@ def test_acr_and_amr_follow_the_method(tmp_path: Path, method: str, acr: str, am
 
 
 @pytest.mark.parametrize("method", ["BYPASS", "RECOVERY_CODE"])
-@pytest.mark.parametrize(("any_method", "command_version"), [(False, 7), (True, 7), (True, 6)])
-def test_a_fallback_never_earns_a_phishing_resistant_acr(
-    tmp_path: Path, method: str, any_method: bool, command_version: int
-) -> None:
+def test_a_fallback_never_earns_a_phishing_resistant_acr(tmp_path: Path, method: str) -> None:
     flow = flow_with(tmp_path, method=method)
-    flow.web.cluster.acr_any_method, flow.web.cluster.command_version = any_method, command_version
     assert REFUSED in sign_in(flow, **essential("phr")).text, "a fallback earned phr"
     flow.web.cluster.accepted = accepted_by("CODE")
     back = sign_in(flow, **essential("phr"))
-    assert claims_after(flow, back)["acr"] == "phr" if any_method else REFUSED in back.text
+    assert REFUSED in back.text
 
 
-def test_the_method_is_known_after_a_pin_change_and_from_the_oldest_nodes(tmp_path: Path) -> None:
+def test_the_method_is_known_after_a_pin_change(tmp_path: Path) -> None:
     flow = flow_with(tmp_path)
-    flow.web.cluster.accepted = Verification(accepted=True, reason="", advice="CHANGE_PIN", token_id="bypass")
+    flow.web.cluster.accepted = Verification(
+        accepted=True, reason="", advice="CHANGE_PIN", token_id="", method="BYPASS"
+    )
     page = sign_in(flow)
     flow.web.cluster.accepted, flow.web.cluster.codes = ACCEPTED, {"287082"}
     back = flow.answer(page, new_pin="1379", new_pin_again="1379", code="287082")

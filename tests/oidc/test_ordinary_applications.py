@@ -243,14 +243,13 @@ async def test_any_number_of_sign_ins_in_a_row_works(org, wiki):
             assert "id_token" in await wiki.tokens(answer, client_id="earlier"), "a code was displaced"
 
 
-async def test_only_a_passkey_is_phishing_resistant_and_earlier_applications_keep_their_values(org, wiki):
+async def test_only_a_passkey_is_phishing_resistant(org, wiki):
     async def reported(answer, **changes):
         token = id_token(await wiki.tokens(answer, **changes))
         return token["acr"], *token["amr"]
 
-    await org.operator.set_settings(Settings(acr_any_method=True))
     assert await reported(await wiki.sign_in()) == ("possession", "pwd", "otp", "mfa"), TOLD
-    assert await reported(await wiki.sign_in(client_id="earlier"), client_id="earlier") == ("phrh", "otp")
+    assert await reported(await wiki.sign_in(client_id="earlier"), client_id="earlier") == ("possession", "otp")
     signed = await wiki.signed(await passkey_of(org, "alice"))
     await org.apply(rule('applications = ["wiki"]', 'remember = "7d"'))
     org.node.now_ms += 1000

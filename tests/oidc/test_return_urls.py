@@ -7,7 +7,6 @@ from urllib.parse import parse_qsl
 
 import pytest
 
-from cluster.services.site.new_options import new_options
 from frontends.site import services
 from frontends.site.reading import SiteError
 from frontends.web_applications import is_return_url
@@ -42,7 +41,6 @@ def test_an_apps_own_scheme_needs_pkce_even_with_a_secret(tmp_path):
     assert (fields["state"], "no-store" in answer.headers["cache-control"]) == (flow.question["state"], True)
     assert "id_token" in flow.token(fields["code"], redirect_uri=APP).json()
     assert answer_in(flow.authorize(prompt="none"))["error"]
-    assert any(new_options({"applications": {"a": {"kind": "oidc", "redirect_uris": [APP]}}}, "0.4"))
 
 
 @pytest.mark.parametrize(

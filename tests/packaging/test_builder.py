@@ -35,9 +35,8 @@ def test_a_conflict_fails_the_build(tmp_path: Path) -> None:
         merge(make_trees(tmp_path, {"a/code.py": "{}"}))
 
 
-@pytest.mark.parametrize("options", ["--here", "--release 12 --release 24"])
-def test_earlier_options_are_accepted_and_a_missing_program_is_named(options: str) -> None:
-    command = [sys.executable, ROOT / "packaging/builder", "deb", *options.split()]
+def test_a_missing_program_is_named() -> None:
+    command = [sys.executable, ROOT / "packaging/builder", "deb"]
     done = subprocess.run(command, env={"PATH": "/nowhere"}, capture_output=True, text=True, check=False)
     assert done.stderr.endswith("apt install dpkg\n")
 

@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 import yaml
 
-from tests.released.releases import HERE, missing
+from tests.released.releases import HERE, PREVIOUS, missing
 from tests.support.conda_packages import conda_program
 
 FOLDER = Path(__file__).parents[2] / "packaging/containers"
@@ -39,8 +39,7 @@ def test_the_manifest_is_generated_and_keeps_all_of_the_released_one():
     environment = os.environ | {"HELM": conda_program("kubernetes-helm", "4", "helm")}
     new = objects_in(subprocess.check_output(["sh", FOLDER / "manifest.sh"], env=environment))
     assert new == objects_in((FOLDER / "kubernetes.yaml").read_text()), "run `make chart`"
-    del new["StatefulSet/watchword"]["spec"]["template"]["spec"]["containers"][0]["env"][2:]
-    assert missing(objects_in((HERE / "0.8.0/kubernetes.yaml").read_text()), new) == []
+    assert missing(objects_in((HERE / PREVIOUS / "kubernetes.yaml").read_text()), new) == []
 
 
 def test_the_defaults_publish_nothing_and_keep_the_backups():
@@ -76,7 +75,7 @@ def test_a_rehearsal_is_one_pod_that_no_live_selector_matches_and_that_only_read
     assert (variables["WATCHWORD_PEERS"], variables["WATCHWORD_CREATE_CLUSTER"]) == ("test-0.test", "false")
 
 
-def test_the_defaults_of_the_last_release_render_the_same_objects(tmp_path):
+def test_the_defaults_of_the_first_chart_render_the_same_objects(tmp_path):
     """`helm upgrade --reuse-values` replaces the chart's defaults with those of the installed release."""
     chart = shutil.copytree(FOLDER / "chart", tmp_path / "chart")
     shutil.copy(HERE / "0.9.0/values.yaml", chart)

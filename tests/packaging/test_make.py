@@ -25,7 +25,7 @@ def commands(checkout: Path, *arguments: str) -> str:
     """What make would run."""
     environment = {name: value for name, value in os.environ.items() if not name.startswith("MAKE")}
     # The make that runs this test exports the variables of its command line.
-    for name in ("CONTINUE", "RELEASES", "COPIES", "TIMED_COPIES", "RESULTS"):
+    for name in ("CONTINUE", "COPIES", "TIMED_COPIES", "RESULTS"):
         environment.pop(name, None)
     done = subprocess.run(
         ["make", "--dry-run", *arguments], cwd=checkout, env=environment, capture_output=True, text=True, check=True
@@ -68,7 +68,5 @@ def test_each_long_suite_has_its_own_results_and_continues_only_on_request(check
     assert "--continue" in commands(checkout, suite, "CONTINUE=1").split()
 
 
-def test_the_long_tests_spare_the_timed_ones_and_start_all_releases_on_request(checkout: Path) -> None:
+def test_the_long_tests_spare_the_timed_ones(checkout: Path) -> None:
     assert "--copies 5 --timed-copies 4" in commands(checkout, "test-long")
-    assert '-m "long and not weekly"' in commands(checkout, "test-long")
-    assert '-m "long"' in commands(checkout, "test-long", "RELEASES=all")

@@ -10,5 +10,5 @@ TEXTED = Challenge(False, "CHALLENGE", "cd" * 24, TEXT, "…4711")
 PRESSED = Challenge(True, "ACCEPT", "ab" * 24, CALL, group="Admins")
 DENIED = Challenge(False, "REJECT", advice="TRY_AGAIN")
 ASKS_IN_APP = Challenge(False, "PENDING", "ef" * 24, APP, "Pixel", number="47")
-CALLING = "We are calling …4711. Press # there, then Enter here."
+CALLING = "We are calling …4711. Approve there, then press Enter here."
 UPSTREAM = '[upstream]\nservers = ["127.0.0.1:1"]\nsecret = "file:secret"\n'

@@ -1,22 +1,19 @@
 """What gateways and former Duo users send: addresses with ports, NAS-Identifiers, and words after the password."""
 
 import json
-from functools import partial
 from ipaddress import ip_address
 
 import pytest
 
 from frontends.errors import ConfigurationError
-from frontends.radius.answers import Accepted
 from frontends.radius.first_factor import Authenticated, Refused
-from frontends.radius.packets import read
 from frontends.radius.upstream import Upstream
 from tests.radius.dialog import rounds
 from tests.radius.phones import APP, ASKS_IN_APP, CALL, CALLING, PRESSED, RINGS, TEXT, TEXTED, UPSTREAM
 from tests.support.api.scripts import client_of
 from tests.support.end_to_end.running import code, enrol
 from tests.support.radius.asking import ACCEPT, CHALLENGE, REJECT, SECRET, Gateway, access_request, accounting_request
-from tests.support.radius.in_process import FakeCluster, access_requests, client, configured, serving, written
+from tests.support.radius.in_process import FakeCluster, client, configured, serving, written
 from tests.support.services.fixtures import authority, node, server
 
 __all__ = ["authority", "node", "server"]
@@ -50,23 +47,6 @@ async def test_rules_match_addresses_with_ports_and_prefixes(tmp_path, server):
                 for address, expected in ((denied, REJECT), (allowed, ACCEPT)):
                     sent = form.format(address).encode()
                     assert await answer_to(running, code(counter), {STATION: [sent]}) == expected, sent
-
-
-@pytest.mark.parametrize(("option", "old_is_first"), [("", True), ("", False), ('phones = "hold"', True)])
-async def test_a_server_of_release_0_3_0_may_receive_the_same_packet(tmp_path, server, option, old_is_first):
-    address, packet = "198.51.100.9[4500]", access_request("alice", code(0))
-    packet[STATION] = [address.encode()]
-    request = read(packet.RequestPacket(), SECRET.encode())
-    configuration = configured(tmp_path, client("timeout_s = 30", option))
-    (vpn,) = configuration.clients
-    async with client_of(server, "operator") as operator, client_of(server, "frontend") as cluster:
-        await enrol(operator, "alice")
-        as_released = partial(cluster.verify, "alice", code(0), application="vpn", address=address, request_id="same")
-        if old_is_first:
-            await as_released()
-        answer = await access_requests(cluster, bytes(32), configuration.options, {}).answer(request, vpn, "same")
-        assert isinstance(answer, Accepted), answer
-        assert (await as_released()).accepted
 
 
 @pytest.mark.parametrize(

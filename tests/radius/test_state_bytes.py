@@ -17,7 +17,7 @@ from frontends.radius.large_state_sealer import LargeStateSealer
 from frontends.radius.state import Expired, Progress, StateSealer
 from frontends.sign_in.steps import Stage
 from tests.radius.eap import eap_request
-from tests.released.releases import old_program
+from tests.released.releases import PREVIOUS, old_program
 from tests.support.radius.asking import REJECT, SECRET, STATE, Gateway
 from tests.support.radius.in_process import FakeCluster, client, serving
 from watchword.first_factor_calls import ChangeProof
@@ -60,9 +60,9 @@ def test_no_state_of_eap_has_a_zero_byte(kind, challenge, response):
     assert sign_in._unseal_step(state, b"vpn").challenge == challenge
 
 
-async def test_release_0_5_opens_these_states(tmp_path):
+async def test_the_previous_release_opens_these_states(tmp_path):
     sealed = [await states().seal(Progress(Stage.CODE, bytes(size)), "vpn", "alice", "alice") for size in (0, 400)]
-    folder = (await asyncio.to_thread(old_program, "0.5.0", tmp_path / "release"))[-1]
+    folder = (await asyncio.to_thread(old_program, PREVIOUS, tmp_path / "release"))[-1]
     command, lines = [sys.executable, "-P", "-c", OPENED_BY_A_RELEASE, folder], "\n".join(map(bytes.hex, sealed))
     done = await asyncio.to_thread(subprocess.run, command, input=lines, capture_output=True, text=True)
     assert done.stdout.split() == ["Progress", "SplitProgress"], done.stderr

@@ -81,7 +81,7 @@ class BrokenSite(AgingSite):
         super().__init__(folder, monkeypatch, seed)
         self.random = self.chance.randbytes
         self.begin_with_clients(self.state, self.identity)
-        self.commit(SetSettings((("console_code_alone", 1), ("self_code_alone", 1))))
+        self.commit(SetSettings((("console_code_alone", 1),)))
         self.set_secret(self.random(16).hex().encode())
         self.add_recipient(self.recovery_key)
         for name in (*ENROLLED, *NEWCOMERS):

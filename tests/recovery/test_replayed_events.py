@@ -9,7 +9,7 @@ import pytest
 
 from agent.offsite.copying import Copier, incarnation_of
 from cluster.node.errors import DataRefusedError
-from cluster.node.events.addresses import key_for_writing, key_of
+from cluster.node.events.addresses import key_of
 from cluster.node.events.lines import methods_of
 from cluster.node.events.pages import Search
 from cluster.node.events.writer import EventWriter
@@ -76,7 +76,7 @@ class Site(AgingSite):
 
     def commit(self, command, *arguments, **options):
         result, state = super().commit(command, *arguments, **options), self.state
-        details = key_for_writing(state), methods_of(state, result.events)
+        details = key_of(state), methods_of(state, result.events)
         self.writer.on_entry_applied(state.position.index, self.now_ms, result.events, *details)
         self.names |= {each.user_id for each in result.events if each.kind == "user_added"}
         return result

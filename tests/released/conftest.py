@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.released.releases import COMMAND_VERSIONS, StoredCluster, program_cases
+from tests.released.releases import COMMAND_VERSIONS, StoredCluster
 from tests.support.client.fake_cluster import authority, fake_cluster
 from tests.support.end_to_end.fake_time import warm
 from tests.support.kept_files import kept_path
@@ -22,11 +22,10 @@ def pytest_itemcollected(item: pytest.Item) -> None:
         item.add_marker(pytest.mark.serial)
 
 
-@pytest.fixture(scope="module", params=program_cases(COMMAND_VERSIONS, [*COMMAND_VERSIONS][-1]))
-def version(request: pytest.FixtureRequest) -> str:
+@pytest.fixture(scope="module")
+def version() -> str:
     """The release whose program a test starts. A test of stored data sets its own cases."""
-    release: str = request.param
-    return release
+    return [*COMMAND_VERSIONS][-1]
 
 
 @pytest.fixture

@@ -19,20 +19,9 @@ def main() -> None:
     if arguments[0] == "--client":
         asyncio.run(sign_in(Path(arguments[1])))
         return
-    if (Path(directory) / "tools" / "entry_point.py").exists():
-        from tools.entry_point import main as installed
+    from tools.entry_point import main as installed
 
-        installed()
-    from grpc import aio
-
-    from cluster.services import accepting
-    from tools.main import main as command
-
-    # Release 0.1.0 sheds load through private names of grpcio, which exist up to 1.85 only.
-    accepting.new_server = lambda interceptor, options, _at_once, _ending: aio.server(
-        interceptors=[interceptor], options=options
-    )
-    command()
+    installed()
 
 
 async def sign_in(profile: Path) -> None:

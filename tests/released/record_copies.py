@@ -1,4 +1,4 @@
-"""Records a release's backup folder, off-site copies and recovery kit: `python -m tests.released.record_copies RELEASE`.
+"""Records a release's backup folder, off-site copies and kit: `python -m tests.released.record_copies RELEASE`.
 
 The release's own program makes them, from its stored cluster.
 """
@@ -12,11 +12,11 @@ import tempfile
 from contextlib import closing
 from pathlib import Path
 
-from tests.released.releases import COMMAND_VERSIONS, HERE, StoredCluster, old_program
+from tests.released.releases import HERE, StoredCluster, old_program
 from tests.support.end_to_end.running import wait_for
 
 CREATE_KIT = """
-import asyncio, glob, importlib, json, pathlib, sys, types
+import asyncio, json, pathlib, sys, types
 from frontends.site.offsite import OffsiteOptions
 from tools.install import kit_offsite, kits
 from watchword.client import Client
@@ -26,27 +26,27 @@ assert kits.__file__.startswith(str(pathlib.Path.cwd()))
 cluster, kit = map(pathlib.Path, sys.argv[1:])
 node = cluster / "node-1"
 host = types.SimpleNamespace(node=node, config=node / "watchword.toml", kit=kit, memory=cluster, etc=cluster)
-options = OffsiteOptions(url="https://storage.example.org/bucket", account="reader", secret="secret:offsite")
-Account = getattr(kit_offsite, "OffsiteReadAccount", None) or kit_offsite.Reader
+options = OffsiteOptions(url="https://storage.example.org/bucket", account="reader", secret="credential:offsite")
 
 async def create():
     async with Client(load_profile(cluster / "client.toml"), timeout_s=30) as client:
-        account = Account((await client.get_status()).cluster_id, kit_offsite.Access(options, "the-readers-secret"))
+        access = kit_offsite.Access(options, "the-readers-secret")
+        account = kit_offsite.OffsiteReadAccount((await client.get_status()).cluster_id, access)
         return await kits.create(client, host, None, account)
 
 made = asyncio.run(create())
 print(json.dumps([made.passphrase, made.recipient]))
 """
 COPY_OFF_SITE = """
-import glob, importlib, inspect, pathlib, shutil, sys
-(module,) = pathlib.Path().glob("*/offsite/copying.py")
-Copier = importlib.import_module(f"{module.parts[0]}.offsite.copying").Copier
-assert pathlib.Path(inspect.getfile(Copier)).is_relative_to(pathlib.Path.cwd())
+import pathlib, shutil, sys
+from agent.offsite import copying
+
+assert copying.__file__.startswith(str(pathlib.Path.cwd()))
 folder, storage = map(pathlib.Path, sys.argv[1:])
 number, random_id, *_ = next(folder.glob("*.archive")).name.split("-")
 cluster = next(folder.glob("*.backup")).name.split("-")[1]
-own = [f"{cluster}-{number}-{random_id}"] * ("incarnation" in inspect.signature(Copier).parameters)
-copier = Copier(folder, *own, lambda file, name, _: shutil.copyfile(file, storage / name))
+incarnation = f"{cluster}-{number}-{random_id}"
+copier = copying.Copier(folder, incarnation, lambda file, name, _: shutil.copyfile(file, storage / name))
 copier.copy_backup()
 copier.copy_archive()
 """
@@ -78,12 +78,12 @@ def create_kit(stored: StoredCluster, program: list[str], copies: Path) -> str:
     return recipient
 
 
-def write_folder(stored: StoredCluster, program: list[str], folder: Path, recipients: list[str]) -> None:
+def write_folder(stored: StoredCluster, program: list[str], folder: Path, recipient: str) -> None:
     """Only the folder's archive has the user `latecomer`."""
     folder.mkdir()
     for configuration in stored.directory.glob("cluster/node-*/watchword.toml"):
         with configuration.open("a") as file:
-            file.write(f'\n[backups]\ndirectory = "{folder}"\nrecipients = {json.dumps(recipients)}\n')
+            file.write(f'\n[backups]\ndirectory = "{folder}"\nrecipients = ["{recipient}"]\n')
     start(stored, program)
     wait_for(lambda: any(folder.glob("*.backup")), "the first backup")
     stored.answer("user", "add", "latecomer", program=program)
@@ -101,13 +101,11 @@ def record(release: str, scratch: Path) -> None:
     program = old_program(release, scratch / "program")
     copies = scratch / "copies"
     copies.mkdir()
-    has_kits = COMMAND_VERSIONS[release] >= 7
     with closing(StoredCluster.unpack(release, scratch / "stored")) as stored:
-        recipients = [create_kit(stored, program, copies)] if has_kits else []
-        write_folder(stored, program, copies / "backups", recipients)
-        if has_kits:
-            (copies / "offsite").mkdir()
-            run_script(stored, program, COPY_OFF_SITE, copies / "backups", copies / "offsite")
+        recipient = create_kit(stored, program, copies)
+        write_folder(stored, program, copies / "backups", recipient)
+        (copies / "offsite").mkdir()
+        run_script(stored, program, COPY_OFF_SITE, copies / "backups", copies / "offsite")
     with tarfile.open(HERE / release / "copies.tar.gz", "w:gz") as archive:
         archive.add(copies, "copies")
 

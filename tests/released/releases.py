@@ -9,18 +9,16 @@ import os
 import subprocess
 import sys
 import time
-from collections.abc import Iterable, Sequence
+from collections.abc import Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
-import pytest
 from packaging.version import Version
 
 from cluster.state.core.commands import VERSION
 from tests.support.end_to_end.fake_time import faketime
-from tests.support.end_to_end.running import COMMAND, WAIT_S, Process
-from tests.support.long import long_except
+from tests.support.end_to_end.running import COMMAND, WAIT_S, Process, wait_for
 
 HERE = Path(__file__).parent
 # The oldest release comes first.
@@ -37,7 +35,6 @@ COMMAND_VERSIONS = {
     "0.10.0": 14,
 }
 PREVIOUS = [release for release, known in COMMAND_VERSIONS.items() if known < VERSION][-1]  # upgrades begin here
-INTERMEDIATE = list(COMMAND_VERSIONS)[1:-2]  # all but the oldest and the last two
 PIN = "735219"
 TOTP_SECRET = "JBSWY3DPEHPK3PXPJBSWY3DPEHPK3PXP"
 DELETED_SECRET = "K5QXIY3IO5XXEZBAMRSWYZLUMVSCAMJT"
@@ -61,19 +58,6 @@ PRINTED = {
 PORT = 17900  # the stored cluster's first port; `running.free_ports` gives it to no other test
 
 
-def program_cases(cases: Iterable[Any], *short: object) -> list[Any]:
-    """Like `long_except`, for a test that starts a release's program. Each case is a release, or begins with one.
-
-    The long cases of the releases between the oldest and the last two are also marked `weekly`. A test of stored data,
-    logs or backups uses `long_except` instead, so that every run has all releases.
-    """
-    marked = []
-    for case in long_except(cases, *short):
-        is_weekly = case.marks and case.values[0] in INTERMEDIATE
-        marked.append(pytest.param(*case.values, marks=[*case.marks, pytest.mark.weekly]) if is_weekly else case)
-    return marked
-
-
 def stored_archives(folder: Path = HERE) -> list[tuple[str, str]]:
     """The release and the name of each stored cluster, oldest release first."""
     archives = [(path.parent.name, path.name.removesuffix(".tar.gz")) for path in folder.glob("*/cluster*.tar.gz")]
@@ -88,7 +72,7 @@ def extract(archive: Path, directory: Path) -> None:
 
 
 def old_program(version: str, directory: Path) -> list[str]:
-    """The command line that runs a release's `watchword`; its packages are unpacked into `directory`."""
+    """The command line that runs a release's `watchword`, from `directory`. Only the last release's program is kept."""
     if not directory.exists():
         extract(HERE / version / "program.tar.xz", directory)
     return [sys.executable, "-P", str(HERE / "old_program.py"), str(directory)]
@@ -165,6 +149,15 @@ class StoredCluster:
         options = options or ("--application", "dev")
         decision: str = self.answer("verify", user, passcode, "--timeout", "30s", *options, program=patient)["decision"]
         return decision
+
+    def migration_events(self) -> list[str]:
+        """The subjects of the events of the migration, once there are any."""
+
+        def search() -> list[str]:
+            return [each["subject"] for each in self.answer("events", "search", "--kind", "cluster_migrated")["events"]]
+
+        wait_for(search, "the events of the migration")
+        return search()
 
     def until_serving(self) -> None:
         """All nodes of the cluster serve, and it can lose one."""

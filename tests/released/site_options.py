@@ -1,4 +1,4 @@
-"""Prints the options of the site file as the files in cluster/services/site/released_options have them.
+"""Prints the options of the site file as cluster/services/site/released_options.json has them.
 
 After a release, run `python -m tests.released.site_options` with that release's code, and store the output there.
 """

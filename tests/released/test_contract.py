@@ -18,10 +18,17 @@ pytestmark = pytest.mark.timeout(600)  # a whole program is compiled, which take
 DESCRIBE = [sys.executable, "-P", str(Path(__file__).with_name("describe.py"))]
 ROOT = Path(__file__).resolve().parents[2]
 BECAME_OPTIONAL = ": False, now True"  # a parameter that has a default now can still be given
-# The calls since the last release that other programs may use, such as "Challenges.Assess". They will stay forever.
+# The calls since the last release that other programs may use, such as "Challenges.Assess". They become a promise.
 NEW_PUBLIC_CALLS: set[str] = set()
-# The log events whose cause can't occur any more. The changelog names each.
-ENDED_EVENTS = {".Web programs: decode_twice_not_set"}
+# What the open release ends on purpose. The changelog has the upgrade step. A release empties this.
+ENDED = {
+    ".tighten",
+    ".rules tighten",
+    ".machine tighten",
+    ".watchword.v1.GroupSummary.after_tighten",
+    ".watchword.v1.ReplaceRulesResponse.tightened",
+    ".Web programs: decode_twice_not_set",
+}
 
 
 @cache
@@ -41,8 +48,8 @@ def contracts(tmp_path_factory: pytest.TempPathFactory, version: str) -> tuple[d
 def test_what_a_program_uses_of_a_release_is_still_there(contracts: tuple[dict[str, Any], dict[str, Any]]) -> None:
     old, new = contracts
     assert {part: len(content) > 50 for part, content in old.items()} == dict.fromkeys(old, True)
-    assert missing(old["commands"], new["commands"]) == []
-    assert missing(old["messages"], new["messages"]) == []
+    assert set(missing(old["commands"], new["commands"])) <= ENDED
+    assert set(missing(old["messages"], new["messages"])) <= ENDED
     assert old["client"].keys() - new["client"].keys() == set()
     assert [each for each in missing(old["client"], new["client"]) if not each.endswith(BECAME_OPTIONAL)] == []
     assert set(old["reasons"]) - set(new["reasons"]) == set()
@@ -80,7 +87,6 @@ def test_new_parameters_may_be_left_out(contracts: tuple[dict[str, Any], dict[st
 
 
 @pytest.mark.parametrize("part", ["exit codes", "audit events", "log events"])
-def test_exit_codes_and_event_names_stay_the_same(contracts, version: str, part: str) -> None:
+def test_exit_codes_and_event_names_stay_the_same(contracts, part: str) -> None:
     old, new = contracts
-    assert (part in old) == (version not in {"0.1.0", "0.2.0"})
-    assert set(missing(old.get(part, {}), new[part])) <= ENDED_EVENTS
+    assert set(missing(old[part], new[part])) <= ENDED

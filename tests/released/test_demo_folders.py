@@ -19,4 +19,4 @@ def test_the_demo_starts_in_a_stored_folder(stored: StoredCluster, version: str)
         site = stored.run("site", "show")[1]
         assert ("[directory]" in site, "[backups]" in site) == (True, True)
         assert ("items" in site) is ("items" in stored.stored("site")["file"])
-        assert ("[alerts]" in site) is (version != "0.3.0")
+        assert "[alerts]" in site

@@ -6,16 +6,21 @@ import asyncio
 import hashlib
 import json
 import tomllib
+from collections import defaultdict
 from pathlib import Path
 
 import pyotp
 import pytest
 
+from cluster.services.settings.settings import settings_message
 from cluster.state.core.commands import VERSION
+from cluster.state.genesis import FIRST_SETTINGS
 from cluster.state.rules.commands import ReplaceRules
+from cluster.state.settings.declarations import DECLARATIONS, OFFERED
 from tests.released.releases import (
     COMMAND_VERSIONS,
     DELETED_SECRET,
+    HERE,
     PIN,
     PORT,
     PRINTED,
@@ -23,12 +28,11 @@ from tests.released.releases import (
     TOTP_SECRET,
     StoredCluster,
     missing,
-    old_program,
-    program_cases,
     stored_archives,
 )
-from tests.support.end_to_end.running import COMMAND, Process, code, wait_for
+from tests.support.end_to_end.running import Process, code, wait_for
 from tests.support.long import long_except
+from tools.cluster.settings import settings_document
 from watchword.client import Client
 from watchword.profile import load_profile
 
@@ -39,13 +43,27 @@ NEWEST = (ARCHIVES[-1][0], "cluster")
 
 
 def site_in(shown: str) -> dict:
-    """The output of `site show` without the digest of the settings, since a release may add settings.
+    """The output of `site show` without the settings and their digest.
 
     The backup folder is left out too: the encrypted data has the path at which the cluster was recorded.
     """
     tables = tomllib.loads(shown)
     tables.get("backups", {}).pop("directory", None)
+    del tables["settings"]  # they are compared apart
     return tables | {"revision": tables["revision"].split("-")[::2]}
+
+
+def check_migration(stored: StoredCluster, before: dict) -> dict:
+    """Every setting is as it was, or as in a new cluster and named by an event. Returns those that have stayed."""
+    assert stored.answer("status")["unsafe_settings"] == []
+    changed = {subject.partition(" ")[0] for subject in stored.migration_events()} & DECLARATIONS.keys()
+    now = stored.answer("settings", "show")
+    of_new_cluster = settings_document(settings_message(FIRST_SETTINGS))
+    assert "call_expects" in changed
+    assert {name: now[name] for name in changed & now.keys()} == {
+        name: of_new_cluster[name] for name in changed & OFFERED.keys()
+    }
+    return {name: value for name, value in before.items() if name in OFFERED and name not in changed}
 
 
 def check_deleted_token(
@@ -53,7 +71,6 @@ def check_deleted_token(
 ) -> None:
     """A token that the release has deleted needs --revive, unless it is kept. It then refuses its used codes."""
     add = ("token", "add", user, "--type", "hotp", "--secret", secret)
-    wait_for(lambda: stored.answer("status")["command_version"] == VERSION, "the rise of the command version")
     exit_code, out, err = stored.run(*add)
     if is_kept:
         assert exit_code == 0, err
@@ -85,6 +102,7 @@ def test_a_stored_cluster_opens_whole_and_everybody_signs_in(stored: StoredClust
     for number in (1, 2, 3):
         stored.serve(number)
     stored.until_serving()
+    wait_for(lambda: stored.answer("status")["command_version"] == VERSION, "the rise of the command version")
 
     kept = [name for name in PRINTED if (stored.directory / f"{name}.json").exists()]
     assert len(kept) >= 4
@@ -98,15 +116,14 @@ def test_a_stored_cluster_opens_whole_and_everybody_signs_in(stored: StoredClust
             new["rows"] = [row for row in new["rows"] if row["who"] not in later]
         if name == "carla" and has_saml:  # she joined this group afterward
             new["groups"].remove("local:Berlin")
+        if name == "settings":
+            old = check_migration(stored, old)
         if name == "site":
             old["file"], new["file"] = site_in(old["file"]), site_in(new["file"])
         assert missing(old, new, name) == []
 
     if (shown := stored.directory / "site.toml").exists():
-        old = site_in(shown.read_text())
-        if (stored.directory / "break-in.json").exists():  # this setting was changed afterward
-            old["settings"]["disconnects_max"] = stored.stored("settings")["disconnects_max"]
-        assert missing(old, site_in(stored.run("site", "show")[1])) == []
+        assert missing(site_in(shown.read_text()), site_in(stored.run("site", "show")[1])) == []
 
     if has_saml:
         old, new = stored.stored("saml"), stored.answer("application", "show", "portal-vpn")
@@ -178,6 +195,7 @@ def test_a_released_backup_is_restored(stored: StoredCluster, tmp_path: Path) ->
         *("--kek", str(stored.directory / "cluster" / "kek.key"), "--address", f"127.0.0.1:{PORT}"),
     )
     assert answer["incarnation"]
+    assert answer["migrated"]
     assert any(f"127.0.0.1:{PORT}" in each for each in answer["address_changes"])
     process = Process("serve", "--config", str(node / "watchword.toml"), environment=stored.environment)
     stored.nodes[1] = process
@@ -187,39 +205,6 @@ def test_a_released_backup_is_restored(stored: StoredCluster, tmp_path: Path) ->
     assert stored.verify("anna", PIN + code(24)) == "ACCEPT"
     assert stored.verify("anna", PIN + stored.stored("recovery")["codes"][0]) == "REJECT"
     assert {user["user_id"] for user in stored.answer("user", "list")["users"]} >= {"anna", "dora"}
-
-
-@pytest.mark.long
-@pytest.mark.parametrize("version", [*COMMAND_VERSIONS][:4], scope="module")
-def test_a_folder_that_an_early_release_writes_is_restored(stored: StoredCluster, version: str, tmp_path: Path) -> None:
-    """These releases' stored clusters have no backup folder, so their programs write one here."""
-    cluster, folder, release = (
-        stored.directory / "cluster",
-        tmp_path / "backups",
-        old_program(version, tmp_path / "old"),
-    )
-    folder.mkdir()
-    for number in (1, 2, 3):
-        with (cluster / f"node-{number}" / "watchword.toml").open("a") as file:
-            file.write(f'\n[backups]\ndirectory = "{folder}"\n')
-        stored.serve(number, release)
-    wait_for(lambda: any(folder.glob("*.backup")), "the first backup")
-    stored.answer("user", "add", "latecomer", program=release)
-    added = max(each["applied_index"] for each in stored.answer("status", program=release)["nodes"])
-    stored.answer("user", "add", "later", program=release)
-    wait_for(lambda: any(int(e.stem.rpartition("-")[2]) > added for e in folder.glob("*.archive")), "the archive")
-    for number in (1, 2, 3):
-        stored.stop(number)
-
-    node = tmp_path / "restored"
-    stored.answer(
-        *("restore", str(folder), "--dir", str(node), "--name", "node-1"),
-        *("--kek", str(cluster / "kek.key"), "--address", f"127.0.0.1:{PORT}"),
-    )
-    stored.nodes[1] = Process("serve", "--config", str(node / "watchword.toml"), environment=stored.environment)
-    stored.nodes[1].says('"event": "started"')
-    assert stored.verify("anna", PIN + code(24)) == "ACCEPT"
-    assert "latecomer" in {user["user_id"] for user in stored.answer("user", "list")["users"]}
 
 
 @pytest.mark.long
@@ -253,10 +238,10 @@ def test_a_released_backup_folder_is_restored_with_its_archive(
         assert stored.verify("ines", PIN + code(21)) == "ACCEPT"
 
 
-async def decisions(stored: StoredCluster, version: int) -> dict[tuple[str, str], tuple[str, int]]:
-    """The deciding rule and its action for each user at each application, once the cluster has this version."""
+async def decisions(stored: StoredCluster) -> dict[str, dict[str, str]]:
+    """By application, and then by the action and its rule, the users for whom that rule decides."""
     async with Client(load_profile(Path(stored.environment["WATCHWORD_PROFILE"])), timeout_s=30) as client:
-        while (await client.get_status()).command_version < version:  # noqa: ASYNC110 - nothing announces it
+        while (await client.get_status()).command_version < VERSION:  # noqa: ASYNC110 - nothing announces it
             await asyncio.sleep(0.1)
         rules = tomllib.loads((await client.get_rules()).file.decode())["rules"]
         of_site = tomllib.loads((await client.get_site()).file.decode())["applications"].keys()
@@ -267,28 +252,29 @@ async def decisions(stored: StoredCluster, version: int) -> dict[tuple[str, str]
         for user in users:  # reads that are made together share a log entry
             pairs = [(user, each) for each in applications]
             found |= zip(pairs, await asyncio.gather(*(client.explain_rules(*each) for each in pairs)), strict=True)
-    return {key: (each.rule, each.action) for key, each in found.items()}
+    names = defaultdict(lambda: defaultdict(list))
+    for (user, application), explained in sorted(found.items()):
+        names[application][f"{explained.action} {explained.rule}".strip()].append(user)
+    return {name: {rule: " ".join(users) for rule, users in by_rule.items()} for name, by_rule in names.items()}
 
 
-@pytest.mark.parametrize(("version", "archive"), program_cases(ARCHIVES_WITH_RULES))
-def test_stored_rules_decide_as_in_their_release(stored: StoredCluster, version: str, tmp_path: Path) -> None:
-    """`tests/state/test_group_identities.py` compares random rules and directories with the releases too."""
-    found = []
-    for program, known in ((old_program(version, tmp_path / "old"), COMMAND_VERSIONS[version]), (COMMAND, VERSION)):
-        for number in [*stored.nodes]:
-            stored.stop(number)
-        for number in (1, 2, 3):
-            stored.serve(number, program)
-        stored.until_serving()
-        if not found:  # the only rule of some archives names this group, which has no member there
-            stored.answer("user", "add", "contractor")
-            stored.answer("user", "set", "contractor", "--group", "Contractors")
-        found.append(asyncio.run(decisions(stored, known)))
-    assert any(rule for rule, _ in found[0].values())
-    assert found[1] == found[0]
+@pytest.mark.long
+@pytest.mark.parametrize(("version", "archive"), ARCHIVES_WITH_RULES)
+def test_stored_rules_decide_as_in_their_release(
+    stored: StoredCluster, version: str, archive: str, tmp_path: Path
+) -> None:
+    """The release's own nodes have made the expected decisions. Its logs in `tests/state` have random rules too."""
+    expected = json.loads((HERE / version / f"{archive}-decisions.json").read_text())
+    for number in (1, 2, 3):
+        stored.serve(number)
+    stored.until_serving()
+    stored.answer("user", "add", "contractor")  # the only rule of some archives names a group without members
+    stored.answer("user", "set", "contractor", "--group", "Contractors")
+    assert any(" " in rule for by_rule in expected.values() for rule in by_rule)
+    assert asyncio.run(decisions(stored)) == expected
     (again := tmp_path / "rules.toml").write_text(stored.run("rules", "show")[1] + "\n# applied again\n")
     assert stored.answer("rules", "apply", str(again), "--yes", "--now")["changed"]
-    assert asyncio.run(decisions(stored, VERSION)) == found[0]
+    assert asyncio.run(decisions(stored)) == expected
 
 
 def test_what_is_missing_is_noticed() -> None:

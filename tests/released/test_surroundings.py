@@ -1,4 +1,4 @@
-"""What worked with 0.6.0 beside other software and a company's certificates works with this program too."""
+"""The client and the kit work beside other software and a company's certificates."""
 
 import subprocess
 import sys
@@ -9,7 +9,7 @@ import grpc
 import msgspec
 import pytest
 
-from tests.released.releases import HERE, extract
+from tests.released.releases import HERE
 from tests.support.debian_packages import program
 from tests.support.offsite.chains import Chains
 from tests.support.offsite.simulated_bucket import simulated_bucket
@@ -60,11 +60,9 @@ with Store(msgspec.json.decode(sys.argv[1], type=Access), pathlib.Path(sys.argv[
 """
 
 
-@pytest.fixture(params=["0.6.0", "present"])
-def run(request, tmp_path):
+@pytest.fixture
+def run():
     folder = Path(__file__).parents[2]
-    if request.param != "present":
-        extract(HERE / request.param / "program.tar.xz", folder := tmp_path / "program")
     return lambda *words, **env: subprocess.check_output(
         [sys.executable, "-c", *words], cwd=folder, env=env, text=True
     ).strip()
@@ -86,7 +84,6 @@ def test_a_programs_own_grpc_calls_work_after_a_fork(run):
 @pytest.mark.parametrize("first", ["grpc", "watchword.client"])
 @pytest.mark.parametrize("setting", ["GRPC_ENABLE_FORK_SUPPORT=0", "GRPC_POLL_STRATEGY=poll"])
 def test_with_the_core_children_survive_with_each_of_the_manuals_settings(fake_cluster, first, setting):
-    """Release 0.7.0 made the first setting itself, which broke the calls of the test above."""
     assert f"`{setting}`" in (HERE.parents[1] / "docs/client.md").read_text()
     fake_cluster.start(1)[0].answers["Verify"] = [VerifyResponse()]
     command = [sys.executable, "-c", CHILDREN.format(first=first), fake_cluster.profile_path()]

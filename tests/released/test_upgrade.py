@@ -15,10 +15,7 @@ from pathlib import Path
 import pytest
 
 from cluster.state.core.commands import VERSION
-from cluster.state.core.digest import hash_to_show
-from datastore.files import RealFiles
-from datastore.header import header_of
-from tests.released.releases import COMMAND_VERSIONS, PIN, PREVIOUS, StoredCluster, old_program, program_cases
+from tests.released.releases import COMMAND_VERSIONS, PIN, StoredCluster, old_program
 from tests.support.end_to_end.running import BETWEEN_S, COMMAND, WAIT_S, code, wait_for
 
 pytestmark = pytest.mark.timeout(600)  # these tests wait for each other, and start many processes
@@ -103,7 +100,6 @@ def command_version(stored: StoredCluster) -> int:
     return int(stored.answer("status")["command_version"])
 
 
-@pytest.mark.parametrize("version", [PREVIOUS], scope="module")
 def test_the_version_rises_when_the_last_node_is_upgraded(
     stored: StoredCluster, release: list[str], version: str
 ) -> None:
@@ -135,32 +131,10 @@ def test_nodes_are_upgraded_while_the_released_client_signs_users_in(
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("version", [PREVIOUS], scope="module")
 def test_the_current_client_signs_users_in_at_released_nodes_and_during_their_upgrade(
     stored: StoredCluster, release: list[str], version: str
 ) -> None:
-    """Each node stops once, so the client moves between nodes that offer Calls.Stream and nodes that don't."""
     current = old_program(version, Path(__file__).parents[2])  # a folder that exists is used as it is
     with signing_in(stored, release, old=[1, 2, 3], library=current) as client:
         for number in (1, 2, 3):
             reinstall(stored, client, number)
-
-
-@pytest.mark.parametrize("version", program_cases(["0.7.0"]), scope="module")
-def test_digests_stay_comparable_and_the_data_keys_are_replaced(stored: StoredCluster, release: list[str]) -> None:
-    def shown(program: Sequence[str]) -> set[str]:
-        return {each["digest"] for each in stored.answer("status", program=program)["nodes"]}
-
-    def data_keys() -> set[str]:
-        return {header_of(RealFiles(), str(each)).key_id for each in stored.directory.glob("cluster/node-*/mfa.data")}
-
-    for number in (1, 2, 3):
-        stored.serve(number, release if number == 3 else COMMAND)
-    stored.until_serving()
-    wait_for(lambda: len(shown(release)) == len(shown(COMMAND)) == 1, "both programs to see equal digests")
-    wait_for(lambda: {hash_to_show(bytes.fromhex(it)).hex() for it in shown(release)} == shown(COMMAND), "the hash")
-    before = data_keys()
-    stored.stop(3)
-    stored.serve(3)
-    wait_for(lambda: len(data_keys() - before) == 3, "new data keys")
-    wait_for(lambda: len(shown(release) | shown(COMMAND)) == 1, "the nodes to send only the hash")

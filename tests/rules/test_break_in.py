@@ -168,7 +168,7 @@ class Case:
 @pytest.fixture
 async def case(org, capsys, monkeypatch):
     monkeypatch.setattr(remaining, "PAGE", 2)
-    await org.operator.set_settings(Settings(deleted_users_days=30, self_code_alone=1, console_code_alone=1))
+    await org.operator.set_settings(Settings(console_code_alone=1))
     yield Case(org, capsys)
     assert [*find_violations(org.node.state)] == []
 
@@ -389,7 +389,6 @@ async def test_an_unreviewed_passkey_changes_no_access_after_the_site_is_confirm
         ]
 
     browser = await operator_with_passkey(org)
-    await org.operator.set_settings(Settings(access_without_passkey=False))
     await case.add("anna")
     await case.stolen("staff site")
     assert await changes() == ["PROOF_EXPOSED"] * 2, "the intruder gets in"

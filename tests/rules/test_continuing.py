@@ -29,7 +29,6 @@ NO_TEXTS = adding('methods = ["passkey", "code", "call"]', name="No texts")
 
 @pytest.fixture(autouse=True)
 async def users(org: Organization) -> None:
-    await org.operator.set_settings(Settings(lenient_unknown_address=False))
     await org.open_phones()
     await org.add("anna", **BY_PHONE)
     await org.add("new", token=False, mail="new@example.org")

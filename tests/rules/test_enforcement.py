@@ -69,7 +69,7 @@ async def test_calls_and_texts_follow_the_rule_also_if_it_changes_while_the_phon
     ringing = await org.frontend.begin("anna", SESSION, access=WIKI)
     await org.apply(rule('applications = ["wiki"]', 'action = "deny"'))
     errand = errands.Errand(challenge_id=ringing.challenge_id, attempt=1)
-    await org.role("caller").report(leases["voice"], errand, challenges.OUTCOME_PRESSED)
+    await org.role("caller").report(leases["voice"], errand, challenges.OUTCOME_PRESSED, digits=org.keys_for(errand))
     assert (await org.frontend.await_(ringing.challenge_id, timeout_s=0)).decision == "REJECT"
     assert (org.node.recorded[-1].reason.name, org.node.recorded[-1].rule) == ("RULE_DENIED", "One")
     assert (await org.frontend.begin("anna", b"1" * 16, access=WIKI)).decision == "REJECT"
@@ -230,12 +230,12 @@ async def test_a_rule_that_only_reports_decides_nothing(org: Organization) -> No
 async def test_the_options_of_a_front_end_exempt_only_where_no_rule_matches(org: Organization) -> None:
     leases, place = await org.open_phones(), {"application": "vpn", "address": "192.0.2.7"}
     await org.add("anna", **BY_PHONE)
-    await org.operator.set_settings(settings_pb2.Settings(frontends_exempt=True))
+    exempting = org.role("everything")
     call = errands.Errand(challenge_id=(await org.frontend.begin("anna", SESSION, **place)).challenge_id, attempt=1)
-    await org.role("caller").report(leases["voice"], call, challenges.OUTCOME_PRESSED)
+    await org.role("caller").report(leases["voice"], call, challenges.OUTCOME_PRESSED, digits=org.keys_for(call))
     for application, is_exempt in (("wiki", True), ("vpn", False)):
         await org.apply(rule(f'applications = ["{application}"]') + known("vpn"))
-        assert (await org.frontend.exempt("anna", network=True, **place)).accepted is is_exempt
+        assert (await exempting.exempt("anna", network=True, **place)).accepted is is_exempt
         assert (await org.frontend.exempt("anna", remembered_s=600, **place)).accepted is is_exempt
 
 

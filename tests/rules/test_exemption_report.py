@@ -128,7 +128,6 @@ async def test_the_report_agrees_with_real_sign_ins(
         rules = some_continuing(random, random_rules(random, 0.15))[: random.randint(1, 4)]
         await with_site(org, vpn=VPN | options | limit, wiki=WIKI | limit, entra={"kind": "entra"})
         await org.apply(tomli_w.dumps({"rules": rules}), at_once=True)
-        await org.operator.set_settings(Settings(lenient_unknown_address=random.random() < 0.2))
         real = defaultdict(set)
         async with radius(services["radius"], tmp_path, client(tomli_w.dumps(options)) + servers) as port:
             for user, address in product((*NAMES, "disabled", "nobody"), ("", *ADDRESSES)):
@@ -208,12 +207,11 @@ async def test_the_options_of_applications_are_reported(org: Organization) -> No
         "own": {"kind": "oidc", "first_factor": "application"},
     }
     await with_site(org, forwards=False, **applications)
-    await org.operator.set_settings(Settings(self_code_alone=True))
     assert {name: await counts(org, name) for name in (*applications, "portal")} == {
         "vpn": {"remember_call_s": 1, "on_unavailable": 3},
         "nas": {"remember_s": 2, "service_accounts": 3},
-        **{name: {"code_only": 2} for name in ("switch", "pam", "portal")},
-        **{name: {} for name in ("adfs", "own")},
+        **{name: {"code_only": 2} for name in ("switch", "pam")},
+        **{name: {} for name in ("adfs", "own", "portal")},
     }
     assert [(e["others"], e["condition"], e["uses"]) for e in await report(org, "vpn")] == [
         ("no", "duration: 5m", "0"),

@@ -13,7 +13,6 @@ from tests.support.services.site import CSR, reason
 from tests.support.state.fixtures import reloaded
 from tests.support.state.site import Site
 from tools.restore.revocations import find_revocations
-from watchword import scopes
 from watchword.v1.administration_pb2 import ROLE_HELPDESK
 from watchword.v1.people_pb2 import HeldLease
 from watchword.v1.settings_pb2 import Settings
@@ -62,12 +61,6 @@ async def test_commands_set_and_show_a_scope(org, capsys):
     assert "as helpdesk for local:A; local:B" in capsys.readouterr().out
     assert await org.command("api-key", "add", "desk", "--role", "helpdesk", "--groups", "local:A", "--json") == 0
     assert json.loads(capsys.readouterr().out)["scope"] == ["local:A"]
-
-
-async def test_no_scope_is_sent_to_a_cluster_that_would_ignore_it(org, monkeypatch):
-    monkeypatch.setattr(scopes, "SINCE", org.node.state.identity.command_version + 1)
-    added = org.operator.add_client("desk", [ROLE_HELPDESK], CSR, scope=["local:A"])
-    assert await reason(added) == "CLUSTER_VERSION", "the scope was sent"
 
 
 async def test_a_failover_lists_and_repeats_withdrawn_services_scopes_and_protection(org, monkeypatch):

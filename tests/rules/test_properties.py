@@ -17,7 +17,6 @@ from tests.rules.random_lists import ADDRESSES, GROUPS, NAMES, random_rules, som
 from tests.support.rules.directory import Connector
 from tests.support.rules.organization import DAY_MS, Organization
 from tests.support.state.fixtures import reloaded
-from watchword.v1.settings_pb2 import Settings
 
 FRONT_ENDS = [
     FrontEnd("vpn", can_forward=True),
@@ -48,7 +47,6 @@ def grants(org: Organization, user: str, address: str) -> set[tuple[int, str]]:
 @pytest.mark.parametrize("rounds", ROUNDS)
 async def test_what_passes_with_a_hidden_fact_passes_with_every_value(org: Organization, rounds: int) -> None:
     random, connector, seen = Random(rounds), await Connector.of(org), Counter[str]()
-    await org.operator.set_settings(Settings(lenient_unknown_address=False))
     users = NAMES[:2]
     for name in users:
         await org.add(name, token=name == "anna")
@@ -105,7 +103,6 @@ class Model:
 @pytest.mark.parametrize("rounds", ROUNDS)
 async def test_rules_follow_users_through_renames_and_end_with_them(org: Organization, rounds: int) -> None:
     random, connector, people = Random(rounds), await Connector.of(org), dict[str, str]()
-    await org.operator.set_settings(Settings(lenient_unknown_address=False))
     for step in range(rounds * 4):
         if step % 20 == 0:
             model = Model(rules := random_rules(random, 0.8), people)

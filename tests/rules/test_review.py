@@ -21,7 +21,6 @@ from tests.support.rules.examples import BY_PHONE, rule
 from tests.support.rules.organization import DAY_MS, WRONG, Organization
 from tests.support.rules.permitting import permit
 from tests.support.rules.reviews import changes_in
-from watchword.v1.settings_pb2 import Settings
 
 VPN = 'applications = ["vpn"]'
 PAIR = rule(VPN, 'groups = ["remote"]', name="Members") + rule(VPN, 'action = "deny"', name="Others")
@@ -101,7 +100,6 @@ async def compare_random_changes(org: Organization, rounds: int) -> None:
     start_ms = org.node.now_ms = (org.node.now_ms // DAY_MS + 1) * DAY_MS
     timed = [{}] * 4 + [{"until": org.date(5)}, {"hours": ["12:00-24:00"], "time_zone": "UTC"}]
     for _ in range(rounds):
-        await org.operator.set_settings(Settings(lenient_unknown_address=random.random() < 0.3))
         rules = [each | random.choice(timed) for each in random_rules(random, 0.2)]
         rules = [
             each | {"groups": random.sample(SOURCED, len(each["groups"]))} if "groups" in each else each

@@ -4,8 +4,6 @@ import secrets
 
 import pytest
 
-from cluster.state.core import features
-from cluster.state.core.commands import VERSION
 from cluster.state.disconnects.records import NAMES_MAX, SIGNED_IN, SIGNED_IN_MAX
 from tests.support.rules.directory import Connector
 from tests.support.rules.permitting import permit
@@ -14,7 +12,6 @@ from watchword.access import AccessContext
 from watchword.browser_calls import SignInDescription
 from watchword.v1 import browsers_pb2 as browsers
 from watchword.v1.administration_pb2 import ROLE_FRONTEND, ROLE_SESSIONS, TOKEN_TYPE_TOTP
-from watchword.v1.settings_pb2 import Settings
 
 SHARED = {"kind": "saml", "single_sign_on": True}
 OPENED = "a session without the right to one"
@@ -97,22 +94,9 @@ async def test_pages_with_the_role_share_the_sessions_of_the_site(org, saml):
     assert await counts(org, pages, "shop", await sign_in(org, saml, "wiki"))
 
 
-async def test_until_tighten_other_front_ends_have_sessions_outside_the_site_file(org, saml):
-    cookie = await sign_in(org, org.frontend, "shop")
-    assert await counts(org, org.frontend, "forum", cookie)
-    assert not await counts(org, saml, "wiki", cookie), OPENED
-    assert not await counts(org, org.frontend, "shop", await sign_in(org, saml, "wiki")), OPENED
-    await org.operator.set_settings(Settings(frontends_open_sessions=False))
-    assert not await counts(org, org.frontend, "shop", cookie), OPENED
+async def test_other_front_ends_have_no_sessions_outside_the_site_file(org, saml):
     assert not await sign_in(org, org.frontend, "shop"), OPENED
-
-
-async def test_a_session_from_before_the_upgrade_still_counts(org, saml, monkeypatch):
-    with monkeypatch.context() as patch:
-        patch.setattr(features, "OWN_FACTORS", VERSION + 1)
-        cookie = await sign_in(org, saml, "wiki")
-    places = ((saml, "wiki"), (org.frontend, "shop"), (await org.service("radius"), "vpn"))
-    assert [await counts(org, *each, cookie) for each in places] == [True, True, False]
+    assert not await counts(org, org.frontend, "shop", await sign_in(org, saml, "wiki")), OPENED
 
 
 async def test_a_namesake_gets_neither_a_session_nor_a_factor_of_the_former_user(org, saml):

@@ -1,12 +1,10 @@
 """A sign-in with an unknown address or group must satisfy every rule that it could match."""
 
-import json
 from pathlib import Path
 
 import httpx
 import pytest
 
-from cluster.state.settings.declarations import unsafe_settings
 from tests.support.oidc import flow
 from tests.support.oidc.pushed import CHECKED
 from tests.support.rules.directory import Connector
@@ -23,7 +21,6 @@ GUESTS = rule('networks = ["192.0.2.0/24"]', 'methods = ["passkey"]', name="Gues
 async def test_a_forwarding_header_does_not_avoid_a_rule_for_the_network(org: Organization, tmp_path: Path) -> None:
     await org.add("anna")
     await org.apply(GUESTS)
-    await org.command("rules", "tighten", "--yes")
     flow.oidc_files(tmp_path)
     app = web(tmp_path, CHECKED, org.frontend).client.app
 
@@ -40,20 +37,12 @@ async def test_a_forwarding_header_does_not_avoid_a_rule_for_the_network(org: Or
         assert not await accepts_a_code("192.0.2.7", headers)
 
 
-async def test_an_upgraded_cluster_previews_and_closes_the_gap(
+async def test_an_unknown_address_must_satisfy_every_rule_that_it_could_match(
     org: Organization, capsys: pytest.CaptureFixture[str]
 ) -> None:
     await org.add("anna")
     await org.manage('[applications.nas]\nkind = "ldap"\n[applications.vpn]\nkind = "radius"')
     await org.apply(rule('networks = ["10.0.0.0/8"]', 'action = "skip"', name="Office") + GUESTS)
-    assert "`watchword rules tighten`" in dict(unsafe_settings(org.node.state.settings, 8))["lenient_unknown_address"]
-    assert await org.command("rules", "tighten", "--dry-run", "--json") == 0
-    assert [each["text"] for each in json.loads(capsys.readouterr().out)["affected"]][:2] == [
-        'nas: 1 user must also satisfy "Guests" at every sign-in',
-        'vpn: 1 user must also satisfy "Guests" whenever their IP address is unknown',
-    ]
-    assert await org.verify("anna", "nas") == "ACCEPTED"
-    assert await org.command("rules", "tighten", "--yes") == 0
     assert await org.verify("anna", "nas") == "RULE_METHOD"
     for kind in ("unknown_address", "no_usable_method"):
         assert [each.subject for each in await org.warnings(GUESTS, kind)] == ["nas"]

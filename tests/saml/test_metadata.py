@@ -101,9 +101,6 @@ async def test_both_follow_the_metadata_and_a_later_change_keeps_that(desk, tmp_
 
     text = (await desk.operator.get_site()).file
     assert "two" in editable.index_of(text, services.validate_site_file(text)).editable
-    assert not editable.index_of(text, services.validate_site_file(text), keeps=False).editable, (
-        "an older node would drop them"
-    )
     other = text.replace(b'name_id = "email"', b"name_id='email'")
     assert not editable.index_of(other, services.validate_site_file(other)).editable, "an option was lost"
 

@@ -21,7 +21,6 @@ from tests.support.saml.responses import attribute, key_file, response_in, value
 from tests.support.web.in_process import web
 from watchword.methods import ALL, BYPASS, CODE, PASSKEY
 from watchword.signing_keys import VALID_DAYS
-from watchword.v1.identities_pb2 import GetClaimsResponse
 
 RESISTANT, MULTIPLE, REFEDS, PASSWORD, *_ = contexts.CLASSES
 SENT, UNTRUE = "a response was sent", "it claims too much"
@@ -43,11 +42,7 @@ class Provider:
             f'entity_ids = ["{entity}", "urn:second"]\nacs_urls = {[*urls]}\n'
             f'first_factor = "directory"\npasswordless = true\n{more}',
         )
-        self.web.cluster.get_claims = self._claims
-        self.web.cluster.recheck_first_factor = AsyncMock(return_value=True)
-
-    async def _claims(self, *_):
-        return GetClaimsResponse(signed_in=True, permanent_id="0123", **self.claims)
+        self.web.cluster.get_permanent_id = AsyncMock(return_value="0123")
 
     async def _run(self, exchange):
         if exchange._new is None:
@@ -60,6 +55,7 @@ class Provider:
         return self.web.client.get("/saml/vpn/sso", params={"SAMLRequest": encoded(deflated(document)), **fields})
 
     def finish(self, method=CODE, proof=FirstFactorKind.PASSWORD, *, user="anna", accepted=True, **more):
+        self.web.cluster.claims = self.claims
         first = replace(FirstFactorRecord(b"nonce", True), proof=proof)
         question = replace(self.question, user=user, first=first, permanent_id="0123")
         self.answered = SignInResult(accepted, question, int(time.time()), method, **more)

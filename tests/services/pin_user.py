@@ -7,12 +7,13 @@ import pytest
 from grpc import aio
 
 from cluster.services.sign_in import hashing
-from cluster.state.settings.records import OathPin, Settings
+from cluster.state.settings.records import OathPin
 from cluster.state.sign_in.records import PinHash
 from factors.otp import Algorithm, Otp, code_at
 from factors.pin import Cost
 from tests.support.services.direct_node import DirectNode, first_state
 from tests.support.services.running_server import RunningServer
+from tests.support.state.fixtures import settings_with
 from watchword.v1 import administration_pb2, administration_pb2_grpc, authentication_pb2_grpc, codes_pb2
 from watchword.v1.authentication_pb2 import ChangePinRequest, ChangePinResponse
 
@@ -43,7 +44,7 @@ def hashes(monkeypatch: pytest.MonkeyPatch) -> list[str]:
 
 @pytest.fixture
 def node() -> Iterator[DirectNode]:
-    made = DirectNode(first_state(settings=Settings(oath_pin=OathPin.REQUIRED)))
+    made = DirectNode(first_state(settings=settings_with(oath_pin=OathPin.REQUIRED)))
     yield made
     made.hashes.close()
 

@@ -7,11 +7,11 @@ import grpc
 import pytest
 from grpc import aio
 
-from cluster.state.settings.records import Settings
 from factors.otp import Algorithm, Otp, code_at
 from tests.support.base32 import parse_base32
 from tests.support.services.direct_node import DirectNode, first_state
 from tests.support.services.running_server import RunningServer, field_of, reason_of
+from tests.support.state.fixtures import settings_with
 from watchword.v1 import (
     administration_pb2_grpc,
     authentication_pb2,
@@ -25,7 +25,7 @@ from watchword.v1 import (
 from watchword.v1 import self_service_pb2 as portal
 
 ORIGIN = "https://portal.mfa.example.org"
-SETTINGS = Settings(passkey_domain="mfa.example.org", passkey_origins=f"{ORIGIN} https://entra.mfa.example.org")
+SETTINGS = settings_with(passkey_domain="mfa.example.org", passkey_origins=f"{ORIGIN} https://entra.mfa.example.org")
 CONFIRMED = portal.ConfirmDeviceResponse.OUTCOME_CONFIRMED
 
 

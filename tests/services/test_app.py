@@ -13,11 +13,11 @@ from grpc import aio
 from cluster.services import limits
 from cluster.services.tokens.passkeys import approval_challenge
 from cluster.state.core.results import Event, Reason
-from cluster.state.settings.records import Settings
 from tests.services import self_service
 from tests.support.app_phone import APPROVE, DECLINE, NOT_ME, Phone
 from tests.support.services.direct_node import DirectNode, first_state
 from tests.support.services.running_server import RunningServer, field_of, reason_of
+from tests.support.state.fixtures import settings_with
 from watchword.v1 import (
     administration_pb2,
     administration_pb2_grpc,
@@ -42,7 +42,7 @@ from watchword.v1 import (
 from watchword.v1 import app_pb2 as app
 
 ORIGIN, PORTAL = "https://app.example.org", "https://portal.example.org"
-SETTINGS = Settings(
+SETTINGS = settings_with(
     passkey_domain="example.org", passkey_origins=PORTAL, app_address=ORIGIN, push_services="push.example.org"
 )
 ACTIVATED, ANSWERED = app.ActivateResponse, app.AnswerResponse
@@ -410,6 +410,12 @@ async def test_an_approval_opens_the_portal_where_users_activate_further_phones(
     opened = await people.ask(portal.OpenSession, self_service_pb2.OpenSessionRequest, challenge_id=begun.challenge_id)
     assert (opened.user_id, opened.method) == ("anna", authentication_pb2.PROOF_APP)
 
+    second_proof = self_service_pb2.BeginPasswordRequest(request_id="password", session=opened.session)
+    await portal.BeginPassword(second_proof)
+    finish = self_service_pb2.FinishPasswordRequest
+    await people.ask(
+        portal.FinishPassword, finish, begin_request_id="password", session=opened.session, outcome="OUTCOME_RIGHT"
+    )
     issue = self_service_pb2.IssueOwnActivationRequest
     issued = [await people.ask(portal.IssueOwnActivation, issue, session=opened.session, request_id="a") for _ in "ab"]
     assert issued[0] == issued[1], "a page that is loaded again shows the same code"

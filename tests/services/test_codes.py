@@ -13,6 +13,7 @@ from cluster.state.settings.declarations import DECLARATIONS, SETTINGS_RANGES, S
 from cluster.state.settings.records import Settings
 from tests.support.services.direct_node import ROLES, DirectNode, first_state
 from tests.support.services.running_server import RunningServer, field_of, reason_of
+from tests.support.state.fixtures import settings_with
 from watchword.v1 import (
     administration_pb2,
     administration_pb2_grpc,
@@ -207,7 +208,7 @@ async def test_settings_are_shown_and_set(server: RunningServer, node: DirectNod
     await set_settings(server, lockout_failures=10, oath_pin=OATH_PIN_REQUIRED, pin_no_repeated=False, pin_max_age_ms=0)
     changed = await get_settings(server)
     assert (changed.lockout_failures, changed.oath_pin, changed.pin_no_repeated) == (10, OATH_PIN_REQUIRED, False)
-    assert node.state.settings == Settings(lockout_failures=10, oath_pin=1, pin_no_repeated=0)
+    assert node.state.settings == settings_with(lockout_failures=10, oath_pin=1, pin_no_repeated=0)
 
 
 @pytest.mark.parametrize("name", sorted(set(SETTINGS_RANGES) - {"oath_pin", "call_expects"}))
@@ -219,7 +220,7 @@ async def test_an_error_names_the_setting_and_its_range(server: RunningServer, n
     assert error.code() is grpc.StatusCode.INVALID_ARGUMENT
     assert field_of(error) == name
     assert f"{most:,}" in str(error.details())
-    assert node.state.settings == Settings()
+    assert node.state.settings == settings_with()
 
 
 async def test_the_issuer_is_in_the_codes_of_new_tokens(server: RunningServer, alice: str) -> None:
@@ -243,4 +244,4 @@ async def test_empty_settings_and_unknown_values_are_refused(server: RunningServ
 
 def test_there_is_a_client_for_each_role() -> None:
     assert {role.value for role in Role} <= set(ROLES)
-    assert first_state().settings == Settings()
+    assert first_state().settings == settings_with()

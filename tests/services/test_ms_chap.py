@@ -3,7 +3,7 @@
 from msgspec.structs import replace
 
 from cluster.state.core.results import Reason
-from cluster.state.settings.records import Rules, Settings
+from cluster.state.settings.records import Rules
 from cluster.state.sign_in.authentication import NO_TOKEN
 from cluster.state.sign_in.excused_failures import RETYPED_MS
 from cluster.state.sign_in.records import ATTEMPTS
@@ -14,6 +14,7 @@ from factors.otp import Algorithm, Otp, code_at, step_at
 from tests.services.token_user import SECRET, error_of, token_id
 from tests.support.services.direct_node import START_MS, DirectNode
 from tests.support.services.running_server import RunningServer, field_of, reason_of
+from tests.support.state.fixtures import settings_with
 from watchword.v1 import administration_pb2, administration_pb2_grpc, authentication_pb2_grpc, settings_pb2
 from watchword.v1.authentication_pb2 import (
     DECISION_ACCEPT,
@@ -115,7 +116,7 @@ async def add_counting_token(server: RunningServer) -> None:
 def test_the_codes_that_a_restore_closed_are_searched() -> None:
     """Otherwise such a code is a failure, not RESTORED."""
     token = replace(NO_TOKEN, type=TokenType.HOTP, period_s=0, counter=60, closed=50)
-    assert code_at(token.otp, 10) in codes_around(token, START_MS, Rules.from_settings(Settings()))
+    assert code_at(token.otp, 10) in codes_around(token, START_MS, Rules.from_settings(settings_with()))
 
 
 async def test_an_old_code_is_one_failure_after_other_sign_ins(
@@ -134,7 +135,7 @@ async def test_an_old_code_is_one_failure_after_other_sign_ins(
 
 
 def test_a_token_notes_few_positions_and_each_search_is_equally_long() -> None:
-    rules, token, now = Rules.from_settings(Settings()), NO_TOKEN, step_at(START_MS, 30)
+    rules, token, now = Rules.from_settings(settings_with()), NO_TOKEN, step_at(START_MS, 30)
     lengths = set()
     for step in range(now - 2000, now + 1, 100):
         lengths.add(len(codes_around(token, START_MS, rules)))

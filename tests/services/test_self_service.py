@@ -6,11 +6,11 @@ from typing import Any
 from pyotp import parse_uri
 
 from cluster.state.challenges.records import CHALLENGES
-from cluster.state.settings.records import Settings
 from factors.otp import Algorithm, Otp
 from tests.services.self_service import People, enrolled, node, people, refused
 from tests.support.services.direct_node import DirectNode
 from tests.support.services.running_server import RunningServer
+from tests.support.state.fixtures import settings_with
 from watchword.v1 import (
     administration_pb2,
     authentication_pb2,
@@ -398,7 +398,7 @@ async def test_who_has_only_a_phone_gets_a_text_by_a_link_for_a_pin(people: Peop
 async def test_emails_know_reminders_the_links_expiry_and_the_device(people: People, node: DirectNode) -> None:
     await people.add("anna", mail="anna@example.org")
     (first,) = await people.mails()
-    assert (first.reminder, first.link_expires_ms) == (False, node.now_ms + Settings().self_link_ms)
+    assert (first.reminder, first.link_expires_ms) == (False, node.now_ms + settings_with().self_link_ms)
     people.pass_time(8 * 24 * 3600)  # the first link has expired, and so has the lease
     people.epoch = 0
     await people.ask(people.administration.SendEnrolment, codes_pb2.SendEnrolmentRequest, user_id="anna")

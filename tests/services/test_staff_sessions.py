@@ -8,12 +8,12 @@ import pytest
 
 from cluster.services.core.node_interfaces import SESSION_KEY, UNATTENDED_KEY
 from cluster.state.sessions.records import SESSIONS
-from cluster.state.settings.records import Settings
 from cluster.state.staff.records import IDLE_MS, USE_NOTED_MS
 from factors.otp import Algorithm, Otp, code_at
 from tests.services.self_service import refused
 from tests.support.services.direct_node import DirectNode, first_state
 from tests.support.services.running_server import RunningServer
+from tests.support.state.fixtures import settings_with
 from watchword.v1 import (
     administration_pb2,
     administration_pb2_grpc,
@@ -32,7 +32,7 @@ SECRET = b"anna's own telephone"
 
 @pytest.fixture
 def node() -> Iterator[DirectNode]:
-    made = DirectNode(first_state(settings=Settings(console_code_alone=1)))
+    made = DirectNode(first_state(settings=settings_with(console_code_alone=1)))
     yield made
     made.hashes.close()
 

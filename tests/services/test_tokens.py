@@ -8,6 +8,7 @@ from tests.support.services.running_server import RunningServer, reason_of
 from watchword.v1 import administration_pb2 as messages
 from watchword.v1.authentication_pb2 import DECISION_ACCEPT, VerifyRequest
 from watchword.v1.authentication_pb2_grpc import AuthenticationStub
+from watchword.v1.settings_pb2 import SetSettingsRequest, Settings
 
 
 @pytest.fixture
@@ -27,6 +28,8 @@ async def test_a_check_names_tokens_that_were_deleted(operator: Administrator) -
     await operator("AddUser", user_id="anna")
     wanted = [token(1), token(2, "anna"), messages.AddTokenRequest(user_id="anna", type=TOTP, secret=SECRET)]
     put = await operator("PutTokens", tokens=wanted)
+    all_final = SetSettingsRequest(request_id="settings", settings=Settings(deleted_users_days=0))
+    await operator.stub.SetSettings(all_final)
     await operator("DeleteToken", token_id=put.results[0].token_id)
     assert await were_deleted() == [True, False, False]
     await operator("DeleteUser", user_id="anna")

@@ -11,11 +11,11 @@ from typing import Any
 import pytest
 from grpc import aio
 
-from cluster.state.settings.records import Settings
 from cluster.state.tokens import code_search
 from factors import pin as pins
 from tests.services.self_service import People, people
 from tests.support.services.direct_node import DirectNode, first_state
+from tests.support.state.fixtures import settings_with
 from watchword.v1 import administration_pb2 as administration
 from watchword.v1 import authentication_pb2 as authentication
 from watchword.v1 import challenges_pb2, challenges_pb2_grpc, people_pb2, settings_pb2
@@ -28,7 +28,7 @@ PASSCODES = ("000000", "2468000000", "246800000000", "ABCD1234", "2468ABCD1234",
 
 @pytest.fixture
 def node() -> Iterator[DirectNode]:
-    made = DirectNode(first_state(settings=Settings(passkey_domain="mfa.example.org")))
+    made = DirectNode(first_state(settings=settings_with(passkey_domain="mfa.example.org")))
     yield made
     made.hashes.close()
 

@@ -8,8 +8,8 @@ from typing import Any, NamedTuple
 from cluster.state.challenges.records import CHALLENGES
 from cluster.state.core import codec
 from cluster.state.core.results import Next, Reason, Result
+from cluster.state.genesis import FIRST_SETTINGS
 from cluster.state.mail.records import MAILS, MailKind
-from cluster.state.settings.declarations import DECLARATIONS, Settings
 from cluster.state.tokens.records import TOKENS
 from factors.ms_chap import response_of
 from factors.otp import Algorithm, Otp, code_at
@@ -34,7 +34,7 @@ class CountingNode(RecordingNode):
     """A new cluster's node. `examined` counts the secrets that it has found to be wrong."""
 
     def __init__(self) -> None:
-        super().__init__(settings=Settings(**{name: each.initial for name, each in DECLARATIONS.items()}))
+        super().__init__(settings=FIRST_SETTINGS)
         self.examined, self.kinds = 0, set[int]()
 
     def _count(self, command: bytes, result: Result) -> Result:

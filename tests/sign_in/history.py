@@ -58,10 +58,10 @@ class Device(NamedTuple):
 
 
 class History:
-    """`is_lenient`: the cluster was upgraded, and not tightened. `seen` counts the results of sign-ins."""
+    """`seen` counts the results of sign-ins."""
 
-    def __init__(self, firm: Company, *, is_lenient: bool = False) -> None:
-        self._firm, self._operator, self._is_lenient = firm, firm.org.operator, is_lenient
+    def __init__(self, firm: Company) -> None:
+        self._firm, self._operator = firm, firm.org.operator
         self._accounts, self._devices = firm.directory.accounts, list[Device]()
         self._users: dict[str, User] = {}
         self._owners: dict[str, User] = {}  # by token ID
@@ -110,7 +110,6 @@ class History:
         working = [each for each in self._devices if each.token_id in self._owners]
         devices = Counter(each.user_id for each in self._owners.values())
         with_room = [each for each in users if self._is_enabled(each) and devices[each] < 4]
-        revocations = REVOCATIONS[:-1] if self._is_lenient else REVOCATIONS  # such a cluster keeps no deleted users
         yield 4, self.create_account, free
         yield 3, self.set_account_enabled, self._accounts, [False, True, True]
         yield 2, self.rename_account, self._accounts, free
@@ -125,7 +124,7 @@ class History:
         yield 4, self.enroll, with_room, [CODE], [True, True, False]
         yield 10, self.enroll, [each for each in with_room if not devices[each]], [PASSKEY], [True, True, False]
         yield 1, self.reset_pin, users
-        yield 2, self.revoke, [each for each in users if self._is_enabled(each)], revocations
+        yield 2, self.revoke, [each for each in users if self._is_enabled(each)], REVOCATIONS
         yield 1, self.delete_device, working
         yield 1, self.restore_cluster, [False, True]
         yield 4, self.add_passkey, [each for each in working if self._owners[each.token_id].user_id in with_room]
@@ -273,24 +272,23 @@ class History:
         if "password" in attempt.given and path not in ACCEPTS_EXPIRED:
             assert not device.holder.account.is_expired, "an expired password was accepted"
         source, account = self._source(name), self._account_of(name)
-        if path == "portal" and source and not self._is_lenient and "password" not in attempt.given:
+        if path == "portal" and source and "password" not in attempt.given:
             assert device.method == PASSKEY, "a PIN replaced the password in the portal"
             assert (device.token_id, source) in self._earned, "the portal never got the account's password"
         if path in AFTER_PASSWORD or path in SESSIONS or path == "radius-ask":
             return  # these issue no assertion about the account
         if name in self._local or (not source and not account):
-            assert name in self._local or self._is_lenient, "an unmatched user got in"
+            assert name in self._local, "an unmatched user got in"
             assert not admitted.email, "a user without an account got an account's email address"
             return
         assert account, "the assertion names a deleted account"
         assert account.enabled, "the assertion names a disabled account"
         if "password" in attempt.given:
             assert device.holder.account is account, "another account's password was accepted"
-        elif source or not self._is_lenient:
+        else:
             assert device.method == PASSKEY, "a PIN replaced the password"
             assert "passwordless" in path, "the application doesn't allow a passkey alone"
-            if not self._is_lenient or source in self._adopted:
-                assert (device.token_id, account.id) in self._earned, "the account's password was never given"
+            assert (device.token_id, account.id) in self._earned, "the account's password was never given"
 
     async def _check_access(self, device: Device, path: str, attempt: Attempt) -> None:
         """Only an earlier mistake may keep out a user for whom everything is in order."""

@@ -17,7 +17,6 @@ from tests.support.sign_in.servers import APPLICATIONS
 from watchword.methods import CODE, PASSKEY
 
 ALEX = "alex@example.org"
-LAST_LENIENT_VERSION = 8
 CLUSTERS = ("new", "upgraded")
 
 
@@ -25,10 +24,10 @@ CLUSTERS = ("new", "upgraded")
 async def history(folder, cluster):
     is_upgraded = cluster == "upgraded"
     with patch.dict(APPLICATIONS, applications_with_sessions()):
-        async with company(folder, PIN_REQUIRED, LAST_LENIENT_VERSION if is_upgraded else VERSION) as firm:
+        async with company(folder, PIN_REQUIRED, VERSION - 1 if is_upgraded else VERSION) as firm:
             if is_upgraded:
                 await firm.raise_version()
-            await (made := History(firm, is_lenient=is_upgraded)).start()
+            await (made := History(firm)).start()
             yield made
 
 

@@ -1,4 +1,4 @@
-"""Who may leave out the directory password, in a new cluster and in one that has not been tightened."""
+"""Who may leave out the directory password, in a new cluster and in one whose version is held after an upgrade."""
 
 import json
 from unittest.mock import AsyncMock
@@ -9,6 +9,7 @@ import tomli_w
 from cluster.node.events.lines import lines_of
 from cluster.services.core.slices import run_at_once
 from cluster.services.staff import history
+from cluster.state.core.commands import VERSION
 from cluster.state.rules.known_groups import Membership, Purpose, membership
 from cluster.state.rules.sourced_groups import SourcedGroup
 from cluster.state.sign_in import tallies
@@ -35,6 +36,12 @@ ALONE, WITH_PASSWORD = {"factor"}, {"factor", "password"}
 @pytest.fixture
 async def firm(tmp_path):
     async with company(tmp_path, PIN_REQUIRED) as made:
+        yield made
+
+
+@pytest.fixture
+async def held_firm(tmp_path):
+    async with company(tmp_path, PIN_REQUIRED, VERSION - 1, lenient_directory=1) as made:
         yield made
 
 
@@ -97,8 +104,6 @@ async def test_the_portal_asks_for_the_password_after_a_pin_and_links_passkeys(f
     assert await at_portal(firm, person, PASSKEY) == await by_passkey(firm, person) == ALONE
     await firm.enroll(person, CODE)
     assert await at_portal(firm, person, CODE) == {"pin", *WITH_PASSWORD}, LET_IN
-    await firm.org.operator.set_settings(Settings(lenient_directory=True))
-    assert await at_portal(firm, person, CODE) == {"pin", *ALONE}
 
 
 async def test_a_passkey_that_is_added_after_a_password_is_linked_only_to_the_users_own_account(firm):
@@ -113,8 +118,8 @@ async def test_a_passkey_that_is_added_after_a_password_is_linked_only_to_the_us
         assert (await firm.org.operator.get_user(person.user)).tokens[-1].linked == is_own, LET_IN
 
 
-async def test_before_tightening_only_an_adopted_user_needs_a_link(firm):
-    await firm.org.operator.set_settings(Settings(lenient_directory=True))
+async def test_while_the_version_is_held_only_an_adopted_user_needs_a_link(held_firm):
+    firm = held_firm
     assert await by_passkey(firm, await firm.hire(PASSKEY)) == ALONE
     contractor, employee = await unmatched(firm), publish(firm, Account("guest"))
     assert not await Connector(firm.org, firm.leases["directory"]).put(contractor.user, employee.id)
@@ -135,8 +140,8 @@ async def test_an_unmatched_user_needs_the_mark_and_then_no_directory(firm, monk
     assert await at_portal(firm, guest, CODE) == ALONE
 
 
-async def test_before_tightening_a_disabled_account_stops_the_unmatched_user_of_its_name(firm):
-    await firm.org.operator.set_settings(Settings(lenient_directory=True))
+async def test_while_the_version_is_held_a_disabled_account_stops_the_unmatched_user_of_its_name(held_firm):
+    firm = held_firm
     guest = await unmatched(firm)
     assert await by_pin(firm, guest)
     publish(firm, Account("guest", enabled=False))
@@ -249,20 +254,13 @@ async def test_an_application_for_passkeys_refuses_a_new_one_that_a_code_has_add
         assert not await counts(phished), LET_IN
 
 
-async def test_the_released_calls_decide_until_the_version_has_risen_and_obey_tightening(tmp_path):
+async def test_a_pin_stops_standing_for_an_unmatched_user_when_the_version_rises(held_firm):
     async def pin_stands(user):
         return await org.frontend.recheck_first_factor(user, await org.frontend.get_permanent_id(user), "", by_pin=True)
 
-    async with company(tmp_path, PIN_REQUIRED, version=8) as firm:
-        org, guest, person = firm.org, await unmatched(firm), await firm.hire(PASSKEY)
-        assert await by_passkey(firm, person) == await by_passkey(firm, guest) == ALONE
-        person.account.enabled = False
-        firm.directory.publish()
-        assert not await by_passkey(firm, person), LET_IN
-        assert await by_pin(firm, guest)
-        assert not await by_pin(firm, await firm.hire(CODE)), LET_IN
-        assert await org.command("tighten", "--yes") == 1
-        await firm.raise_version()
-        assert await pin_stands(guest.user)
-        assert await org.command("tighten", "--yes") == 0
-        assert not await pin_stands(guest.user), LET_IN
+    org, guest, employee = held_firm.org, await unmatched(held_firm), await held_firm.hire(CODE)
+    assert await pin_stands(guest.user)
+    assert not await pin_stands(employee.user), LET_IN
+    await held_firm.raise_version()
+    assert not await pin_stands(guest.user), LET_IN
+    assert not await by_pin(held_firm, guest), LET_IN

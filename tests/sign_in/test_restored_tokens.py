@@ -6,7 +6,6 @@ import json
 import pytest
 
 from cluster.services.tokens import deleted_tokens
-from cluster.state.settings.records import Settings as StoredSettings
 from cluster.state.tokens.commands import EraseToken
 from tests.support.rules.fixtures import org
 from tests.support.rules.organization import organization, problems
@@ -83,9 +82,8 @@ async def test_a_loss_between_the_preview_and_the_confirmation_counts(org):
         await org.operator.restore_token(shown, chosen_by_id=True)
 
 
-async def test_an_upgraded_cluster_deletes_for_good_and_says_how_to_change_that(org, capsys):
-    assert org.node.state.settings.keep_deleted_tokens == StoredSettings().keep_deleted_tokens == 0
-    await org.operator.set_settings(Settings(deleted_users_days=30))
+async def test_without_the_setting_a_deletion_is_final_and_the_command_says_how_to_change_that(org, capsys):
+    await org.operator.set_settings(Settings(keep_deleted_tokens=False))
     token_id = await add_with_token(org, "anna")
     assert await org.command("token", "delete", token_id) == 0
     assert capsys.readouterr().out == f"deleted {token_id}\n"
@@ -111,17 +109,6 @@ async def test_while_the_version_is_held_all_settings_can_be_written_back(tmp_pa
         with pytest.raises(errors.FailedPrecondition) as refused:
             await held.operator.set_settings(settings)
         assert refused.value.reason == "CLUSTER_VERSION"
-
-
-async def test_while_the_version_is_held_nothing_is_kept_and_final_works(tmp_path):
-    async with organization(tmp_path, RecordingNode(command_version=EraseToken.SINCE - 1)) as held:
-        with pytest.raises(errors.FailedPrecondition) as refused:
-            await held.operator.set_settings(KEEPING)
-        assert refused.value.reason == "CLUSTER_VERSION"
-        answer = await held.operator.delete_token(await add_with_token(held, "anna"), final=True)
-        assert answer.restorable_until_ms == 0
-        assert await held.operator.list_tokens("anna") == []
-        assert await held.operator.list_deleted_tokens() == []
 
 
 async def test_delete_takes_a_list_and_final_erases_a_kept_token(org, capsys, give_input):

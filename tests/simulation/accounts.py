@@ -68,7 +68,11 @@ PEOPLE = (
     IssueRecoveryCodes,
     IssueBypass,
 )
-_generated = msgspec.msgpack.Decoder(TypedGenerated)
+
+
+def _decode_generated(generated: bytes) -> TypedGenerated:
+    fields = msgspec.msgpack.decode(generated)  # with long locks, a further one follows
+    return msgspec.convert(fields[: len(TypedGenerated.__struct_fields__)], TypedGenerated)
 
 
 Passcode = tuple[object, ...]  # equal for equal passcodes, if it is asked for the same tokens
@@ -212,7 +216,7 @@ class Accounts:
 
     def _set_pin(self, stamp_ms: int, user_id: str, generated: bytes, *, must_change: bool) -> None:
         account = self._accounts[user_id]
-        account.pin, account.pin_changed_ms = _generated.decode(generated).hash, stamp_ms
+        account.pin, account.pin_changed_ms = _decode_generated(generated).hash, stamp_ms
         account.must_change = must_change
 
     # -- attempts ----------------------------------------------------------------------------------------------------
@@ -271,7 +275,7 @@ class Accounts:
         if isinstance(command, Verify):
             typed = canonical(normalise(command.passcode))
         else:
-            typed = _generated.decode(generated).whole
+            typed = _decode_generated(generated).whole
         if self.command_version < features.REPEATED_PASSCODES or not typed:
             return None
         tokens = [name for name, device in self._devices.items() if device.user_id == command.user_id]

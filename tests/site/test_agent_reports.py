@@ -5,6 +5,7 @@ import pytest
 from cluster.state.site.records import TURN
 from tests.site.console_origins import APART, SHARED
 from tests.support.rules.fixtures import org
+from tests.support.rules.organization import held_node, organization
 from watchword.errors import FailedPrecondition
 from watchword.problems import UNKNOWN, needs_attention, notice
 from watchword.v1.site_pb2 import MachineReport
@@ -30,12 +31,15 @@ async def test_an_agent_reports_nothing_about_other_services(org):
     assert found == kept, "another service was reported"
 
 
-async def test_an_agent_hides_no_problem(org):
-    await org.manage(SHARED, console=[], portal=[])
-    agent = org.client(await org.machine("dmz", "portal"))
-    await agent.follow_site()
-    await agent.report_problems([notice(each, "all is well") for each in ("console_shares_name", UNKNOWN, "own")])
-    found = {each.name: needs_attention(each) for each in await org.operator.list_problems() if each.machine == "dmz"}
+async def test_an_agent_hides_no_problem(tmp_path):
+    async with organization(tmp_path, held_node()) as org:  # only an upgraded cluster can have such a machine
+        agent = org.client(await org.machine("dmz", "portal"))
+        await org.manage(SHARED, console=[], portal=[])
+        await org.raise_version()
+        await agent.follow_site()
+        await agent.report_problems([notice(each, "all is well") for each in ("console_shares_name", UNKNOWN, "own")])
+        problems = await org.operator.list_problems()
+    found = {each.name: needs_attention(each) for each in problems if each.machine == "dmz"}
     assert found == {"console_shares_name": True, "own": False}, "a problem was hidden"
 
 

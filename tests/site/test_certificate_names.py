@@ -11,9 +11,7 @@ from frontends.site.reading import SiteError
 from tests.support.rules.organization import organization
 from tools.restore.addresses import list_address_changes
 from tools.site import changes
-from watchword.errors import FailedPrecondition, InvalidArgument
-from watchword.v1.site_pb2 import MachineReport
-from watchword.version import __version__
+from watchword.errors import InvalidArgument
 
 
 def file_with(*names):
@@ -57,17 +55,6 @@ async def test_the_node_checks_the_names_itself(org):
             await org.manage(text)
         assert site_names_in(text.encode()) == ()
     await changes.activate(org.operator, file_with(*many[1:]), 0)
-
-
-async def test_the_option_waits_for_the_last_agent_of_release_0_5(org):
-    agent, text = org.client(await org.machine("dmz")), file_with("lb.example.org")
-    await agent.report_machine(MachineReport(release="0.5.0"))
-    with pytest.raises(FailedPrecondition, match="nodes is new, and an earlier release runs on dmz"):
-        await changes.activate(org.operator, text, 0)
-    with pytest.raises(FailedPrecondition, match="previous release"):
-        await org.manage(text)
-    await agent.report_machine(MachineReport(release=__version__))
-    assert await changes.activate(org.operator, text, 0) == 1
 
 
 async def test_a_script_removes_a_name_only_with_yes(org, tmp_path, capsys):

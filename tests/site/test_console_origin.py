@@ -6,10 +6,10 @@ import pytest
 
 from agent.renewal import list_served_certificates
 from cluster.services.tokens import passkeys
-from cluster.state.settings.declarations import unsafe_settings
 from tests.site.console_origins import ADMIN, APART, SHARED, WEB
 from tests.support.rules.consoles import operator_with_passkey
 from tests.support.rules.fixtures import org
+from tests.support.rules.organization import held_node, organization
 from tests.support.site.documents import WHOLE, changed, delivery, needs, options_of, refusal
 from tests.support.site.web import ACME, BEHIND, TEMPORARY, behind_haproxy
 from watchword.errors import FailedPrecondition
@@ -39,10 +39,10 @@ async def test_a_challenge_works_only_for_the_service_that_asked(org):
         assert await accepting(org, browser, role) == {role}, "another service's challenge was accepted"
 
 
-async def test_a_challenge_from_a_node_of_the_previous_release_works(org, monkeypatch):
+async def test_a_challenge_that_names_no_service_works_for_none(org, monkeypatch):
     browser, challenge = await operator_with_passkey(org), passkeys.Passkeys._make_challenge
     monkeypatch.setattr(passkeys.Passkeys, "_make_challenge", lambda self, purpose, _mark: challenge(self, purpose))
-    assert await accepting(org, browser) == {"portal", "console", "frontend"}
+    assert await accepting(org, browser) == set()
 
 
 async def test_only_a_passkey_used_at_console_url_opens_the_console(org):
@@ -62,7 +62,6 @@ async def test_a_new_cluster_gives_no_machine_the_shared_name_without_the_consol
         with pytest.raises(FailedPrecondition, match="console_url"):
             await call
 
-    await org.operator.set_settings(Settings(pages_without_console=False))
     await org.manage(SHARED, console=[], portal=[])
     await org.machine("inside", "console", "portal")
     await org.machine("outside", "app", "radius")
@@ -74,36 +73,21 @@ async def test_a_new_cluster_gives_no_machine_the_shared_name_without_the_consol
     await is_refused(org.manage(SHARED, console=[], portal=[]))
 
 
-async def test_an_upgraded_cluster_warns_and_names_the_machine(org, tmp_path, capsys):
+async def test_an_upgraded_cluster_keeps_such_a_machine_and_names_it(tmp_path, capsys):
     async def named():
         return [each.machine for each in await org.operator.list_problems() if each.name == "console_shares_name"]
 
-    await org.manage(SHARED, console=[], portal=[])
-    assert await org.command("machine", "invite", "inside", "--out", str(tmp_path / "inside")) == 0
-    assert "of all services" in capsys.readouterr().out
-    assert await org.command("machine", "invite", "dmz", "--services", "portal", "--out", str(tmp_path / "dmz")) == 0
-    assert "console_url" in capsys.readouterr().err
-    await org.operator.set_settings(Settings(pages_without_console=False))
-    await org.manage(f"{SHARED}# other changes stay possible", console=[], portal=[])
-    assert await named() == ["dmz"]
-    await org.manage(APART, console=[], portal=[])
-    assert await named() == []
-
-
-async def test_machine_tighten_names_the_machines_and_closes_only_without_them(org, capsys):
-    await org.manage(SHARED, console=[], portal=[])
-    await org.machine("inside", "console", "portal")
-    await org.machine("dmz", "portal", "radius")
-    assert await org.command("tighten", "pages_without_console", "--yes") == 1
-    assert "First add console_url" in capsys.readouterr().out
-    assert await org.command("machine", "tighten", "--json") == 1
-    affected = [{"name": "dmz", "services": ["portal"]}]
-    assert json.loads(capsys.readouterr().out) == {"changed": False, "affected": affected}
-    await org.manage(APART, console=[], portal=[])
-    assert await org.command("machine", "tighten", "--dry-run") == 0
-    assert "`watchword machine tighten`" in dict(unsafe_settings(org.node.state.settings, 8))["pages_without_console"]
-    assert await org.command("machine", "tighten") == 0
-    assert not org.node.state.settings.pages_without_console
+    async with organization(tmp_path, held_node()) as org:
+        await org.manage(SHARED, console=[], portal=[])
+        assert await org.command("machine", "invite", "inside", "--out", str(tmp_path / "inside")) == 0
+        assert "of all services" in capsys.readouterr().out
+        assert await org.command("machine", "invite", "dmz", "--services", "portal", "--out", f"{tmp_path}/dmz") == 0
+        assert "console_url" in capsys.readouterr().err
+        await org.raise_version()
+        await org.manage(f"{SHARED}# other changes stay possible", console=[], portal=[])
+        assert await named() == ["dmz"]
+        await org.manage(APART, console=[], portal=[])
+        assert await named() == []
 
 
 async def test_join_codes_are_listed_and_revoked(org, capsys):

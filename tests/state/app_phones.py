@@ -16,7 +16,7 @@ from cluster.state.sign_in.commands import PasskeyFacts
 from cluster.state.tokens import passkeys
 from cluster.state.tokens.records import TOKENS
 from cluster.state.users.records import Method
-from tests.support.state.fixtures import CLUSTER_ID, FRONTEND, OPERATOR, Driver, new_state
+from tests.support.state.fixtures import CLUSTER_ID, FRONTEND, OPERATOR, Driver, new_state, settings_with
 
 RELAY = f"watchword://{CLUSTER_ID}/client/relay"
 CALLER = f"watchword://{CLUSTER_ID}/client/caller"
@@ -35,7 +35,7 @@ encode = msgspec.msgpack.encode
 
 
 def settings(**values: int) -> Settings:
-    return Settings(
+    return settings_with(
         passkey_domain=DOMAIN,
         passkey_origins=f"https://{DOMAIN}",
         app_address=f"https://app.{DOMAIN}",

@@ -7,7 +7,7 @@ from cluster.state.core.records import Role
 from cluster.state.core.results import Code, Result
 from cluster.state.settings.records import Settings
 from cluster.state.staff.commands import OpenConsoleByCode, SetUserRole
-from tests.support.state.fixtures import CLUSTER_ID, FRONTEND, OPERATOR, Driver, new_state
+from tests.support.state.fixtures import CLUSTER_ID, FRONTEND, OPERATOR, Driver, new_state, settings_with
 
 CONSOLE: Final = f"watchword://{CLUSTER_ID}/client/console"
 PORTAL: Final = f"watchword://{CLUSTER_ID}/client/portal"
@@ -30,7 +30,7 @@ class Desk(Driver):
             PORTAL: [Role.PORTAL],
             HELPDESK: [Role.HELPDESK],
         }
-        super().__init__(new_state(settings or Settings(console_code_alone=1), roles=roles))
+        super().__init__(new_state(settings or settings_with(console_code_alone=1), roles=roles))
         self.tokens = {}
         for name, secret in SECRETS.items():
             self.add_user(name)

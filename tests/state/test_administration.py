@@ -6,7 +6,6 @@ import pytest
 
 from cluster.state.core.commands import Command
 from cluster.state.core.results import Code, Decision, Reason, Result
-from cluster.state.settings.records import Settings
 from cluster.state.sign_in.reads import list_attempts
 from cluster.state.sign_in.records import ATTEMPTS, MAIN_FAILURES
 from cluster.state.tokens.commands import (
@@ -25,7 +24,7 @@ from cluster.state.users.commands import AddUser, DeleteUser, DisableUser, Enabl
 from cluster.state.users.reads import get_user
 from cluster.state.users.records import USERS
 from factors.otp import Algorithm
-from tests.support.state.fixtures import OPERATOR, SECRET, Driver, hotp, new_state
+from tests.support.state.fixtures import OPERATOR, SECRET, Driver, hotp, new_state, settings_with
 
 OTHER = b"abcdefghijklmnopqrst"
 
@@ -154,7 +153,7 @@ def test_too_few_random_bytes_are_refused(driver: Driver) -> None:
 
 
 def test_a_user_has_no_more_tokens_than_the_setting_allows() -> None:
-    driver = Driver(new_state(Settings(tokens_per_user_max=2)))
+    driver = Driver(new_state(settings_with(tokens_per_user_max=2)))
     driver.add_user("anna")
     first = driver.add_hotp("anna", SECRET)
     driver.add_hotp("anna", OTHER)
@@ -166,7 +165,7 @@ def test_a_user_has_no_more_tokens_than_the_setting_allows() -> None:
 
 def test_a_known_secret_is_reported_even_if_there_is_no_room() -> None:
     """A repeated import of tokens depends on this answer."""
-    driver = Driver(new_state(Settings(tokens_per_user_max=1)))
+    driver = Driver(new_state(settings_with(tokens_per_user_max=1)))
     driver.add_user("anna")
     driver.add_hotp("anna", SECRET)
     again = AddToken("anna", TokenType.TOTP, secret=SECRET)

@@ -5,7 +5,7 @@ import pytest
 import factors.otp
 from cluster.state.core import features
 from cluster.state.core.results import Code, Decision, Reason
-from cluster.state.settings.records import Settings
+from cluster.state.settings.commands import SetSettings
 from cluster.state.sign_in.commands import Verify, VerifyWithoutPassword
 from cluster.state.sign_in.reads import list_attempts
 from cluster.state.sign_in.records import TALLIES
@@ -15,7 +15,7 @@ from cluster.state.tokens.records import TokenType
 from cluster.state.users.commands import DisableUser, EnableUser, UnlockUser
 from cluster.state.users.reads import get_user
 from factors.otp import Algorithm, Otp, code_at
-from tests.support.state.fixtures import FRONTEND, OPERATOR, SECRET, Driver, hotp, new_state
+from tests.support.state.fixtures import FRONTEND, OPERATOR, SECRET, Driver, hotp, new_state, settings_with
 
 OTHER = b"abcdefghijklmnopqrst"
 MINUTE = 60
@@ -287,7 +287,7 @@ def test_a_replay_counts_as_a_failure(driver: Driver) -> None:
 
 def test_codes_and_answers_that_are_delayed_lock_nobody_out() -> None:
     """An overloaded service takes a code only when the gateway sends it again, or its answer comes too late."""
-    driver = Driver(new_state(Settings(lockout_failures=1)))
+    driver = Driver(new_state(settings_with(lockout_failures=1)))
     driver.add_user("anna")
     driver.add_totp("anna")
     for _ in range(10):
@@ -327,11 +327,12 @@ def test_a_repeated_guess_does_not_become_right(driver: Driver) -> None:
 
 
 def test_a_passcode_that_failed_counts_again_after_its_failure_has_faded(driver: Driver) -> None:
+    driver.ok(SetSettings((("long_locks", 0),)))  # they count until a success, so nothing fades
     driver.add_hotp("anna")
     for _ in range(3):
         assert driver.verify("anna", "000000").reason is Reason.WRONG
         assert failures(driver) == 1
-        driver.pass_time(5 * MINUTE)
+        driver.pass_time(24 * 60 * MINUTE)
         assert failures(driver) == 0
 
 
@@ -354,7 +355,7 @@ def test_an_accepted_sign_in_clears_the_count(driver: Driver) -> None:
 def test_failures_fade(driver: Driver) -> None:
     driver.add_hotp("anna")
     fail(driver, 4)
-    driver.pass_time(5 * MINUTE)
+    driver.pass_time(24 * 60 * MINUTE)
     assert failures(driver) == 0
     fail(driver, 4)
     assert driver.verify("anna", hotp(0)).decision is Decision.ACCEPT

@@ -341,7 +341,7 @@ def test_settings_decide_what_is_typed() -> None:
     hidden = ready(call_expects=3)
     named = hidden.challenge(hidden.begin("anna").token_id)
     assert (len(shown.answer), len(named.answer)) == (2, 1)
-    assert settings().call_expects == 1
+    assert settings().call_expects == 2
 
 
 def test_a_cluster_of_the_first_release_answers_as_it_did() -> None:

@@ -7,7 +7,6 @@ from cluster.state.clients.commands import AcquireLease
 from cluster.state.core.records import Role
 from cluster.state.core.results import Result
 from cluster.state.sessions.commands import OpenByCall, OpenByCode, OpenByLink
-from cluster.state.settings.records import Settings
 from cluster.state.sign_in.commands import VerifyPasskey
 from cluster.state.staff.commands import OpenConsoleByCode
 from cluster.state.users.commands import MoveUser, PutUser
@@ -16,7 +15,7 @@ from factors.challenge import Outcome
 from tests.state import portal as portal_state
 from tests.state import staff
 from tests.support.state import phones
-from tests.support.state.fixtures import FRONTEND, OPERATOR, Driver, new_state
+from tests.support.state.fixtures import FRONTEND, OPERATOR, Driver, new_state, settings_with
 
 ADDRESS = "203.0.113.7"
 
@@ -68,7 +67,7 @@ def test_a_passkey_has_the_address() -> None:
 
 @pytest.mark.parametrize(("version", "address"), [(6, ""), (7, "192.0.2.7")])
 def test_a_lockout_has_the_address_of_the_last_attempt(version: int, address: str) -> None:
-    driver = Driver(new_state(Settings(lockout_failures=3), command_version=version))
+    driver = Driver(new_state(settings_with(version, lockout_failures=3), command_version=version))
     driver.add_user("anna")
     driver.add_hotp("anna")
     driver.fail("anna", 2)

@@ -23,7 +23,7 @@ def ask(phones: Network, user_id: str = "anna", request_id: str | None = None, *
 
 
 def test_an_exempted_network() -> None:
-    network = ready()
+    network = ready(frontends_exempt=1)
     assert ask(network).token_id == ""
     accepted = ask(network, network=True)
     assert (accepted.reason, accepted.token_id) == (Reason.ACCEPTED, "exempt-network")

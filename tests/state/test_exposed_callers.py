@@ -73,11 +73,11 @@ def test_the_rise_replaces_the_data_keys_once_and_cleans_nothing():
     site = broken_into(11)
     site.ok(AddUser("new"), client=person("olga"))
     site.ok(ShowLink("new"))
-    site.ok(ReportMember(12, "test"), client=NODE)
+    site.ok(ReportMember(15, "test"), client=NODE)
     before, rise = {*site.state.records()}, find_due_version_rise(site.state)
     for _ in range(2):
         site.ok(rise, client=NODE)
         assert (rotation(site.state).number, len(list_members_behind(site.state))) == (1, 1)
     changed = {table for table, _, _ in before ^ {*site.state.records()} if "request" not in table}
-    assert changed == {"identity", "key_rotations"}
+    assert changed == {"identity", "key_rotations", "settings"}
     assert site.run(AddUser("next"), client=person("olga")).field == "proof_exposed"

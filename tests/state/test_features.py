@@ -9,14 +9,13 @@ import pytest
 from cluster.state.core import features
 from cluster.state.core.commands import VERSION
 from cluster.state.core.records import COMMAND_VERSION_FIRST
-from watchword import scopes
 
 ROOT = Path(__file__).resolve().parents[2]
 TABLE = {name: version for name, version in vars(features).items() if name.isupper()}
 # 0 and 1 are lower bounds of valid input, and no release has them.
 _NUMBER = r"(?:[2-9]|\d\d+)\b"
 _VERSION = r"command_version(?:_of\(\w+\))?"
-_CONSTANT = r"(?!VERSION\b|COMMAND_VERSION_|features\.)(?:[a-z_]+\.)?[A-Z_][A-Z0-9_]*\b(?!\[)"
+_CONSTANT = r"(?!VERSION\b|VERSION_SERVED_MIN\b|COMMAND_VERSION_|features\.)(?:[a-z_]+\.)?[A-Z_][A-Z0-9_]*\b(?!\[)"
 OUTSIDE_THE_TABLE = re.compile(
     r"^\w*SINCE\b[^=]*= \d"
     rf"|{_VERSION} (?:[<>]=?|[=!]=) (?:{_NUMBER}|{_CONSTANT})"
@@ -56,8 +55,7 @@ def test_a_version_outside_the_table_is_noticed(line: str) -> None:
 
 def test_every_feature_is_used() -> None:
     used = {name for text in sources().values() for name in re.findall(r"features\.(\w+)", text)}
-    assert TABLE.keys() - used == {"HELPDESK_SCOPES"}
-    assert scopes.SINCE == features.HELPDESK_SCOPES
+    assert TABLE.keys() - used == set()
 
 
 def test_the_table_is_sorted_by_version_and_has_only_known_versions() -> None:

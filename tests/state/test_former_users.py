@@ -9,14 +9,14 @@ from cluster.state.users.commands import AddUser, DeleteUser, ForgetUser, Presen
 from cluster.state.users.former_users import DAY_MS, is_named
 from cluster.state.users.records import FORMER_USERS, FormerUser
 from tests.support.state.directory import Directory
-from tests.support.state.fixtures import START_MS, Driver, new_state, reloaded
+from tests.support.state.fixtures import START_MS, Driver, new_state, reloaded, settings_with
 
 BY_OPERATOR = FormerUser(START_MS, "client/operator")
 
 
 @pytest.fixture
 def driver() -> Driver:
-    made = Driver()
+    made = Driver(new_state(settings_with(deleted_users_days=0)))
     made.add_user("anna")
     made.add_totp("anna")
     made.run(DeleteUser("anna"))
@@ -36,7 +36,7 @@ def test_nothing_but_the_name_is_kept(driver: Driver) -> None:
     assert driver.state.read(FORMER_USERS, b"anna") == BY_OPERATOR
     assert is_named(driver.state, b"anna")
     others = [name for name, table in TABLES.items() if b"anna" in driver.state.keys(table)]
-    assert others == [FORMER_USERS.name]
+    assert others == [FORMER_USERS.name, "former_accounts"], "the second keeps only restrictions"
     assert names(Driver(reloaded(driver.state))) == [b"anna"]
 
 

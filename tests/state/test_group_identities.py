@@ -4,11 +4,9 @@ from random import Random
 
 import pytest
 
-from cluster.state.core.codec import pack
-from cluster.state.core.records import AccessContext
 from cluster.state.core.results import Code
 from cluster.state.rules import known_groups
-from cluster.state.rules.commands import Assess, BindGroups, PutGroupNames, RebindGroup, ReportGroups
+from cluster.state.rules.commands import BindGroups, PutGroupNames, RebindGroup, ReportGroups
 from cluster.state.rules.group_lists import LIST_PART_BYTES_MAX
 from cluster.state.rules.known_groups import Membership, Purpose, foreign_name
 from cluster.state.rules.records import (
@@ -25,13 +23,12 @@ from cluster.state.rules.sourced_groups import SourcedGroup
 from cluster.state.settings.commands import SetSettings
 from cluster.state.users.commands import SetLocal, SetMembership, UnlockUser
 from cluster.state.users.fields import POSSIBLY
-from tests.released.releases import COMMAND_VERSIONS, program_cases
-from tests.state import version_checks
+from tests.released.releases import COMMAND_VERSIONS
 from tests.state.company import scoped_client
 from tests.state.grouped import MEMBER, OTHER, POSSIBLE, STRANGER, Grouped, rules_about
 from tests.support.long import long_except
 from tests.support.state.accounts import CLIENTS, HELPDESK
-from tests.support.state.fixtures import FRONTEND, reloaded
+from tests.support.state.fixtures import reloaded
 from tests.support.state.restored import restore
 from tests.support.state.site import PREFIX, needs_of
 
@@ -261,22 +258,10 @@ def is_reported(site, name):
     return all(each and (each.exists or not each.is_known) for each in found)
 
 
-@pytest.mark.parametrize(
-    ("release", "seeds"), program_cases([("0.4.0", 12), ("0.4.0", 300), ("0.3.0", 150)], ("0.4.0", 12))
-)
-def test_rules_decide_as_the_release_did_before_and_after_the_upgrade(release, seeds):
-    sites = [at_random(COMMAND_VERSIONS[release], seed) for seed in range(seeds)]
-    for site in sites:
-        asked = [(name, each) for name in USERS for each in ("kiosk", "payroll", "vpn")]
-        site.entry(
-            [
-                pack(Assess(*each), request_id=str(each), client=FRONTEND, access=AccessContext(each[1], "", True))
-                for each in asked
-            ]
-        )
-    by_release = version_checks._as_released([site.log for site in sites], COMMAND_VERSIONS[release])
-    assert [each.digest for each in by_release] == [site.state.running_digest for site in sites]
-    for seed, site in enumerate(sites if release == "0.4.0" else ()):  # 0.4.0 has already changed unread groups
+@pytest.mark.parametrize("seeds", long_except([12, 300], 12))
+def test_rules_of_release_0_4_decide_alike_before_and_after_the_upgrade(seeds):
+    for seed in range(seeds):
+        site = at_random(COMMAND_VERSIONS["0.4.0"], seed)
         before = {each: site.decisions(each) for each in USERS if is_reported(site, each)}
         site.upgrade()
         assert {each: site.decisions(each) for each in before} == before, f"{CHANGED}, with seed {seed}"

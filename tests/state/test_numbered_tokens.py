@@ -10,14 +10,13 @@ from cluster.state.core.errors import DamagedState
 from cluster.state.core.records import Role
 from cluster.state.core.results import Code, Reason, Result
 from cluster.state.invariants import find_violations
-from cluster.state.settings.records import Settings
 from cluster.state.tokens.commands import AssignToken, DeleteToken, PutToken, UnassignToken
 from cluster.state.tokens.reads import find_token, list_tokens, list_unassigned_tokens
 from cluster.state.tokens.records import SERIAL_NUMBERS, TOKENS, TokenType
 from cluster.state.users.commands import DeleteUser
 from cluster.state.users.reads import get_user
 from cluster.state.users.records import USERS
-from tests.support.state.fixtures import CLUSTER_ID, OPERATOR, SECRET, Driver, hotp, new_state, reloaded
+from tests.support.state.fixtures import CLUSTER_ID, OPERATOR, SECRET, Driver, hotp, new_state, reloaded, settings_with
 
 HELPDESK = f"watchword://{CLUSTER_ID}/client/helena"
 OTHER = b"abcdefghijklmnopqrst"
@@ -26,7 +25,7 @@ OTHER = b"abcdefghijklmnopqrst"
 @pytest.fixture
 def driver() -> Driver:
     roles = {OPERATOR: [Role.OPERATOR], HELPDESK: [Role.HELPDESK]}
-    made = Driver(new_state(Settings(tokens_per_user_max=2), roles | {FRONT: [Role.FRONTEND]}))
+    made = Driver(new_state(settings_with(tokens_per_user_max=2), roles | {FRONT: [Role.FRONTEND]}))
     for name in ("anna", "ben", "helena", "operator"):
         made.add_user(name)
     return made

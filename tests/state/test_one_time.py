@@ -6,7 +6,7 @@ import pytest
 from cluster.state.clients.records import ROLES, Roles
 from cluster.state.core.records import Role
 from cluster.state.core.results import BYPASS, RECOVERY_CODE, Code, Reason, Result
-from cluster.state.settings.records import OathPin, Settings
+from cluster.state.settings.records import OathPin
 from cluster.state.sign_in import one_time_codes
 from cluster.state.sign_in import reads as sign_in_reads
 from cluster.state.sign_in.commands import IssueBypass, IssueOpenBypass, IssueRecoveryCodes
@@ -14,7 +14,16 @@ from cluster.state.sign_in.records import BYPASSES, RECOVERY_CODES
 from cluster.state.tokens import reads as token_reads
 from cluster.state.users import reads as user_reads
 from cluster.state.users.commands import DeleteUser, DisableUser, EnableUser, UnlockUser
-from tests.support.state.fixtures import CLUSTER_ID, FRONTEND, OPERATOR, Driver, hotp, new_state, reloaded
+from tests.support.state.fixtures import (
+    CLUSTER_ID,
+    FRONTEND,
+    OPERATOR,
+    Driver,
+    hotp,
+    new_state,
+    reloaded,
+    settings_with,
+)
 from tests.support.state.user_details import SALT, Desk
 
 PIN = "2468"
@@ -28,7 +37,7 @@ def identity(name: str) -> str:
 @pytest.fixture
 def desk() -> Desk:
     """A cluster without PINs."""
-    made = Desk(Driver(new_state(Settings())))
+    made = Desk(Driver(new_state(settings_with())))
     made.driver.add_user("anna")
     made.driver.add_hotp("anna")
     return made
@@ -168,7 +177,7 @@ BOSS = identity("boss@example.org")
 )
 def test_a_helpdesk_issues_no_bypass_to_itself_or_an_operator(user: str, allowed: bool) -> None:
     roles = {HELPDESK: [Role.HELPDESK], BOSS: [Role.OPERATOR], OPERATOR: [Role.OPERATOR], FRONTEND: [Role.FRONTEND]}
-    desk = Desk(Driver(new_state(Settings(), roles)))
+    desk = Desk(Driver(new_state(settings_with(), roles)))
     desk.driver.add_user(user)
     given = desk.bypass(user, client=HELPDESK)
     assert isinstance(given, str) == allowed
@@ -186,7 +195,7 @@ def test_a_revoked_operator_does_not_count_until_added_again() -> None:
         (identity("boss"), 1, True),
         (identity("boss/2"), 1, True),
     ):
-        desk = Desk(Driver(new_state(Settings(), {HELPDESK: [Role.HELPDESK], OPERATOR: [Role.OPERATOR]})))
+        desk = Desk(Driver(new_state(settings_with(), {HELPDESK: [Role.HELPDESK], OPERATOR: [Role.OPERATOR]})))
         record = Roles((Role.OPERATOR,), revoked_ms=revoked_ms)
         desk.driver.state._store.commit({(ROLES.name, identity_of_boss.encode()): encode(record)})
         desk.driver.add_user("boss")
@@ -195,7 +204,7 @@ def test_a_revoked_operator_does_not_count_until_added_again() -> None:
 
 def test_a_helpdesk_that_was_added_again_issues_none_to_itself() -> None:
     again = identity("helen/2")
-    desk = Desk(Driver(new_state(Settings(), {again: [Role.HELPDESK], OPERATOR: [Role.OPERATOR]})))
+    desk = Desk(Driver(new_state(settings_with(), {again: [Role.HELPDESK], OPERATOR: [Role.OPERATOR]})))
     desk.driver.add_user("helen")
     assert isinstance(desk.bypass("helen", client=again), Result)
 
@@ -203,7 +212,7 @@ def test_a_helpdesk_that_was_added_again_issues_none_to_itself() -> None:
 @pytest.mark.parametrize(("pins", "allowed"), [(OathPin.OFF, True), (OathPin.REQUIRED, False)])
 def test_a_helpdesk_issues_no_bypass_that_replaces_a_pin(pins: OathPin, allowed: bool) -> None:
     roles = {HELPDESK: [Role.HELPDESK], OPERATOR: [Role.OPERATOR]}
-    driver = Driver(new_state(Settings(oath_pin=pins), roles))
+    driver = Driver(new_state(settings_with(oath_pin=pins), roles))
     driver.add_user("anna")
     command = IssueOpenBypass("anna", 600, "ticket 17")
     assert (driver.run(command, client=HELPDESK, generated=bytes(32)).code is Code.OK) == allowed
@@ -212,7 +221,7 @@ def test_a_helpdesk_issues_no_bypass_that_replaces_a_pin(pins: OathPin, allowed:
 
 def test_a_client_with_both_roles_is_an_operator() -> None:
     both = identity("helen")
-    desk = Desk(Driver(new_state(Settings(), {both: [Role.HELPDESK, Role.OPERATOR], OPERATOR: [Role.OPERATOR]})))
+    desk = Desk(Driver(new_state(settings_with(), {both: [Role.HELPDESK, Role.OPERATOR], OPERATOR: [Role.OPERATOR]})))
     desk.driver.add_user("helen")
     assert isinstance(desk.bypass("helen", client=both), str)
 

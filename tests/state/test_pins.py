@@ -7,7 +7,6 @@ from cluster.state.core.results import Code, Decision, Reason
 from cluster.state.mail import reads as mail_reads
 from cluster.state.mail.records import MailKind
 from cluster.state.settings.commands import SetSettings
-from cluster.state.settings.records import Settings
 from cluster.state.sign_in import reads as sign_in_reads
 from cluster.state.sign_in.commands import ChangePin, PinGenerated, PinSplit, SetPin, Verify, VerifyPin
 from cluster.state.sign_in.records import PINS
@@ -16,7 +15,7 @@ from cluster.state.tokens.records import TokenType
 from cluster.state.users import reads as user_reads
 from cluster.state.users.commands import DeleteUser, PutUser
 from factors.otp import Algorithm, Otp, code_at
-from tests.support.state.fixtures import FRONTEND, OPERATOR, SECRET, Driver, hotp, new_state, reloaded
+from tests.support.state.fixtures import FRONTEND, OPERATOR, SECRET, Driver, hotp, new_state, reloaded, settings_with
 from tests.support.state.user_details import Desk
 
 PIN = "2468"
@@ -260,7 +259,7 @@ def test_every_change_says_who_made_it(desk: Desk) -> None:
 
 
 def test_without_the_setting_a_pin_is_not_asked_for() -> None:
-    desk = Desk(Driver(new_state(Settings())))
+    desk = Desk(Driver(new_state(settings_with())))
     desk.driver.add_user("anna")
     desk.driver.add_hotp("anna", SECRET)
     desk.set_pin("anna", PIN)

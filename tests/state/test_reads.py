@@ -5,12 +5,20 @@ import pytest
 from cluster.state.clients import reads as client_reads
 from cluster.state.core.records import Role
 from cluster.state.members import reads as member_reads
-from cluster.state.settings.records import Settings
 from cluster.state.tokens import reads as token_reads
 from cluster.state.users import reads as user_reads
 from cluster.state.users.commands import AddUser, DeleteUser, DisableUser
 from cluster.state.users.reads import UserFilter, get_user, list_users
-from tests.support.state.fixtures import CLUSTER_ID, FRONTEND, OPERATOR, SECRET, STRANGER, Driver, new_state
+from tests.support.state.fixtures import (
+    CLUSTER_ID,
+    FRONTEND,
+    OPERATOR,
+    SECRET,
+    STRANGER,
+    Driver,
+    new_state,
+    settings_with,
+)
 
 NAMES = ["anna", "anton", "ben", "berta", "carl", "Ωmega", "z"]
 
@@ -112,7 +120,7 @@ def test_a_view_of_a_token_has_no_secret(driver: Driver) -> None:
 
 
 def test_roles_settings_members_and_keys() -> None:
-    state = new_state(Settings(hotp_look_ahead=20))
+    state = new_state(settings_with(hotp_look_ahead=20))
     assert client_reads.roles_of(state, OPERATOR) == {Role.OPERATOR}
     assert client_reads.roles_of(state, FRONTEND) == {Role.FRONTEND}
     assert client_reads.roles_of(state, STRANGER) == frozenset()

@@ -3,7 +3,7 @@
 import pytest
 
 from cluster.state.handlers import CURRENT
-from tests.released.releases import COMMAND_VERSIONS, program_cases
+from tests.released.releases import COMMAND_VERSIONS
 from tests.state import released_logs
 from tests.state.version_checks import VERSIONS, checks_of, notices
 from tests.support.long import long_except
@@ -34,8 +34,17 @@ def test_each_version_check_has_a_log_that_fails_without_it(version: int) -> Non
     assert unnoticed == [], f"run: python -m tests.state.version_checks {version}"
 
 
-@pytest.mark.parametrize("release", program_cases(COMMAND_VERSIONS))
-def test_the_expected_values_are_those_of_the_archived_program(release: str) -> None:
+@pytest.mark.parametrize("release", [*COMMAND_VERSIONS][2:10])  # from 0.3.0 to 0.10.0
+def test_random_rules_and_groups_decide_as_in_each_release(release: str) -> None:
+    """The release's own program has replayed these logs. Its digest covers all results and events."""
+    logs = released_logs.read(f"rules-{release}")
+    assert len(logs) >= 30
+    assert [log.name for log in logs if log.replay()[:2] != (log.digest, log.records_hash)] == []
+
+
+@pytest.mark.long
+def test_the_expected_values_are_those_of_the_archived_program() -> None:
+    release = [*COMMAND_VERSIONS][-1]
     logs = released_logs.read(release)
     if (following := COMMAND_VERSIONS[release] + 1) in VERSIONS:
         logs += released_logs.read(f"before-{following}")

@@ -19,7 +19,6 @@ from cluster.state.core.records import Role
 from cluster.state.core.results import Decision, Result
 from cluster.state.invariants import find_violations
 from cluster.state.settings.commands import SetSettings
-from cluster.state.settings.records import Settings
 from cluster.state.sign_in.commands import (
     ChangePin,
     IssueBypass,
@@ -48,7 +47,7 @@ from cluster.state.tokens.records import TokenType
 from cluster.state.users.commands import AddUser, DeleteUser, DisableUser, EnableUser, UnlockUser
 from factors.otp import Algorithm, Otp, code_at
 from factors.recovery import RECOVERY_CODES, draw, fingerprint
-from tests.support.state.fixtures import CLUSTER_ID, START_MS, STRANGER, new_state, reloaded
+from tests.support.state.fixtures import CLUSTER_ID, START_MS, STRANGER, new_state, reloaded, settings_with
 
 CLIENTS = [f"watchword://{CLUSTER_ID}/client/{name}" for name in ("a", "b")]
 USERS = ["anna", "ben", "jürgen"]
@@ -66,7 +65,9 @@ GENERATED = [
     *(bytes(16) + b"".join(fingerprint(code, bytes(16)) for code in LETTERED[:count]) for count in (1, RECOVERY_CODES)),
 ]
 # Short times and low limits, so that a log of a few dozen entries reaches all of them.
-SETTINGS = Settings(lockout_failures=3, lockout_window_ms=60_000, lockout_duration_ms=90_000, tokens_per_user_max=2)
+SETTINGS = settings_with(
+    lockout_failures=3, lockout_window_ms=60_000, lockout_duration_ms=90_000, tokens_per_user_max=2
+)
 
 
 class Entry(NamedTuple):

@@ -7,14 +7,23 @@ from cluster.state.core.errors import DamagedState
 from cluster.state.core.records import Role
 from cluster.state.core.request_memory import CLIENTS, GENERATION_MS, REQUESTS, RequestMemory
 from cluster.state.core.results import Code, Decision, Reason, Result
-from cluster.state.settings.records import Settings
 from cluster.state.sign_in.commands import Verify
 from cluster.state.sign_in.reads import list_attempts
 from cluster.state.tokens.commands import AddToken, ConfirmToken
 from cluster.state.tokens.records import TokenType
 from cluster.state.users.commands import AddUser, DisableUser
 from cluster.state.users.reads import get_user
-from tests.support.state.fixtures import FRONTEND, OPERATOR, SECRET, START_MS, Driver, hotp, new_state, reloaded
+from tests.support.state.fixtures import (
+    FRONTEND,
+    OPERATOR,
+    SECRET,
+    START_MS,
+    Driver,
+    hotp,
+    new_state,
+    reloaded,
+    settings_with,
+)
 
 OTHERS = [f"{FRONTEND}-{number}" for number in range(4)]
 
@@ -170,7 +179,7 @@ BOUND = 1_000
 
 
 def crowd(clients: list[str]) -> Driver:
-    return Driver(new_state(Settings(request_ids_max=BOUND), {client: [Role.FRONTEND] for client in clients}))
+    return Driver(new_state(settings_with(request_ids_max=BOUND), {client: [Role.FRONTEND] for client in clients}))
 
 
 def ask(driver: Driver, client: str, times: int) -> list[Code]:

@@ -14,12 +14,11 @@ from hypothesis import strategies as st
 from cluster.state.apply import State
 from cluster.state.core.results import Code, Decision, Reason
 from cluster.state.restored_state import COUNTER_JUMP, Options
-from cluster.state.settings.records import Settings
 from cluster.state.tokens.commands import AddToken, ResyncToken
 from cluster.state.tokens.records import TokenType
 from cluster.state.users.commands import UnlockUser
 from factors.otp import Algorithm, Otp, code_at
-from tests.support.state.fixtures import Driver, new_state, reloaded
+from tests.support.state.fixtures import Driver, new_state, reloaded, settings_with
 from tests.support.state.restored import restore
 from tests.support.state.user_details import Desk
 
@@ -60,7 +59,7 @@ class Person:
 
 
 def new_user(clock_ahead_ms: int) -> Person:
-    driver = Driver(new_state(Settings(lockout_failures=100)))
+    driver = Driver(new_state(settings_with(lockout_failures=100)))
     driver.add_user(USER)
     hotp_id = driver.add(AddToken(USER, TokenType.HOTP, period_s=0, secret=HOTP_SECRET, digits=8))
     totp_id = driver.add(AddToken(USER, TokenType.TOTP, period_s=PERIOD_S, secret=TOTP_SECRET, digits=8))

@@ -15,12 +15,21 @@ from cluster.state.members.joining import INVITE_GENERATED_BYTES
 from cluster.state.members.key_rotation import rotation
 from cluster.state.members.records import FORMER_MEMBERS, INVITATIONS, MEMBER_REPORTS, TRANSFERS
 from cluster.state.restored_state import ClockIsEarlier, Options, reincarnate
-from cluster.state.settings.records import Settings
 from cluster.state.sign_in.commands import Verify
 from cluster.state.sign_in.records import BYPASSES, MAIN_FAILURES, RECOVERY_CODES
 from cluster.state.tokens.commands import EnableToken, ResyncToken
 from cluster.state.tokens.records import TOKENS, TokenStatus
-from tests.support.state.fixtures import CLUSTER_ID, FRONTEND, OPERATOR, START_MS, Driver, hotp, new_state, reloaded
+from tests.support.state.fixtures import (
+    CLUSTER_ID,
+    FRONTEND,
+    OPERATOR,
+    START_MS,
+    Driver,
+    hotp,
+    new_state,
+    reloaded,
+    settings_with,
+)
 from tests.support.state.restored import INCARNATION_ID, MEMBER, MEMBER_ID, restore, successor
 from tests.support.state.user_details import Desk
 
@@ -31,7 +40,7 @@ DAY_MS = 24 * 3600 * 1000
 
 @pytest.fixture
 def driver() -> Driver:
-    driver = Driver(new_state(Settings(lockout_failures=50)))
+    driver = Driver(new_state(settings_with(lockout_failures=50)))
     driver.add_user("anna")
     return driver
 
@@ -202,7 +211,7 @@ def test_a_bypass_that_was_over_is_not_listed() -> None:
 
 
 def test_lockouts_and_the_memory_of_requests_stay(driver: Driver) -> None:
-    driver.state = reloaded(new_state(Settings(lockout_failures=2)))
+    driver.state = reloaded(new_state(settings_with(lockout_failures=2)))
     driver.add_user("anna")
     driver.add_hotp("anna")
     first = driver.verify("anna", "000000", request_id="the same")
@@ -248,7 +257,7 @@ def test_an_accepted_earlier_clock_begins_time_again_and_shuts_what_was_used_aft
 
 
 def test_an_accepted_earlier_clock_keeps_what_is_left_of_a_lock_and_the_memory_of_requests_whole() -> None:
-    driver = Driver(new_state(Settings(lockout_failures=1, lockout_duration_ms=60_000)))
+    driver = Driver(new_state(settings_with(lockout_failures=1, lockout_duration_ms=60_000)))
     driver.add_user("anna")
     driver.add_hotp("anna")
     driver.now_ms += DAY_MS

@@ -7,13 +7,12 @@ from cluster.state.core.results import Code, Reason
 from cluster.state.members.versions import needed_version
 from cluster.state.settings.commands import SetSettings
 from cluster.state.settings.declarations import SETTINGS_RANGES
-from cluster.state.settings.records import Settings
-from tests.support.state.fixtures import FRONTEND, OPERATOR, Driver, new_state, reloaded
+from tests.support.state.fixtures import FRONTEND, OPERATOR, Driver, new_state, reloaded, settings_with
 
 
 @pytest.fixture
 def driver() -> Driver:
-    return Driver(new_state(Settings()))
+    return Driver(new_state(settings_with()))
 
 
 def test_what_is_set_counts_from_the_next_command_on(driver: Driver) -> None:
@@ -40,7 +39,7 @@ def test_a_value_out_of_its_range_is_named_and_nothing_changes(driver: Driver, n
     other = "tokens_per_user_max" if name != "tokens_per_user_max" else "pin_history"
     refused = driver.run(SetSettings(((other, 7), (name, value))))
     assert (refused.code, refused.field) == (Code.INVALID_ARGUMENT, name)
-    assert driver.state.settings == Settings()
+    assert driver.state.settings == settings_with()
 
 
 @pytest.mark.parametrize(
@@ -57,20 +56,20 @@ def test_a_value_out_of_its_range_is_named_and_nothing_changes(driver: Driver, n
 def test_what_is_no_change_of_settings_is_refused(driver: Driver, values: tuple[tuple[str, int | str], ...]) -> None:
     refused = driver.run(SetSettings(values))
     assert (refused.code, refused.field) == (Code.INVALID_ARGUMENT, "settings")
-    assert driver.state.settings == Settings()
+    assert driver.state.settings == settings_with()
 
 
 def test_settings_of_before_there_were_pins_are_kept() -> None:
     """Settings that are not named keep their values."""
-    driver = Driver(new_state(Settings(hotp_look_ahead=33)))
+    driver = Driver(new_state(settings_with(hotp_look_ahead=33)))
     assert driver.run(SetSettings((("oath_pin", 1),))).code is Code.OK
-    assert driver.state.settings == Settings(hotp_look_ahead=33, oath_pin=1)
+    assert driver.state.settings == settings_with(hotp_look_ahead=33, oath_pin=1)
 
 
 def test_a_text(driver: Driver) -> None:
     result = driver.run(SetSettings((("issuer", "Ünder Ltd"),)))
     assert [getattr(event, "subject", "") for event in result.events] == ["issuer=Ünder Ltd"]
-    assert reloaded(driver.state).settings == Settings(issuer="Ünder Ltd")
+    assert reloaded(driver.state).settings == settings_with(issuer="Ünder Ltd")
     assert needed_version(SetSettings((("issuer", "x"),))) == 6
 
 

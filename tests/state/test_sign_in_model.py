@@ -6,20 +6,20 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from cluster.state.core.results import BYPASS, RECOVERY_CODE, Code, Decision, Reason, Result
-from cluster.state.settings.records import OathPin, Settings
+from cluster.state.settings.records import OathPin
 from cluster.state.sign_in.records import MAIN_FAILURES
 from cluster.state.tokens.commands import AddToken
 from cluster.state.tokens.records import TokenType
 from cluster.state.users.commands import UnlockUser
 from factors.otp import Algorithm, Otp, code_at
-from tests.support.state.fixtures import Driver, new_state, reloaded
+from tests.support.state.fixtures import Driver, new_state, reloaded, settings_with
 from tests.support.state.user_details import Desk
 
 USER = "anna"
 PINS = ["2468", "9753", "135790", "97531357"]
 SECRETS = {6: b"12345678901234567890", 8: b"abcdefghijklmnopqrst"}
 # Failures lock only when the model says so, and for a short time.
-SETTINGS = Settings(
+SETTINGS = settings_with(
     oath_pin=OathPin.REQUIRED, lockout_failures=4, lockout_duration_ms=60_000, lockout_window_ms=24 * 3600 * 1000
 )
 COUNTED = {Reason.WRONG, Reason.REPLAYED, Reason.TOO_OLD}

@@ -3,15 +3,15 @@
 import pytest
 
 from cluster.state.clients.commands import AddClient
+from cluster.state.core.codec import pack
 from cluster.state.core.commands import Command
-from cluster.state.core.records import Role
+from cluster.state.core.records import AccessContext, Role
 from cluster.state.core.results import Code, Decision, Reason
 from cluster.state.invariants import find_violations
 from cluster.state.sessions.commands import AddOwnApp, CloseSession, OpenByCode
 from cluster.state.sessions.records import OWN_ACCESS, SESSIONS
 from cluster.state.settings.commands import SetSettings
-from cluster.state.settings.records import Settings
-from cluster.state.sign_in.commands import IssueBypass, IssueRecoveryCodes
+from cluster.state.sign_in.commands import IssueBypass, IssueRecoveryCodes, Verify
 from cluster.state.sign_in.one_time_codes import BYPASS_GENERATED_BYTES
 from cluster.state.staff.commands import OpenConsoleByCode, SetUserRole, UseSession
 from cluster.state.staff.records import IDLE_MS, PROOF_MS, STAFF
@@ -27,7 +27,7 @@ from cluster.state.users.commands import (
     UnlockUser,
 )
 from tests.state.staff import CONSOLE, HELPDESK, PORTAL, SECRETS, Desk, person
-from tests.support.state.fixtures import reloaded
+from tests.support.state.fixtures import FRONTEND, reloaded, settings_with
 
 
 def test_a_user_has_rights_in_an_open_session_only() -> None:
@@ -64,7 +64,11 @@ def test_wrong_codes_at_the_vpn_end_the_work_but_those_at_a_portal_do_not() -> N
     for wrong in range(10):
         desk.run(OpenByCode("anna", f"99{wrong:04}"), client=PORTAL)
     assert desk.by("anna", UnlockUser("user")) is Code.OK
-    desk.fail("anna", 5)
+    for wrong in range(5):
+        after_password = AccessContext("vpn", "", True)
+        desk.entry(
+            [pack(Verify("anna", f"88{wrong:04}"), request_id=f"vpn-{wrong}", client=FRONTEND, access=after_password)]
+        )
     assert desk.by("anna", UnlockUser("user")) is Code.PERMISSION_DENIED
 
 
@@ -131,7 +135,7 @@ def test_a_bypass_opens_no_console_and_is_not_used_up() -> None:
 
 
 def test_a_code_alone_is_not_enough_unless_the_setting_says_so() -> None:
-    desk = Desk(Settings())
+    desk = Desk(settings_with())
     assert desk.session("anna")
     assert desk.by("anna", UnlockUser("user")) is Code.PERMISSION_DENIED
 
@@ -186,7 +190,7 @@ def test_what_lasts_needs_a_certificate(command: Command) -> None:
     desk = Desk()
     desk.session("olga")
     assert desk.by("olga", command) is Code.PERMISSION_DENIED
-    assert desk.by("olga", SetSettings((("lockout_failures", 7),))) is Code.OK
+    assert desk.by("olga", SetSettings((("ring_ms", 20_000),))) is Code.OK
 
 
 def test_a_name_can_not_pass_for_a_client() -> None:

@@ -11,7 +11,7 @@ from cluster.state.core.results import Code, Result
 from cluster.state.mail import reads as mail_reads
 from cluster.state.mail.commands import FinishMail, Outcome, RetryMail, TakeMail
 from cluster.state.mail.records import MAILS, MAILS_OF_A_USER_MAX, MailKind
-from cluster.state.settings.records import OathPin, Settings
+from cluster.state.settings.records import OathPin
 from cluster.state.sign_in.commands import PinGenerated, SetPin
 from cluster.state.sign_in.records import PINS
 from cluster.state.tokens.commands import AddToken
@@ -32,7 +32,7 @@ from tests.state.synchronised import (
     sync,
     user,
 )
-from tests.support.state.fixtures import Driver, reloaded
+from tests.support.state.fixtures import Driver, reloaded, settings_with
 
 
 @pytest.fixture
@@ -196,7 +196,7 @@ def test_an_added_user_gets_one_mail(driver: Driver, values: dict[str, str], kin
 
 
 def test_for_tokens_a_pin_is_drawn_where_it_is_required() -> None:
-    driver = driver_of(Settings(oath_pin=OathPin.REQUIRED, pin_initial_kept=1))
+    driver = driver_of(settings_with(oath_pin=OathPin.REQUIRED, pin_initial_kept=1))
     put(driver, welcome=True, mail="a@b", phone=PHONE, pin_mode="1")
     kept = driver.state.read(PINS, b"anna")
     assert kept is not None
@@ -206,7 +206,7 @@ def test_for_tokens_a_pin_is_drawn_where_it_is_required() -> None:
 
 
 def test_a_user_with_a_new_token_gets_a_pin_once() -> None:
-    driver = driver_of(Settings(oath_pin=OathPin.REQUIRED))
+    driver = driver_of(settings_with(oath_pin=OathPin.REQUIRED))
     values = {"mail": "a@b", "method": "1", "pin_mode": "1"}
     put(driver, welcome=True, **values)
     put(driver, welcome=True, **values)
@@ -228,7 +228,7 @@ def test_a_user_with_a_new_token_gets_a_pin_once() -> None:
 @pytest.mark.parametrize("order", list(permutations(["phone", "token", "import"])))
 def test_a_user_gets_one_first_mail_and_a_pin_if_needed(phone: str, order: tuple[str, ...]) -> None:
     """For any order of changes after a person was added with or without a phone number."""
-    driver = driver_of(Settings(oath_pin=OathPin.REQUIRED))
+    driver = driver_of(settings_with(oath_pin=OathPin.REQUIRED))
     values = {"mail": "a@b", "pin_mode": "1"}
     put(driver, welcome=True, phone=phone, **values)
     for event in (*order, "import"):

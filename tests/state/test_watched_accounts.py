@@ -3,6 +3,7 @@
 import pytest
 
 from cluster.state.clients.commands import AcquireLease
+from cluster.state.core.commands import VERSION
 from cluster.state.core.records import Role
 from cluster.state.core.results import Code
 from cluster.state.rules.commands import ReportGroups
@@ -34,8 +35,8 @@ LEAVER = "a leaver is enabled"
 class Site(Accounts):
     """Anna was added by hand. There are two directories."""
 
-    def __init__(self):
-        super().__init__(follow_disabled_accounts=1, deleted_users_days=30)
+    def __init__(self, version=VERSION):
+        super().__init__(version, follow_disabled_accounts=1, deleted_users_days=30)
         self.user("anna")
         for lease in ("directory-b", "import"):
             self.network.epochs[lease] = int(self.ok(AcquireLease(lease, HOUR_MS), client=CONNECTOR).token_id)
@@ -156,14 +157,13 @@ def test_an_enabled_account_in_another_directory_counts_until_that_is_removed(si
     assert not site.report(MISSING, "directory-b")
 
 
-def test_without_the_setting_the_account_is_only_recorded(site):
+def test_without_the_setting_the_account_is_only_recorded():
+    site = Site(14)  # the last version in which it can be off
     site.ok(SetSettings((("follow_disabled_accounts", 0),)))
     assert site.report(DISABLED)
     assert watched_accounts.is_ignored(site.state, b"anna")
     site.ok(SetSettings((("follow_disabled_accounts", 1),)))
     assert not site.report(MISSING), LEAVER
-    site.ok(SetSettings((("follow_disabled_accounts", 0),)))
-    assert site.report(DISABLED)
 
 
 @pytest.mark.parametrize("lease", ["directory", "directory-b"])

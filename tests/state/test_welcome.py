@@ -9,20 +9,20 @@ from cluster.state.core.records import Role
 from cluster.state.core.results import Code
 from cluster.state.mail.reads import list_mails
 from cluster.state.mail.records import MailKind
-from cluster.state.settings.records import OathPin, Settings
+from cluster.state.settings.records import OathPin
 from cluster.state.sign_in.commands import PinGenerated, SetPin
 from cluster.state.sign_in.records import PinHash
 from cluster.state.tokens.commands import AddToken
 from cluster.state.tokens.records import TokenType
 from cluster.state.users.commands import DeleteUser, EnableUser, InitialPin, PutUser
-from tests.support.state.fixtures import OPERATOR, Driver, new_state, reloaded
+from tests.support.state.fixtures import OPERATOR, Driver, new_state, reloaded, settings_with
 
 PIN = InitialPin("274915", PinHash(b"salt of 16 bytes", bytes(32), 8, 1, 1))
 PHONE = "+493012345678"
 
 
 def driver_of(oath_pin: OathPin = OathPin.REQUIRED) -> Driver:
-    return Driver(new_state(Settings(oath_pin=oath_pin), {OPERATOR: [Role.OPERATOR]}))
+    return Driver(new_state(settings_with(oath_pin=oath_pin), {OPERATOR: [Role.OPERATOR]}))
 
 
 def put(driver: Driver, *, welcome: bool = False, **values: str) -> None:

@@ -1,7 +1,7 @@
 """Removes the state's checks of the command version, one at a time, as if each had been forgotten.
 
 `logs/before-N.xz` has, for each check of version N, a log at version N - 1 that ends differently without the check.
-The archived program of that earlier version has computed how the log must end. After adding a check, run:
+The program of that earlier version has computed how the log must end. After adding a check of the open version, run:
 
     python -m tests.state.version_checks N
 

@@ -8,6 +8,7 @@ from typing import Any
 import pytest
 
 from cluster.services.errors import CallError, ErrorKind, invalid
+from cluster.state.settings.declarations import OFFERED
 from tests.support.client.fake_cluster import FakeCluster, FakeNode
 from tools.cluster.settings import format_for_display
 from tools.main import run
@@ -163,7 +164,7 @@ def test_settings_are_shown(watchword: Run, node: FakeNode) -> None:
     code, out, _ = watchword("settings", "show")
     rows = dict(line.split("\t") for line in out.splitlines()[1:])
     assert code == 0
-    assert set(rows) == set(settings_pb2.Settings.DESCRIPTOR.fields_by_name)
+    assert set(rows) == OFFERED.keys()
     assert (rows["lockout_failures"], rows["oath_pin"], rows["pin_no_repeated"]) == ("5", "off", "on")
     code, out, _ = watchword("settings", "show", "--json")
     document = json.loads(out)

@@ -376,8 +376,8 @@ def test_status(watchword: Run, node: FakeNode) -> None:
     digest = bytes(range(32))
     status = cluster.NodeStatus(
         id="node-1", member_id="1" * 32, address=node.endpoint, role=cluster.NODE_ROLE_LEADER, term=2,
-        commit_index=9, applied_index=9, lag=0, digest=digest, digest_index=8, data_file_age_ms=61_000,
-        version="0.1.0", clock_offset_ms=0, command_version=3,
+        commit_index=9, applied_index=9, lag=0, digest=hash_to_show(digest), digest_index=8, data_file_age_ms=61_000,
+        digest_is_hashed=True, version="0.1.0", clock_offset_ms=0, command_version=3,
     )  # fmt: skip
     lease = Lease(
         name="directory", holder="watchword://c/client/dc-1", epoch=3, acquired_ms=1, until_ms=60_000, held=True

@@ -13,6 +13,7 @@ from watchword.v1 import console_pb2 as console
 __all__ = ["node", "watchword"]  # fixtures
 
 COLUMNS = ("at_ms", "user", "by", "reason")
+COMPLETE_MS = 1_795_000_000_000
 ROWS = [
     ("1796000000000", "=HYPERLINK(1)", "person/anna", "INC-7"),
     ("1796000060000", "+49301234", "client/desk", "1-2"),
@@ -25,7 +26,12 @@ def answers(node: FakeNode) -> None:
     rows = [console.ReportRow(cells=row) for row in ROWS]
     node.answers["GetReport"] = [
         console.GetReportResponse(columns=COLUMNS, rows=rows[:2], next_page_token="next"),
-        console.GetReportResponse(columns=COLUMNS, rows=rows[2:], complete_since_ms=1_795_000_000_000),
+        console.GetReportResponse(
+            columns=COLUMNS,
+            rows=rows[2:],
+            complete_since_ms=COMPLETE_MS,
+            coverage={"gaps": [{"until_ms": COMPLETE_MS}]},
+        ),
     ]
 
 
@@ -33,7 +39,7 @@ def test_all_pages_of_a_period(watchword: Run, node: FakeNode) -> None:
     code, out, err = watchword("report", "bypasses", "--from", "2026-11-01", "--json")
     assert code == 0
     assert json.loads(out)["rows"] == [dict(zip(COLUMNS, row, strict=True)) for row in ROWS]
-    first, second = node.asked("GetReport")
+    first, second, *_ = node.asked("GetReport")  # after a gap, the client looks for a more complete trail
     assert (first.kind, first.since_ms, second.page_token) == (
         console.REPORT_KIND_BYPASSES,
         1_793_491_200_000,

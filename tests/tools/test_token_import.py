@@ -24,7 +24,7 @@ DOUBTFUL = "serial,secret,interval,remark\n" + "".join(
 @pytest.fixture
 def node(fake_cluster: FakeCluster) -> FakeNode:
     node: FakeNode = fake_cluster.start(1)[0]
-    settings = GetSettingsResponse(settings=Settings(tokens_per_user_max=10, import_guesses=False))
+    settings = GetSettingsResponse(settings=Settings(tokens_per_user_max=10))
     node.answers |= {"GetSettings": [settings], "CheckTokens": [accepted], "PutTokens": [accepted]}
     return node
 

@@ -31,7 +31,7 @@ GRANTING_NOTHING = """api_key_revoked application_dropped application_removed ba
     secret_removed secret_retired sign_in_reported site_check_requested sync_requested token_deleted token_disabled
     token_classified
     token_numbered token_renamed token_unassigned user_blocked user_disabled user_disconnected user_left user_locked
-    web_session_ended many_tokens_deleted token_erased"""
+    web_session_ended many_tokens_deleted token_erased cluster_migrated"""
 
 
 def test_every_kind_of_event_is_classified():

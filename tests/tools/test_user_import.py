@@ -15,7 +15,6 @@ from tests.support.client.fake_cluster import FakeCluster, FakeNode
 from tools.main import run
 from tools.users.import_dialog import result_line
 from watchword.v1 import people_pb2 as people
-from watchword.v1.settings_pb2 import GetSettingsResponse, Settings
 
 Run = Callable[..., tuple[int, str, str]]
 DOUBTFUL = "login,mail\nanna,staff@x.test\nben,staff@x.test\n"  # two people with one address
@@ -24,7 +23,7 @@ DOUBTFUL = "login,mail\nanna,staff@x.test\nben,staff@x.test\n"  # two people wit
 @pytest.fixture
 def node(fake_cluster: FakeCluster) -> FakeNode:
     node: FakeNode = fake_cluster.start(1)[0]
-    node.answers |= {"CheckPeople": [accepted], "PutPeople": [accepted], "GetSettings": [settings(guesses=False)]}
+    node.answers |= {"CheckPeople": [accepted], "PutPeople": [accepted]}
     return node
 
 
@@ -35,10 +34,6 @@ def accepted(request: people.PutPeopleRequest) -> people.PutPeopleResponse:
 @pytest.fixture
 def watchword(import_file: Run) -> Run:
     return partial(import_file, "user")
-
-
-def settings(*, guesses: bool) -> GetSettingsResponse:
-    return GetSettingsResponse(settings=Settings(import_guesses=guesses))
 
 
 @pytest.fixture
@@ -84,9 +79,7 @@ def test_a_guess_never_sets_a_phone_for_a_script(watchword: Run, node: FakeNode)
     assert phones(node) == ["+491701234567"]
 
 
-def test_the_setting_accepts_a_guessed_phone_but_no_guessed_status(watchword: Run, node: FakeNode) -> None:
-    node.answers["GetSettings"] = [settings(guesses=True)]
-    assert (watchword(GUESSED)[0], phones(node)) == (0, ["+491701234567"])
+def test_a_guess_never_sets_a_status_for_a_script(watchword: Run) -> None:
     assert watchword("user,Newsletter status\nanna,inactive\n")[0] == 1
 
 

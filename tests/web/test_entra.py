@@ -309,11 +309,6 @@ def test_a_reused_name_does_not_get_the_former_holders_factors(tmp_path: Path) -
     assert site.web.cluster.asked[-1]["user"] == "anna@example.org"
 
 
-def test_sign_ins_work_while_the_cluster_is_upgraded(tmp_path: Path) -> None:
-    site = entra(tmp_path, FakeCluster(codes={CODE}, command_version=6))
-    assert "id_token" in site.answer(site.page(), code=CODE).text
-
-
 def test_the_sign_in_window_of_windows_can_post_the_code(tmp_path: Path) -> None:
     """It sends neither Sec-Fetch-Site nor Origin."""
     site = entra(tmp_path)

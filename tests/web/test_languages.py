@@ -50,7 +50,7 @@ def test_a_catalog_of_an_earlier_release_translates_reworded_texts(
     reworded = LANGUAGES / languages.REWORDED
     for text, former in messages_of(reworded).items():
         assert set(re.findall(r"%\(\w+\)s", former)) <= set(re.findall(r"%\(\w+\)s", text)), text
-    (tmp_path / reworded.name).write_bytes(reworded.read_bytes())
+    (tmp_path / reworded.name).write_text('msgid "Check your phone"\nmsgstr "Your app asks you now"\n')
     (tmp_path / "it").mkdir()
     (tmp_path / "it" / "pages.po").write_text('msgid "Your app asks you now"\nmsgstr "Controlla il telefono"\n')
     monkeypatch.setattr(languages, "LANGUAGES", tmp_path)

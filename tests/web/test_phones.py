@@ -35,7 +35,7 @@ def test_a_call(tmp_path: Path) -> None:
     """Another web program tells its end, with one token for everybody who asks."""
     site = calling(tmp_path)
     page = site.ask().text
-    assert "Answer the call to …4711, and press #." in page
+    assert "Answer the call to …4711, and follow its instructions." in page
     other = entra(tmp_path, site.web.cluster)
     waiting = wait(other, page)
     assert (waiting.status_code, "Answer the call to …4711" in waiting.text) == (202, True)

@@ -327,8 +327,7 @@ def print_found(session: Session, found: "Found", address: str, if_missing: str 
     warnings = found.warnings
     if address and not found.events and not addresses.is_address_or_network(address):
         warnings = ["--address is neither an IP address nor a network such as 192.0.2.0/24", *warnings]
-    is_from = addresses.matcher(address)  # a node of an earlier release ignores the address in the request
-    events = [build_event_document(each) for each in found.events if is_from(each.address)]
+    events = [build_event_document(each) for each in found.events]
     gaps = [gap_document(each) for each in found.gaps]
     if session.output.as_json:
         more = {"warnings": warnings, "missing": [*map(missing_document, found.missing or ())]}
@@ -363,16 +362,12 @@ async def search_with_warnings(client: "Client", request: "events_pb2.ReadEvents
 
     The texts are first taken as they are: the trail also has names that no user has, and addresses of other forms.
     """
-    from cluster.state.core import features
-    from watchword import addresses
     from watchword.user_search import user_meant
 
     found = await read(client, request)
     warnings = []
     if found.events:
         return found
-    if addresses.network_in(request.address) and (await client.get_status()).command_version < features.EVENT_VALUES:
-        warnings.append("nodes before release 0.5.0 can't search for a network")
     if request.user_id and not request.pseudonym:
         meant = await user_meant(client, request.user_id)
         name = request.user_id

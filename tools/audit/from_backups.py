@@ -4,7 +4,7 @@ from collections.abc import Sequence
 from functools import partial
 from typing import Final
 
-from cluster.node.events.addresses import key_for_writing, key_of
+from cluster.node.events.addresses import key_of
 from cluster.node.events.lines import lines_of
 from cluster.node.events.pages import match_line
 from cluster.services.audit.event_source import Wanted
@@ -93,7 +93,7 @@ class _Observer:
 
         prefix = client_prefix(state.identity.cluster_id)
         key = key_of(state)
-        for line in lines_of(state.position.index, stamp_ms, events, pseudonym_of, prefix, key_for_writing(state)):
+        for line in lines_of(state.position.index, stamp_ms, events, pseudonym_of, prefix, key_of(state)):
             if record := match_line(line, b"", self._wanted, key):
                 self.selection.take(event_message(record, names, node=""))
 

@@ -116,7 +116,7 @@ async def import_trails(session: Session, source: str, directory: Path) -> Impor
         advice = "name an unchanged copy of a trail of this cluster; copying in text mode changes the line ends"
         raise NotFound(f"nothing was imported from {source}: {importer.warnings[0]}", advice=advice)
     if not importer.files:
-        advice = "run this on the machine that stays; for a node before release 0.7.0, name a copy of its directory"
+        advice = "run this on the machine that stays, or name a copy of the other node's directory"
         raise NotFound(f"{source} has supplied no audit trail of another node of this cluster", advice=advice)
     return importer
 

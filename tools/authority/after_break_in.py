@@ -3,7 +3,6 @@
 from contextlib import suppress
 from typing import Final
 
-from cluster.state.break_in.commands import FinishNewKeys
 from frontends.site.cleaning import clean_site_file
 from tools.output import Output
 from tools.prompt import ask_to_confirm, is_interactive
@@ -24,11 +23,8 @@ NEXT_STEPS: Final = (
 )
 
 
-async def announce(client: Client, output: Output, *, yes: bool) -> bool:
-    """Say what will stop, and return whether to go on. Raises FailedPrecondition if the nodes can't stop it."""
-    if (await client.get_status()).command_version < FinishNewKeys.SINCE:
-        problem = "at this command version, the backup recipients could read the new authority's key"
-        raise FailedPrecondition(problem, reason="CLUSTER_VERSION", advice="finish the upgrade of all nodes first")
+async def announce(output: Output, *, yes: bool) -> bool:
+    """Say what will stop, and return whether to go on."""
     for line in _STOPPING:
         output.note(line)
     return ask_to_confirm("Is the new key-encryption key stored away from the machines?", yes or not is_interactive())

@@ -76,7 +76,7 @@ async def replace_authority(session: Session, asked: Asked) -> ExitCode:
         is_again = before.step == DONE and not key_file.exists()
         is_wanted = not is_again or ask_to_confirm("The last replacement is complete. Begin another one?", asked.yes)
         if is_wanted and before.after_break_in:
-            is_wanted = await after_break_in.announce(client, session.output, yes=asked.yes)
+            is_wanted = await after_break_in.announce(session.output, yes=asked.yes)
         if not is_wanted:
             session.output.note("Nothing was changed.")
             return ExitCode.REJECTED

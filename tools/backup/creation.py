@@ -22,7 +22,7 @@ from tools.long_work import exit_if_stalled, note_progress
 from tools.output import ExitCode, Output
 from tools.progress import Progress
 from watchword.client import Client
-from watchword.errors import InvalidArgument, Unexpected, WatchwordError, one_line
+from watchword.errors import InvalidArgument, WatchwordError, one_line
 from watchword.plurals import counted
 from watchword.v1 import backup_pb2 as messages
 
@@ -54,10 +54,7 @@ async def check_keys(client: Client, keys: OpeningKeys) -> None:
     Raises:
         InvalidArgument: they are neither the cluster's nor a recipient's.
     """
-    try:
-        cluster = await client.get_keys()
-    except Unexpected:
-        return  # older releases lack this call; the backup is still decrypted later
+    cluster = await client.get_keys()
     needed = [kek_id for kek_id in (cluster.kek_id, cluster.previous_kek_id) if kek_id]
     has_recovery_key = len(keys.keks) < len(keys.keys)  # only the node knows its recipients
     if needed and not has_recovery_key and not {*needed} & set(keys.ids):
@@ -153,8 +150,7 @@ async def _confirm_to_cluster(client: Client, document: dict[str, Any], output: 
     try:
         await client.confirm_backup(document["index"], bytes.fromhex(document["digest"]))
     except WatchwordError as error:
-        if error.reason != "CLUSTER_VERSION":  # an older node has counted it already
-            output.note(f"warning: the backup is stored, but `watchword status` won't count it: {error}")
+        output.note(f"warning: the backup is stored, but `watchword status` won't count it: {error}")
 
 
 async def _receive(

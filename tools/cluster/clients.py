@@ -78,7 +78,7 @@ def role_names(client: "administration.Client") -> list[str]:
 
 
 def valid_until_ms(client: "administration.Client") -> int | None:
-    """Return the latest expiry of the client's certificates, or None if an older node does not report it."""
+    """Return the latest expiry of the client's certificates, or None if the cluster knows none."""
     return max((each.valid_until_ms for each in client.certificates), default=None)
 
 

@@ -21,7 +21,7 @@ _NEVER_MS: Final = 1 << 62
 
 @dataclass(slots=True)
 class Found:
-    """The answer to a search. `missing` is None from a node before release 0.5.0, which names only `gaps`."""
+    """The answer to a search. `missing` is None if the answer names only `gaps`."""
 
     events: list[AuditEvent] = field(default_factory=list)
     gaps: list[EventGap] = field(default_factory=list)

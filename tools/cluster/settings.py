@@ -1,6 +1,6 @@
 """`watchword settings …`: the settings that all nodes share."""
 
-from typing import TYPE_CHECKING, Annotated
+from typing import TYPE_CHECKING, Annotated, TypeVar
 
 import typer
 
@@ -18,6 +18,7 @@ if TYPE_CHECKING:
 
 settings = group("settings", "Show and change cluster-wide settings.")
 
+V = TypeVar("V")
 SWITCH = {"on": True, "off": False}
 DIGITS_MAX = 18
 LIKE_MAX = 3
@@ -30,6 +31,13 @@ def register(app: typer.Typer) -> None:
 def settings_document(found: "Settings") -> dict[str, int | str | bool]:
     """All settings by name: numbers, true or false, and `oath_pin` as a word."""
     return {field.name: to_json_value(field, getattr(found, field.name)) for field in found.DESCRIPTOR.fields}
+
+
+def without_retired(settings: dict[str, V]) -> dict[str, V]:
+    """The settings that operators see. Files may still state the safe value of the others."""
+    from cluster.state.settings.declarations import OFFERED
+
+    return {name: value for name, value in settings.items() if name in OFFERED}
 
 
 def to_json_value(field: "FieldDescriptor", value: int | str) -> int | str | bool:
@@ -64,7 +72,11 @@ def parse_changes(words: list[str]) -> "Settings":
     for place, (name, word) in enumerate(zip(words[::2], words[1::2], strict=True)):
         field = Settings.DESCRIPTOR.fields_by_name.get(name)
         if field is None:
-            like = [known for known in Settings.DESCRIPTOR.fields_by_name if name.removesuffix("s") in known]
+            like = [
+                known
+                for known in without_retired({**Settings.DESCRIPTOR.fields_by_name})
+                if name.removesuffix("s") in known
+            ]
             hint = f"did you mean {' or '.join(like[:LIKE_MAX])}? " if like else ""
             hint = hint or ("a value with spaces needs quotes; " if place else "")
             raise InvalidArgument(f"there is no setting {name}", advice=f"{hint}`watchword settings show` lists them")
@@ -131,7 +143,7 @@ async def show(session: Session) -> ExitCode:
     With --json: {NAME: VALUE}
     """
     async with session.client() as client:
-        document = settings_document(await client.get_settings())
+        document = without_retired(settings_document(await client.get_settings()))
     if session.output.as_json:
         session.output.answer(document)
     else:
@@ -177,6 +189,6 @@ async def set_(
     session.output.answer(given, *(f"{name} {as_text(value)}" for name, value in given.items()))
     if lost:
         session.output.note(
-            f"{lost:,} passkeys were deleted; users with no other method need a setup link: `watchword user enrol`"
+            f"{lost:,} passkeys were deleted; users with no other method need a setup link: `watchword user enroll`"
         )
     return ExitCode.OK

@@ -258,10 +258,6 @@ async def ask_for_problems(session: Session, answers: "dict[str, Answer]") -> "l
     except NotAllowed:
         why = "this profile's role sees only the problems of nodes: use a profile with the role auditor"
         found = listed([*of_cluster(answers), notice("problems_hidden", why)], ())
-    if any(each.name == "problems_unknown" for each in found):  # nodes of release 0.3.0 still list their machines
-        from cluster.services.problems.site import find_site_problems
-
-        found = listed([*found, *find_site_problems(await ask_for_services(session, answers))], ())
     if not any(isinstance(answer, WatchwordError) for answer in answers.values()):
         return found
     from tools.cluster.local_nodes import local_problems

@@ -9,7 +9,6 @@ from collections.abc import Mapping
 from dataclasses import asdict, dataclass
 from typing import Any
 
-from cluster.state.core.digest import hash_to_show
 from tools.cluster.key_view import key_document
 from watchword.client import name_of
 from watchword.errors import WatchwordError
@@ -270,7 +269,7 @@ def _document(node: cluster.NodeStatus, role: str) -> dict[str, Any]:
         "role": role,
         "voter": node.voter if node.member_id else None,
         "version": node.version or None,
-        "digest": hashed_digest(node).hex() if node.HasField("digest") else None,
+        "digest": node.digest.hex() if node.digest_is_hashed else None,
         "archive": _archive(node.archive) if node.HasField("archive") else None,
         "problems": _problems(node),
     }
@@ -287,8 +286,3 @@ def _archive(archive: cluster.ArchiveStatus) -> dict[str, Any]:
     known = {field.name: value for field, value in archive.ListFields()}
     known["restorable"] = (period := period_of(archive.restorable)) and asdict(period)
     return {field.name: known.get(field.name) for field in archive.DESCRIPTOR.fields}
-
-
-def hashed_digest(node: cluster.NodeStatus) -> bytes:
-    """Return the hash of a node's digest. Nodes of release 0.7.0 or earlier send the digest itself."""
-    return node.digest if node.digest_is_hashed else hash_to_show(node.digest)

@@ -41,7 +41,6 @@ from datastore.recipients import OpeningKeys, RecoveryKey, recipient_text
 from tools.backup import creation
 from tools.backup.default_folder import folder_in_site_file
 from tools.backup.incoming_backup import resolve_backup_target
-from tools.cluster.view import hashed_digest
 from tools.drill import stored_copies
 from tools.drill.canary import get_operator_credentials, issue_node_credentials, sign_in
 from tools.drill.cleanup import ignore_signals, interrupt_on_signals, run_interruptibly, temporary_drill_directory
@@ -325,7 +324,7 @@ class Drill:
             if isinstance(answer, WatchwordError) or answer.cluster_id != cluster_id:
                 continue
             node = answer.node
-            differs = hashed_digest(node) != digest.hash_to_show(position.running_digest)
+            differs = node.digest != digest.hash_to_show(position.running_digest)
             if node.HasField("digest_index") and node.digest_index == position.index and differs:
                 raise RestoreDiffers(f"the data of {endpoint} at entry {position.index} differs from the backup")
 

@@ -36,7 +36,7 @@ async def offer_to_repeat(
     for position, revocation in enumerate(offers):
         if isinstance(revocation.repeat, AccessRepetition):
             try:
-                review = await reviews.review_change(client, await _build_proposal(client, revocation.repeat))
+                review = await reviews.review_change(client, _build_proposal(revocation.repeat))
             except WatchwordError as error:
                 _warn_of_failure(revocation, error, output)
                 offers[position] = replace(revocation, repeat=None)
@@ -65,10 +65,10 @@ def _ask_about_gain(gain: Revocation, output: Output) -> bool:
     return ask_to_confirm("Repeat it anyway?", yes=False)
 
 
-async def _build_proposal(client: Client, repetition: AccessRepetition) -> ProposedChange:
+def _build_proposal(repetition: AccessRepetition) -> ProposedChange:
     site = None
     if repetition.site is not None:
-        needs = await changes.needs_for(client, repetition.site.decode(), services.validate_site_file(repetition.site))
+        needs = changes.needs_for(repetition.site.decode(), services.validate_site_file(repetition.site))
         site = ProposedSite(repetition.site, needs, repetition.site_replaces)
     is_alone = site is None and not repetition.bindings.ByteSize()  # a cluster that is not upgraded yet takes that
     bindings = None if is_alone else repetition.bindings
@@ -78,7 +78,7 @@ async def _build_proposal(client: Client, repetition: AccessRepetition) -> Propo
 async def _try_to_repeat(client: Client, revocation: Revocation, review: ReplaceRulesResponse, output: Output) -> bool:
     try:
         if isinstance(revocation.repeat, AccessRepetition):
-            await client.repeat_access(await _build_proposal(client, revocation.repeat))
+            await client.repeat_access(_build_proposal(revocation.repeat))
             revision = revocation.repeat.site_replaces + 1
             await reviews.approve_disconnects(client, review, revision, output, is_confirmed=True)
             await changes.groups_read(client, output, with_rules=True)

@@ -3,7 +3,7 @@
 from typing import Final
 
 from cluster.state.genesis import FIRST_SETTINGS
-from cluster.state.settings.declarations import DECLARATIONS, SETTINGS_RANGES, SETTINGS_TEXTS, Group, Needs
+from cluster.state.settings.declarations import OFFERED, SETTINGS_RANGES, SETTINGS_TEXTS, Group, Needs, word_for
 from tools.times import duration
 
 INTRODUCTION: Final = """# Settings
@@ -37,7 +37,7 @@ def settings_reference() -> str:
     return INTRODUCTION + "".join(
         f"| `{name}` | {' | '.join(_default_and_range(name))} | {_IN_CONSOLE[each.needs]} | {each.meaning} |\n"
         for group in Group
-        for name, each in DECLARATIONS.items()
+        for name, each in OFFERED.items()
         if each.group is group
     )
 
@@ -51,7 +51,7 @@ def _default_and_range(name: str) -> tuple[str, str]:
     if name == "oath_pin":
         return "off", "off, required"
     if name == "call_expects":
-        return "hash", "hash, digit, number"
+        return word_for(name, default), "hash, digit, number"
     if (least, most) == (0, 1):
         return "on" if default else "off", "on, off"
     if name.endswith("_ms"):

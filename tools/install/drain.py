@@ -17,7 +17,6 @@ from agent.floating import share_of
 from agent.machine import network
 from agent.machine.host import Host
 from agent.maintenance import DRAIN_FILE, load_drain, save_drain, voters_in
-from cluster.state.core import features
 from cluster.state.site.declarations import ROUTES, SERVICES
 from cluster.state.site.records import MAINTENANCE
 from frontends.site.running import services_of
@@ -80,9 +79,6 @@ class _Draining:
                 raise answer
         if not voters.quorum:
             return "the cluster has no quorum"
-        if max(each.command_version for each in statuses) < features.MAINTENANCE_LEASE:
-            advice = "finish the upgrade of all machines first"
-            raise FailedPrecondition("a node runs an earlier release", reason="CLUSTER_VERSION", advice=advice)
         if voters.drained not in {"", self.name}:
             return f"{voters.drained} is drained, and is not back yet"
         if voters.need(self.name):

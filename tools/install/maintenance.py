@@ -8,10 +8,11 @@ from typing import Final
 import httpx
 
 from agent.directory import profile_path
-from agent.machine.host import AGENT, DRILL_TIMER, NODE, WEB_PROXY, Host, set_aside
+from agent.machine.host import AGENT, DRILL_TIMER, NODE, Host, set_aside
 from agent.maintenance import voters_in
 from agent.trial import machine as trial_machine
 from cluster.node.configuration.options import LoadedConfiguration, load_configuration
+from cluster.state.core.commands import VERSION_SERVED_MIN
 from tools.cluster.renewal import find_installed_profiles
 from tools.cluster.view import Answer, not_asked, view_of
 from tools.install import starting
@@ -22,24 +23,30 @@ from tools.output import ExitCode, Output
 from watchword.client import Client
 from watchword.errors import FailedPrecondition, NotFound, ProfileError, Unavailable, WatchwordError
 from watchword.lookups import lookups
+from watchword.problems import current_statuses
 from watchword.profile import Profile, load_profile
 
 ASK_S: Final = 3.0
 OTHERS_S: Final = 120.0  # for another machine to finish its own restart
 # The units of programs with hand-written files.
 HAND_WRITTEN: Final = ("watchword-radius.service", "watchword-web*.service", "watchword-connector@*.service")
+UPGRADE_BY_STOPPING: Final = (
+    "upgrade all machines together: (1) run `watchword settings set version_rise_held off`; (2) on each machine, run"
+    " `systemctl stop watchword-agent watchword`; (3) install the new release on each; (4) start these units on each."
+    " See docs/upgrade.md#upgrade-from-an-older-release"
+)
 
 
 async def restart(host: Host, output: Output, *, force: bool) -> ExitCode:
     restarted = []
     lookups.load(host.node)
-    if host.config.exists() and NODE in host.active_units():
-        node = load_configuration(host.config)
+    node = load_configuration(host.config) if host.config.exists() and NODE in host.active_units() else None
+    if host.active_units():
+        _refuse_from_older_release(await _answers(host, node))
+    if node is not None:
         await _restart_node(host, node, output, force=force)
         restarted.append(NODE)
     for unit in host.active_units():
-        if unit == AGENT:
-            _close_web_port_of_old_agent(host)
         if unit == AGENT or any(fnmatch.fnmatch(unit, each) for each in HAND_WRITTEN):
             host.systemctl("restart", unit)
             restarted.append(unit)
@@ -48,15 +55,16 @@ async def restart(host: Host, output: Output, *, force: bool) -> ExitCode:
     return ExitCode.OK
 
 
-def _close_web_port_of_old_agent(host: Host) -> None:
-    """Agents before 0.5.0, which send no status, would stop the web services while HAProxy still has requests for them.
-
-    The agent is paused, so that it neither reports a failure nor starts HAProxy again. systemd resumes it for the
-    restart. If this command is interrupted before that, the agent's watchdog restarts it.
-    """
-    if WEB_PROXY in host.active_units() and host.lacks_status(AGENT):
-        host.systemctl("kill", "--kill-who=main", "--signal=STOP", AGENT)
-        host.systemctl("stop", WEB_PROXY)
+def _refuse_from_older_release(answers: dict[str, Answer]) -> None:
+    """Raises FailedPrecondition if the restarted programs would sign nobody in until all machines are upgraded."""
+    versions = [status.command_version for status in current_statuses(answers).values()]
+    if versions and max(versions) < VERSION_SERVED_MIN:
+        raise FailedPrecondition(
+            f"nothing was restarted, because a rolling upgrade needs command version {VERSION_SERVED_MIN}, and the"
+            f" cluster has {max(versions)}",
+            reason="CLUSTER_VERSION",
+            advice=UPGRADE_BY_STOPPING,
+        )
 
 
 async def _restart_node(host: Host, node: LoadedConfiguration, output: Output, *, force: bool) -> None:
@@ -85,7 +93,7 @@ async def _restart_node(host: Host, node: LoadedConfiguration, output: Output, *
             await starting.wait_until(is_back, "the node has not begun to serve again", advice, node=node.directory)
 
 
-async def _answers(host: Host, node: LoadedConfiguration) -> dict[str, Answer]:
+async def _answers(host: Host, node: LoadedConfiguration | None) -> dict[str, Answer]:
     """The nodes' statuses for any profile on this machine; empty if there is none that the node accepts."""
     for path in (
         host.profile,
@@ -94,7 +102,7 @@ async def _answers(host: Host, node: LoadedConfiguration) -> dict[str, Answer]:
     ):
         with contextlib.suppress(WatchwordError):
             profile = load_profile(path)
-            answers = await _statuses(profile, (str(node.client),))
+            answers = await _statuses(profile, (str(node.client),) if node else profile.endpoints)
             if any(isinstance(each, Unavailable) for each in answers.values()):
                 answers |= await _statuses(profile, profile.endpoints)
             elif all(isinstance(each, WatchwordError) for each in answers.values()):

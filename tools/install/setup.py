@@ -10,7 +10,6 @@ from typing import Any, Final
 
 from agent.machine.host import Host
 from cluster.node.configuration.options import load_configuration
-from cluster.state.site.upgrades import FIRST_WITH_AGENTS
 from frontends.site import reading, services, texts
 from tools.cluster.services_view import services_of
 from tools.cluster.settings import settings_document
@@ -93,8 +92,6 @@ async def _apply(client: Client, draft: Draft, output: Output, *, is_first: bool
     found = await client.list_machines()
     text = present.file.decode()
     if not (is_first and present.revision):
-        if GATEWAY in draft.used_secrets() and (await changes.unfinished_upgrade(client))[0] == FIRST_WITH_AGENTS:
-            draft.tables["applications"][GATEWAY].pop("method_in_password", None)  # the dialog's own default
         text = texts.with_tables(text, _with_recipient(draft.tables, found.kit.recipient))
         await changes.check_new_options(client, text)
         for name, value in draft.used_secrets().items():
@@ -201,7 +198,7 @@ async def add_topic(session: Session, host: Host, dialog: Dialog, topic: str) ->
 
 
 async def _is_confirmed(client: Client, text: str, draft: Draft, host: Host, dialog: Dialog) -> bool:
-    """Show the change, and ask. At a terminal, a change that interrupts sign-ins needs an explicit yes."""
+    """Show the change, and ask. A change that interrupts sign-ins needs an explicit yes."""
     before = reading.parse_site_file(text.encode())
     settings = settings_document(await client.get_settings())
     draft.tables = reading.parse_site_file(
@@ -215,8 +212,6 @@ async def _is_confirmed(client: Client, text: str, draft: Draft, host: Host, dia
     if not found:
         return not diff or dialog.confirms("Apply this?")
     if not dialog.is_asking and not dialog.has("web.apply_anyway"):
-        if not interruptions.stops_scripts(found):
-            return True
         advice = "to apply it anyway, add apply_anyway = true to [web] in the file of answers"
         raise FailedPrecondition("nothing was changed, because this can interrupt sign-ins", advice=advice)
     return dialog.flag("web.apply_anyway")

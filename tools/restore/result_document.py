@@ -65,6 +65,7 @@ def build_restore_document(
         "former_nodes": closed.former_members,
         "invitations": closed.invitations,
         "leases": closed.leases,
+        "migrated": list(closed.migrated),
         "operators": sorted(operators(restoration.state)),
         "root_sha256": fingerprint(client_reads.issuing_key(restoration.state).root_certificate),
         "backup_folder": str(folder) if folder else None,

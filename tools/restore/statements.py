@@ -140,6 +140,8 @@ def list_code_tasks(document: Document) -> Iterator[Task]:
     """Say what users will notice, and which tokens need more than that."""
     if effects := list(describe_codes(document)):
         yield Task(f"Tell your users. {' '.join(effects)}")
+    if migrated := document["migrated"]:
+        yield Task("The data is from an earlier release. Review what was changed to make it safe:", items=migrated)
     if closed_tokens := document["closed_tokens"]:
         yield Task(
             "Replace these time-based tokens, which were last used at a time that this clock has not reached:",

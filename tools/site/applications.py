@@ -1,6 +1,5 @@
 """`watchword application …`: the VPNs, gateways and other programs that ask for a second factor."""
 
-import json
 from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import asdict
@@ -36,7 +35,7 @@ TRIES: Final = 8  # when other operators change the site at the same time
 # Of each kind, the option that says which program it is.
 PEERS: Final = {name: each.peers for name, each in KINDS.items()} | {"saml": "entity_ids"}
 FIRST_FACTOR_HELP: Final = "With --oidc: who checks the password. Default: directory; required if the site has none."
-SUBJECT_HELP: Final = "With --oidc: what identifies users. Default: permanent_id, but see the setting subject_by_name."
+SUBJECT_HELP: Final = "With --oidc: what identifies users. Default: permanent_id."
 NAME_ID_HELP: Final = "With --saml: what identifies users. Default: name, unless the metadata asks for another."
 SHARED_HELP: Final = "With --saml or --oidc: share one sign-in with other such applications. Not for VPNs."
 CHECKED_HELP: Final = "With --program or --plugin: it checks the password first. Otherwise only codes work."
@@ -149,7 +148,7 @@ async def add(
     secret = changes.new_value(name).decode() if KINDS[kind].secret and not public else None
     async with session.client() as client:
         await warn_of_groups(client, [*(group or ()), *(permitted_group or ())], session.output.note)
-        further = await _add_default_options(client, kind, further, session.output)
+        further = _add_default_options(kind, further)
 
         def options_for(tables: dict[str, Any]) -> dict[str, Any]:
             return _with_first_factor(_new_options(name, kind, peers, tables) | further, tables)
@@ -264,32 +263,15 @@ def _kind_in(by_kind: dict[str, list[str] | None], only_for: dict[str, tuple[str
     return given.popitem()
 
 
-async def _add_default_options(client: "Client", kind: str, options: dict[str, Any], output: Output) -> dict[str, Any]:
-    """The options with the defaults of new applications, and without those that must wait for an upgrade."""
+def _add_default_options(kind: str, options: dict[str, Any]) -> dict[str, Any]:
+    """The options with the defaults of new applications."""
     from cluster.state.site.kept_options import NEW_TOKEN_LIFETIME_S
-    from cluster.state.site.upgrades import BEFORE_0_5, BEFORE_0_6
-    from tools.site import changes
 
     options = dict(options)
     if kind == "oidc":
-        if "subject" not in options and ("first_factor" in options or not await _keeps_names(client)):
-            options["subject"] = Subject.PERMANENT_ID.value
+        options.setdefault("subject", Subject.PERMANENT_ID.value)
         options["token_lifetime_s"] = NEW_TOKEN_LIFETIME_S
-    attributes = options.get("attributes", {})
-    later = [(options, "", str(each)) for each in ("token_lifetime_s", "acs_indexes") if each in options]
-    later += [(attributes, "attributes.", each) for each in ("given_name", "family_name") if each in attributes]
-    latest = [(options, "", "slo_url")] if "slo_url" in options else []
-    if (later or latest) and (oldest := (await changes.unfinished_upgrade(client))[0]) in BEFORE_0_6:
-        for table, prefix, option in (later if oldest in BEFORE_0_5 else []) + latest:
-            line = f"{prefix}{option} = {json.dumps(table.pop(option))}"
-            output.note(f"warning: when all machines are upgraded, add this with `watchword site edit`: {line}")
     return options
-
-
-async def _keeps_names(client: "Client") -> bool:
-    """Whether `sub` stays the name, as scripts for release 0.3.0 expect. Its nodes don't have the setting."""
-    settings = await client.get_settings()
-    return settings.subject_by_name or not settings.HasField("subject_by_name")
 
 
 def _new_options(name: str, kind: str, peers: list[str], tables: dict[str, Any]) -> dict[str, Any]:

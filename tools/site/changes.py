@@ -12,9 +12,8 @@ import msgspec
 from cluster.services.problems.applications import default_password_checks_in
 from cluster.services.site.new_options import new_options
 from cluster.services.site.secret_values import generated_value
-from cluster.state.core import features
 from cluster.state.site import upgrades
-from cluster.state.site.records import APPLICATION_INDEX, GENERATED, ApplicationIndex
+from cluster.state.site.records import APPLICATION_INDEX, GENERATED
 from frontends.site import editable, services, texts
 from frontends.site.browsers import console_url
 from frontends.site.reading import SiteError, Tables, parse_site_file, permitted_in
@@ -58,27 +57,25 @@ async def check_secrets(client: Client, tables: Tables, *, coming: Collection[st
     return missing
 
 
-async def unfinished_upgrade(client: Client) -> tuple[str | None, str]:
-    """The oldest earlier release that may still run, if there is one, and what shows that."""
+async def _explain_unfinished_upgrade(client: Client) -> str | None:
+    """What shows that an earlier release may still run. None after a complete upgrade."""
     releases = {each.name: each.report.release for each in (await client.list_machines()).machines}
     version = (await client.get_status()).command_version
     oldest = upgrades.oldest_among(releases, version)
-    if oldest and (old := upgrades.list_outdated_machines(releases, oldest)):
-        return oldest, f"an earlier release runs on {', '.join(old)}"
-    return oldest, f"the cluster has command version {version}"
+    if oldest is None:
+        return None
+    if old := upgrades.list_outdated_machines(releases, oldest):
+        return f"an earlier release runs on {', '.join(old)}"
+    return f"the cluster has command version {version}"
 
 
 async def check_new_options(client: Client, text: str) -> None:
     """Raises FailedPrecondition if a valid site file adds an option that a node or a machine doesn't support yet."""
-    written = parse_site_file(text.encode())
-    if not any(new_options(written, upgrades.FIRST_WITH_AGENTS)):
+    added = set(new_options(parse_site_file(text.encode())))
+    if not added or (why := await _explain_unfinished_upgrade(client)) is None:
         return
-    oldest, why = await unfinished_upgrade(client)
-    if oldest is None:
-        return
-    if added := set(new_options(written, oldest)) - set(
-        new_options(parse_site_file((await client.get_site()).file), oldest)
-    ):
+    added -= set(new_options(parse_site_file((await client.get_site()).file)))
+    if added:
         advice = "finish the upgrade of all machines first"
         raise FailedPrecondition(f"{min(added)} is new, and {why}", reason="CLUSTER_VERSION", advice=advice)
 
@@ -103,21 +100,20 @@ async def activate(client: Client, text: str, replaces: int, kept: KeptWithRevis
         except FailedPrecondition as error:
             if error.reason != "SECRET_CHANGED":  # another operator has generated it
                 raise
-    needs = await needs_for(client, text, tables)
+    needs = needs_for(text, tables)
     reverts = kept.revision if kept else 0
     return await client.activate_site(text.encode(), needs, replaces, restore_kept=kept is not None, reverts=reverts)
 
 
-async def needs_for(client: Client, text: str, tables: Tables) -> bytes:
+def needs_for(text: str, tables: Tables) -> bytes:
     """What a valid site file needs, as `activate_site` takes it."""
-    index = APPLICATION_INDEX.encode(await index_for(client, text, tables))  # this omits what older nodes would refuse
-    return msgspec.json.encode({**await _needs(client, tables), "applications": msgspec.msgpack.decode(index)})
+    index = APPLICATION_INDEX.encode(editable.index_of(text.encode(), tables))
+    return msgspec.json.encode({**_needs(tables), "applications": msgspec.msgpack.decode(index)})
 
 
-async def _needs(client: Client, tables: Tables) -> dict[str, Any]:
+def _needs(tables: Tables) -> dict[str, Any]:
     needs: dict[str, Any] = {**services.needs_of(tables)}
-    if (await client.get_status()).command_version >= features.RETIRED_DIRECTORIES:
-        needs["directories"] = [each["lease"] for each in services.all_options_of("directory", tables)]
+    needs["directories"] = [each["lease"] for each in services.all_options_of("directory", tables)]
     return needs
 
 
@@ -130,7 +126,7 @@ async def build_proposal(
     text = texts.repair_text(text) if kept is None else text
     present = await client.get_site()
     # Secrets decide nobody's access, and some are generated only by the real change.
-    needs = await _needs(client, services.validate_site_file(text.encode()))
+    needs = _needs(services.validate_site_file(text.encode()))
     needs |= {"secrets": {}, "uses": {}}
     site = ProposedSite(
         text.encode(), msgspec.json.encode(needs), present.revision, kept is not None, kept.revision if kept else 0
@@ -161,17 +157,6 @@ async def groups_read(client: Client, output: Output, *, with_rules: bool = Fals
     for warning in waiting:
         output.note(f"warning: {warning.text}")
     return not waiting
-
-
-async def index_for(client: Client, text: str, tables: Tables) -> ApplicationIndex:
-    """What the console may do with this site file. That is more once the nodes are upgraded."""
-    version = (await client.get_status()).command_version
-    return editable.index_of(
-        text.encode(),
-        tables,
-        extended=version >= features.DETAILED_APPLICATIONS,
-        keeps=version >= features.KEPT_OPTIONS,
-    )
 
 
 async def store_secret(client: Client, name: str, value: bytes) -> None:

@@ -41,8 +41,8 @@ async def shown_site(client: "Client", revision: int = 0) -> tuple[int, str]:
 
     found = await client.get_site(revision)
     settings = settings_document(await client.get_settings())
-    if version := (await client.get_status()).command_version:
-        settings = _settings_of_version(settings, version)  # until the version rises, the earlier release may apply it
+    # Until the version rises, the previous release may apply the file.
+    settings = _settings_of_version(settings, (await client.get_status()).command_version)
     rules = await client.get_rules()
     text = found.file.decode(errors="replace")
     return found.revision, texts.format_site_file(
@@ -93,7 +93,8 @@ async def apply(
     those that share a service with it don't take the change. A file from `site show` is refused if another operator has
     changed the site since. It shows who gains and who loses access. At a terminal, it asks before anybody gains or
     is disconnected, before an application is removed, and before a new host name or floating address interrupts
-    sign-ins. In a script, many disconnects wait for an approval unless you add --yes. An empty file needs --yes.
+    sign-ins. In a script, such an interruption and an empty file need --yes, and without it many disconnects wait for
+    an approval.
 
     Exit codes: 1 if another operator was first, if you don't confirm, or if the change has failed on a machine; 2 if
     the file is wrong.
@@ -222,13 +223,11 @@ def _check_unchanged(
 
 async def _is_worth_repeating(client: "Client", present: "GetSiteResponse", text: str, tables: dict[str, Any]) -> bool:
     """The same file again makes machines retry. After an upgrade, it lets the console add new kinds of applications."""
-    from tools.site import changes
+    from frontends.site import editable
 
     if any(each.report.problem for each in (await client.list_machines()).machines):
         return True
-    return bool(present.revision) and not (await changes.index_for(client, text, tables)).offers.keys() <= {
-        *present.addable
-    }
+    return bool(present.revision) and not editable.index_of(text.encode(), tables).offers.keys() <= {*present.addable}
 
 
 def _refuse_empty(given: "Written", before: dict[str, Any]) -> None:
@@ -244,7 +243,7 @@ def _refuse_empty(given: "Written", before: dict[str, Any]) -> None:
 
 def _confirm(found: "list[Interruption]", review: "ReplaceRulesResponse | None", output: Output, *, yes: bool) -> None:
     """Show what the change would interrupt. Raises FailedPrecondition unless the operator accepts all its risks."""
-    from tools.site.interruptions import lines_of, stops_scripts
+    from tools.site.interruptions import lines_of
 
     if not output.as_json:
         output.answer({}, *lines_of(found))
@@ -252,9 +251,7 @@ def _confirm(found: "list[Interruption]", review: "ReplaceRulesResponse | None",
     if yes or not risks:
         return
     rejects = review is not None and reviews.rejects_front_ends(review)
-    if not is_interactive() and not stops_scripts(found) and not rejects:
-        if found:
-            output.note("warning: this change can interrupt sign-ins: see docs/web.md#change-the-host-name")
+    if not (is_interactive() or found or rejects):
         return
     if is_interactive() and output.as_json:  # the question needs its reasons, and standard output is for the result
         for line in (*(() if review is None else reviews.lines_of(review)), *lines_of(found)):

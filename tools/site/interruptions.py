@@ -19,8 +19,6 @@ from frontends.site.keepalived import parse_addresses
 from frontends.site.reading import SiteError, Tables, parse_site_file
 from tools.output import Output
 from watchword.client import Client
-from watchword.errors import FailedPrecondition
-from watchword.identity_calls import CLUSTER_VERSION
 from watchword.v1.identities_pb2 import USER_SELECTION_WITH_PASSKEY
 
 HEADING: Final = "This change can interrupt sign-ins (see docs/web.md#change-the-host-name):"
@@ -34,8 +32,6 @@ NEEDS: Final = {
     "entra": "Microsoft Entra ID needs the new discovery URL and redirect URI:",
     "ldap": "These LDAP applications get a certificate with the new name:",
 }
-# What a new host name or a removed floating address interrupts. Release 0.4.0 let scripts make these changes.
-ONLY_ASKED_AT_A_TERMINAL: Final = frozenset({*NEEDS, "passkeys", "app", "floating_address_removed"})
 
 
 class Interruption(NamedTuple):
@@ -44,11 +40,6 @@ class Interruption(NamedTuple):
     kind: str
     text: str
     names: Sequence[str] = ()
-
-
-def stops_scripts(found: Sequence[Interruption]) -> bool:
-    """Whether the change needs a confirmation even if nobody can be asked. Otherwise a script is only warned."""
-    return any(each.kind not in ONLY_ASKED_AT_A_TERMINAL for each in found)
 
 
 def tables_of(file: bytes) -> Tables:
@@ -115,12 +106,7 @@ async def _find_for_passkeys(
 ) -> list[Interruption]:
     if _origin(before) == _origin(after) or not (problem := _passkey_problem(after, settings)):
         return []
-    try:
-        users = await client.select_users(USER_SELECTION_WITH_PASSKEY)
-    except FailedPrecondition as error:
-        if error.reason != CLUSTER_VERSION:
-            raise
-        return [Interruption("passkeys", f"The {problem}. Their users can't be listed until all nodes are upgraded.")]
+    users = await client.select_users(USER_SELECTION_WITH_PASSKEY)
     return [Interruption("passkeys", f"The {problem}. Users with a passkey ({len(users):,}):", users)] if users else []
 
 

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Annotated, Final
 
 import typer
 
-from cluster.state.site.declarations import ROUTES, SERVICES, has_pages_without_console, services_at
+from cluster.state.site.declarations import SERVICES, has_pages_without_console, services_at
 from tools.nodes.commands import LocationOption
 from tools.output import ExitCode, Output, format_command, shown_path
 from tools.session import Session, command, group
@@ -262,54 +262,6 @@ async def set_(
             lines.append(f"{name} may run: {', '.join(allowed) or 'nothing'}")
     session.output.answer({"name": name, "allowed": allowed, "location": location}, *lines)
     return ExitCode.OK
-
-
-@command(machine, "tighten")
-async def tighten(
-    session: Session,
-    dry_run: Annotated[bool, typer.Option("--dry-run", help="Only show the affected machines.")] = False,
-) -> ExitCode:
-    """Keep other machines off the console's host name.
-
-    While the setting pages_without_console is on, a machine without the console may serve pages under the console's
-    host name. This command lists such machines. If there are none, it turns the setting off. It stops no service.
-
-    Exit codes: 1 if there are such machines, except with --dry-run.
-
-    With --json: {"changed", "affected": [{"name", "services"}]}
-    """
-    from watchword.v1.settings_pb2 import Settings
-
-    async with session.client() as client:
-        settings = await client.get_settings()
-        found = await client.list_machines()
-        if not settings.HasField("pages_without_console"):
-            advice = "upgrade all nodes first"
-            raise FailedPrecondition("a node runs an earlier release", reason="CLUSTER_VERSION", advice=advice)
-        affected = on_console_name(found)
-        if changes := settings.pages_without_console and not (affected or dry_run):
-            await client.set_settings(Settings(pages_without_console=False))
-    lines = [
-        "These machines serve the console's host name without the console:",
-        *(f"  {name}: {', '.join(services)}" for name, services in affected.items()),
-        "Add console_url to the table [web] with `watchword site edit`, or change their",
-        "services with `watchword machine set`. Then run this command again.",
-    ]
-    session.output.answer(
-        {"changed": changes, "affected": [{"name": name, "services": each} for name, each in affected.items()]},
-        *(lines if affected else ["No machine is affected."]),
-        "Only machines with the console can now serve its host name." if changes else "Nothing was changed.",
-    )
-    return ExitCode.REJECTED if affected and not dry_run else ExitCode.OK
-
-
-def on_console_name(found: "ListMachinesResponse") -> dict[str, list[str]]:
-    """The machines that serve the console's host name without the console, each with its web services."""
-    return {
-        each.name: [service for service in each.allowed if service in ROUTES]
-        for each in found.machines
-        if found.console_shares_name and has_pages_without_console(each.allowed)
-    }
 
 
 @command(machine, "remove")

@@ -65,14 +65,12 @@ async def _write_lists(client: "Client", change: "ProposedChange", path: Path) -
 
 
 def show(checked: "ReplaceRulesResponse", output: Output) -> None:
-    """Print the text for people. A node of an earlier release compares nothing, so its totals are shown instead."""
+    """Print the text for people."""
     if output.as_json:
         return
-    is_compared = checked.HasField("review")
-    if is_compared:
-        output.answer({}, "", *(lines_of(checked) or [_NO_CHANGE]), "")
+    output.answer({}, "", *(lines_of(checked) or [_NO_CHANGE]), "")
     for warning in checked.warnings:
-        if warning.kind != "no_usable_method" or not is_compared:
+        if warning.kind != "no_usable_method":
             output.note(f"warning: {warning.text}")
 
 

@@ -20,7 +20,7 @@ from watchword.methods import NAMES
 
 if TYPE_CHECKING:
     from watchword.client import Client
-    from watchword.v1.rules_pb2 import ExplainRulesResponse, RuleWarning
+    from watchword.v1.rules_pb2 import ExplainRulesResponse
 
 rules = group("rules", "Access rules: who needs which factor, and where.")
 
@@ -188,55 +188,6 @@ async def replace_rules(
     for warning in found.warnings:
         output.note(f"warning: {warning.text}")
     return stored.revision, found.active_revision >= stored.revision
-
-
-@command(rules, "tighten")
-async def tighten(
-    session: Session,
-    dry_run: Annotated[bool, typer.Option("--dry-run", help="Only show the affected applications.")] = False,
-    yes: YesOption = False,
-) -> ExitCode:
-    """Apply network rules to unknown IP addresses too.
-
-    While the setting lenient_unknown_address is on, an unknown address matches only rules that deny. This command shows
-    the applications in which stricter rules would apply, and then turns the setting off.
-
-    Exit codes: 1 if you decline.
-
-    With --json: {"changed", "affected"}; "affected" has the form of the warnings in `rules show`
-
-    For example: watchword rules tighten --dry-run
-    """
-    from watchword.v1.settings_pb2 import Settings
-
-    output = session.output
-    async with session.client() as client:
-        settings = await client.get_settings()
-        if not settings.HasField("lenient_unknown_address"):
-            advice = "upgrade all nodes first"
-            raise FailedPrecondition("a node runs an earlier release", reason="CLUSTER_VERSION", advice=advice)
-        if not settings.lenient_unknown_address:
-            output.answer({"changed": False, "affected": []}, "There is nothing to change.")
-            return ExitCode.OK
-        affected = await with_unknown_addresses(client, output)
-        if not output.as_json:
-            output.answer({}, *([each.text for each in affected] or ["No application is affected."]))
-        if changes := not dry_run and ask_to_confirm("Apply network rules to unknown addresses?", yes):
-            await client.set_settings(Settings(lenient_unknown_address=False))
-    verdict = "Network rules now apply to unknown addresses." if changes else "Nothing was changed."
-    output.answer({"changed": changes, "affected": list(map(reviews.warning_document, affected))}, verdict)
-    return ExitCode.OK if changes or dry_run else ExitCode.REJECTED
-
-
-async def with_unknown_addresses(client: "Client", output: Output) -> "list[RuleWarning]":
-    """Describe the applications in which stricter rules apply once lenient_unknown_address is off."""
-    from frontends.site.texts import repair_text
-    from watchword.toml_files import settings_in
-
-    present = await client.get_rules()
-    if present.active_revision != present.revision:
-        output.note(f"warning: this preview is for revision {present.revision}, which is not in effect yet")
-    return list((await client.replace_rules(repair_text(settings_in(present.file)).encode(), dry_run=True)).tightened)
 
 
 @command(rules, "explain", short_names="accept")

@@ -1,7 +1,7 @@
 """`watchword directory …`: users from Active Directory or LDAP."""
 
 from collections.abc import AsyncIterator
-from contextlib import asynccontextmanager, suppress
+from contextlib import asynccontextmanager
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated
 
@@ -114,15 +114,12 @@ async def plan(
     """
     from connectors.directory.run import plan_full_run
     from tools.users.directory_view import print_comparison
-    from watchword.errors import FailedPrecondition
     from watchword.v1.identities_pb2 import USER_SELECTION_UNMATCHED
 
     async with open_configuration(session, config, name) as configuration, client_of(configuration) as client:
         compared = await plan_full_run(client, configuration, by_names=same_people)
-        unmatched = None
-        with suppress(FailedPrecondition):  # a node of an earlier release
-            adopted = {each.user_id for each in compared.changes}
-            unmatched = [each for each in await client.select_users(USER_SELECTION_UNMATCHED) if each not in adopted]
+        adopted = {each.user_id for each in compared.changes}
+        unmatched = [each for each in await client.select_users(USER_SELECTION_UNMATCHED) if each not in adopted]
     return print_comparison(session, compared, done=False, unmatched=unmatched)
 
 

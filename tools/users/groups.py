@@ -171,7 +171,6 @@ def _document(found: "GroupSummary") -> dict[str, Any]:
 
 
 def _state(found: "GroupSummary") -> str | None:
-    """A node before release 0.5 doesn't say."""
     from watchword.v1.groups_pb2 import GroupState
 
     return GroupState.Name(found.state).removeprefix("GROUP_STATE_").lower() if found.state else None

@@ -8,7 +8,7 @@ from typing import Any, Self, TypeVar
 from connectors.imports.errors import ColumnsNeeded, EncodingUnclear, Problem
 from connectors.imports.line_lists import LineList
 from connectors.imports.plan import Outcome, Plan
-from connectors.imports.proposals import Answers, HasSettings, Unconfirmed, settle
+from connectors.imports.proposals import Answers, Unconfirmed, settle
 from tools.output import ExitCode, is_terminal
 from tools.progress import Progress
 from tools.prompt import ask_to_confirm, is_interactive
@@ -44,12 +44,10 @@ class ImportDialog:
         self._progress.__exit__(kind, error, trace)
         self.note()
 
-    async def settle(self, read: Callable[[Answers], T], cluster: HasSettings) -> T:
+    async def settle(self, read: Callable[[Answers], T]) -> T:
         """Read a file, and get the answers to its proposals."""
         try:
-            return await settle(
-                read, cluster, (lambda question: ask_to_confirm(question, False)) if self._asks else None
-            )
+            return await settle(read, (lambda question: ask_to_confirm(question, False)) if self._asks else None)
         except Unconfirmed as error:
             if all(each.option for each in error.proposals):
                 columns = [each.value for each in error.proposals if each.option == "column"]

@@ -172,7 +172,7 @@ async def import_users(
     options |= {"revive": revive, "yes": yes}
     with ImportDialog(session, "user", file, options) as dialog, open_source(file, encoding, country) as source:
         async with session.client(timeout_s=TIMEOUT_S) as client:
-            found = await dialog.settle(with_arguments(read_users, source, mapping), client)
+            found = await dialog.settle(with_arguments(read_users, source, mapping))
             preview = UserPreview(dialog, found)
             replaced = ReplacedValues(dialog, is_dry_run=dry_run)
             work = UserImport(source, found, dialog.report, dialog.progress, revive=revive, on_old_values=replaced.add)

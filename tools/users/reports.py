@@ -90,8 +90,6 @@ async def report(
     rows = [tuple(row.cells) for page in pages for row in page.rows]
     complete_ms = max(page.complete_since_ms for page in pages)
     missing = merge_periods((gap.since_ms, gap.until_ms) for page in pages for gap in page.coverage.gaps)
-    if not missing and complete_ms > request.since_ms:  # from a node before release 0.5.0
-        missing = [(0, complete_ms)]
     is_exemptions = kind is ReportName.EXEMPTIONS
     counted_ms = max(page.coverage.searched_since_ms for page in pages) if is_exemptions else 0
     if session.output.as_json:

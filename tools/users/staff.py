@@ -11,7 +11,7 @@ from tools.scopes import GroupsOption, scope_of, warn_of_groups, with_scope
 from tools.session import Session, command
 from tools.users import token_view
 from tools.users.users import UserArgument, users
-from watchword.errors import InvalidArgument, WatchwordError
+from watchword.errors import InvalidArgument
 
 if TYPE_CHECKING:
     from watchword.client import Client
@@ -73,13 +73,8 @@ async def role(
 
 
 async def _list_unapproved_devices(client: "Client", user: str) -> list[str]:
-    """The ids of the user's devices that need approval. A node of an earlier release knows no approvals."""
-    try:
-        return [token_id for each in await client.list_approvals(user) for token_id in each.token_ids]
-    except WatchwordError as error:
-        if error.reason != "CLUSTER_VERSION":
-            raise
-        return []
+    """The ids of the user's devices that need approval."""
+    return [token_id for each in await client.list_approvals(user) for token_id in each.token_ids]
 
 
 @command(users, "approve")

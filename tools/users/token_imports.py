@@ -198,9 +198,9 @@ async def import_tokens(
     with ImportDialog(session, "token", file, options | {"create-users": create_users, "revive": revive}) as dialog:
         async with session.client(timeout_s=TIMEOUT_S) as client:
             read_users = with_arguments(_assignments, file, users_file, encoding, mapping, partial=partial)
-            assigned = await dialog.settle(read_users, client)
+            assigned = await dialog.settle(read_users)
             read = _reader(session, file, encoding, replace(mapping, users_sheet=assigned.sheet), kek)
-            found = await dialog.settle(read, client)
+            found = await dialog.settle(read)
             work = TokenImport(
                 found, assigned, dialog.report, dialog.progress, domain, create_users=create_users, revive=revive
             )

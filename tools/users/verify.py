@@ -159,7 +159,9 @@ def instruction(challenge: "Challenge") -> str:
     if challenge.method == APP:
         where = f" on {challenge.where}" if challenge.where else ""
         return f"open the app{where} and {f'enter {challenge.number}' if challenge.number else 'approve'}"
-    return f"calling {challenge.where}: press {f'{challenge.number} and #' if challenge.number else '#'} there"
+    if challenge.number:
+        return f"calling {challenge.where}: press {challenge.number} and # there"
+    return f"calling {challenge.where}: answer, and follow the instructions"
 
 
 def print_decision(session: Session, verification: "Verification") -> None:

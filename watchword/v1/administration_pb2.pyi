@@ -704,8 +704,8 @@ class ListUsersRequest(_message.Message):
     """Only users whom this connector maintains."""
     @_builtins.property
     def user_ids(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
-        """If either list is given, only users with one of these normalized names, or one of these IDs in their source.
-        At most 100 together. A node before release 0.6.0 ignores both.
+        """If either list is given, only users with one of these normalized names, or one of these IDs in their source. At
+        most 100 together.
         """
 
     @_builtins.property
@@ -1732,9 +1732,7 @@ class AddClientRequest(_message.Message):
 
     @_builtins.property
     def scope(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
-        """Limits ROLE_HELPDESK to changing the members of these groups, such as "directory:Berlin" or "local:Contractors".
-        Nodes before release 0.4.0 ignore it: first check that GetStatusResponse.command_version is at least 8.
-        """
+        """Limits ROLE_HELPDESK to changing the members of these groups, such as "directory:Berlin" or "local:Contractors"."""
 
     def __init__(
         self,

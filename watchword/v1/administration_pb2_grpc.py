@@ -357,8 +357,7 @@ class AdministrationServicer(object):
         raise NotImplementedError('Method not implemented!')
 
     def ReportAccounts(self, request, context):
-        """Internal: Reports the directory accounts that have the names of unmatched users. With the setting
-        follow_disabled_accounts, such a user is disabled until an account is enabled. FAILED_PRECONDITION with the reason
+        """Internal: Reports the directory accounts that have the names of unmatched users. Such a user is disabled until an account is enabled. FAILED_PRECONDITION with the reason
         LEASE_LOST.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
@@ -573,8 +572,8 @@ class AdministrationServicer(object):
         raise NotImplementedError('Method not implemented!')
 
     def ConfirmPhones(self, request, context):
-        """Ends a User's `phone_delay`. The numbers go on following the directory. It also succeeds if the named numbers are in
-        effect already. FAILED_PRECONDITION (OTHER_PHONES) if the user has others. It needs command version 14.
+        """Ends a User's `phone_delay`. The numbers go on following the directory. It also succeeds if the named numbers are
+        in effect already. FAILED_PRECONDITION (OTHER_PHONES) if the user has others.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')

@@ -59,8 +59,7 @@ class AdministrationStub:
     first whether an account has the name. FAILED_PRECONDITION with the reason SYNCHRONIZED_USER.
     """
     ReportAccounts: _grpc.UnaryUnaryMultiCallable[_identities_pb2.ReportAccountsRequest, _identities_pb2.ReportAccountsResponse]
-    """Internal: Reports the directory accounts that have the names of unmatched users. With the setting
-    follow_disabled_accounts, such a user is disabled until an account is enabled. FAILED_PRECONDITION with the reason
+    """Internal: Reports the directory accounts that have the names of unmatched users. Such a user is disabled until an account is enabled. FAILED_PRECONDITION with the reason
     LEASE_LOST.
     """
     ListDeletedUsers: _grpc.UnaryUnaryMultiCallable[_identities_pb2.ListDeletedUsersRequest, _identities_pb2.ListDeletedUsersResponse]
@@ -143,8 +142,8 @@ class AdministrationStub:
     ReleasePhones: _grpc.UnaryUnaryMultiCallable[_accounts_pb2.ReleasePhonesRequest, _accounts_pb2.ReleasePhonesResponse]
     """Allows calls and text messages to the user's barred numbers again."""
     ConfirmPhones: _grpc.UnaryUnaryMultiCallable[_accounts_pb2.ConfirmPhonesRequest, _accounts_pb2.ConfirmPhonesResponse]
-    """Ends a User's `phone_delay`. The numbers go on following the directory. It also succeeds if the named numbers are in
-    effect already. FAILED_PRECONDITION (OTHER_PHONES) if the user has others. It needs command version 14.
+    """Ends a User's `phone_delay`. The numbers go on following the directory. It also succeeds if the named numbers are
+    in effect already. FAILED_PRECONDITION (OTHER_PHONES) if the user has others.
     """
     ListApprovals: _grpc.UnaryUnaryMultiCallable[_accounts_pb2.ListApprovalsRequest, _accounts_pb2.ListApprovalsResponse]
     """Returns what is waiting for approval with an operator's certificate: staff devices, and directory changes to staff."""
@@ -189,8 +188,7 @@ class AdministrationAsyncStub(AdministrationStub):
     first whether an account has the name. FAILED_PRECONDITION with the reason SYNCHRONIZED_USER.
     """
     ReportAccounts: _aio.UnaryUnaryMultiCallable[_identities_pb2.ReportAccountsRequest, _identities_pb2.ReportAccountsResponse]  # type: ignore[assignment]
-    """Internal: Reports the directory accounts that have the names of unmatched users. With the setting
-    follow_disabled_accounts, such a user is disabled until an account is enabled. FAILED_PRECONDITION with the reason
+    """Internal: Reports the directory accounts that have the names of unmatched users. Such a user is disabled until an account is enabled. FAILED_PRECONDITION with the reason
     LEASE_LOST.
     """
     ListDeletedUsers: _aio.UnaryUnaryMultiCallable[_identities_pb2.ListDeletedUsersRequest, _identities_pb2.ListDeletedUsersResponse]  # type: ignore[assignment]
@@ -273,8 +271,8 @@ class AdministrationAsyncStub(AdministrationStub):
     ReleasePhones: _aio.UnaryUnaryMultiCallable[_accounts_pb2.ReleasePhonesRequest, _accounts_pb2.ReleasePhonesResponse]  # type: ignore[assignment]
     """Allows calls and text messages to the user's barred numbers again."""
     ConfirmPhones: _aio.UnaryUnaryMultiCallable[_accounts_pb2.ConfirmPhonesRequest, _accounts_pb2.ConfirmPhonesResponse]  # type: ignore[assignment]
-    """Ends a User's `phone_delay`. The numbers go on following the directory. It also succeeds if the named numbers are in
-    effect already. FAILED_PRECONDITION (OTHER_PHONES) if the user has others. It needs command version 14.
+    """Ends a User's `phone_delay`. The numbers go on following the directory. It also succeeds if the named numbers are
+    in effect already. FAILED_PRECONDITION (OTHER_PHONES) if the user has others.
     """
     ListApprovals: _aio.UnaryUnaryMultiCallable[_accounts_pb2.ListApprovalsRequest, _accounts_pb2.ListApprovalsResponse]  # type: ignore[assignment]
     """Returns what is waiting for approval with an operator's certificate: staff devices, and directory changes to staff."""
@@ -382,8 +380,7 @@ class AdministrationServicer(metaclass=_abc_1.ABCMeta):
         request: _identities_pb2.ReportAccountsRequest,
         context: _ServicerContext,
     ) -> _typing.Union[_identities_pb2.ReportAccountsResponse, _abc.Awaitable[_identities_pb2.ReportAccountsResponse]]:
-        """Internal: Reports the directory accounts that have the names of unmatched users. With the setting
-        follow_disabled_accounts, such a user is disabled until an account is enabled. FAILED_PRECONDITION with the reason
+        """Internal: Reports the directory accounts that have the names of unmatched users. Such a user is disabled until an account is enabled. FAILED_PRECONDITION with the reason
         LEASE_LOST.
         """
 
@@ -640,8 +637,8 @@ class AdministrationServicer(metaclass=_abc_1.ABCMeta):
         request: _accounts_pb2.ConfirmPhonesRequest,
         context: _ServicerContext,
     ) -> _typing.Union[_accounts_pb2.ConfirmPhonesResponse, _abc.Awaitable[_accounts_pb2.ConfirmPhonesResponse]]:
-        """Ends a User's `phone_delay`. The numbers go on following the directory. It also succeeds if the named numbers are in
-        effect already. FAILED_PRECONDITION (OTHER_PHONES) if the user has others. It needs command version 14.
+        """Ends a User's `phone_delay`. The numbers go on following the directory. It also succeeds if the named numbers are
+        in effect already. FAILED_PRECONDITION (OTHER_PHONES) if the user has others.
         """
 
     @_abc_1.abstractmethod

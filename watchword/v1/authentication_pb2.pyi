@@ -378,7 +378,7 @@ class ClientInfo(_message.Message):
     @_builtins.property
     def page_methods(self) -> _containers.RepeatedScalarFieldContainer[Global___Proof.ValueType]:
         """Set only for a sign-in that ends with Challenges.FinishSignIn: the methods that the application accepts. They limit
-        those of the rule, and the console counts only the end as a successful sign-in. Ignored before command version 9.
+        those of the rule, and the console counts only the end as a successful sign-in.
         """
 
     def __init__(
@@ -476,7 +476,7 @@ class VerifyResponse(_message.Message):
     further_groups: _builtins.str
     """After an acceptance only: the names of the user's additional groups, separated by "; "."""
     method: Global___Proof.ValueType
-    """After an acceptance only. Older nodes leave it out."""
+    """After an acceptance only."""
     def __init__(
         self,
         *,

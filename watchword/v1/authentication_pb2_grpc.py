@@ -206,7 +206,7 @@ class AuthenticationServicer(object):
 
     def CheckOfflineKey(self, request, context):
         """Internal: Decides whether a PC may keep a passkey's public key, for Windows logon without a network. It is no
-        sign-in, but the audit trail records it. It needs command version 10.
+        sign-in, but the audit trail records it.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')
@@ -338,7 +338,7 @@ class AuthenticationServicer(object):
 
     def IdentifyByCode(self, request, context):
         """Verifies a passcode before the password, to open the tries that are kept for familiar addresses. Failures count as
-        with `without_password`. It needs command version 9.
+        with `without_password`.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')

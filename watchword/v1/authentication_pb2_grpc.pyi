@@ -64,7 +64,7 @@ class AuthenticationStub:
     """
     CheckOfflineKey: _grpc.UnaryUnaryMultiCallable[_authentication_pb2.CheckOfflineKeyRequest, _authentication_pb2.CheckOfflineKeyResponse]
     """Internal: Decides whether a PC may keep a passkey's public key, for Windows logon without a network. It is no
-    sign-in, but the audit trail records it. It needs command version 10.
+    sign-in, but the audit trail records it.
     """
     PutContinuation: _grpc.UnaryUnaryMultiCallable[_authentication_pb2.PutContinuationRequest, _authentication_pb2.PutContinuationResponse]
     """Stores the state of a multi-step sign-in, so that any server of a front end can continue it. FAILED_PRECONDITION if
@@ -112,7 +112,7 @@ class AuthenticationStub:
     """Verifies a passkey without a user name, and says whose it is and what it is worth."""
     IdentifyByCode: _grpc.UnaryUnaryMultiCallable[_authentication_pb2.IdentifyByCodeRequest, _authentication_pb2.IdentifyByCodeResponse]
     """Verifies a passcode before the password, to open the tries that are kept for familiar addresses. Failures count as
-    with `without_password`. It needs command version 9.
+    with `without_password`.
     """
     RecheckFirstFactor: _grpc.UnaryUnaryMultiCallable[_first_factor_pb2.RecheckFirstFactorRequest, _first_factor_pb2.RecheckFirstFactorResponse]
     """Tells whether a first factor still counts for the user with this name. It verifies no factor itself."""
@@ -157,7 +157,7 @@ class AuthenticationAsyncStub(AuthenticationStub):
     """
     CheckOfflineKey: _aio.UnaryUnaryMultiCallable[_authentication_pb2.CheckOfflineKeyRequest, _authentication_pb2.CheckOfflineKeyResponse]  # type: ignore[assignment]
     """Internal: Decides whether a PC may keep a passkey's public key, for Windows logon without a network. It is no
-    sign-in, but the audit trail records it. It needs command version 10.
+    sign-in, but the audit trail records it.
     """
     PutContinuation: _aio.UnaryUnaryMultiCallable[_authentication_pb2.PutContinuationRequest, _authentication_pb2.PutContinuationResponse]  # type: ignore[assignment]
     """Stores the state of a multi-step sign-in, so that any server of a front end can continue it. FAILED_PRECONDITION if
@@ -205,7 +205,7 @@ class AuthenticationAsyncStub(AuthenticationStub):
     """Verifies a passkey without a user name, and says whose it is and what it is worth."""
     IdentifyByCode: _aio.UnaryUnaryMultiCallable[_authentication_pb2.IdentifyByCodeRequest, _authentication_pb2.IdentifyByCodeResponse]  # type: ignore[assignment]
     """Verifies a passcode before the password, to open the tries that are kept for familiar addresses. Failures count as
-    with `without_password`. It needs command version 9.
+    with `without_password`.
     """
     RecheckFirstFactor: _aio.UnaryUnaryMultiCallable[_first_factor_pb2.RecheckFirstFactorRequest, _first_factor_pb2.RecheckFirstFactorResponse]  # type: ignore[assignment]
     """Tells whether a first factor still counts for the user with this name. It verifies no factor itself."""
@@ -277,7 +277,7 @@ class AuthenticationServicer(metaclass=_abc_1.ABCMeta):
         context: _ServicerContext,
     ) -> _typing.Union[_authentication_pb2.CheckOfflineKeyResponse, _abc.Awaitable[_authentication_pb2.CheckOfflineKeyResponse]]:
         """Internal: Decides whether a PC may keep a passkey's public key, for Windows logon without a network. It is no
-        sign-in, but the audit trail records it. It needs command version 10.
+        sign-in, but the audit trail records it.
         """
 
     @_abc_1.abstractmethod
@@ -433,7 +433,7 @@ class AuthenticationServicer(metaclass=_abc_1.ABCMeta):
         context: _ServicerContext,
     ) -> _typing.Union[_authentication_pb2.IdentifyByCodeResponse, _abc.Awaitable[_authentication_pb2.IdentifyByCodeResponse]]:
         """Verifies a passcode before the password, to open the tries that are kept for familiar addresses. Failures count as
-        with `without_password`. It needs command version 9.
+        with `without_password`.
         """
 
     @_abc_1.abstractmethod

@@ -420,7 +420,7 @@ class FinishSignInRequest(_message.Message):
 
     @_builtins.property
     def single_sign_on(self) -> Global___SingleSignOn:
-        """Only for Watchword's own pages, at an application with single sign-on. It needs command version 10."""
+        """Only for Watchword's own pages, at an application with single sign-on."""
 
     def __init__(
         self,

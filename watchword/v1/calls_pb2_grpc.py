@@ -50,7 +50,7 @@ class CallsServicer(object):
         Results come in any order.
 
         The node's first message is empty, and says that the stream is open. If the stream ends before that, make single
-        calls: nodes before release 0.4.0 answer UNIMPLEMENTED. Later it ends as Authentication.VerifyStream does.
+        calls. Later it ends as Authentication.VerifyStream does.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')

@@ -37,7 +37,7 @@ class CallsStub:
     Results come in any order.
 
     The node's first message is empty, and says that the stream is open. If the stream ends before that, make single
-    calls: nodes before release 0.4.0 answer UNIMPLEMENTED. Later it ends as Authentication.VerifyStream does.
+    calls. Later it ends as Authentication.VerifyStream does.
     """
 
 @_typing.type_check_only
@@ -49,7 +49,7 @@ class CallsAsyncStub(CallsStub):
     Results come in any order.
 
     The node's first message is empty, and says that the stream is open. If the stream ends before that, make single
-    calls: nodes before release 0.4.0 answer UNIMPLEMENTED. Later it ends as Authentication.VerifyStream does.
+    calls. Later it ends as Authentication.VerifyStream does.
     """
 
 class CallsServicer(metaclass=_abc_1.ABCMeta):
@@ -64,7 +64,7 @@ class CallsServicer(metaclass=_abc_1.ABCMeta):
         Results come in any order.
 
         The node's first message is empty, and says that the stream is open. If the stream ends before that, make single
-        calls: nodes before release 0.4.0 answer UNIMPLEMENTED. Later it ends as Authentication.VerifyStream does.
+        calls. Later it ends as Authentication.VerifyStream does.
         """
 
 def add_CallsServicer_to_server(servicer: CallsServicer, server: _typing.Union[_grpc.Server, _aio.Server]) -> None: ...

@@ -211,7 +211,7 @@ class AssessRequest(_message.Message):
     or entryUUID. The cluster then recognizes a user whose rename is not synchronized yet. Ignored for ROLE_PROGRAM.
     """
     after_failure: _builtins.bool
-    """The front end asks why an attempt has just failed, so a refusal is not recorded again. Release 0.4 ignores this."""
+    """The front end asks why an attempt has just failed, so a refusal is not recorded again."""
     @_builtins.property
     def client(self) -> _authentication_pb2.ClientInfo: ...
     @_builtins.property
@@ -298,7 +298,7 @@ class Requirement(_message.Message):
     knows only the name. It is never set while the setting passwords_by_name is on.
     """
     never_enrolled: _builtins.bool
-    """With NO_FACTOR, EMAIL_LINK and ENROLL: the user has never had a factor. Nodes before release 0.5.0 leave it out."""
+    """With NO_FACTOR, EMAIL_LINK and ENROLL: the user has never had a factor."""
     @_builtins.property
     def methods(self) -> _containers.RepeatedScalarFieldContainer[_authentication_pb2.Proof.ValueType]:
         """With SECOND_FACTOR: the methods that the user has and the rule allows. A phone is listed even while its connector is
@@ -308,7 +308,7 @@ class Requirement(_message.Message):
     @_builtins.property
     def others(self) -> _people_pb2.Methods:
         """With SECOND_FACTOR, after a checked password: `Challenge.others` of a Begin with the method OATH_TOKEN, which saves
-        that call. Nodes before release 0.4.0 leave it out.
+        that call.
         """
 
     def __init__(
@@ -414,9 +414,7 @@ class ExemptRequest(_message.Message):
     """As in VerifyRequest."""
     user_id: _builtins.str
     network: _builtins.bool
-    """The front end's configuration exempts the user's network. This needs ROLE_EXEMPTIONS as well, unless the setting
-    frontends_exempt is on.
-    """
+    """The front end's configuration exempts the user's network. This needs ROLE_EXEMPTIONS as well."""
     remembered_seconds: _builtins.int
     """For how long an accepted call exempts the user, at most 3,600. `client` must include an IP address, and be the same
     as for that call.

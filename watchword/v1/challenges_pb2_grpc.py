@@ -149,7 +149,7 @@ class ChallengesServicer(object):
 
     def FinishSignIn(self, request, context):
         """Ends a sign-in on a page: decides it with both factors, records the outcome, and returns the claims. It replaces
-        RecheckSignIn, RecheckFirstFactor and GetClaims from command version 9 on.
+        RecheckSignIn, RecheckFirstFactor and GetClaims.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')
@@ -157,37 +157,35 @@ class ChallengesServicer(object):
 
     def UseWebSession(self, request, context):
         """Internal: Says what a session of single sign-on is worth at an application. It admits nobody: only FinishSignIn
-        does. It needs command version 10.
+        does.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')
         raise NotImplementedError('Method not implemented!')
 
     def EndWebSession(self, request, context):
-        """Internal: Ends a session of single sign-on. It needs command version 10.
+        """Internal: Ends a session of single sign-on.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')
         raise NotImplementedError('Method not implemented!')
 
     def RecordSignedIn(self, request, context):
-        """Internal: Records the name under which an application that takes disconnects is about to let a user in. It needs
-        command version 10.
+        """Internal: Records the name under which an application that takes disconnects is about to let a user in.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')
         raise NotImplementedError('Method not implemented!')
 
     def TakeDisconnects(self, request, context):
-        """Internal: Records the answers to earlier disconnects, and returns those that are due. It needs command version 10.
+        """Internal: Records the answers to earlier disconnects, and returns those that are due.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')
         raise NotImplementedError('Method not implemented!')
 
     def RequestSetupLink(self, request, context):
-        """Gives a user the setup link that Assess has offered. Programs and API keys can only have it emailed, which needs
-        command version 11.
+        """Gives a user the setup link that Assess has offered. Programs and API keys can only have it emailed.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')

@@ -61,24 +61,20 @@ class ChallengesStub:
     """
     FinishSignIn: _grpc.UnaryUnaryMultiCallable[_browsers_pb2.FinishSignInRequest, _browsers_pb2.FinishSignInResponse]
     """Ends a sign-in on a page: decides it with both factors, records the outcome, and returns the claims. It replaces
-    RecheckSignIn, RecheckFirstFactor and GetClaims from command version 9 on.
+    RecheckSignIn, RecheckFirstFactor and GetClaims.
     """
     UseWebSession: _grpc.UnaryUnaryMultiCallable[_browsers_pb2.UseWebSessionRequest, _browsers_pb2.UseWebSessionResponse]
     """Internal: Says what a session of single sign-on is worth at an application. It admits nobody: only FinishSignIn
-    does. It needs command version 10.
+    does.
     """
     EndWebSession: _grpc.UnaryUnaryMultiCallable[_browsers_pb2.EndWebSessionRequest, _browsers_pb2.EndWebSessionResponse]
-    """Internal: Ends a session of single sign-on. It needs command version 10."""
+    """Internal: Ends a session of single sign-on."""
     RecordSignedIn: _grpc.UnaryUnaryMultiCallable[_disconnects_pb2.RecordSignedInRequest, _disconnects_pb2.RecordSignedInResponse]
-    """Internal: Records the name under which an application that takes disconnects is about to let a user in. It needs
-    command version 10.
-    """
+    """Internal: Records the name under which an application that takes disconnects is about to let a user in."""
     TakeDisconnects: _grpc.UnaryUnaryMultiCallable[_disconnects_pb2.TakeDisconnectsRequest, _disconnects_pb2.TakeDisconnectsResponse]
-    """Internal: Records the answers to earlier disconnects, and returns those that are due. It needs command version 10."""
+    """Internal: Records the answers to earlier disconnects, and returns those that are due."""
     RequestSetupLink: _grpc.UnaryUnaryMultiCallable[_browsers_pb2.RequestSetupLinkRequest, _browsers_pb2.RequestSetupLinkResponse]
-    """Gives a user the setup link that Assess has offered. Programs and API keys can only have it emailed, which needs
-    command version 11.
-    """
+    """Gives a user the setup link that Assess has offered. Programs and API keys can only have it emailed."""
     Begin: _grpc.UnaryUnaryMultiCallable[_challenges_pb2.BeginRequest, _challenges_pb2.Challenge]
     """Begins a challenge, or joins the open one of the same session. Call it only after the first factor was checked:
     otherwise anyone who knows a user name can trigger phone calls. A retry with the same request_id, at any node, does
@@ -122,24 +118,20 @@ class ChallengesAsyncStub(ChallengesStub):
     """
     FinishSignIn: _aio.UnaryUnaryMultiCallable[_browsers_pb2.FinishSignInRequest, _browsers_pb2.FinishSignInResponse]  # type: ignore[assignment]
     """Ends a sign-in on a page: decides it with both factors, records the outcome, and returns the claims. It replaces
-    RecheckSignIn, RecheckFirstFactor and GetClaims from command version 9 on.
+    RecheckSignIn, RecheckFirstFactor and GetClaims.
     """
     UseWebSession: _aio.UnaryUnaryMultiCallable[_browsers_pb2.UseWebSessionRequest, _browsers_pb2.UseWebSessionResponse]  # type: ignore[assignment]
     """Internal: Says what a session of single sign-on is worth at an application. It admits nobody: only FinishSignIn
-    does. It needs command version 10.
+    does.
     """
     EndWebSession: _aio.UnaryUnaryMultiCallable[_browsers_pb2.EndWebSessionRequest, _browsers_pb2.EndWebSessionResponse]  # type: ignore[assignment]
-    """Internal: Ends a session of single sign-on. It needs command version 10."""
+    """Internal: Ends a session of single sign-on."""
     RecordSignedIn: _aio.UnaryUnaryMultiCallable[_disconnects_pb2.RecordSignedInRequest, _disconnects_pb2.RecordSignedInResponse]  # type: ignore[assignment]
-    """Internal: Records the name under which an application that takes disconnects is about to let a user in. It needs
-    command version 10.
-    """
+    """Internal: Records the name under which an application that takes disconnects is about to let a user in."""
     TakeDisconnects: _aio.UnaryUnaryMultiCallable[_disconnects_pb2.TakeDisconnectsRequest, _disconnects_pb2.TakeDisconnectsResponse]  # type: ignore[assignment]
-    """Internal: Records the answers to earlier disconnects, and returns those that are due. It needs command version 10."""
+    """Internal: Records the answers to earlier disconnects, and returns those that are due."""
     RequestSetupLink: _aio.UnaryUnaryMultiCallable[_browsers_pb2.RequestSetupLinkRequest, _browsers_pb2.RequestSetupLinkResponse]  # type: ignore[assignment]
-    """Gives a user the setup link that Assess has offered. Programs and API keys can only have it emailed, which needs
-    command version 11.
-    """
+    """Gives a user the setup link that Assess has offered. Programs and API keys can only have it emailed."""
     Begin: _aio.UnaryUnaryMultiCallable[_challenges_pb2.BeginRequest, _challenges_pb2.Challenge]  # type: ignore[assignment]
     """Begins a challenge, or joins the open one of the same session. Call it only after the first factor was checked:
     otherwise anyone who knows a user name can trigger phone calls. A retry with the same request_id, at any node, does
@@ -210,7 +202,7 @@ class ChallengesServicer(metaclass=_abc_1.ABCMeta):
         context: _ServicerContext,
     ) -> _typing.Union[_browsers_pb2.FinishSignInResponse, _abc.Awaitable[_browsers_pb2.FinishSignInResponse]]:
         """Ends a sign-in on a page: decides it with both factors, records the outcome, and returns the claims. It replaces
-        RecheckSignIn, RecheckFirstFactor and GetClaims from command version 9 on.
+        RecheckSignIn, RecheckFirstFactor and GetClaims.
         """
 
     @_abc_1.abstractmethod
@@ -220,7 +212,7 @@ class ChallengesServicer(metaclass=_abc_1.ABCMeta):
         context: _ServicerContext,
     ) -> _typing.Union[_browsers_pb2.UseWebSessionResponse, _abc.Awaitable[_browsers_pb2.UseWebSessionResponse]]:
         """Internal: Says what a session of single sign-on is worth at an application. It admits nobody: only FinishSignIn
-        does. It needs command version 10.
+        does.
         """
 
     @_abc_1.abstractmethod
@@ -229,7 +221,7 @@ class ChallengesServicer(metaclass=_abc_1.ABCMeta):
         request: _browsers_pb2.EndWebSessionRequest,
         context: _ServicerContext,
     ) -> _typing.Union[_browsers_pb2.EndWebSessionResponse, _abc.Awaitable[_browsers_pb2.EndWebSessionResponse]]:
-        """Internal: Ends a session of single sign-on. It needs command version 10."""
+        """Internal: Ends a session of single sign-on."""
 
     @_abc_1.abstractmethod
     def RecordSignedIn(
@@ -237,9 +229,7 @@ class ChallengesServicer(metaclass=_abc_1.ABCMeta):
         request: _disconnects_pb2.RecordSignedInRequest,
         context: _ServicerContext,
     ) -> _typing.Union[_disconnects_pb2.RecordSignedInResponse, _abc.Awaitable[_disconnects_pb2.RecordSignedInResponse]]:
-        """Internal: Records the name under which an application that takes disconnects is about to let a user in. It needs
-        command version 10.
-        """
+        """Internal: Records the name under which an application that takes disconnects is about to let a user in."""
 
     @_abc_1.abstractmethod
     def TakeDisconnects(
@@ -247,7 +237,7 @@ class ChallengesServicer(metaclass=_abc_1.ABCMeta):
         request: _disconnects_pb2.TakeDisconnectsRequest,
         context: _ServicerContext,
     ) -> _typing.Union[_disconnects_pb2.TakeDisconnectsResponse, _abc.Awaitable[_disconnects_pb2.TakeDisconnectsResponse]]:
-        """Internal: Records the answers to earlier disconnects, and returns those that are due. It needs command version 10."""
+        """Internal: Records the answers to earlier disconnects, and returns those that are due."""
 
     @_abc_1.abstractmethod
     def RequestSetupLink(
@@ -255,9 +245,7 @@ class ChallengesServicer(metaclass=_abc_1.ABCMeta):
         request: _browsers_pb2.RequestSetupLinkRequest,
         context: _ServicerContext,
     ) -> _typing.Union[_browsers_pb2.RequestSetupLinkResponse, _abc.Awaitable[_browsers_pb2.RequestSetupLinkResponse]]:
-        """Gives a user the setup link that Assess has offered. Programs and API keys can only have it emailed, which needs
-        command version 11.
-        """
+        """Gives a user the setup link that Assess has offered. Programs and API keys can only have it emailed."""
 
     @_abc_1.abstractmethod
     def Begin(

@@ -129,7 +129,7 @@ class NodeStatus(_message.Message):
     """The digest of all commands and results up to digest_index: 32 bytes. It is the same on all nodes at one index."""
     digest_index: _builtins.int
     digest_is_hashed: _builtins.bool
-    """`digest` is only a one-way hash of the value that protects the archive. It is, once all nodes run 0.8.0 or later."""
+    """`digest` is only a one-way hash of the value that protects the archive."""
     data_file_age_ms: _builtins.int
     data_file_index: _builtins.int
     version: _builtins.str
@@ -548,7 +548,7 @@ class GetStatusResponse(_message.Message):
     preferred_location: _builtins.str
     """The location to which leadership returns. Empty if there is none."""
     pins_required: _builtins.bool
-    """Whether users type a PIN before each code (the setting oath_pin). Nodes before release 0.4.0 leave it out."""
+    """Whether users type a PIN before each code (the setting oath_pin)."""
     drained_machine: _builtins.str
     """The machine that `watchword drain` has allowed to stop, until it is back. Empty if there is none."""
     @_builtins.property

@@ -206,7 +206,7 @@ class IssueBypassRequest(_message.Message):
     without_code: _builtins.bool
     """Whether the bypass also works without its passcode, at gateways where the user can't enter one."""
     revoke: _builtins.bool
-    """Revoke the user's bypass, and issue none. Leave `reason` empty, so that nodes before release 0.6.0 refuse the request."""
+    """Revoke the user's bypass, and issue none."""
     def __init__(
         self,
         *,

@@ -495,7 +495,7 @@ class _ReportKindEnumTypeWrapper(_enum_type_wrapper._EnumTypeWrapper[_ReportKind
     columns. If counting takes too long, `coverage.searched_since_ms` says from when on the uses are complete.
     """
     REPORT_KIND_EXEMPT_USERS: _ReportKind.ValueType  # 8
-    """The users behind the rows of that report, with one row for each user and exemption. Since release 0.7.0."""
+    """The users behind the rows of that report, with one row for each user and exemption."""
 
 class ReportKind(_ReportKind, metaclass=_ReportKindEnumTypeWrapper): ...
 
@@ -515,7 +515,7 @@ REPORT_KIND_EXEMPTIONS: ReportKind.ValueType  # 7
 columns. If counting takes too long, `coverage.searched_since_ms` says from when on the uses are complete.
 """
 REPORT_KIND_EXEMPT_USERS: ReportKind.ValueType  # 8
-"""The users behind the rows of that report, with one row for each user and exemption. Since release 0.7.0."""
+"""The users behind the rows of that report, with one row for each user and exemption."""
 Global___ReportKind: _TypeAlias = ReportKind  # noqa: Y015
 
 @_typing.final
@@ -603,7 +603,7 @@ class StaffSignInResponse(_message.Message):
     local: _builtins.bool
     """The user is marked as local, and so has no directory password."""
     access_needs_passkey: _builtins.bool
-    """Changes of local groups and security settings need a recent passkey: see the setting access_without_passkey."""
+    """Changes of local groups and security settings need a recent passkey."""
     limited: _builtins.bool
     """The user is a helpdesk with a scope, and sees only the sign-ins of the users in it."""
     def __init__(
@@ -1185,7 +1185,7 @@ class ExplainPersonResponse(_message.Message):
 
     @_builtins.property
     def bypass(self) -> Global___BypassUse:
-        """Only if the request asks for it. Nodes before release 0.7.0 omit it."""
+        """Only if the request asks for it."""
 
     def __init__(
         self,
@@ -1228,7 +1228,7 @@ class GetOverviewRequest(_message.Message):
     """
     @_builtins.property
     def applications(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
-        """Count only the sign-ins at these applications: up to 16 names, in any case. Nodes before release 0.7.0 ignore this."""
+        """Count only the sign-ins at these applications: up to 16 names, in any case."""
 
     def __init__(
         self,
@@ -1283,7 +1283,7 @@ class GetOverviewResponse(_message.Message):
 
     @_builtins.property
     def period(self) -> Global___HourOfSignIns:
-        """The sign-ins since the request's since_ms, with up to 1,000 applications. Nodes before release 0.4.0 omit it."""
+        """The sign-ins since the request's since_ms, with up to 1,000 applications."""
 
     def __init__(
         self,
@@ -1527,9 +1527,7 @@ class ListSignInsRequest(_message.Message):
     """A period in Unix time in milliseconds; `until_ms` is exclusive. 0 means no limit."""
     until_ms: _builtins.int
     address: _builtins.str
-    """Nodes before release 0.4.0 ignore the following filters. Their responses have no `coverage`.
-    The user's IP address, or since release 0.5.0 a network such as 192.0.2.0/24.
-    """
+    """The user's IP address, or a network such as 192.0.2.0/24."""
     method: _authentication_pb2.Proof.ValueType
     """Only sign-ins that were accepted with this method; PROOF_UNSPECIFIED for those without a second factor."""
     @_builtins.property
@@ -1715,9 +1713,7 @@ class TrailGap(_message.Message):
     """Unix time in milliseconds; 0 for an open end."""
     until_ms: _builtins.int
     old_side: _builtins.bool
-    """Only events of a cluster that a failover or a restore has replaced may be missing. Later pages repeat such a gap.
-    Since release 0.5.0.
-    """
+    """Only events of a cluster that a failover or a restore has replaced may be missing. Later pages repeat such a gap."""
     def __init__(
         self,
         *,
@@ -1907,7 +1903,7 @@ class GetReportResponse(_message.Message):
     def rows(self) -> _containers.RepeatedCompositeFieldContainer[Global___ReportRow]: ...
     @_builtins.property
     def coverage(self) -> Global___TrailCoverage:
-        """For a report from the audit trail. Since release 0.5.0."""
+        """For a report from the audit trail."""
 
     def __init__(
         self,

@@ -147,7 +147,7 @@ class ConsoleServicer(object):
         raise NotImplementedError('Method not implemented!')
 
     def ListGroups(self, request, context):
-        """Returns groups with their enrollment progress. FindPeople lists their members. It needs command version 8.
+        """Returns groups with their enrollment progress. FindPeople lists their members.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')

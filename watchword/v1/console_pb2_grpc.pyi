@@ -66,7 +66,7 @@ class ConsoleStub:
     FindPeople: _grpc.UnaryUnaryMultiCallable[_console_pb2.FindPeopleRequest, _console_pb2.FindPeopleResponse]
     """Finds users by any part of their name, email address or phone number, and by their state."""
     ListGroups: _grpc.UnaryUnaryMultiCallable[_groups_pb2.ListGroupsRequest, _groups_pb2.ListGroupsResponse]
-    """Returns groups with their enrollment progress. FindPeople lists their members. It needs command version 8."""
+    """Returns groups with their enrollment progress. FindPeople lists their members."""
     ExplainPerson: _grpc.UnaryUnaryMultiCallable[_console_pb2.ExplainPersonRequest, _console_pb2.ExplainPersonResponse]
     """Returns a user's sign-in problems and factors, and the actions that the caller may take."""
     GetOverview: _grpc.UnaryUnaryMultiCallable[_console_pb2.GetOverviewRequest, _console_pb2.GetOverviewResponse]
@@ -103,7 +103,7 @@ class ConsoleAsyncStub(ConsoleStub):
     FindPeople: _aio.UnaryUnaryMultiCallable[_console_pb2.FindPeopleRequest, _console_pb2.FindPeopleResponse]  # type: ignore[assignment]
     """Finds users by any part of their name, email address or phone number, and by their state."""
     ListGroups: _aio.UnaryUnaryMultiCallable[_groups_pb2.ListGroupsRequest, _groups_pb2.ListGroupsResponse]  # type: ignore[assignment]
-    """Returns groups with their enrollment progress. FindPeople lists their members. It needs command version 8."""
+    """Returns groups with their enrollment progress. FindPeople lists their members."""
     ExplainPerson: _aio.UnaryUnaryMultiCallable[_console_pb2.ExplainPersonRequest, _console_pb2.ExplainPersonResponse]  # type: ignore[assignment]
     """Returns a user's sign-in problems and factors, and the actions that the caller may take."""
     GetOverview: _aio.UnaryUnaryMultiCallable[_console_pb2.GetOverviewRequest, _console_pb2.GetOverviewResponse]  # type: ignore[assignment]
@@ -179,7 +179,7 @@ class ConsoleServicer(metaclass=_abc_1.ABCMeta):
         request: _groups_pb2.ListGroupsRequest,
         context: _ServicerContext,
     ) -> _typing.Union[_groups_pb2.ListGroupsResponse, _abc.Awaitable[_groups_pb2.ListGroupsResponse]]:
-        """Returns groups with their enrollment progress. FindPeople lists their members. It needs command version 8."""
+        """Returns groups with their enrollment progress. FindPeople lists their members."""
 
     @_abc_1.abstractmethod
     def ExplainPerson(

@@ -75,15 +75,13 @@ class ReadEventsRequest(_message.Message):
     again, so new events would be skipped without an error. With `follow`, past events beyond `limit` are named as a gap.
     """
     address: _builtins.str
-    """The user's source address, or a network such as 192.0.2.0/24. Nodes before release 0.5.0 find only the exact text of
-    `AuditEvent.address`.
-    """
+    """The user's source address, or a network such as 192.0.2.0/24."""
     whole_history: _builtins.bool
-    """Also search what the node has kept from before a restore or a failover, and name the `missing` periods. Those events
-    come first, and their indexes may repeat, so don't continue from them with `after_index`. Since release 0.5.0.
+    """Also search what the node has kept from before a restore or a failover, and name the `missing` periods. Those
+    events come first, and their indexes may repeat, so don't continue from them with `after_index`.
     """
     files: _builtins.bool
-    """Return the files of all trails that the node has, in `file_data`, and no events. Since release 0.7.0."""
+    """Return the files of all trails that the node has, in `file_data`, and no events."""
     @_builtins.property
     def kinds(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
         """Kinds of events, such as "verify", "user_locked" and "token_added"."""
@@ -170,7 +168,7 @@ class AuditEvent(_message.Message):
     """A log entry may cause several events: this event's number, from 1, and their count."""
     of: _builtins.int
     address: _builtins.str
-    """For sign-ins: the user's source address, as the front end reported it. Recorded from command version 7 on."""
+    """For sign-ins: the user's source address, as the front end reported it."""
     node: _builtins.str
     """The name of the node that answered, and the chain value of this event's line in that node's trail, in hexadecimal.
     The value depends on all lines up to this one, so a copy of it reveals a later change of any of them.
@@ -182,14 +180,14 @@ class AuditEvent(_message.Message):
     count: _builtins.int
     """For "sign_in_refused": the number of equal refusals that the event stands for."""
     by_user: _builtins.bool
-    """The affected user has made this change, for example in the portal. From command version 9 on."""
+    """The affected user has made this change, for example in the portal."""
     @_builtins.property
     def changed(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
-        """For "user_changed": the names of the changed fields, such as "phone" and "mail". From command version 7 on."""
+        """For "user_changed": the names of the changed fields, such as "phone" and "mail"."""
 
     @_builtins.property
     def changes(self) -> _containers.RepeatedCompositeFieldContainer[Global___ValueChange]:
-        """For changes of rules, applications and settings: the options that differ. From command version 9 on."""
+        """For changes of rules, applications and settings: the options that differ."""
 
     def __init__(
         self,

@@ -101,7 +101,7 @@ class ReservePasswordTryRequest(_message.Message):
     IdentifyByCode instead, or if only the organization's own computers can reach the caller.
     """
     logon: _builtins.bool
-    """Use the count of Windows logon instead of the pages' allowance. Before command version 10, only `familiar` counts."""
+    """Use the count of Windows logon instead of the pages' allowance."""
     def __init__(
         self,
         *,

@@ -159,7 +159,7 @@ class ListGroupsResponse(_message.Message):
     next_page_token: _builtins.str
     """Empty on the last page."""
     rules_have_sources: _builtins.bool
-    """Whether access rules can name a group with its source. It is false until all nodes run release 0.5."""
+    """Always true."""
     @_builtins.property
     def groups(self) -> _containers.RepeatedCompositeFieldContainer[Global___GroupSummary]:
         """Ordered by name, and then by source."""
@@ -218,7 +218,6 @@ class GroupSummary(_message.Message):
     IN_CLAIMS_FIELD_NUMBER: _builtins.int
     STATE_FIELD_NUMBER: _builtins.int
     NEW_NAME_FIELD_NUMBER: _builtins.int
-    AFTER_TIGHTEN_FIELD_NUMBER: _builtins.int
     IS_PERMITTED_FIELD_NUMBER: _builtins.int
     source: _builtins.str
     """As in GroupName. The source is empty for a name in use that has none, and that no group has."""
@@ -238,10 +237,6 @@ class GroupSummary(_message.Message):
     state: Global___GroupState.ValueType
     new_name: _builtins.str
     """The group's present name, if the directory has renamed it since it was first read."""
-    after_tighten: _builtins.str
-    """What `watchword tighten` changes about it, if anything: "gone", it stops granting; "other_domains", its members
-    from there begin to count; "source", a rule's text that has matched nobody begins to name a group with its source.
-    """
     is_permitted: _builtins.bool
     """Whether it is one of an application's permitted groups."""
     @_builtins.property
@@ -263,12 +258,11 @@ class GroupSummary(_message.Message):
         in_claims: _builtins.bool = ...,
         state: Global___GroupState.ValueType = ...,
         new_name: _builtins.str = ...,
-        after_tighten: _builtins.str = ...,
         is_permitted: _builtins.bool = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _typing.Literal["_members", b"_members", "members", b"members"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["_members", b"_members", "after_tighten", b"after_tighten", "in_claims", b"in_claims", "in_scope", b"in_scope", "is_permitted", b"is_permitted", "is_protected", b"is_protected", "members", b"members", "name", b"name", "new_name", b"new_name", "problem", b"problem", "rule_count", b"rule_count", "rules", b"rules", "source", b"source", "state", b"state", "unenrolled", b"unenrolled"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["_members", b"_members", "in_claims", b"in_claims", "in_scope", b"in_scope", "is_permitted", b"is_permitted", "is_protected", b"is_protected", "members", b"members", "name", b"name", "new_name", b"new_name", "problem", b"problem", "rule_count", b"rule_count", "rules", b"rules", "source", b"source", "state", b"state", "unenrolled", b"unenrolled"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     _WhichOneofReturnType__members: _TypeAlias = _typing.Literal["members"]  # noqa: Y015
     _WhichOneofArgType__members: _TypeAlias = _typing.Literal["_members", b"_members"]  # noqa: Y015

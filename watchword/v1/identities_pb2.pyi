@@ -94,7 +94,7 @@ class _UserSelectionEnumTypeWrapper(_enum_type_wrapper._EnumTypeWrapper[_UserSel
     USER_SELECTION_WITH_DISABLED_ACCOUNT: _UserSelection.ValueType  # 9
     """Unmatched users who are enabled, although the account with their name is disabled or has expired."""
     USER_SELECTION_UNMATCHED_LEAVER: _UserSelection.ValueType  # 10
-    """Users who are disabled together with their accounts, and whom no connector manages. Needs release 0.7.0."""
+    """Users who are disabled together with their accounts, and whom no connector manages."""
 
 class UserSelection(_UserSelection, metaclass=_UserSelectionEnumTypeWrapper): ...
 
@@ -115,7 +115,7 @@ USER_SELECTION_WITH_PASSKEY: UserSelection.ValueType  # 8
 USER_SELECTION_WITH_DISABLED_ACCOUNT: UserSelection.ValueType  # 9
 """Unmatched users who are enabled, although the account with their name is disabled or has expired."""
 USER_SELECTION_UNMATCHED_LEAVER: UserSelection.ValueType  # 10
-"""Users who are disabled together with their accounts, and whom no connector manages. Needs release 0.7.0."""
+"""Users who are disabled together with their accounts, and whom no connector manages."""
 Global___UserSelection: _TypeAlias = UserSelection  # noqa: Y015
 
 @_typing.final
@@ -391,7 +391,7 @@ class GetAcrRulesResponse(_message.Message):
 
     ANY_METHOD_FIELD_NUMBER: _builtins.int
     any_method: _builtins.bool
-    """The setting acr_any_method."""
+    """Whether codes and calls count as phishing-resistant. Always false from command version 15 on."""
     def __init__(
         self,
         *,
@@ -432,7 +432,6 @@ class GetIdentityResponse(_message.Message):
     ACCOUNT_FIELD_NUMBER: _builtins.int
     BOUND_MS_FIELD_NUMBER: _builtins.int
     permanent_id: _builtins.str
-    """Empty until the cluster has command version 7."""
     account: _builtins.str
     """Empty if the user is not bound to an account."""
     bound_ms: _builtins.int

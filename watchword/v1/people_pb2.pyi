@@ -161,13 +161,9 @@ class Person(_message.Message):
     further_groups: _builtins.str
     """Names of additional groups, separated by "; ": up to 1,024 bytes."""
     display_name: _builtins.str
-    """The name to show, such as "Anna Müller": up to 256 bytes. It need not be unique. Before command version 7, it is
-    ignored.
-    """
+    """The name to show, such as "Anna Müller": up to 256 bytes. It need not be unique."""
     given_name: _builtins.str
-    """The first and last name, for SAML and OpenID Connect: up to 128 bytes each. Before command version 9, they are
-    ignored.
-    """
+    """The first and last name, for SAML and OpenID Connect: up to 128 bytes each."""
     family_name: _builtins.str
     @_builtins.property
     def allowed(self) -> Global___Methods:
@@ -369,7 +365,7 @@ class PersonChange(_message.Message):
     """
     former_source_id: _builtins.str
     """For connectors: the user's former id in the directory. The user gets source_id instead, and keeps all data, tokens
-    and the PIN. It needs command version 6.
+    and the PIN.
     """
     @_builtins.property
     def person(self) -> Global___Person: ...
@@ -457,7 +453,7 @@ class PersonResult(_message.Message):
     PHONE_STAYS_DELAYED_FIELD_NUMBER: _builtins.int
     STAYS_DISABLED_FIELD_NUMBER: _builtins.int
     exists: _builtins.bool
-    """Only from CheckPeople: whether there is such a user already. Absent if an older node answers."""
+    """Only from CheckPeople: whether there is such a user already."""
     unchanged: _builtins.bool
     """Only from CheckPeople: the user already has all these values."""
     disconnects: _builtins.bool
@@ -478,7 +474,7 @@ class PersonResult(_message.Message):
 
     @_builtins.property
     def old_values(self) -> Global___Person:
-        """Only from CheckPeople: the present values of changed_fields, apart from empty ones. Absent if an older node answers."""
+        """Only from CheckPeople: the present values of changed_fields, apart from empty ones."""
 
     def __init__(
         self,
@@ -648,7 +644,7 @@ class TakeMailRequest(_message.Message):
     most: _builtins.int
     """1 to 50."""
     only_urgent: _builtins.bool
-    """Leaves invitations and reminders in the queue. It has no effect before command version 9."""
+    """Leaves invitations and reminders in the queue."""
     @_builtins.property
     def lease(self) -> Global___HeldLease: ...
     def __init__(
@@ -1082,7 +1078,7 @@ class ApproveConnectorRequest(_message.Message):
     run: _builtins.str
     """The connector's id for the run: 1 to 64 visible ASCII characters."""
     site_revision: _builtins.int
-    """Instead of `name` and `run`: approves the disconnects that this revision of the site file causes. Needs release 0.7.0."""
+    """Instead of `name` and `run`: approves the disconnects that this revision of the site file causes."""
     def __init__(
         self,
         *,

@@ -123,7 +123,7 @@ class PeopleServicer(object):
     def SetMembership(self, request, context):
         """Adds a user to a local group, or removes the user. Later changes of Person leave such a membership alone. Removing
         also takes the name out of Person's `group` and `further_groups`, and fails with the reason NOT_IN_GROUP for a user
-        who is no member. It needs command version 8.
+        who is no member.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')
@@ -186,8 +186,7 @@ class PeopleServicer(object):
         raise NotImplementedError('Method not implemented!')
 
     def SettleDisconnects(self, request, context):
-        """Internal: Releases the disconnects of users who have left permitted groups, or makes them wait for an approval. It
-        needs command version 10.
+        """Internal: Releases the disconnects of users who have left permitted groups, or makes them wait for an approval.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')

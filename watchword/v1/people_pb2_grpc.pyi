@@ -43,7 +43,7 @@ class PeopleStub:
     SetMembership: _grpc.UnaryUnaryMultiCallable[_groups_pb2.SetMembershipRequest, _groups_pb2.SetMembershipResponse]
     """Adds a user to a local group, or removes the user. Later changes of Person leave such a membership alone. Removing
     also takes the name out of Person's `group` and `further_groups`, and fails with the reason NOT_IN_GROUP for a user
-    who is no member. It needs command version 8.
+    who is no member.
     """
     TakeMail: _grpc.UnaryUnaryMultiCallable[_people_pb2.TakeMailRequest, _people_pb2.TakeMailResponse]
     """Returns the emails that are due, with their data and initial PINs, and marks a delivery attempt as started for each.
@@ -63,9 +63,7 @@ class PeopleStub:
     ApproveConnector: _grpc.UnaryUnaryMultiCallable[_people_pb2.ApproveConnectorRequest, _people_pb2.ApproveConnectorResponse]
     """Lets a connector continue a run that it paused until an operator approves it."""
     SettleDisconnects: _grpc.UnaryUnaryMultiCallable[_disconnects_pb2.SettleDisconnectsRequest, _disconnects_pb2.SettleDisconnectsResponse]
-    """Internal: Releases the disconnects of users who have left permitted groups, or makes them wait for an approval. It
-    needs command version 10.
-    """
+    """Internal: Releases the disconnects of users who have left permitted groups, or makes them wait for an approval."""
     RequestSync: _grpc.UnaryUnaryMultiCallable[_people_pb2.RequestSyncRequest, _people_pb2.RequestSyncResponse]
     """Asks a directory connector to compare all users now. Role: operator."""
 
@@ -79,7 +77,7 @@ class PeopleAsyncStub(PeopleStub):
     SetMembership: _aio.UnaryUnaryMultiCallable[_groups_pb2.SetMembershipRequest, _groups_pb2.SetMembershipResponse]  # type: ignore[assignment]
     """Adds a user to a local group, or removes the user. Later changes of Person leave such a membership alone. Removing
     also takes the name out of Person's `group` and `further_groups`, and fails with the reason NOT_IN_GROUP for a user
-    who is no member. It needs command version 8.
+    who is no member.
     """
     TakeMail: _aio.UnaryUnaryMultiCallable[_people_pb2.TakeMailRequest, _people_pb2.TakeMailResponse]  # type: ignore[assignment]
     """Returns the emails that are due, with their data and initial PINs, and marks a delivery attempt as started for each.
@@ -99,9 +97,7 @@ class PeopleAsyncStub(PeopleStub):
     ApproveConnector: _aio.UnaryUnaryMultiCallable[_people_pb2.ApproveConnectorRequest, _people_pb2.ApproveConnectorResponse]  # type: ignore[assignment]
     """Lets a connector continue a run that it paused until an operator approves it."""
     SettleDisconnects: _aio.UnaryUnaryMultiCallable[_disconnects_pb2.SettleDisconnectsRequest, _disconnects_pb2.SettleDisconnectsResponse]  # type: ignore[assignment]
-    """Internal: Releases the disconnects of users who have left permitted groups, or makes them wait for an approval. It
-    needs command version 10.
-    """
+    """Internal: Releases the disconnects of users who have left permitted groups, or makes them wait for an approval."""
     RequestSync: _aio.UnaryUnaryMultiCallable[_people_pb2.RequestSyncRequest, _people_pb2.RequestSyncResponse]  # type: ignore[assignment]
     """Asks a directory connector to compare all users now. Role: operator."""
 
@@ -130,7 +126,7 @@ class PeopleServicer(metaclass=_abc_1.ABCMeta):
     ) -> _typing.Union[_groups_pb2.SetMembershipResponse, _abc.Awaitable[_groups_pb2.SetMembershipResponse]]:
         """Adds a user to a local group, or removes the user. Later changes of Person leave such a membership alone. Removing
         also takes the name out of Person's `group` and `further_groups`, and fails with the reason NOT_IN_GROUP for a user
-        who is no member. It needs command version 8.
+        who is no member.
         """
 
     @_abc_1.abstractmethod
@@ -204,9 +200,7 @@ class PeopleServicer(metaclass=_abc_1.ABCMeta):
         request: _disconnects_pb2.SettleDisconnectsRequest,
         context: _ServicerContext,
     ) -> _typing.Union[_disconnects_pb2.SettleDisconnectsResponse, _abc.Awaitable[_disconnects_pb2.SettleDisconnectsResponse]]:
-        """Internal: Releases the disconnects of users who have left permitted groups, or makes them wait for an approval. It
-        needs command version 10.
-        """
+        """Internal: Releases the disconnects of users who have left permitted groups, or makes them wait for an approval."""
 
     @_abc_1.abstractmethod
     def RequestSync(

@@ -448,7 +448,7 @@ class ReplaceRulesRequest(_message.Message):
     @_builtins.property
     def site(self) -> _site_pb2.ActivateSiteRequest:
         """For a dry run: a change of the site file that precedes the rules. The node tries it with the logic of
-        Site.ActivateSite, and refuses what that would refuse. Nodes before release 0.6.0 ignore it.
+        Site.ActivateSite, and refuses what that would refuse.
         """
 
     @_builtins.property
@@ -458,7 +458,7 @@ class ReplaceRulesRequest(_message.Message):
     @_builtins.property
     def bindings(self) -> _groups_pb2.GroupBindings:
         """For `watchword rejoin`: bind these names, and change the rules and `site` in the same step. `keeps_rules` and `site`
-        then need no dry run, and a dry run checks `replaces`. It needs an operator's certificate, and command version 10.
+        then need no dry run, and a dry run checks `replaces`. It needs an operator's certificate.
         """
 
     def __init__(
@@ -497,7 +497,6 @@ class ReplaceRulesResponse(_message.Message):
     RULES_FIELD_NUMBER: _builtins.int
     AWAITED_GROUPS_FIELD_NUMBER: _builtins.int
     WARNINGS_FIELD_NUMBER: _builtins.int
-    TIGHTENED_FIELD_NUMBER: _builtins.int
     REVIEW_FIELD_NUMBER: _builtins.int
     STILL_READING_FIELD_NUMBER: _builtins.int
     revision: _builtins.int
@@ -515,12 +514,8 @@ class ReplaceRulesResponse(_message.Message):
         """After a dry run only."""
 
     @_builtins.property
-    def tightened(self) -> _containers.RepeatedCompositeFieldContainer[Global___RuleWarning]:
-        """After a dry run, while the setting lenient_unknown_address is on: what turning it off changes, by application."""
-
-    @_builtins.property
     def review(self) -> Global___AccessReview:
-        """After a dry run only. Nodes before release 0.5.0 don't set it."""
+        """After a dry run only."""
 
     def __init__(
         self,
@@ -529,13 +524,12 @@ class ReplaceRulesResponse(_message.Message):
         rules: _builtins.int = ...,
         awaited_groups: _abc.Iterable[_builtins.str] | None = ...,
         warnings: _abc.Iterable[Global___RuleWarning] | None = ...,
-        tightened: _abc.Iterable[Global___RuleWarning] | None = ...,
         review: Global___AccessReview | None = ...,
         still_reading: _builtins.bool | None = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _typing.Literal["_still_reading", b"_still_reading", "review", b"review", "still_reading", b"still_reading"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["_still_reading", b"_still_reading", "awaited_groups", b"awaited_groups", "review", b"review", "revision", b"revision", "rules", b"rules", "still_reading", b"still_reading", "tightened", b"tightened", "warnings", b"warnings"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["_still_reading", b"_still_reading", "awaited_groups", b"awaited_groups", "review", b"review", "revision", b"revision", "rules", b"rules", "still_reading", b"still_reading", "warnings", b"warnings"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     _WhichOneofReturnType__still_reading: _TypeAlias = _typing.Literal["still_reading"]  # noqa: Y015
     _WhichOneofArgType__still_reading: _TypeAlias = _typing.Literal["_still_reading", b"_still_reading"]  # noqa: Y015
@@ -921,14 +915,12 @@ class ListMembershipsRequest(_message.Message):
     after: _builtins.str
     """The `next_after` of the previous page."""
     only_digests: _builtins.bool
-    """Answer only with `digests`. A node before release 0.6.0 answers with the first page instead."""
+    """Answer only with `digests`."""
     part: _builtins.int
-    """Only the accounts of this part, from 0 to 255. A node before release 0.6.0 lists all."""
+    """Only the accounts of this part, from 0 to 255."""
     @_builtins.property
     def user_ids(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
-        """If given, only the accounts with these normalized names, in any part. At most 100. A node before release 0.6.0
-        lists all.
-        """
+        """If given, only the accounts with these normalized names, in any part. At most 100."""
 
     def __init__(
         self,

@@ -160,7 +160,7 @@ class OpenSessionRequest(_message.Message):
     """An accepted call that this client began."""
     account_name: _builtins.str
     """With a passcode: the name and permanent ID of the directory account that has `user_id` as a logon name or email
-    address. They find the user if none is named `user_id`. Nodes before release 0.5 ignore them.
+    address. They find the user if none is named `user_id`.
     """
     directory_id: _builtins.str
     @_builtins.property

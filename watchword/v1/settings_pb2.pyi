@@ -112,34 +112,34 @@ class Settings(_message.Message):
     SELF_PASSWORD_PAUSE_MS_FIELD_NUMBER: _builtins.int
     PASSKEY_DOMAIN_FIELD_NUMBER: _builtins.int
     PASSKEY_ORIGINS_FIELD_NUMBER: _builtins.int
-    SELF_CODE_ALONE_FIELD_NUMBER: _builtins.int
     FAILURE_BUDGET_HOUR_FIELD_NUMBER: _builtins.int
     APP_ADDRESS_FIELD_NUMBER: _builtins.int
     APP_NUMBER_FIELD_NUMBER: _builtins.int
     APP_QUESTION_MS_FIELD_NUMBER: _builtins.int
     PUSH_SERVICES_FIELD_NUMBER: _builtins.int
     CONSOLE_CODE_ALONE_FIELD_NUMBER: _builtins.int
-    ACR_ANY_METHOD_FIELD_NUMBER: _builtins.int
-    FRONTENDS_EXEMPT_FIELD_NUMBER: _builtins.int
     FORMER_NAMES_DAYS_FIELD_NUMBER: _builtins.int
     DELETED_USERS_DAYS_FIELD_NUMBER: _builtins.int
-    IMPORT_GUESSES_FIELD_NUMBER: _builtins.int
     PREFERRED_LOCATION_FIELD_NUMBER: _builtins.int
-    PAGES_WITHOUT_CONSOLE_FIELD_NUMBER: _builtins.int
-    LENIENT_UNKNOWN_ADDRESS_FIELD_NUMBER: _builtins.int
     PROTECTED_GROUPS_FIELD_NUMBER: _builtins.int
     DIRECTORY_LOCKOUT_THRESHOLD_FIELD_NUMBER: _builtins.int
     FOLLOW_DIRECTORY_LOCKOUT_FIELD_NUMBER: _builtins.int
     PASSWORDS_BY_NAME_FIELD_NUMBER: _builtins.int
-    SUBJECT_BY_NAME_FIELD_NUMBER: _builtins.int
-    LENIENT_DIRECTORY_FIELD_NUMBER: _builtins.int
-    ACCESS_WITHOUT_PASSKEY_FIELD_NUMBER: _builtins.int
-    FOLLOW_DISABLED_ACCOUNTS_FIELD_NUMBER: _builtins.int
-    FRONTENDS_OPEN_SESSIONS_FIELD_NUMBER: _builtins.int
     DISCONNECTS_MAX_FIELD_NUMBER: _builtins.int
     LONG_LOCKS_FIELD_NUMBER: _builtins.int
     KEEP_DELETED_TOKENS_FIELD_NUMBER: _builtins.int
     MOBILE_FIRST_FIELD_NUMBER: _builtins.int
+    SELF_CODE_ALONE_FIELD_NUMBER: _builtins.int
+    ACR_ANY_METHOD_FIELD_NUMBER: _builtins.int
+    FRONTENDS_EXEMPT_FIELD_NUMBER: _builtins.int
+    FRONTENDS_OPEN_SESSIONS_FIELD_NUMBER: _builtins.int
+    IMPORT_GUESSES_FIELD_NUMBER: _builtins.int
+    SUBJECT_BY_NAME_FIELD_NUMBER: _builtins.int
+    LENIENT_UNKNOWN_ADDRESS_FIELD_NUMBER: _builtins.int
+    PAGES_WITHOUT_CONSOLE_FIELD_NUMBER: _builtins.int
+    ACCESS_WITHOUT_PASSKEY_FIELD_NUMBER: _builtins.int
+    FOLLOW_DISABLED_ACCOUNTS_FIELD_NUMBER: _builtins.int
+    LENIENT_DIRECTORY_FIELD_NUMBER: _builtins.int
     lockout_failures: _builtins.int
     lockout_window_ms: _builtins.int
     lockout_duration_ms: _builtins.int
@@ -182,39 +182,39 @@ class Settings(_message.Message):
     self_password_pause_ms: _builtins.int
     passkey_domain: _builtins.str
     passkey_origins: _builtins.str
-    self_code_alone: _builtins.bool
     failure_budget_hour: _builtins.int
     app_address: _builtins.str
     app_number: _builtins.bool
     app_question_ms: _builtins.int
     push_services: _builtins.str
     console_code_alone: _builtins.bool
-    acr_any_method: _builtins.bool
-    frontends_exempt: _builtins.bool
     former_names_days: _builtins.int
     deleted_users_days: _builtins.int
-    import_guesses: _builtins.bool
     preferred_location: _builtins.str
-    pages_without_console: _builtins.bool
-    lenient_unknown_address: _builtins.bool
     protected_groups: _builtins.str
     directory_lockout_threshold: _builtins.int
     follow_directory_lockout: _builtins.bool
     passwords_by_name: _builtins.bool
-    subject_by_name: _builtins.bool
-    lenient_directory: _builtins.bool
-    access_without_passkey: _builtins.bool
-    """Whether a console session without a passkey may change local groups and security settings."""
-    follow_disabled_accounts: _builtins.bool
-    """Whether an unmatched user is disabled while the directory account with that name is."""
-    frontends_open_sessions: _builtins.bool
-    """Whether certificates without ROLE_SESSIONS have single sign-on at applications outside the site file."""
     disconnects_max: _builtins.int
     """How many users who leave an application's permitted groups within ten minutes are disconnected without an approval."""
     long_locks: _builtins.bool
     keep_deleted_tokens: _builtins.bool
     """Whether deleted tokens can be restored for deleted_users_days."""
     mobile_first: _builtins.bool
+    self_code_alone: _builtins.bool
+    """Retired: these can only be set to the value that a new cluster has. They keep another one only while an upgraded
+    cluster holds its command version.
+    """
+    acr_any_method: _builtins.bool
+    frontends_exempt: _builtins.bool
+    frontends_open_sessions: _builtins.bool
+    import_guesses: _builtins.bool
+    subject_by_name: _builtins.bool
+    lenient_unknown_address: _builtins.bool
+    pages_without_console: _builtins.bool
+    access_without_passkey: _builtins.bool
+    follow_disabled_accounts: _builtins.bool
+    lenient_directory: _builtins.bool
     def __init__(
         self,
         *,
@@ -260,34 +260,34 @@ class Settings(_message.Message):
         self_password_pause_ms: _builtins.int | None = ...,
         passkey_domain: _builtins.str | None = ...,
         passkey_origins: _builtins.str | None = ...,
-        self_code_alone: _builtins.bool | None = ...,
         failure_budget_hour: _builtins.int | None = ...,
         app_address: _builtins.str | None = ...,
         app_number: _builtins.bool | None = ...,
         app_question_ms: _builtins.int | None = ...,
         push_services: _builtins.str | None = ...,
         console_code_alone: _builtins.bool | None = ...,
-        acr_any_method: _builtins.bool | None = ...,
-        frontends_exempt: _builtins.bool | None = ...,
         former_names_days: _builtins.int | None = ...,
         deleted_users_days: _builtins.int | None = ...,
-        import_guesses: _builtins.bool | None = ...,
         preferred_location: _builtins.str | None = ...,
-        pages_without_console: _builtins.bool | None = ...,
-        lenient_unknown_address: _builtins.bool | None = ...,
         protected_groups: _builtins.str | None = ...,
         directory_lockout_threshold: _builtins.int | None = ...,
         follow_directory_lockout: _builtins.bool | None = ...,
         passwords_by_name: _builtins.bool | None = ...,
-        subject_by_name: _builtins.bool | None = ...,
-        lenient_directory: _builtins.bool | None = ...,
-        access_without_passkey: _builtins.bool | None = ...,
-        follow_disabled_accounts: _builtins.bool | None = ...,
-        frontends_open_sessions: _builtins.bool | None = ...,
         disconnects_max: _builtins.int | None = ...,
         long_locks: _builtins.bool | None = ...,
         keep_deleted_tokens: _builtins.bool | None = ...,
         mobile_first: _builtins.bool | None = ...,
+        self_code_alone: _builtins.bool | None = ...,
+        acr_any_method: _builtins.bool | None = ...,
+        frontends_exempt: _builtins.bool | None = ...,
+        frontends_open_sessions: _builtins.bool | None = ...,
+        import_guesses: _builtins.bool | None = ...,
+        subject_by_name: _builtins.bool | None = ...,
+        lenient_unknown_address: _builtins.bool | None = ...,
+        pages_without_console: _builtins.bool | None = ...,
+        access_without_passkey: _builtins.bool | None = ...,
+        follow_disabled_accounts: _builtins.bool | None = ...,
+        lenient_directory: _builtins.bool | None = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _typing.Literal["_access_without_passkey", b"_access_without_passkey", "_acr_any_method", b"_acr_any_method", "_after_greeting_ms", b"_after_greeting_ms", "_app_address", b"_app_address", "_app_number", b"_app_number", "_app_question_ms", b"_app_question_ms", "_call_expects", b"_call_expects", "_console_code_alone", b"_console_code_alone", "_deleted_users_days", b"_deleted_users_days", "_directory_lockout_threshold", b"_directory_lockout_threshold", "_disconnects_max", b"_disconnects_max", "_failure_budget_hour", b"_failure_budget_hour", "_follow_directory_lockout", b"_follow_directory_lockout", "_follow_disabled_accounts", b"_follow_disabled_accounts", "_former_names_days", b"_former_names_days", "_fraud_block_days", b"_fraud_block_days", "_frontends_exempt", b"_frontends_exempt", "_frontends_open_sessions", b"_frontends_open_sessions", "_hotp_look_ahead", b"_hotp_look_ahead", "_hotp_look_behind", b"_hotp_look_behind", "_import_guesses", b"_import_guesses", "_issuer", b"_issuer", "_keep_deleted_tokens", b"_keep_deleted_tokens", "_lenient_directory", b"_lenient_directory", "_lenient_unknown_address", b"_lenient_unknown_address", "_lockout_duration_ms", b"_lockout_duration_ms", "_lockout_failures", b"_lockout_failures", "_lockout_window_ms", b"_lockout_window_ms", "_long_locks", b"_long_locks", "_mobile_first", b"_mobile_first", "_oath_pin", b"_oath_pin", "_pages_without_console", b"_pages_without_console", "_passkey_domain", b"_passkey_domain", "_passkey_origins", b"_passkey_origins", "_passwords_by_name", b"_passwords_by_name", "_pin_history", b"_pin_history", "_pin_initial_kept", b"_pin_initial_kept", "_pin_length_min", b"_pin_length_min", "_pin_max_age_ms", b"_pin_max_age_ms", "_pin_no_phone", b"_pin_no_phone", "_pin_no_repeated", b"_pin_no_repeated", "_pin_no_sequential", b"_pin_no_sequential", "_preferred_location", b"_preferred_location", "_protected_groups", b"_protected_groups", "_push_services", b"_push_services", "_reach_country_hour", b"_reach_country_hour", "_reach_denials", b"_reach_denials", "_reach_number_hour", b"_reach_number_hour", "_reach_user_hour", b"_reach_user_hour", "_request_ids_kept_ms", b"_request_ids_kept_ms", "_request_ids_max", b"_request_ids_max", "_resync_positions", b"_resync_positions", "_ring_ms", b"_ring_ms", "_self_code_alone", b"_self_code_alone", "_self_devices", b"_self_devices", "_self_enrolment", b"_self_enrolment", "_self_link_ms", b"_self_link_ms", "_self_method", b"_self_method", "_self_notices", b"_self_notices", "_self_password_pause_ms", b"_self_password_pause_ms", "_self_phones", b"_self_phones", "_self_pin", b"_self_pin", "_self_recovery_codes", b"_self_recovery_codes", "_subject_by_name", b"_subject_by_name", "_text_replies", b"_text_replies", "_text_valid_ms", b"_text_valid_ms", "_tokens_per_user_max", b"_tokens_per_user_max", "_totp_look_behind_steps", b"_totp_look_behind_steps", "_totp_window_steps", b"_totp_window_steps", "_version_rise_held", b"_version_rise_held", "access_without_passkey", b"access_without_passkey", "acr_any_method", b"acr_any_method", "after_greeting_ms", b"after_greeting_ms", "app_address", b"app_address", "app_number", b"app_number", "app_question_ms", b"app_question_ms", "call_expects", b"call_expects", "console_code_alone", b"console_code_alone", "deleted_users_days", b"deleted_users_days", "directory_lockout_threshold", b"directory_lockout_threshold", "disconnects_max", b"disconnects_max", "failure_budget_hour", b"failure_budget_hour", "follow_directory_lockout", b"follow_directory_lockout", "follow_disabled_accounts", b"follow_disabled_accounts", "former_names_days", b"former_names_days", "fraud_block_days", b"fraud_block_days", "frontends_exempt", b"frontends_exempt", "frontends_open_sessions", b"frontends_open_sessions", "hotp_look_ahead", b"hotp_look_ahead", "hotp_look_behind", b"hotp_look_behind", "import_guesses", b"import_guesses", "issuer", b"issuer", "keep_deleted_tokens", b"keep_deleted_tokens", "lenient_directory", b"lenient_directory", "lenient_unknown_address", b"lenient_unknown_address", "lockout_duration_ms", b"lockout_duration_ms", "lockout_failures", b"lockout_failures", "lockout_window_ms", b"lockout_window_ms", "long_locks", b"long_locks", "mobile_first", b"mobile_first", "oath_pin", b"oath_pin", "pages_without_console", b"pages_without_console", "passkey_domain", b"passkey_domain", "passkey_origins", b"passkey_origins", "passwords_by_name", b"passwords_by_name", "pin_history", b"pin_history", "pin_initial_kept", b"pin_initial_kept", "pin_length_min", b"pin_length_min", "pin_max_age_ms", b"pin_max_age_ms", "pin_no_phone", b"pin_no_phone", "pin_no_repeated", b"pin_no_repeated", "pin_no_sequential", b"pin_no_sequential", "preferred_location", b"preferred_location", "protected_groups", b"protected_groups", "push_services", b"push_services", "reach_country_hour", b"reach_country_hour", "reach_denials", b"reach_denials", "reach_number_hour", b"reach_number_hour", "reach_user_hour", b"reach_user_hour", "request_ids_kept_ms", b"request_ids_kept_ms", "request_ids_max", b"request_ids_max", "resync_positions", b"resync_positions", "ring_ms", b"ring_ms", "self_code_alone", b"self_code_alone", "self_devices", b"self_devices", "self_enrolment", b"self_enrolment", "self_link_ms", b"self_link_ms", "self_method", b"self_method", "self_notices", b"self_notices", "self_password_pause_ms", b"self_password_pause_ms", "self_phones", b"self_phones", "self_pin", b"self_pin", "self_recovery_codes", b"self_recovery_codes", "subject_by_name", b"subject_by_name", "text_replies", b"text_replies", "text_valid_ms", b"text_valid_ms", "tokens_per_user_max", b"tokens_per_user_max", "totp_look_behind_steps", b"totp_look_behind_steps", "totp_window_steps", b"totp_window_steps", "version_rise_held", b"version_rise_held"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...

@@ -650,7 +650,7 @@ class EditableApplication(_message.Message):
 
     @_builtins.property
     def details(self) -> Global___ApplicationDetails:
-        """Required for SAML, Entra ID and LDAP, and for an application that has any. It needs command version 8."""
+        """Required for SAML, Entra ID and LDAP, and for an application that has any."""
 
     def __init__(
         self,
@@ -691,11 +691,11 @@ class ApplicationDetails(_message.Message):
     application_id: _builtins.str
     """For Entra ID."""
     single_sign_on: _builtins.bool
-    """Likewise, for a new SAML or OpenID Connect application that `checks_passwords`. It needs release 0.6.0."""
+    """Likewise, for a new SAML or OpenID Connect application that `checks_passwords`."""
     slo_url: _builtins.str
-    """For a new SAML application. It is left out until all machines run release 0.6.0."""
+    """For a new SAML application."""
     switches_single_sign_on: _builtins.bool
-    """An existing application gets the value of `single_sign_on`. It needs release 0.7.0."""
+    """An existing application gets the value of `single_sign_on`."""
     @_builtins.property
     def entity_ids(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
         """For SAML."""
@@ -710,7 +710,7 @@ class ApplicationDetails(_message.Message):
 
     @_builtins.property
     def saml(self) -> Global___SamlChoices:
-        """Only for a new SAML application, once all machines run release 0.5.0. Later changes keep these options."""
+        """Only for a new SAML application. Later changes keep these options."""
 
     def __init__(
         self,

@@ -221,8 +221,6 @@ class Archiver:
                 on_common_stamp,
                 lambda _: on_common_stamp(None),
             )
-        elif self._applied.state.identity.command_version < RecordForeignEntry.SINCE:
-            self._problems.set(AHEAD, explain_foreign_entry(self._directory.path, foreign.index))
         elif now >= self._not_before:
             self._not_before = now + RETRY_S
             command = RecordForeignEntry(

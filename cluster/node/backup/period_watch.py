@@ -235,7 +235,7 @@ class PeriodWatch:
             and _without_volatile_fields(recorded) == _without_volatile_fields(known)
             and recorded.seen_ms >= accepted_ms(state)
         )
-        if not is_current and state.identity.command_version >= ReportBackupFolder.SINCE:
+        if not is_current:
             self._applied.propose(ReportBackupFolder(known, self._has_new_loss), on_applied)
 
 

@@ -92,7 +92,7 @@ class Comparisons:
         self._next_at = now + INTERVAL_S
         state = self._state()
         status = self._status()
-        if not status.quorum or not status.caught_up or state.identity.command_version < BeginComparison.SINCE:
+        if not status.quorum or not status.caught_up:
             return
         own_finding = comparisons.findings(state).get(self._member_id)
         is_awaited = own_finding is not None and not own_finding.records_hash

@@ -12,6 +12,7 @@ from cluster.state.core import codec
 from cluster.state.core.commands import Command
 from cluster.state.core.names import CertificateIdentity
 from cluster.state.core.results import Result
+from cluster.state.members.versions import can_propose
 
 ANSWER_S: Final = 5.0
 
@@ -37,10 +38,13 @@ class NodeCommands:
     ) -> bool:
         """Propose a command. `answered` is called once, within ANSWER_S.
 
-        Returns False if the node's queue is full; then `answered` is never called. The index of the last applied entry
-        is added to the request id, so that the same command later is another request.
+        Returns False if the node's queue is full, or if not all nodes know the command; then `answered` is never
+        called. Only a rise has a `version`. The index of the last applied entry is added to the request id, so that the
+        same command later is another request.
         """
         state = self._state()
+        if version is None and not can_propose(state, command):
+            return False
         packed = codec.pack(
             command,
             request_id=f"{request_id}-{state.position.index}",

@@ -8,7 +8,7 @@ from structlog.typing import FilteringBoundLogger
 
 from cluster.node.configuration.options import EventOptions
 from cluster.node.consensus.proposer import Unavailable
-from cluster.node.events.addresses import key_for_writing
+from cluster.node.events.addresses import key_of
 from cluster.node.events.lines import methods_of
 from cluster.node.events.trail import DIRECTORY, Owner, Trail, TrailLimits
 from cluster.node.events.writer import EventWriter
@@ -51,7 +51,7 @@ class Observation:
             self.measures.commands_per_group.observe(len(group))
         events = [event for group in results for result in group for event in result.events]
         if events:
-            self.events.on_entry_applied(index, stamp_ms, events, key_for_writing(state), methods_of(state, events))
+            self.events.on_entry_applied(index, stamp_ms, events, key_of(state), methods_of(state, events))
             self.waiting_room.on_events_applied(events)
             for event in events:
                 if event.kind in CHALLENGES_OVER:

@@ -15,14 +15,16 @@ from structlog.typing import FilteringBoundLogger
 from cluster.node.consensus.node_commands import NodeCommands
 from cluster.node.consensus.proposer import Unavailable
 from cluster.raft.status import EngineStatus
+from cluster.services.site.file_facts import has_directories_apart
 from cluster.state.apply import State
 from cluster.state.core.commands import Command
 from cluster.state.core.results import Code, Result
 from cluster.state.members import locations
 from cluster.state.members import reads as member_reads
-from cluster.state.members.commands import RaiseVersion, RaiseWithMigration, RaiseWithNewKeys, ReportMember, SetLocation
+from cluster.state.members.commands import RaiseVersion, RaiseWithMigration, ReportMember, SetLocation
 from cluster.state.members.records import MemberReport
-from cluster.state.members.versions import common_version
+from cluster.state.members.versions import common_version, is_served
+from cluster.state.site.writing import latest_file
 
 INTERVAL_S: Final = 0.2
 RETRY_S: Final = 1.0
@@ -41,7 +43,7 @@ def find_due_report(state: State, member_id: str, own: MemberReport) -> ReportMe
 def find_due_location(state: State, member_id: str, configured: str) -> SetLocation | None:
     """The command that reports the location in this node's configuration; None unless that is new to the cluster."""
     member = member_reads.members(state).get(member_id)
-    if not configured or member is None or state.identity.command_version < SetLocation.SINCE:
+    if not configured or member is None or not is_served(state):
         return None
     is_known = locations.record_of(state, member.name).configured == configured
     return None if is_known else SetLocation(member.name, configured)
@@ -53,9 +55,9 @@ def find_due_version_rise(state: State) -> RaiseVersion | None:
     if version <= state.identity.command_version or state.settings.version_rise_held:
         return None
     if state.identity.command_version < RaiseWithMigration.SINCE <= version:
-        return RaiseWithMigration(version)
-    needs_new_keys = state.identity.command_version < RaiseWithNewKeys.SINCE <= version
-    return RaiseWithNewKeys(version) if needs_new_keys else RaiseVersion(version)
+        return RaiseWithMigration(version, has_directories_apart(latest_file(state)))
+    # Below that, the migration does what the earlier releases did at their own rises.
+    return RaiseVersion(version) if is_served(state) else None
 
 
 class VersionReporter:

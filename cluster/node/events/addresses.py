@@ -14,7 +14,6 @@ from cryptography.exceptions import InvalidTag
 from cryptography.hazmat.primitives.ciphers.aead import AESSIV
 
 from cluster.state.apply import State
-from cluster.state.core import features
 from cluster.state.core.store import REQUEST_KEY, SINGLE
 
 PADDED_TO: Final = 16  # bytes, so that all IPv4 addresses have the same length
@@ -46,11 +45,6 @@ def key_of(state: State) -> AddressKey:
     secret = state.read(REQUEST_KEY, SINGLE)
     assert secret is not None, "every state has one"
     return _cached(secret.key)
-
-
-def key_for_writing(state: State) -> AddressKey | None:
-    """Return the key, or None while a node could be downgraded to a release that treats an address as damage."""
-    return key_of(state) if state.identity.command_version >= features.EVENT_DETAILS else None
 
 
 def _position(index: int, number: int, time: str) -> list[bytes]:

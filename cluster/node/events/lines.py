@@ -18,7 +18,6 @@ from cluster.node.events.addresses import AddressKey
 from cluster.node.events.event_changes import WITHHELD, with_changes
 from cluster.services.audit.event_source import EventRecord
 from cluster.state.apply import State
-from cluster.state.core import features
 from cluster.state.core.names import STAFF_USER
 from cluster.state.core.results import ACCEPTANCES, Event, OwnEvent, Reason, StepEvent, decision_of
 from cluster.state.sign_in import tallies
@@ -217,12 +216,7 @@ def lines_of(
 
 
 def methods_of(state: State, events: Sequence[Event]) -> Sequence[str]:
-    """Return the method of each event that is an accepted sign-in, since its device may be deleted later.
-
-    There are none while a node could be downgraded to a release that treats the field as damage.
-    """
-    if state.identity.command_version < features.MONTH_OF_TALLIES:
-        return ()
+    """Return the method of each event that is an accepted sign-in, since its device may be deleted later."""
     return [
         tallies.method_of(state, each.kind, each.token_id).name
         if each.kind in tallies.KINDS and each.reason in ACCEPTANCES

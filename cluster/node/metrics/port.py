@@ -15,6 +15,7 @@ from cluster.node.clock import log_ahead_ms
 from cluster.node.metrics.exposition import CONTENT_TYPE, Exposition, Sources
 from cluster.node.metrics.responder import HttpResponder, Page
 from cluster.raft.status import LAG_ENTRIES_MAX
+from cluster.services.core.versions import explain_unserved_version
 
 __all__ = ["Sources", "healthz", "metrics_responder", "readyz"]
 
@@ -79,6 +80,8 @@ def explain_not_serving(sources: Sources) -> str:
         return "stopped"
     if consensus.replica.out_of_service:
         return "out of service: it met a newer command"
+    if too_old := explain_unserved_version(consensus.state):
+        return too_old
     if log_ahead_ms(consensus.state.position.stamp_ms, consensus.clock.wall_ms()):
         return "the log's time is ahead of this clock"
     status = consensus.engine.status()

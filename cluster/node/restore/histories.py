@@ -147,7 +147,7 @@ NO_CHOICE: Final = HistorySelector()
 def find_last_by_name(files: Iterable[tuple[int, int]], choice: HistorySelector) -> tuple[int, int] | None:
     """The index and the date of the last file in the log, by the files' names.
 
-    Up to release 0.7.0, one node's wrong clock could put any date into a name. So the latest date proves nothing.
+    Stored by 0.7.0: one node's wrong clock could put any date into a name. So the latest date proves nothing.
     """
     until_ms = math.inf if choice.now_ms is None else choice.now_ms + CLOCK_DIFFERENCE_MS_MAX
     return max(((index, at_ms) for index, at_ms in files if at_ms <= until_ms), default=None)

@@ -26,6 +26,7 @@ from cluster.node.progress import OnProgress, no_progress
 from cluster.node.restore.checks import check_directory_is_free, check_restore
 from cluster.node.restore.plan import RestorePlan
 from cluster.node.restore.state_copy import RecoveredState
+from cluster.services.site.file_facts import has_directories_apart
 from cluster.services.site.node_names import file_with_names, site_names_in
 from cluster.state.apply import State
 from cluster.state.clients import reads as client_reads
@@ -36,6 +37,7 @@ from cluster.state.core.names import parse_identity
 from cluster.state.members.records import Member
 from cluster.state.rekeyed_state import rekey
 from cluster.state.restored_state import ClockIsEarlier, InvalidationReport, Options, Successor, reincarnate
+from cluster.state.site.writing import latest_file
 from datastore.datafile import Identity
 from datastore.errors import DatastoreError
 from datastore.files import Files, Lock, write_file
@@ -101,6 +103,7 @@ def begin_incarnation(
     counter = max(recovered.highest_incarnation + 1, incarnation)
     member_id = random(bootstrap.ID_BYTES).hex()
     successor = Successor(counter, random(bootstrap.ID_BYTES).hex(), member_id, member, now_ms, operator)
+    options = replace(options, has_directories_apart=has_directories_apart(latest_file(recovered.state)))
     try:
         state, closed = reincarnate(recovered.state, successor, options, recovered.later)
     except ClockIsEarlier as earlier:

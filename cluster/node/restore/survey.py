@@ -33,7 +33,7 @@ def survey(
 
 
 def read_origins(files: Files, backups: Iterable[LogFile], keys: KeyUnwrapper) -> dict[int, Origin]:
-    """The restores and failovers that the first intact backup records. Releases before 0.5.0 recorded none."""
+    """The restores and failovers that the first intact backup records. Stored by 0.4.0: it records none."""
     for backup in backups:
         with suppress(*UNREADABLE, msgspec.DecodeError), read_data_file(files, backup.path, keys, None) as reader:
             origins = ((key, packed) for table, key, packed in reader.records() if table == ORIGINS.name)

@@ -25,6 +25,7 @@ from cluster.services.errors import CallError, ErrorKind, invalid
 from cluster.state.core.commands import Command
 from cluster.state.members.commands import AnnounceBackup, BackupMade, ConfirmBackup, RecordBackup, RecordTokenExport
 from cluster.state.members.records import STATE_DIGEST_BYTES
+from cluster.state.members.versions import can_propose
 from cluster.state.tokens.records import TOKENS
 from watchword.v1 import backup_pb2, backup_pb2_grpc
 
@@ -84,14 +85,10 @@ class BackupService(backup_pb2_grpc.BackupServicer):
         await self._confirm(index, request.digest, request_id)
         return backup_pb2.ConfirmBackupResponse()
 
-    @property
-    def _has_confirmations(self) -> bool:
-        """Whether all nodes know ConfirmBackup. Until then, a backup counts as soon as it is recorded."""
-        return self._gateway.state.identity.command_version >= ConfirmBackup.SINCE
-
     async def _confirm(self, index: int, digest: bytes, request_id: str) -> None:
-        if self._has_confirmations:
-            await self._propose(ConfirmBackup(index, digest), request_id)
+        command = ConfirmBackup(index, digest)
+        if can_propose(self._gateway.state, command):
+            await self._propose(command, request_id)
 
     async def ExportTokens(  # type: ignore[override]  # noqa: N802 - as above
         self, request: backup_pb2.ExportTokensRequest, context: Context
@@ -130,7 +127,9 @@ class BackupService(backup_pb2_grpc.BackupServicer):
     async def _record(self, backup: BackupView, request_id: str) -> None:
         generated = msgspec.msgpack.encode(BackupMade(backup.index, backup.digest))
         ids = backup.recipient_ids
-        command = AnnounceBackup(ids) if self._has_confirmations else RecordBackup(ids[: limits.BACKUP_RECIPIENTS_MAX])
+        command: Command = AnnounceBackup(ids)
+        if not can_propose(self._gateway.state, command):  # a cluster that is too old to serve is backed up too
+            command = RecordBackup(ids[: limits.BACKUP_RECIPIENTS_MAX])
         await self._propose(command, request_id, generated)
 
     async def _propose(self, command: Command, request_id: str, generated: bytes = b"") -> None:

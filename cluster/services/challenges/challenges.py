@@ -112,7 +112,7 @@ class Beginner:
         checked = await self._hashes.run(
             lambda: hashing.check_splits([split], current), 1, origin.client, origin.deadline
         )
-        return findings_of(self._gateway.state, [split], checked)[0]
+        return findings_of([split], checked)[0]
 
 
 class ChallengesService(BrowserCalls, DisconnectCalls):

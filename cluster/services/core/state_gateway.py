@@ -16,10 +16,10 @@ from cluster.services.members.trials import refuse_in_trial
 from cluster.services.roles import is_allowed, not_allowed
 from cluster.state.apply import State
 from cluster.state.break_in.exposure import open_break_in
-from cluster.state.core import codec, features
+from cluster.state.core import codec
 from cluster.state.core.commands import Barrier, Command, Passkey
 from cluster.state.core.names import STAFF_USER
-from cluster.state.core.records import NO_ACCESS, AccessContext, without_page
+from cluster.state.core.records import NO_ACCESS, AccessContext
 from cluster.state.core.results import Result
 from cluster.state.core.store import Transaction
 from cluster.state.members.versions import needed_version
@@ -114,24 +114,17 @@ class StateGateway:
             client=client,
             generated=generated,
             version=needed_version(command),
-            access=self.downgrade_access_context(access),
+            access=access,
             session=self._session_for(command, client),
         )
 
     def _session_for(self, command: Command, client: str) -> bytes:
-        """Return the console session to name in the envelope; empty unless apply needs it, and all nodes know it."""
+        """Return the console session to name in the envelope; empty unless apply needs it."""
         if not command.ACCESS.console or not client.split("/", 3)[-1].startswith(STAFF_USER):
             return b""
         if command.ACCESS.passkey is not Passkey.FOR_ACCESS and open_break_in(self.state) is None:
             return b""
-        return current_caller().session if self.state.identity.command_version >= features.SESSION_IN_ENVELOPE else b""
-
-    def downgrade_access_context(self, access: AccessContext) -> AccessContext:
-        """Return the part of a sign-in's context that all nodes know."""
-        version = self.state.identity.command_version
-        if version >= features.PAGE_ACCESS:
-            return access
-        return without_page(access) if version >= features.ACCESS_RULES else NO_ACCESS
+        return current_caller().session
 
     def propose_with_callback(
         self,

@@ -8,7 +8,6 @@ from grpc import aio
 from cluster.services.core import fields
 from cluster.services.core.state_gateway import StateGateway
 from cluster.services.errors import invalid
-from cluster.state.core import features
 from cluster.state.disconnects import departures, queue, signed_in
 from cluster.state.disconnects.commands import RecordSignedIn, RecordWithoutSession, TakeDisconnects
 from cluster.state.disconnects.records import ANSWERS, DISCONNECTS, SWEEPS, Progress, taken_term
@@ -28,19 +27,14 @@ class DisconnectCalls(challenges_pb2_grpc.ChallengesServicer):
     _gateway: StateGateway
     _wall_ms: Callable[[], int]
 
-    @property
-    def _is_upgraded(self) -> bool:
-        return self._gateway.state.identity.command_version >= features.EXACT_DISCONNECTS
-
     def _progress_of(self, finished: messages.FinishedDisconnect) -> Progress:
-        is_partial = finished.is_partial and finished.result == messages.DISCONNECT_RESULT_ENDED and self._is_upgraded
+        is_partial = finished.is_partial and finished.result == messages.DISCONNECT_RESULT_ENDED
         return Progress.PARTLY_ENDED if is_partial else Progress(finished.result)
 
     async def RecordSignedIn(
         self, request: messages.RecordSignedInRequest, context: Context
     ) -> messages.RecordSignedInResponse:
-        is_standing = request.without_session and self._is_upgraded
-        command = (RecordWithoutSession if is_standing else RecordSignedIn)(
+        command = (RecordWithoutSession if request.without_session else RecordSignedIn)(
             fields.user_id(request.user_id), fold_name(request.application), request.name, request.place
         )
         result = self._gateway.result_if_unchanged(command)

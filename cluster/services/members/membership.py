@@ -25,7 +25,6 @@ from cluster.state.apply import State
 from cluster.state.break_in.new_keys import may_hand_out_kek
 from cluster.state.clients import reads as client_reads
 from cluster.state.clients.certificates import node_operator_name, serial_of
-from cluster.state.core import features
 from cluster.state.core.commands import Command
 from cluster.state.core.results import Code, Result
 from cluster.state.members import join_codes, joining
@@ -176,8 +175,7 @@ class MemberAdministration(cluster_pb2_grpc.ClusterServicer):
         site_names = await asyncio.to_thread(site_names_in, file_with_names(self._gateway.state))
         state = self._gateway.state
         member_id = Join.ANSWER.value_of(result)
-        is_guarded = request.wants_kek and state.identity.command_version >= features.HANDED_OUT_KEYS
-        if member_id not in member_reads.members(state) or (is_guarded and not may_hand_out_kek(state)):
+        if member_id not in member_reads.members(state) or (request.wants_kek and not may_hand_out_kek(state)):
             raise CallError(ErrorKind.INVITATION_SPENT)
         chain = self._hosting.authority.sign_node(
             client_reads.issuing_key(state),
@@ -233,7 +231,7 @@ class MemberAdministration(cluster_pb2_grpc.ClusterServicer):
         try:
             await self._gateway.propose_or_raise(AcceptClock(own), request_id, context)
         except CallError:
-            recorded = False  # no quorum, or an older node in the cluster; it is still in the node's own log
+            recorded = False  # no quorum; it is still in the node's own log
         member = member_reads.members(self._gateway.state).get(own)
         name = member.name if member else ""
         return messages.AcceptClockResponse(

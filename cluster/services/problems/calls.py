@@ -19,7 +19,7 @@ from cluster.services.problems.listing import Listing, all_problems
 from cluster.services.site.file_facts import WebFacts, display_names_in, web_facts_in
 from cluster.services.site.site import Context
 from cluster.state.clients.reads import issuing_key
-from cluster.state.site import revisions, upgrades
+from cluster.state.site import revisions
 from cluster.state.site.acknowledgments import DAYS_MAX, ID_BYTES_MAX
 from cluster.state.site.commands import AcknowledgeProblem
 from cluster.state.site.contents import content_of
@@ -57,7 +57,7 @@ class SiteWithProblems(SiteWithBreakIn):
         """Parse each revision once, in a thread. Agents' reports keep this current for the console and the metrics."""
         state = self._gateway.state
         present = state.read(REVISIONS, revisions.key_of(revisions.head_of(state).revision))
-        parts = present.parts if present and upgrades.takes_options_of_0_4(state) else ()  # until then, there is no fix
+        parts = present.parts if present else ()
         if parts != self._file:
             file = content_of(state, parts)
             self._of_file, self._web = await asyncio.to_thread(
@@ -96,8 +96,7 @@ class SiteWithProblems(SiteWithBreakIn):
         of_file += (*self._break_in.problems(), *missing_kit(state))
         if status.quorum:  # otherwise this node may be the one that is cut off from the machines
             of_file += self._find_lasting_problems(found)
-        if upgrades.takes_options_of_0_5(state):  # until then, there is no fix
-            of_file += floating.without_failover(self._web, found)
+        of_file += floating.without_failover(self._web, found)
         return all_problems(status, found, reported, state, self._wall_ms(), of_file, self._display_names.values())
 
     async def ListProblems(

@@ -5,7 +5,6 @@ from collections.abc import Iterator, Sequence
 
 from cluster.services.rules import directory_group_names, group_checks
 from cluster.state.apply import State
-from cluster.state.core import features
 from cluster.state.rules import group_uses, known_groups
 from cluster.state.rules.group_uses import USES, Use
 from cluster.state.rules.known_groups import GroupState, KnownGroups, foreign_name
@@ -33,10 +32,8 @@ def _find_name_problems(
     if is_unread and (unread := list(_unread(known, group, uses))):
         yield from unread
     elif found is GroupState.MISSING:
-        # Before names are bound, a local group that has become empty can't be told from a misspelled one.
-        level = warning if known.command_version >= features.GROUP_IDENTITIES else notice
         text = f"{named} exists nowhere{group_checks.hint_about(group)}: correct its name, or create it"
-        yield level("group_missing", text, subject=subject)
+        yield warning("group_missing", text, subject=subject)
     elif found is GroupState.EMPTY:
         yield notice("group_empty", f"{named} has no members", subject=subject)
     elif found is GroupState.AMBIGUOUS:
@@ -76,8 +73,8 @@ def _find_foreign_member_problems(known: KnownGroups, group: SourcedGroup, count
     has = f'the group "{group}" has members from other domains'
     if sum(each.members for each in reports.values()) < count:
         text = f"{has} that don't count: add each domain as [directories.NAME], and let its account read them"
-    elif not known.is_tightened:
-        text = f"{has}, which count only after `watchword tighten`"
+    elif not known.is_strict:
+        text = f"{has}, which count only once the cluster's version has risen"
     elif unresolved := [lease for lease, each in reports.items() if not each.is_known]:
         text = f"{has}: all users of {unresolved[0]} are possible members, until its account can read the nested groups"
     else:

@@ -109,7 +109,7 @@ def _pause_ms(memory: _Memory) -> int:
     """How long a healthy connector leaves its lease free. A directory connector holds it only during a run."""
     if not memory.begun_ms:
         return 0
-    # Connectors before release 0.5.0 don't store their interval, which is a day at most.
+    # Stored by 0.4.0: no interval, which is a day at most.
     return DAY_MS if memory.pause_s is None else min(memory.pause_s * 1000, DAY_MS)
 
 

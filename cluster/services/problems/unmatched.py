@@ -23,7 +23,7 @@ def problems(state: State) -> Iterator[SiteProblem]:
             (overridden if watched.hold is Hold.OVERRIDDEN else ignored)[key] = watched.since_ms
     if ignored:
         is_on = state.settings.follow_disabled_accounts
-        advice = "the next synchronization disables them" if is_on else "run `watchword tighten`, or delete them"
+        advice = "the next synchronization disables them" if is_on else "let the cluster's version rise, or delete them"
         text = f"users can sign in although their directory accounts are disabled ({list_names(ignored)}): {advice}"
         yield warning("account_disabled", text, count=len(ignored), since_ms=max(ignored.values()))
     if overridden:

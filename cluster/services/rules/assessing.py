@@ -11,11 +11,9 @@ from cluster.services.core import fields
 from cluster.services.core.gate import current_caller
 from cluster.services.core.refusals import raise_if_refused
 from cluster.services.core.state_gateway import StateGateway
-from cluster.services.core.versions import refuse_newer
 from cluster.services.errors import invalid
 from cluster.services.sign_in.authentication import access_of, client_info
 from cluster.state.apply import State, client_prefix
-from cluster.state.core import features
 from cluster.state.core.results import Reason
 from cluster.state.rules import enforcement, requirements
 from cluster.state.rules.commands import Assess, AssessAccount
@@ -45,9 +43,7 @@ async def assess_sign_in(
     """Answer from this node's state if a second factor is needed. Any other outcome is decided in the log."""
     if len(request.other_names) > requirements.OTHER_NAMES_MAX:
         raise invalid("other_names", f"must be at most {requirements.OTHER_NAMES_MAX} names")
-    if current_caller().is_api_key:
-        refuse_newer(gateway.state, features.ASSESSING_KEYS)
-    access = gateway.downgrade_access_context(access_of(request.client))
+    access = access_of(request.client)
     command = Assess(
         fields.user_id(request.user_id),
         *client_info(request.client),
@@ -62,10 +58,8 @@ async def assess_sign_in(
         request.without_passkeys,
         request.only_by_rule,
     )
-    if gateway.state.identity.command_version < Assess.SINCE:
-        return requirement_message(gateway.state, ANY_FACTOR, NO_VERDICT, command.user_id)
     directory_id = fields.check_max_bytes("directory_id", request.directory_id, limits.SOURCE_ID_CHARACTERS_MAX)
-    if directory_id and gateway.state.identity.command_version >= AssessAccount.SINCE:
+    if directory_id:
         command = AssessAccount(**asdict(command), directory_id=directory_id)
     result = gateway.dry_run(command, access=access)
     raise_if_refused(result)

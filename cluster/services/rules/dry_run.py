@@ -14,7 +14,7 @@ from cluster.services.rules.comparing import Change, Comparison, Finding, Openin
 from cluster.services.rules.loosening import list_loosened_options
 from cluster.services.rules.overlaps import Overlap, warning_about
 from cluster.services.rules.population import Population, Side, Sides, Users
-from cluster.services.rules.review import WARNINGS_MAX, format_names
+from cluster.services.rules.review import WARNINGS_MAX
 from cluster.services.rules.rule_file import last_day
 from cluster.services.site.file_facts import display_name_of
 from cluster.state.apply import State
@@ -43,7 +43,6 @@ class DryRun(NamedTuple):
     """ReplaceRulesResponse describes the warnings. `removed` are applications."""
 
     warnings: list[RuleWarning]
-    tightened: list[RuleWarning]
     rows: list[Row]
     removed: list[str]
 
@@ -62,7 +61,6 @@ class _Counts(NamedTuple):
 
     findings: dict[Finding, Users]
     without_method: dict[int, int]
-    tightened: tuple[int, int]
 
 
 def compare_states(before: State, after: State, now_ms: int) -> AccessReview:
@@ -93,7 +91,6 @@ def try_change(
     counts = yield from _count_by_application(users, names, unread, now_ms)
     first = yield from _warn_of_overlaps(index, counts)
     rows = list[Row]()
-    tightened = list[RuleWarning]()
     stranded = list[RuleWarning]()
     for name, application_counts in counts.items():
         options = after.applications.get(name) or before.applications.get(name, {})
@@ -110,13 +107,12 @@ def try_change(
         warnings += _warn_of_missing_methods(name, application_counts.without_method, now_ms)
         warnings += review.review_application(state, index, name, options, now_ms)
         warnings += review.warn_of_static_challenge(index, name, options)
-        tightened += _warn_of_tightening(index, name, options, *application_counts.tightened)
         yield
     covered = {(each.rule, each.detail) for each in warnings if each.kind == "never_matches"}
     first = [each for each in first if each.kind != "preempted" or (each.rule, each.detail) not in covered]
     # Many rules can have many overlaps, which must not push the other warnings out.
     shown = [*rejected, *first[: WARNINGS_MAX // 2], *stranded, *warnings, *first[WARNINGS_MAX // 2 :]][:WARNINGS_MAX]
-    return DryRun(shown, tightened[:WARNINGS_MAX], rows, sorted(before.of_site - after.of_site))
+    return DryRun(shown, rows, sorted(before.of_site - after.of_site))
 
 
 def _option_rows(name: str, options: Options, changed: list[str], findings: Mapping[Finding, Users]) -> Iterator[Row]:
@@ -242,7 +238,6 @@ def _count_by_application(
             known[alike] = _Counts(
                 (yield from Comparison(users, name, applications, unread, now_ms).findings(kinds)),
                 (yield from totals.count_without_method(state, users, name, kinds, now_ms, lenient=by_networks)),
-                (yield from totals.count_tightened_users(users, name, kinds, now_ms)) if lenient else (0, 0),
             )
         found[name] = known[alike]
         yield
@@ -311,11 +306,3 @@ def _warn_of_missing_methods(name: str, counts: Mapping[int, int], now_ms: int) 
             text = f"{counted(users, 'user')} would have no usable method for {name or _OTHERS} {when}"
             yield RuleWarning(kind="no_usable_method", subject=name, users=users, from_ms=from_ms, text=text)
         before = users
-
-
-def _warn_of_tightening(index: RuleIndex, name: str, options: Options, users: int, rules: int) -> Iterator[RuleWarning]:
-    if users:
-        when = "whenever their IP address is unknown" if has_address(options) else "at every sign-in"
-        names = format_names([rule.name for rule in index.rules_of((rules & ~index.skipping) or rules)])
-        text = f"{name or _OTHERS}: {counted(users, 'user')} must also satisfy {names} {when}"
-        yield RuleWarning(kind="unknown_address", subject=name, users=users, text=text)

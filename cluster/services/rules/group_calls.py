@@ -13,7 +13,6 @@ from cluster.services.errors import invalid
 from cluster.services.rules import directory_group_names, group_checks
 from cluster.state.apply import State
 from cluster.state.clients.records import CONNECTORS, Connector
-from cluster.state.core import features
 from cluster.state.rules import group_uses, known_groups, reviewed_groups
 from cluster.state.rules.commands import BindGroups, PutGroupNames, RebindGroup
 from cluster.state.rules.group_uses import Use
@@ -99,7 +98,7 @@ def wanted_groups_response(state: State, lease: str, *, with_digests: bool) -> r
     return rules_pb2.GetWantedGroupsResponse(
         requested_ms=(state.read(CONNECTORS, lease.encode()) or Connector()).requested_ms,
         names=sorted(group_uses.names_wanted_from(known, groups, lease)),
-        binds=known.command_version >= features.GROUP_IDENTITIES,
+        binds=True,  # the connectors of release 0.10.0 ask
         bound=(messages.BoundGroup(**asdict(each)) for group, each in known.bound.items() if group.source == lease),
         foreign=_foreign(known, lease),
         has_names=state.read_packed(GROUP_LISTS, lease.encode()) is not None,

@@ -3,17 +3,14 @@
 from collections.abc import Collection, Iterable, Iterator
 from typing import Final, NamedTuple
 
-from cluster.services.core.versions import refuse_newer
 from cluster.services.errors import CallError, ErrorKind
 from cluster.services.rules import directory_group_names
 from cluster.state.apply import State
-from cluster.state.core import features
 from cluster.state.rules import known_groups
 from cluster.state.rules.deciding import RuleIndex, fold_name
 from cluster.state.rules.group_uses import USES, Use
 from cluster.state.rules.known_groups import GroupState, KnownGroups
 from cluster.state.rules.sourced_groups import LOCAL, SourcedGroup
-from cluster.state.site import upgrades
 from watchword.v1.rules_pb2 import RuleWarning
 
 SPELLINGS_MAX: Final = 5
@@ -29,20 +26,11 @@ class Finding(NamedTuple):
 
 
 def check_groups(state: State, use: Use, texts: Iterable[str]) -> list[Finding]:
-    """Return the warnings about these groups.
-
-    Raises CallError: `GROUP_AMBIGUOUS` in a tightened cluster, or `CLUSTER_VERSION` for a bare name outside the rules.
-    """
+    """Return the warnings about these groups. Raises CallError: `GROUP_AMBIGUOUS`."""
     known = known_groups.current_view(state, state.position.stamp_ms)
-    texts = list(texts)
-    if use is not Use.RULES and not all(SourcedGroup.parse(each).source for each in texts):
-        refuse_newer(state, features.GROUP_IDENTITIES)
-        if use is Use.CLAIMS and not upgrades.takes_options_of_0_5(state):
-            problem = "a machine with the previous release can't read a group without its source"
-            raise CallError(ErrorKind.CLUSTER_VERSION, problem, advice="write directory:NAME or local:NAME")
-    found = findings(state, [use], texts)
+    found = findings(state, [use], list(texts))
     for finding in found:
-        if finding.state is GroupState.AMBIGUOUS and known.is_tightened:
+        if finding.state is GroupState.AMBIGUOUS and known.is_strict:
             raise CallError(ErrorKind.GROUP_AMBIGUOUS, finding.group, advice=f"write {_either(finding.spellings)}")
     return found
 
@@ -88,7 +76,7 @@ def _list_findings(
     found = known.state_of(state, group)
     spellings = spellings_of(state, known, group, typed.strip())
     is_ambiguous = found is GroupState.AMBIGUOUS or (is_new and len(spellings) > 1)
-    if is_ambiguous and known.command_version >= features.GROUP_IDENTITIES:
+    if is_ambiguous:
         text = f'several groups have the name "{group}"; write {_either(spellings)}'
         yield Finding(group, GroupState.AMBIGUOUS, text, tuple(spellings[:SPELLINGS_MAX]))
     elif found is GroupState.GONE:

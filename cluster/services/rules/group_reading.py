@@ -28,8 +28,6 @@ def unread(sides: Sides) -> list[SourcedGroup]:
     before, after = sides
     state = before.state
     known = after.policy.known
-    if state.identity.command_version < ReadGroups.SINCE:
-        return []
     added = {each for group in after.groups() - before.groups() for each in known.groups_followed_for(group)}
     alike = (each for each in sorted(added) if known.bound.get(each) == before.policy.known.bound.get(each))
     return reviewed_groups.select_fitting(select_pending(state, list(alike)))

@@ -76,9 +76,7 @@ class Reviews:
             answer.review.CopyFrom(await _page(state, request.list_after, run_stages))
         else:
             found = await run_stages(None)
-            answer.MergeFrom(
-                ReplaceRulesResponse(warnings=found.warnings, tightened=found.tightened, review=found.review)
-            )
+            answer.MergeFrom(ReplaceRulesResponse(warnings=found.warnings, review=found.review))
         answer.review.with_site = request.HasField("site")
         return answer
 
@@ -115,7 +113,7 @@ async def _page(
 
 
 def _groups_in(state: State, request: ReplaceRulesRequest) -> Groups:
-    """A request with a site file has these only for older nodes. Raises CallError."""
+    """A site file in the request takes the place of these. Raises CallError."""
     listed = {} if request.HasField("site") else request.permitted_groups
     if len(listed) > 2 * APPLICATIONS_MAX or not all(map(SECRET_NAME.fullmatch, listed)):
         raise invalid("permitted_groups", "must have the names of applications")

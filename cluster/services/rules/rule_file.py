@@ -14,7 +14,6 @@ from typing import Any, Final, TypeVar
 from cluster.services.core import fields
 from cluster.services.errors import CallError, ErrorKind
 from cluster.services.rules import time_zones
-from cluster.state.core import features
 from cluster.state.rules.deciding import fold_name
 from cluster.state.rules.records import (
     DELETED,
@@ -61,14 +60,11 @@ class _Wrong(Exception):
     """An option of a rule is wrong. The arguments are the option with its problem, and advice."""
 
 
-def rules_in(data: bytes, command_version: int = features.EXTENDED_RULES) -> tuple[Rule, ...]:
+def rules_in(data: bytes) -> tuple[Rule, ...]:
     """The rules of a file, which may be empty. Raises CallError (INVALID_ARGUMENT)."""
     try:
         tables = bounded_toml_of(data)
-        if (
-            command_version >= features.EXTENDED_RULES
-        ):  # the commands and the console of release 0.3.0 send unrepaired text
-            check_repaired(data)
+        check_repaired(data)
     except UnusableFile as error:
         raise _rules_error("the rule file", str(error), error.advice or "correct it") from None
     if others := sorted(tables.keys() - {"rules"}):

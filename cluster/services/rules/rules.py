@@ -12,7 +12,6 @@ from cluster.services import limits
 from cluster.services.core import fields
 from cluster.services.core.refusals import raise_if_refused
 from cluster.services.core.state_gateway import StateGateway
-from cluster.services.core.versions import refuse_newer
 from cluster.services.errors import CallError, ErrorKind, invalid
 from cluster.services.rules import group_calls, group_checks, policies, repeating, review, rule_file, time_zones, traits
 from cluster.services.rules.applications import Options, application_of, predict
@@ -23,7 +22,6 @@ from cluster.services.rules.reviewing import Reviews
 from cluster.services.sign_in.hashing import HashPool
 from cluster.services.site.file_facts import applications_with_portal
 from cluster.state.apply import State
-from cluster.state.core import features
 from cluster.state.core.records import AccessContext
 from cluster.state.core.results import Refused
 from cluster.state.rules import (
@@ -126,7 +124,6 @@ class RulesService(group_calls.GroupCalls):
         request_id = fields.visible_ascii("request_id", request.request_id, limits.BATCH_REQUEST_ID_CHARACTERS_MAX)
         replaces = fields.check_range("replaces", request.replaces, 0, _REVISION_MAX)
         state = await self._gateway.read_latest_state(context)
-        refuse_newer(state, features.ACCESS_RULES)
         repeats = request.HasField("bindings")
         is_partial = request.keeps_rules or request.HasField("site")
         if not request.dry_run and (request.permitted_groups or (is_partial and not repeats)):
@@ -138,13 +135,7 @@ class RulesService(group_calls.GroupCalls):
         file = _content(state, tuple(request.parts)) + request.file
         if len(file) > CONTENT_BYTES_MAX:
             raise invalid("file", "must be at most 1 MiB")
-        index = await self._pool.run(lambda: RuleIndex(rule_file.rules_in(file, state.identity.command_version)), 1)
-        if index.continuing:
-            refuse_newer(state, features.CONTINUING_RULES)
-        if state.identity.command_version < features.EXTENDED_RULES and not revisions.are_valid(
-            index.rules, features.ACCESS_RULES
-        ):
-            refuse_newer(state, features.EXTENDED_RULES)
+        index = await self._pool.run(lambda: RuleIndex(rule_file.rules_in(file)), 1)
         packed = revisions.pack_rules(index.rules)
         if len(packed) > CONTENT_BYTES_MAX:
             raise invalid("file", "must have fewer entries")
@@ -232,7 +223,6 @@ class RulesService(group_calls.GroupCalls):
         """Connectors ask every few seconds, so this needs no log entry."""
         state = self._gateway.state
         lease = fields.lease_name(request.lease)
-        refuse_newer(state, features.ACCESS_RULES)
         report = state.read(DIRECTORY_REPORTS, lease.encode())
         answer = group_calls.wanted_groups_response(state, lease, with_digests=request.with_digests)
         answer.reported.extend(_group(each, lease) for each in (report.groups if report else ()))

@@ -1,4 +1,4 @@
-"""The dry run's totals for one list, which don't compare it with another: for programs, and for `rules tighten`."""
+"""The dry run's totals for one list, which don't compare it with another. Programs read them."""
 
 from collections.abc import Generator
 
@@ -36,27 +36,6 @@ def count_without_method(
             found[at_ms] += population.count(keys) if lacks[case] else 0
             yield
     return found
-
-
-def count_tightened_users(
-    users: Population, application: str, kinds: dict[int, Users], now_ms: int
-) -> Generator[None, None, tuple[int, int]]:
-    """Count the users who must satisfy further rules without `lenient_unknown_address`. Also returns these rules."""
-    index = users.after.index
-    count = 0
-    rules = 0
-    # Rules with networks are taken to be within their hours, and rules that could hide them to be outside of theirs.
-    hours = sum(bool(rule.networks or not rule.schedule) << place for place, rule in enumerate(index.rules))
-    for kind, keys in kinds.items() if index.with_networks & index.rules_for_application(application) else ():
-        before, after = (
-            decide(index, application, _certain(users, kind), UNKNOWN, now_ms, lenient=each, hours=hours)
-            for each in (True, False)
-        )
-        if results_of(before.rule) != results_of(after.rule) or (before.rule is None) != (after.rule is None):
-            count = count + population.count(keys)
-            rules = rules | (after.applied & ~before.applied)
-        yield
-    return count, rules
 
 
 def _certain(users: Population, kind: int) -> UserFacts:

@@ -243,7 +243,7 @@ class SelfService(self_service_pb2_grpc.SelfServiceServicer):
         self, request: messages.BeginPasswordRequest | messages.FinishPasswordRequest, step: PasswordStep, begun: str
     ) -> CountPassword:
         directory_id = fields.check_max_bytes("directory_id", request.directory_id, limits.SOURCE_ID_CHARACTERS_MAX)
-        if directory_id and self._gateway.state.identity.command_version >= CountAccountPassword.SINCE:
+        if directory_id:
             return CountAccountPassword(*_details(request), step, begun, directory_id)
         return CountPassword(*_details(request), step, begun)
 

@@ -19,7 +19,13 @@ from cluster.state.members.versions import needed_version
 from cluster.state.rules.group_uses import Use
 from cluster.state.settings.changes import PASSKEYS_EXIST
 from cluster.state.settings.commands import SetSettings
-from cluster.state.settings.declarations import SETTINGS_RANGES, SETTINGS_SINCE, SETTINGS_TEXTS
+from cluster.state.settings.declarations import (
+    SETTINGS_RANGES,
+    SETTINGS_SINCE,
+    SETTINGS_TEXTS,
+    is_retired_value,
+    word_for,
+)
 from cluster.state.settings.records import OathPin, Settings
 from cluster.state.tokens.commands import DeletePasskeys
 from cluster.state.tokens.records import PASSKEYS
@@ -48,6 +54,7 @@ class SettingsAdministration(administration_pb2_grpc.AdministrationServicer):
 
     async def SetSettings(self, request: messages.SetSettingsRequest, context: Context) -> messages.SetSettingsResponse:
         command = SetSettings(settings_values(request.settings))
+        _refuse_retired_values(command, self._gateway.state.settings)
         if needed_version(command) > self._gateway.state.identity.command_version:
             command = _drop_unchanged_new_settings(command, await self._gateway.read_latest_state(context))
         if groups := str(dict(command.values).get("protected_groups", "")):
@@ -63,6 +70,13 @@ class SettingsAdministration(administration_pb2_grpc.AdministrationServicer):
         while self._gateway.dry_run(command).field == PASSKEYS_EXIST:
             await self._gateway.propose_or_raise(DeletePasskeys(), uuid4().hex, context)
         return there - len(state.keys(PASSKEYS))
+
+
+def _refuse_retired_values(command: SetSettings, present: Settings) -> None:
+    """While the version is held, a program may write back an unsafe value that it has read. Raises CallError."""
+    for name, value in command.values:
+        if is_retired_value(name, value) and value != getattr(present, name):
+            raise invalid(name, f"is retired, because {word_for(name, value)} was unsafe")
 
 
 def _drop_unchanged_new_settings(command: SetSettings, state: State) -> SetSettings:

@@ -51,7 +51,7 @@ class FirstFactorCalls(authentication_pb2_grpc.AuthenticationServicer):
         self, request: messages.ReservePasswordTryRequest, context: Context
     ) -> messages.ReservePasswordTryResponse:
         command_type: type[ReservePasswordTry]
-        if request.logon and self._gateway.state.identity.command_version >= ReserveLogonTry.SINCE:
+        if request.logon:
             command_type = ReserveLogonTry
         elif request.familiar:
             command_type = ReserveFamiliarTry

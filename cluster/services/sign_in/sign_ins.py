@@ -37,7 +37,6 @@ from cluster.services.sign_in import hashing, ms_chap
 from cluster.services.sign_in.hashing import HashPool, SplitFindings
 from cluster.services.sign_in.pin_memory import KEY_BYTES, PinMemory
 from cluster.state.apply import State
-from cluster.state.core import features
 from cluster.state.core.commands import Command
 from cluster.state.core.records import NO_ACCESS, AccessContext, PinFinding
 from cluster.state.core.results import Code, Decision, Result
@@ -250,7 +249,7 @@ class SignIns:
     ) -> Result:
         """Propose the sign-in with the findings about its PINs, and without the PINs themselves."""
         command_type = _WITH_PIN[type(command)]
-        logged_splits = loggable_splits(pin_splits, findings_of(self._gateway.state, pin_splits, checked))
+        logged_splits = loggable_splits(pin_splits, findings_of(pin_splits, checked))
         pin_command = command_type(
             command.user_id, logged_splits, command.token_id, command.application, command.address
         )
@@ -269,7 +268,7 @@ class SignIns:
         """Decide without a PIN. A passcode that is too long to log is identified by its slow hash."""
         state = self._gateway.state
         loggable = without_pin(command)
-        if loggable is command or state.identity.command_version < features.REPEATED_PASSCODES:
+        if loggable is command:
             return await self._propose(loggable, origin)
         salt = passcode_salt(state, command.user_id)
         whole = await self._run_hashes(lambda: hashing.new_hash(normalise(command.passcode), salt).hash, 1, origin)
@@ -284,8 +283,7 @@ class SignIns:
             raise CallError(ErrorKind.PIN_REQUIRED)
         codes = ms_chap.list_candidate_codes(self._gateway.state, command.user_id)
         typed = await self._run_hashes(lambda: ms_chap.typed_text(codes, exchange), 1, origin)
-        if self._gateway.state.identity.command_version >= VerifyHidden.SINCE:
-            command = VerifyHidden(*msgspec.structs.astuple(command))
+        command = VerifyHidden(*msgspec.structs.astuple(command))
         result = await self._propose(msgspec.structs.replace(command, passcode=typed or command.passcode), origin)
         raise_if_refused(result)
         return result, typed
@@ -313,7 +311,7 @@ class SignIns:
             )
             recent = recent or self._is_part_of_phone(change.new_pin, change.user_id)
             lengths = pin_state.code_lengths(state, change.user_id, "")
-            pin_splits = loggable_code(change.code, lengths, findings_of(state, [split], checked)[0])
+            pin_splits = loggable_code(change.code, lengths, findings_of([split], checked)[0])
             command = ChangePin(change.user_id, pin_splits, "", change.application, change.address)
             generated = add_passcode_facts(
                 state,
@@ -360,7 +358,7 @@ class SignIns:
                 self._is_recent_pin(normalise(new), before, history, origin),
                 self._run_hashes(lambda: hashing.new_hash(normalise(new), salt), 1, origin),
             )
-            (finding,) = findings_of(self._gateway.state, [split], checked)
+            (finding,) = findings_of([split], checked)
             facts = OwnPinFacts(version_of_hash(current), finding, recent, new_hash)
             return await self._propose(SetOwnPin(session), origin, _encode(facts))
 
@@ -378,7 +376,7 @@ class SignIns:
         async def decide(_: Pin | None, current: PinHash | None) -> Result:
             split = Split(normalise(typed), "", LETTERED)
             checked = await self._check_splits([split], current, origin)
-            (finding,) = findings_of(self._gateway.state, [split], checked)
+            (finding,) = findings_of([split], checked)
             return await self._propose(
                 ConfirmByPin(session), origin, _encode(PinCheck(version_of_hash(current), finding))
             )
@@ -436,9 +434,7 @@ async def repeat_while_stale(gateway: StateGateway, user_id: str, decide: Decide
 
 
 def add_passcode_facts(state: State, generated: PinGenerated, whole: bytes, user_id: str, code: str) -> PinGenerated:
-    """Add what is known of the passcode to the generated part, unless some nodes may be too old to support it."""
-    if state.identity.command_version < features.REPEATED_PASSCODES:
-        return generated
+    """Add what is known of the passcode to the generated part."""
     if state.settings.long_locks and recovery.has_letter(code):
         issued = one_time_codes.find(state, user_id.encode(), recovery.canonical(code), state.position.stamp_ms)
         return LetteredGenerated(generated.version, generated.hash, generated.recent, whole, bool(issued.token_id))
@@ -463,10 +459,10 @@ def list_pins_for_retry(pin: Pin | None, now_ms: int) -> Iterator[PinHash]:
         yield from pin.earlier[:1]
 
 
-def findings_of(state: State, pin_splits: Sequence[Split], checked: SplitFindings) -> tuple[PinFinding, ...]:
+def findings_of(pin_splits: Sequence[Split], checked: SplitFindings) -> tuple[PinFinding, ...]:
     """What the log says about each split. A text is a possible guess if any split has a PIN's or a code's form."""
     is_possible = any(pins.has_shape(each.pin) or is_short_code(each.code) for each in pin_splits)
-    if is_possible or state.identity.command_version < features.POSSIBLE_GUESSES:
+    if is_possible:
         return checked.right
     return (None,) * len(pin_splits)
 

@@ -55,9 +55,9 @@ def facts_of(before: bytes, after: bytes) -> FileFacts:
     return FileFacts(str(url).removesuffix(":443"), added, removed, tuple(sorted(set(_groups(tables)))))
 
 
-def adds_new_options(before: bytes, after: bytes, release: str) -> bool:
-    """Whether `after` adds something that this earlier release doesn't know."""
-    return not set(new_options(tables_in(after), release)) <= set(new_options(tables_in(before), release))
+def adds_new_options(before: bytes, after: bytes) -> bool:
+    """Whether `after` adds something that the previous release doesn't know."""
+    return not set(new_options(tables_in(after))) <= set(new_options(tables_in(before)))
 
 
 def find_unconfirmed(file: bytes) -> dict[str, str]:
@@ -114,6 +114,16 @@ def programs_in(file: bytes) -> dict[str, Program]:
         for name, each in applications_in(file).items()
         if each.get("kind") == "program" and SECRET_NAME.fullmatch(name) and name not in OWN_APPLICATIONS
     }
+
+
+def has_directories_apart(file: bytes) -> bool:
+    """Whether one directory supplies users without checking their passwords, and another one checks passwords."""
+    tables = tables_in(file)
+    further = tables.get("directories")
+    listed = [tables.get("directory"), *(further.values() if isinstance(further, dict) else ())]
+    directories = [table for table in listed if isinstance(table, dict)]
+    not_checking = [table for table in directories if table.get("check_passwords") is False]
+    return len(not_checking) < len(directories) and any(table.get("items") for table in not_checking)
 
 
 def texts_of(options: Mapping[str, Any], option: str) -> tuple[str, ...]:

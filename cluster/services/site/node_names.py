@@ -34,4 +34,4 @@ def site_names_in(file: bytes) -> tuple[str, ...]:
     try:
         return certificate_names.names_in(tables_in(file))
     except WrongOption:
-        return ()  # only an earlier release has stored such a file, and it gave no names
+        return ()  # Stored by 0.5.0: such a file gave no names

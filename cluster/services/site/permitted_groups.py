@@ -7,12 +7,10 @@ from contextlib import suppress
 from itertools import accumulate, chain
 from typing import Any, Final
 
-from cluster.services.core.versions import refuse_newer
 from cluster.services.errors import CallError, ErrorKind
 from cluster.services.rules import group_checks
 from cluster.services.rules.group_checks import Finding
 from cluster.state.apply import State
-from cluster.state.core import features
 from cluster.state.rules.group_uses import Use
 from cluster.state.rules.records import PORTAL
 from cluster.state.site import permitted_option, writing
@@ -45,10 +43,9 @@ def with_changed_groups(tables: Mapping[str, Any], changes: Groups) -> dict[str,
 
 
 def check_new_groups(state: State, groups: Groups) -> list[Finding]:
-    """Return the warnings about new groups. Raises CallError: `CLUSTER_VERSION`, `GROUP_AMBIGUOUS`."""
+    """Return the warnings about new groups. Raises CallError: `GROUP_AMBIGUOUS`."""
     if not any(groups.values()):
         return []
-    refuse_newer(state, features.PERMITTED_GROUPS)
     return group_checks.check_groups(state, Use.PERMITTED, chain.from_iterable(groups.values()))
 
 

@@ -32,7 +32,7 @@ from cluster.services.site.saml_certificates import certificates_of
 from cluster.services.site.secret_values import generated_value
 from cluster.state.apply import State
 from cluster.state.browsers.records import WITHOUT_SESSIONS
-from cluster.state.core import features
+from cluster.state.core.commands import VERSION
 from cluster.state.core.names import LOCATION, LOCATION_FORM, SERVICE, client_prefix
 from cluster.state.core.results import Refused
 from cluster.state.core.store import SINGLE
@@ -173,7 +173,7 @@ class SiteService(AgentCalls):
             group_checks.check_groups(state, Use.CLAIMS, details.groups)
             command = ChangeDetailedApplication(replaces, name, wanted, request.new_secret, details)
             choices = choices_in(given) if given.details.HasField("saml") else SamlChoices()
-            slo_url = given.details.slo_url if upgrades.takes_options_of_0_6(state) else ""
+            slo_url = given.details.slo_url
             if is_shared := given.details.single_sign_on:
                 session_cookie.check_machines(state)
             if given.details.switches_single_sign_on:
@@ -202,7 +202,6 @@ class SiteService(AgentCalls):
         replaces = fields.check_range("replaces", request.replaces, 0, _VERSION_MAX)
         command = PermitGroups(replaces, _secret_name(request.name), tuple(request.groups))
         state = await self._gateway.read_latest_state(context)
-        refuse_newer(state, command.SINCE)
         if (revision := state.read(REVISIONS, revisions.key_of(replaces))) is None:
             raise CallError(ErrorKind.SITE_CHANGED)
         file = content_of(state, revision.parts)
@@ -323,8 +322,7 @@ class SiteService(AgentCalls):
     async def RequestCheck(
         self, request: messages.RequestCheckRequest, context: Context
     ) -> messages.RequestCheckResponse:
-        is_upgraded = self._gateway.state.identity.command_version >= RequestCheckByStaff.SINCE
-        command = RequestCheckByStaff() if is_upgraded else RequestCheck()
+        command = RequestCheckByStaff()
         result = await self._gateway.propose_or_raise(command, request.request_id, context)
         return messages.RequestCheckResponse(check_ms=RequestCheck.ANSWER.value_of(result))
 
@@ -408,22 +406,19 @@ async def _packed_facts(state: State, command: ActivateSite, *, is_bound: bool) 
     except Refused as refused:
         raise error_of_result(refused.result) or CallError(ErrorKind.INTERNAL) from None
     try:
-        # The commands of release 0.3.0 send unrepaired text, and a revert may bring such text back.
-        if state.identity.command_version >= features.GUARDED_SITE and not _is_stored(state, command):
+        # Stored by 0.3.0: unrepaired text, which a revert may bring back.
+        if not _is_stored(state, command):
             await asyncio.to_thread(check_repaired, after)
     except UnusableFile as error:
         raise invalid("file", f"must be exact TOML, but {error}; {error.advice}") from None
-    oldest = upgrades.oldest_in_use(state)
-    if oldest is not None and await asyncio.to_thread(adds_new_options, before, after, oldest):
-        refuse_newer(state, upgrades.EARLIER_RELEASES[oldest])
+    if upgrades.oldest_in_use(state) is not None and await asyncio.to_thread(adds_new_options, before, after):
+        refuse_newer(state, VERSION)
         problem = "the site file adds an option that a machine with the previous release can't read"
         raise CallError(ErrorKind.CLUSTER_VERSION, problem, advice="finish the upgrade of all machines first")
     await asyncio.to_thread(node_names.check, after)
     if await session_cookie.with_sessions(after):
         session_cookie.check_machines(state)
     facts = await asyncio.to_thread(facts_of, before, after)
-    if facts.console_url or facts.groups:
-        refuse_newer(state, features.GUARDED_SITE)
     if len("".join(facts.groups).encode()) > (most := APPLICATION_GROUPS_BYTES_MAX):
         raise invalid("file", f"must list groups of at most {most:,} bytes in all applications together")
     listed = await asyncio.to_thread(lambda: permitted_groups.groups_in(tables_in(after)))
@@ -456,7 +451,7 @@ def _add_returning_groups(
 ) -> messages.KeptWithRevision | None:
     key = revisions.key_of(revision)
     bound = state.read(REVISION_BINDINGS, key)
-    if state.identity.command_version < RevertToRevision.SINCE or (bound is None and kept.revision_of(state)[0] != key):
+    if bound is None and kept.revision_of(state)[0] != key:
         return None
     groups = bindings.list_contradicted(known_groups.current_view(state, state.position.stamp_ms), bound or Bindings())
     returning = messages.KeptWithRevision(revision=revision, groups=map(str, groups))

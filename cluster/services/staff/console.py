@@ -16,7 +16,6 @@ from cluster.services.core.node_interfaces import StatusSource
 from cluster.services.core.paging import decode_page_token, encode_page_token
 from cluster.services.core.slices import run_in_slices
 from cluster.services.core.state_gateway import StateGateway
-from cluster.services.core.versions import refuse_newer
 from cluster.services.errors import invalid
 from cluster.services.problems.listing import Listing
 from cluster.services.rules import exemptions, policies, population
@@ -28,7 +27,6 @@ from cluster.services.staff.scopes import scope_in
 from cluster.services.staff.user_index import build_search, fold
 from cluster.services.staff.user_view import explain_user
 from cluster.services.tokens.passkeys import Passkeys
-from cluster.state.core import features
 from cluster.state.core.names import client_prefix
 from cluster.state.core.results import Decision, Reason
 from cluster.state.members.commands import RequestBackup
@@ -39,7 +37,7 @@ from cluster.state.sign_in import tallies
 from cluster.state.sign_in.records import ATTEMPTS_KEPT
 from cluster.state.staff.commands import OpenConsoleByCode, OpenConsoleByPasskey, SetScopedRole, SetUserRole
 from cluster.state.staff.records import STAFF
-from cluster.state.users.commands import ForgetUser, ReviewFraudReport, SetMembership
+from cluster.state.users.commands import ForgetUser, ReviewFraudReport
 from cluster.state.users.reads import get_details
 from cluster.state.users.records import USERS
 from watchword.v1 import administration_pb2 as administration
@@ -125,7 +123,6 @@ class ConsoleService(ConsoleReads):
         return messages.RequestBackupResponse()
 
     async def ListGroups(self, request: ListGroupsRequest, _context: Context) -> ListGroupsResponse:
-        refuse_newer(self._gateway.state, SetMembership.SINCE)  # older nodes would ignore FindPeople's `group_source`
         for name in ("text", "name", "source"):
             fields.check_max_bytes(name, getattr(request, name), groups.GROUP_NAME_BYTES_MAX)
         limit = fields.check_range("page_size", request.page_size or limits.PAGE_SIZE_DEFAULT, 1, limits.PAGE_SIZE_MAX)
@@ -138,8 +135,8 @@ class ConsoleService(ConsoleReads):
         found = await run_in_slices(groups.page_of(state, counts, request, after, limit + 1, now_ms))
         page = found[:limit]
         following = encode_page_token(f"{page[-1].source}:{page[-1].name}") if found[limit:] else ""
-        has_sources = state.identity.command_version >= features.GROUP_IDENTITIES
-        return ListGroupsResponse(groups=page, next_page_token=following, rules_have_sources=has_sources)
+        # The consoles of release 0.10.0 ask for `rules_have_sources`.
+        return ListGroupsResponse(groups=page, next_page_token=following, rules_have_sources=True)
 
     async def ExplainPerson(
         self, request: messages.ExplainPersonRequest, _context: Context

@@ -6,12 +6,11 @@ from typing import Final, NamedTuple
 from cluster.services.rules import directory_group_names
 from cluster.services.staff.user_index import GroupCounts, fold
 from cluster.state.apply import State
-from cluster.state.core import features
 from cluster.state.rules import group_uses, known_groups
 from cluster.state.rules.deciding import fold_name
 from cluster.state.rules.group_uses import Use
 from cluster.state.rules.known_groups import GroupState, KnownGroups
-from cluster.state.rules.records import GROUP_CHARACTERS_MAX, GROUP_LISTS, MISSES_UNTIL_GONE
+from cluster.state.rules.records import GROUP_CHARACTERS_MAX, GROUP_LISTS
 from cluster.state.rules.sourced_groups import LOCAL, SourcedGroup
 from cluster.state.users.fields import FOREIGN
 from cluster.state.users.local_groups import is_name
@@ -130,19 +129,8 @@ def _summary(state: State, known: KnownGroups, group: SourcedGroup, counts: list
         problem=report.problem if report and found is not GroupState.GONE else "",
         state=messages.GroupState.ValueType(found),
         new_name=bound.new_name if bound else "",
-        after_tighten=_effect_of_tightening(known, group),
     )
     if group.source == LOCAL or known.is_read(group):
         summary.members = sum(each.members for each in counts)
         summary.unenrolled = sum(each.unenrolled for each in counts)
     return summary
-
-
-def _effect_of_tightening(known: KnownGroups, group: SourcedGroup) -> str:
-    if known.is_tightened or known.command_version < features.GROUP_IDENTITIES:
-        return ""
-    if (bound := known.bound.get(group)) and bound.misses >= MISSES_UNTIL_GONE and not bound.id:
-        return "gone"
-    if bound and bound.foreign:
-        return "other_domains"
-    return "source" if not group.source and known.with_source(group.name).source else ""

@@ -34,7 +34,7 @@ class DeletedTokenAdministration(administration_pb2_grpc.AdministrationServicer)
     async def DeleteToken(self, request: messages.DeleteTokenRequest, context: Context) -> messages.DeleteTokenResponse:
         token_id = fields.token_id(request.token_id)
         command = DeleteToken(token_id)
-        if request.final and await self._can_keep_tokens(context):
+        if request.final:
             command = EraseToken(token_id)
         await self._gateway.propose_or_raise(command, request.request_id, context)
         state = self._gateway.state
@@ -42,15 +42,6 @@ class DeletedTokenAdministration(administration_pb2_grpc.AdministrationServicer)
         return messages.DeleteTokenResponse(
             restorable_until_ms=restorable_tokens.restorable_until_ms(state, kept) if kept else 0
         )
-
-    async def _can_keep_tokens(self, context: Context) -> bool:
-        """Whether the cluster's command version knows deleted tokens. Before it, every deletion is final.
-
-        This node may not have heard of an upgrade yet, so it catches up before it answers no.
-        """
-        if self._gateway.state.identity.command_version < EraseToken.SINCE:
-            await self._gateway.wait_until_current(context)
-        return self._gateway.state.identity.command_version >= EraseToken.SINCE
 
     async def ListDeletedTokens(
         self, request: messages.ListDeletedTokensRequest, context: Context

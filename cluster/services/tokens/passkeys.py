@@ -7,7 +7,7 @@ The Watchword app has its own origin. Signatures made there are valid only for t
 The same holds for a console with `console_url`, and for each plug-in, whose challenges are also for one user only.
 
 A sign-in challenge also names the roles of the service that asked for it, in place of some random bytes. So the console
-accepts no challenge of the portal. Nodes of release 0.3.0 neither write nor read this mark.
+accepts no challenge of the portal.
 """
 
 import json
@@ -333,9 +333,9 @@ def _is_of_plugin(plugin: PluginOrigins, origin: str) -> bool:
 
 
 def _was_asked_by(challenge: bytes, role: Role) -> bool:
-    """Whether a service with this role asked for the challenge. Only a node that is not upgraded yet omits the mark."""
+    """Whether a service with this role asked for the challenge."""
     rest = challenge[expiring.MINUTE_BYTES :]
-    return not rest.startswith(_MARK) or bool(rest[len(_MARK)] & _ROLE_BITS[role])
+    return rest.startswith(_MARK) and bool(rest[len(_MARK)] & _ROLE_BITS[role])
 
 
 def as_origin(url: str) -> str:
@@ -346,7 +346,7 @@ def as_origin(url: str) -> str:
 def origins_of(settings: Settings, *, in_app: bool) -> frozenset[str]:
     """The origins at which passkeys are accepted, in the app or on the other pages.
 
-    Settings that an earlier release stored may have the default port. It is ignored, unless the app would then share
+    Stored by 0.4.0: a setting may have the default port. It is ignored, unless the app would then share
     its origin with another page: what a passkey signs in the app must not sign in anywhere else.
     """
     pages = settings.passkey_origins.split() or [f"https://{settings.passkey_domain}"]

@@ -11,12 +11,10 @@ from cluster.services import limits
 from cluster.services.core import fields
 from cluster.services.core.gate import current_caller
 from cluster.services.core.state_gateway import StateGateway
-from cluster.services.core.versions import refuse_newer
 from cluster.services.errors import CallError, ErrorKind, invalid
 from cluster.services.users.unbound_users import UnboundUsers
 from cluster.state.apply import State
 from cluster.state.browsers import forgetting
-from cluster.state.core import features
 from cluster.state.core.names import SOURCED_GROUPS_BYTES_MAX, client_prefix
 from cluster.state.rules.known_groups import Membership, Purpose, membership
 from cluster.state.rules.sourced_groups import SourcedGroup, is_spelling
@@ -28,7 +26,6 @@ from cluster.state.users.commands import (
     FoundAccount,
     ReleaseAccount,
     ReportAccountIds,
-    ReportAccounts,
     SetLocal,
 )
 from cluster.state.users.reads import get_details
@@ -78,14 +75,12 @@ class IdentityAuthentication(authentication_pb2_grpc.AuthenticationServicer):
     ) -> messages.GetPermanentIdResponse:
         user_id = fields.user_id(request.user_id)
         state = await self._gateway.read_latest_state(context)
-        refuse_newer(state, features.PERMANENT_IDS)
         return messages.GetPermanentIdResponse(permanent_id=identities.permanent_id(state, user_id).hex())
 
     async def GetClaims(self, request: messages.GetClaimsRequest, context: Context) -> messages.GetClaimsResponse:
         user_id = fields.user_id(request.user_id)
         groups = checked_groups(request.groups, self._gateway.state.identity.command_version)
         state = await self._gateway.read_latest_state(context)
-        refuse_newer(state, features.CLAIMS)
         client = current_caller().identity.removeprefix(client_prefix(state.identity.cluster_id))
         if not claims.may_be_read(state, user_id, client, state.position.stamp_ms):
             return messages.GetClaimsResponse()
@@ -105,6 +100,7 @@ class IdentityAuthentication(authentication_pb2_grpc.AuthenticationServicer):
     async def GetAcrRules(
         self, _request: messages.GetAcrRulesRequest, context: Context
     ) -> messages.GetAcrRulesResponse:
+        """Only the pages of release 0.10.0 ask, and take a missing answer for "any method"."""
         state = await self._gateway.read_latest_state(context)
         return messages.GetAcrRulesResponse(any_method=bool(state.settings.acr_any_method))
 
@@ -120,9 +116,7 @@ class IdentityAdministration(administration_pb2_grpc.AdministrationServicer):
         state = await self._gateway.read_latest_state(context)
         if state.read_packed(USERS, user_id.encode()) is None:
             raise CallError(ErrorKind.NO_SUCH_USER)
-        answer = messages.GetIdentityResponse()
-        if state.identity.command_version >= features.PERMANENT_IDS:
-            answer.permanent_id = identities.permanent_id(state, user_id).hex()
+        answer = messages.GetIdentityResponse(permanent_id=identities.permanent_id(state, user_id).hex())
         if (binding := state.read(BINDINGS, user_id.encode())) is not None:
             answer.account = binding.account
             answer.bound_ms = binding.bound_ms
@@ -150,12 +144,8 @@ class IdentityAdministration(administration_pb2_grpc.AdministrationServicer):
         if len(request.accounts) > ACCOUNTS_REPORTED_MAX or not set(request.accounts.values()) <= set(AccountState):
             raise invalid("accounts", f"must have at most {ACCOUNTS_REPORTED_MAX} entries, with values of AccountState")
         accounts = sorted((fields.user_id(name), AccountState(found)) for name, found in request.accounts.items())
-        with_ids = ReportAccountIds(lease, epoch, (), _found_accounts(request), request.same_people)
+        report = ReportAccountIds(lease, epoch, (), _found_accounts(request), request.same_people)
         state = await self._gateway.read_latest_state(context)
-        refuse_newer(state, ReportAccounts.SINCE)
-        report = (
-            with_ids if state.identity.command_version >= ReportAccountIds.SINCE else ReportAccounts(lease, epoch, ())
-        )
         changing = tuple(
             (name, found)
             for name, found in accounts

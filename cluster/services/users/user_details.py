@@ -61,7 +61,7 @@ from cluster.state.users.commands import (
     SetMembership,
 )
 from cluster.state.users.details import changed_fields
-from cluster.state.users.fields import ALLOWED, FIELDS, GROUP_BYTES_MAX, PERSONAL_NAMES, PHONES
+from cluster.state.users.fields import ALLOWED, FIELDS, GROUP_BYTES_MAX, PHONES
 from cluster.state.users.records import NOBODY, USER_DETAILS, USERS, Method
 from factors import pin as pins
 from watchword.v1 import people_pb2 as messages
@@ -131,15 +131,11 @@ class PeopleService(people_pb2_grpc.PeopleServicer):
             return PutUserOfMany
         if request.revive and version >= ReviveUser.SINCE:
             return ReviveReviewedUser if request.approves_disconnects else ReviveUser
-        if request.approves_disconnects and version >= PutReviewedUser.SINCE:
+        if request.approves_disconnects:
             return PutReviewedUser
-        return ImportUser if (request.is_import or request.revive) and version >= ImportUser.SINCE else PutUser
+        return ImportUser if request.is_import or request.revive else PutUser
 
     def _command(self, change: messages.PersonChange, lease: tuple[str, int], kind: type[PutUser]) -> PutUser:
-        """Until all nodes are upgraded, a newer name is ignored, so that files with such a column still import."""
-        for name in PERSONAL_NAMES:
-            if self._gateway.state.identity.command_version < FIELDS[name].since:
-                change.person.ClearField(name)
         command = details_command(change, lease)
         return command if isinstance(command, MoveUser) else kind(*astuple(command))
 
@@ -232,8 +228,7 @@ class PeopleService(people_pb2_grpc.PeopleServicer):
     # Mail
 
     async def TakeMail(self, request: messages.TakeMailRequest, context: Context) -> messages.TakeMailResponse:
-        is_urgent = request.only_urgent and self._gateway.state.identity.command_version >= TakeUrgentMail.SINCE
-        kind = TakeUrgentMail if is_urgent else TakeMail
+        kind = TakeUrgentMail if request.only_urgent else TakeMail
         command = kind(*held_lease(request.lease), fields.check_range("most", request.most, 1, limits.MAILS_TAKEN_MAX))
         drawn = self._random_bytes(links.RANDOM_BYTES)  # for the secrets of links
         await self._gateway.propose_or_raise(command, request.request_id, context, drawn)

@@ -45,6 +45,7 @@ EVENT_KINDS: Final[Mapping[str, Kind]] = {
     "permitted_groups_changed": Kind("Permitted groups changed"),
     "exempt_group_joined": Kind("User added to an exempt group"),
     "settings_changed": Kind("Security setting changed", only_if=_is_security_setting),
+    "cluster_migrated": Kind("Changed by an upgrade"),
     "tokens_exported": Kind("Tokens exported"),
     "problem_acknowledged": Kind("Problem acknowledged"),
     "disconnect_failed": Kind("A user could not be disconnected"),

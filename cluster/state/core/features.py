@@ -6,6 +6,10 @@ Nodes of two releases apply one log side by side, so code that changes a record,
 
 A new feature gets the number that `commands.VERSION` has today. A released number never changes. Commands, settings,
 user fields and services are not listed here, because each has its version in its own declaration.
+
+No node serves below the previous release's version (`commands.VERSION_SERVED_MIN`). The branches for earlier versions
+only replay old journals and archives. Keep them all: without them, a restore succeeds with wrong records. The recorded
+logs of the releases test them. Code outside `cluster/state` may ask only for the features of the open version.
 """
 
 from typing import Final
@@ -45,14 +49,12 @@ STAFF_PROTECTION: Final = 7  # only an operator's certificate changes the factor
 # Version 8, release 0.4.0
 ALERTS: Final = 8  # the role `alerts`, which alone holds its lease
 BOUND_CODES: Final = 8  # repeating a code that the LDAP proxy accepted is no failure
-CLAIMS: Final = 8  # what OpenID Connect and SAML tell an application about a user
 CONSOLE_ADDRESSES: Final = 8  # a console session keeps its IP address
 DETAILED_APPLICATIONS: Final = 8  # the console edits more kinds and options of applications
 DEVICE_PROVENANCE: Final = 8  # a device records the methods that added it
 EXTENDED_RULES: Final = 8  # schedules, long group names, unknown groups, and an event for each changed rule
 FAMILIAR_ADDRESSES: Final = 8  # a user's IP addresses are remembered even without a failure budget
 GUARDED_SITE: Final = 8  # `FileFacts`, and what `site.kept` stores for `site revert`
-HELPDESK_SCOPES: Final = 8  # a helpdesk can be limited to groups
 LOCKOUT_NOTICES: Final = 8  # a lockout after a correct password sends an email
 MACHINE_LEASES: Final = 8  # an agent gets only the leases that its machine needs
 MONTH_OF_TALLIES: Final = 8  # counts are kept for a month, and exemptions are sign-ins without a method
@@ -82,7 +84,6 @@ MAINTENANCE_LEASE: Final = 9  # only agents hold the lease of `watchword drain`
 PAGE_ACCESS: Final = 9  # the envelope of a sign-in on a page has the application's methods
 PERMITTED_GROUPS: Final = 9  # an application admits only the members of some groups
 PHISHABLE_PASSKEYS: Final = 9  # a passkey records whether a proof that can be phished has added it
-RESUMABLE_PAGES: Final = 9  # sign-in pages redirect after each form, and offer to verify a code before the password
 SESSION_IN_ENVELOPE: Final = 9  # a command that may need a passkey names its console session
 SHARED_TABLES: Final = 9  # clients get shares of the tables that sign-ins fill, and ended challenges make room
 SITE_OPTIONS_AFTER_0_4: Final = 9  # the site file may have options that release 0.4.0 doesn't know
@@ -102,7 +103,6 @@ SITE_OPTIONS_AFTER_0_5: Final = 10  # the site file may have options that releas
 
 # Version 11, release 0.7.0
 SITE_OPTIONS_AFTER_0_6: Final = 11  # the site file may have options that release 0.6.0 doesn't know
-APPLICATION_FIGURES: Final = 11  # every node can count the sign-ins of one application
 PORTAL_CALL_LIMIT: Final = 11  # the portal's limit of calls and its lockout spare applications with its certificate
 OWN_FACTORS: Final = 11  # a client finishes only its own sign-ins, and only the sign-in pages have sessions
 OWN_SIGNED_IN: Final = 11  # a client displaces only its own records of the names that have signed in
@@ -116,7 +116,6 @@ BLIND_ANSWERS: Final = 12  # no answer tells a right code or PIN from a wrong on
 NEW_METHOD_NOTICES: Final = 12  # an enrolled user is told of each new method, whoever has added it
 UNDONE_DEPARTURES: Final = 12  # a user who is permitted again is no longer disconnected
 CLEAN_RECOVERY: Final = 12  # after a break-in, exposed callers have a short list, and new keys remove old readers
-HASHED_DIGESTS: Final = 12  # a node's status has only a hash of the running digest
 
 # Version 13, release 0.9.0
 SITE_OPTIONS_AFTER_0_8: Final = 13  # the site file may have options that release 0.8.0 doesn't know
@@ -144,3 +143,4 @@ REVOKED_SECRETS: Final = 15  # a secret that was reported lost or deleted for go
 REVOKED_USERS: Final = 15  # an import doesn't undo the disabling or the deletion of a user by others
 LOST_APPS: Final = 15  # a reported loss also ends apps with a serial number, and reaches deleted users by their name
 RANDOM_NONCES: Final = 15  # new journal segments give each record a random nonce
+RETIRED_SETTINGS: Final = 15  # a retired setting can no longer get its unsafe value

@@ -106,11 +106,15 @@ class RaiseWithNewKeys(RaiseVersion, frozen=True):
 
 
 class RaiseWithMigration(RaiseVersion, frozen=True):
-    """Also changes the records that earlier releases have stored: see `migrations.upgrade_records`."""
+    """Also changes the records that earlier releases have stored: see `migrations.upgrade_records`.
+
+    The state doesn't parse the site file, so the leader says whether the site `has_directories_apart`.
+    """
 
     KIND = 1891
     SINCE = 15
     ACCESS = allow(proposer="node/")
+    has_directories_apart: bool = False
 
 
 class RotateKeys(Command, frozen=True):

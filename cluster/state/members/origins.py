@@ -9,6 +9,7 @@ from cluster.state.core.results import Event
 from cluster.state.core.store import Transaction
 from cluster.state.members.membership import members_of
 from cluster.state.members.records import ORIGINS, Origin
+from cluster.state.migrations import MIGRATED
 
 _COUNTER_BYTES: Final = 8
 AWAITED_MS: Final = 30 * 86_400_000  # so that a site that stays smaller is not warned forever
@@ -39,7 +40,7 @@ def with_node(origin: Origin, node: str, members: int, now_ms: int) -> Origin:
         origin = replace(origin, awaited=tuple(each for each in origin.awaited if each != node), joined_ms=now_ms)
     if 0 < origin.nodes <= members:
         origin = replace(origin, nodes=0, joined_ms=old_side_until_ms(origin, now_ms) or now_ms)
-    return replace(origin, is_announced=True)
+    return replace(origin, is_announced=True, migrated=())
 
 
 def announce(transaction: Transaction, node: str, context: Context) -> tuple[Event, ...]:
@@ -54,4 +55,5 @@ def announce(transaction: Transaction, node: str, context: Context) -> tuple[Eve
             events.append(
                 context.change_event("cluster_failed_over" if origin.is_failover else "cluster_restored", subject)
             )
+            events += [context.change_event(MIGRATED, change) for change in origin.migrated]
     return tuple(events)

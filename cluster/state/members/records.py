@@ -97,6 +97,7 @@ class Origin(Record, frozen=True):
     nodes: int = 0  # how many the replaced cluster had; 0 once the site has had as many again
     awaited: tuple[str, ...] = ()  # the names of those that have not joined since
     joined_ms: int = 0  # when the last of them joined, or the site was complete
+    migrated: tuple[str, ...] = ()  # the changes of `migrations.upgrade_records`, until they are announced
 
 
 class Trial(Record, frozen=True):
@@ -212,7 +213,7 @@ LOCATIONS: Final = Table("locations", Location)
 FORMER_MEMBERS: Final = Table("former_members", FormerMember)  # by member id
 INVITATIONS: Final = Table("invitations", Invitation, later_fields=2)  # by id
 JOIN_CODES: Final = Table("join_codes", JoinCode)
-ORIGINS: Final = Table("origins", Origin)
+ORIGINS: Final = Table("origins", Origin, later_fields=1)
 FAILOVER: Final = Table("failover", Failover)  # at most one, under SINGLE
 TRIAL: Final = Table("trial", Trial)  # at most one, under SINGLE
 LAST_BACKUP: Final = Table("last_backup", LastBackup)  # at most one, under SINGLE

@@ -12,8 +12,8 @@ from cluster.state import migrations
 from cluster.state.clients.commands import AddClient
 from cluster.state.core import features
 from cluster.state.core.command_registry import handles
-from cluster.state.core.commands import Command
-from cluster.state.core.context import Context, Reads
+from cluster.state.core.commands import VERSION_SERVED_MIN, Command
+from cluster.state.core.context import Context, Reads, command_version_of
 from cluster.state.core.records import COMMAND_VERSION_MAX, Role
 from cluster.state.core.results import Code, Refused, Result
 from cluster.state.core.store import IDENTITY, SINGLE, Transaction
@@ -94,9 +94,13 @@ def raise_version(transaction: Transaction, command: RaiseVersion, context: Cont
     is_migration = isinstance(command, RaiseWithMigration)
     if isinstance(command, RaiseWithNewKeys) or (is_migration and identity.command_version < RaiseWithNewKeys.SINCE):
         key_rotation.replace_data_keys(transaction, context)
-    if is_migration:
-        migrations.upgrade_records(transaction, context.now_ms)
-    return context.change_result("cluster_version_raised", str(wanted))
+    events = [context.change_event("cluster_version_raised", str(wanted))]
+    if isinstance(command, RaiseWithMigration) and identity.command_version < RaiseWithMigration.SINCE:
+        changes = migrations.upgrade_records(
+            transaction, context.now_ms, has_directories_apart=command.has_directories_apart
+        )
+        events += [context.change_event(migrations.MIGRATED, change) for change in changes]
+    return Result(Code.OK, value="", events=tuple(events))
 
 
 def needed_version(command: Command) -> int:
@@ -108,6 +112,16 @@ def needed_version(command: Command) -> int:
     if isinstance(command, PutUser):
         return max(command.SINCE, version_needed_by(command.values))
     return command.SINCE
+
+
+def can_propose(reads: Reads, command: Command) -> bool:
+    """Whether all nodes can apply this command."""
+    return needed_version(command) <= command_version_of(reads)
+
+
+def is_served(reads: Reads) -> bool:
+    """Whether this program signs users in at the cluster's version. It has no code that adapts to earlier ones."""
+    return command_version_of(reads) >= VERSION_SERVED_MIN
 
 
 def common_version(reads: Reads) -> int:

@@ -131,7 +131,7 @@ class KnownGroups:
             SourcedGroup(each.source, each.name): each for each in (BOUND_NAMES.decode(names) if names else ())
         }
         self.command_version = IDENTITY.decode(identity).command_version
-        self.is_tightened = not SETTINGS.decode(settings).lenient_directory
+        self.is_strict = not SETTINGS.decode(settings).lenient_directory
         self._expects_first = needs and not directories  # the site's connector has not run yet
         self._none_runs = needs and not any(each.is_running for each in directories)
         self._sources = (LOCAL, *self.directories, *([DIRECTORY] if self._expects_first else []))
@@ -143,7 +143,7 @@ class KnownGroups:
         bare = SourcedGroup(BARE, text)
         if self.command_version < features.GROUP_IDENTITIES:
             return bare
-        if (bound := self.names.get(bare)) and (bound.sources or (bound.is_inherited and not self.is_tightened)):
+        if (bound := self.names.get(bare)) and (bound.sources or (bound.is_inherited and not self.is_strict)):
             return bare
         return self.with_source(text)
 
@@ -183,7 +183,7 @@ class KnownGroups:
         bound = self.names.get(group)
         if group.source or (bound and (bound.sources or bound.is_inherited)):
             return bound is not None and bound.is_ambiguous
-        return self.is_tightened and len(self.candidates(reads, group.name)) > 1
+        return self.is_strict and len(self.candidates(reads, group.name)) > 1
 
     # States
 
@@ -206,9 +206,9 @@ class KnownGroups:
         ]
 
     def is_gone(self, group: SourcedGroup) -> bool:
-        """A group that was already missing at the upgrade has no ID, and keeps its members until `tighten`."""
+        """A group that was already missing at the upgrade has no ID, and keeps its members until `is_strict`."""
         bound = self.bound.get(group)
-        return bound is not None and bound.misses >= MISSES_UNTIL_GONE and bool(bound.id or self.is_tightened)
+        return bound is not None and bound.misses >= MISSES_UNTIL_GONE and bool(bound.id or self.is_strict)
 
     def has_vanished(self, group: SourcedGroup) -> bool:
         """Whether a connector has found the group to be gone. One that a revert has just bound only counts as gone."""
@@ -283,7 +283,7 @@ class KnownGroups:
         """The membership through an account or a group of another domain, which that domain's connector resolves."""
         found = Membership.NO
         bound = self.bound.get(group)
-        for lease, directory in self.directories.items() if self.is_tightened and bound and bound.foreign else ():
+        for lease, directory in self.directories.items() if self.is_strict and bound and bound.foreign else ():
             if lease != group.source and _may_have(lease, account, purpose):
                 part = SourcedGroup(lease, foreign_name(group))
                 is_unresolved = directory.counts_for_own and part in self.reports and part not in self._known

@@ -24,7 +24,7 @@ from cluster.state.rules.records import (
 from cluster.state.rules.sourced_groups import LOCAL, SourcedGroup
 from cluster.state.users.fields import FOREIGN, POSSIBLY
 from cluster.state.users.records import UserDetails
-from cluster.state.users.standing import is_tightened
+from cluster.state.users.standing import is_strict
 
 
 def with_sources(reads: Reads, key: bytes, details: UserDetails) -> list[tuple[str, str]]:
@@ -33,7 +33,7 @@ def with_sources(reads: Reads, key: bytes, details: UserDetails) -> list[tuple[s
     for lease, names in account_of(reads, key).stored:
         for name in names:
             if name.startswith(FOREIGN):
-                found += [SourcedGroup.parse(name)] * is_tightened(reads)
+                found += [SourcedGroup.parse(name)] * is_strict(reads)
             elif lease != LOCAL and not name.startswith(POSSIBLY):
                 found.append((lease, name))
     return list(dict.fromkeys(found))

@@ -4,13 +4,21 @@ from typing import Final
 
 from msgspec.structs import replace
 
+from cluster.state.core import features
 from cluster.state.core.command_registry import handles
 from cluster.state.core.context import Context
 from cluster.state.core.results import Code, Refused, Result
 from cluster.state.core.store import SINGLE, Transaction
 from cluster.state.rules.sourced_groups import is_spelling
 from cluster.state.settings.commands import SetSettings
-from cluster.state.settings.declarations import NEEDING, SETTINGS_RANGES, SETTINGS_TEXTS, Needs, settings_out_of_range
+from cluster.state.settings.declarations import (
+    NEEDING,
+    SETTINGS_RANGES,
+    SETTINGS_TEXTS,
+    Needs,
+    is_retired_value,
+    settings_out_of_range,
+)
 from cluster.state.settings.records import SETTINGS, Settings
 from cluster.state.sign_in import long_locks
 from cluster.state.tokens.records import PASSKEYS
@@ -36,6 +44,8 @@ def set_settings(transaction: Transaction, command: SetSettings, context: Contex
     for name, value in values.items():
         if name not in (SETTINGS_TEXTS if isinstance(value, str) else SETTINGS_RANGES):
             raise Refused(Code.INVALID_ARGUMENT, "settings")
+        if is_retired_value(name, value) and context.command_version >= features.RETIRED_SETTINGS:
+            raise Refused(Code.INVALID_ARGUMENT, name)
     if before.follow_directory_lockout and "directory_lockout_threshold" in values:
         values.setdefault("follow_directory_lockout", 0)  # otherwise the new threshold would have no effect
     after = replace(before, **values)

@@ -65,7 +65,7 @@ class TextForm(NamedTuple):
 class Declaration(NamedTuple):
     """Everything that is known about one setting."""
 
-    default: int | str  # the value in upgraded clusters; released logs depend on it, so it never changes
+    default: int | str  # the value in a record without this field; released logs depend on it, so it never changes
     allowed: Range | TextForm
     group: Group
     needs: Needs
@@ -74,8 +74,7 @@ class Declaration(NamedTuple):
     since: int  # the command version that introduced the setting
     initial: int | str  # the value in new clusters
     risk: str  # if the default is unsafe, what it allows; `initial` is then the safe value
-    remedy: str  # the command that previews and removes the risk, if there is a better one than `settings set`
-    affects: str  # with `risk`: who notices the safe value, for `watchword tighten`
+    is_retired: bool = False  # only the safe value can be chosen, and commands, pages and the manual don't show it
 
 
 _declared: Final[list[Declaration]] = []
@@ -92,13 +91,17 @@ def _declare(
     since: int = COMMAND_VERSION_FIRST,
     initial: V | None = None,
     risk: str = "",
-    remedy: str = "",
-    affects: str = "",
 ) -> V:
     """Record the declaration of the next field of `Settings`, and return the field's default."""
     first = default if initial is None else initial
-    _declared.append(Declaration(default, allowed, group, needs, label, meaning, since, first, risk, remedy, affects))
+    _declared.append(Declaration(default, allowed, group, needs, label, meaning, since, first, risk))
     return default
+
+
+def _retire(unsafe: int, needs: Needs, *, since: int, risk: str) -> int:
+    """Declare a switch that only old journals and archives, and a cluster that holds its version, have as `unsafe`."""
+    _declared.append(Declaration(unsafe, SWITCH, Group.SECURITY, needs, "", "", since, 1 - unsafe, risk, True))
+    return unsafe
 
 
 SWITCH: Final = Range(0, 1)  # off or on
@@ -109,6 +112,7 @@ _DAY: Final = 24 * _HOUR
 _HOST: Final = r"(?:[a-z0-9](?:[a-z0-9-]*[a-z0-9])?\.)*[a-z0-9](?:[a-z0-9-]*[a-z0-9])?"
 _HOST_AND_PORT: Final = rf"{_HOST}(?::[0-9]{{1,5}})?"
 _ORIGIN: Final = rf"(?:https://{_HOST}|http://localhost)(?::[0-9]{{1,5}})?"  # browsers trust HTTP only on localhost
+_WORDS: Final = {"oath_pin": {0: "off", 1: "required"}, "call_expects": {1: "hash", 2: "digit", 3: "number"}}
 _PUSH_SERVICES: Final = "fcm.googleapis.com updates.push.services.mozilla.com push.apple.com notify.windows.com"
 
 
@@ -304,6 +308,8 @@ class Settings(Record, frozen=True):
         " or the number on the screen (`number`; if the front end can't show one, a digit). A digit or number"
         " stops a voicemail whose greeting has the tone of #.",
         since=6,
+        initial=2,
+        risk=said("a voicemail greeting with the tone of # can confirm a call"),
     )
     ring_ms: int = _declare(
         25 * _SECOND,
@@ -571,44 +577,22 @@ class Settings(Record, frozen=True):
         " audit trail. 0: not at all.",
         since=6,
     )
-    self_code_alone: int = _declare(
+    self_code_alone: int = _retire(
         1,
-        SWITCH,
-        Group.SELF_SERVICE,
         Needs.CERTIFICATE,
-        said("Make changes after a single proof, such as a code"),
-        meaning="Whether a portal session that was opened with one proof (a code, a recovery code, a call or a text"
-        " message) may make changes without a [second one](portal.md#the-second-proof).",
         since=7,
-        initial=0,
-        affects="Users need a second proof, such as a password, before they make changes in the portal.",
         risk=said("a single guessed or stolen code is enough to add a device in the portal"),
     )
-    acr_any_method: int = _declare(
+    acr_any_method: int = _retire(
         1,
-        SWITCH,
-        Group.SECURITY,
         Needs.PASSKEY,
-        said("OpenID Connect reports codes and calls as phishing-resistant"),
-        meaning="Whether codes, calls, text messages and the Watchword app earn the phishing-resistant `acr` values of"
-        " [OpenID Connect](oidc.md#methods-acr-and-amr) that `acr_methods` doesn't list.",
         since=7,
-        initial=0,
-        affects="Users need a passkey at applications that ask for a phishing-resistant acr.",
         risk=said("OpenID Connect tokens may call a code or a call phishing-resistant"),
     )
-    frontends_exempt: int = _declare(
+    frontends_exempt: int = _retire(
         1,
-        SWITCH,
-        Group.SECURITY,
         Needs.PASSKEY,
-        said("Every front end may exempt users by network"),
-        meaning="Whether every certificate with the role `frontend` may exempt users by their network, which also"
-        " tells it which users exist. If it is off, [`exempt_networks`](radius.md#exemptions) needs the role"
-        " `exemptions`.",
         since=7,
-        initial=0,
-        affects="RADIUS servers that you run by hand need the role exemptions for exempt_networks.",
         risk=said("every front end can exempt users by network (only those with the role exemptions should)"),
     )
     failure_budget_hour: int = _declare(
@@ -622,21 +606,12 @@ class Settings(Record, frozen=True):
         " 0: no limit.",
         since=7,
         initial=100,
-        affects="After many failures at an application, codes without a password work only from familiar addresses.",
         risk=said("codes can be guessed for any number of users without a password"),
     )
-    import_guesses: int = _declare(
+    import_guesses: int = _retire(
         1,
-        SWITCH,
-        Group.SECURITY,
         Needs.PASSKEY,
-        said("Imports use guessed columns without asking"),
-        meaning="Whether an [import](import.md#user-columns) uses a column that it recognizes only by its"
-        " contents, without"
-        " asking.",
         since=7,
-        initial=0,
-        affects="Scripts that import users must name the columns whose headings are not recognized.",
         risk=said("imports set phone numbers and email addresses from columns that they guess"),
     )
     preferred_location: str = _declare(
@@ -649,19 +624,11 @@ class Settings(Record, frozen=True):
         " nodes, if there is one.",
         since=7,
     )
-    lenient_unknown_address: int = _declare(
+    lenient_unknown_address: int = _retire(
         1,
-        SWITCH,
-        Group.SECURITY,
         Needs.CERTIFICATE,
-        said("Unknown IP addresses match only rules that deny access"),
-        meaning="Whether a sign-in from an [unknown IP address](rules.md#unknown-addresses-and-groups)"
-        " matches `networks` only in rules that deny. Otherwise it must satisfy every rule that it could match.",
         since=8,
-        initial=0,
-        affects="Users whose IP address is unknown must satisfy every rule that they could match.",
         risk=said("users can avoid a rule for their network by hiding their IP address"),
-        remedy="rules tighten",
     )
     protected_groups: str = _declare(
         "",
@@ -676,20 +643,11 @@ class Settings(Record, frozen=True):
         meaning="The groups whose members [no helpdesk can change](console.md#limit-a-helpdesk).",
         since=8,
     )
-    pages_without_console: int = _declare(
+    pages_without_console: int = _retire(
         1,
-        SWITCH,
-        Group.SECURITY,
         Needs.CERTIFICATE,
-        said("Machines without the console may serve pages under its host name"),
-        meaning="Whether a machine may be given pages without the console, although the site has no"
-        " [`console_url`](machines.md#run-the-portal-in-a-dmz). Turning it off stops no machine; `status` names those"
-        " that exist.",
         since=8,
-        initial=0,
-        affects="Machines without the console can't be given pages until the site has a console_url.",
         risk=said("without console_url, a machine that is given only the portal can take over staff sessions"),
-        remedy="machine tighten",
     )
     directory_lockout_threshold: int = _declare(
         3,
@@ -714,40 +672,21 @@ class Settings(Record, frozen=True):
         " another checks their passwords.",
         since=8,
         initial=0,
-        affects="Users are refused if one directory synchronizes them and another checks their passwords.",
         risk=said(
             "in the portal and the console, the password of a new account with a user’s name counts for that user"
         ),
     )
-    subject_by_name: int = _declare(
+    subject_by_name: int = _retire(
         1,
-        SWITCH,
-        Group.SECURITY,
         Needs.PASSKEY,
-        said("New OpenID Connect applications identify users by name"),
-        meaning="Whether `application add --oidc` without `--first-factor` or `--subject` makes the user's name"
-        " [the subject](oidc.md#the-subject). Existing applications don't change.",
         since=8,
-        initial=0,
-        affects="Scripts that add OpenID Connect applications need --subject name to keep names in sub.",
         risk=said("new OpenID Connect applications may take a user for a former one with the same name"),
     )
-    lenient_directory: int = _declare(
+    lenient_directory: int = _retire(
         1,
-        SWITCH,
-        Group.SECURITY,
         Needs.CERTIFICATE,
-        said("Less strict checks of directory accounts, as before release 0.5"),
-        meaning="Whether unlinked passkeys, PINs in the portal, and the passkeys and PINs of unmatched users"
-        " [replace the directory password](first-factor.md#when-the-password-may-be-left-out), and whether"
-        " [groups are checked less strictly](upgrade.md#groups-from-040).",
         since=9,
-        initial=0,
-        affects="Only linked passkeys and local users sign in without the directory password. Groups include their"
-        " members from other domains, and a new name that two groups have is refused. A deleted user whom the"
-        " directory adds again keeps a block, and doesn't count as unenrolled.",
         risk=said("a PIN or a passkey can replace a directory password that was never entered"),
-        remedy="tighten",
     )
     follow_directory_lockout: int = _declare(
         0,
@@ -761,17 +700,10 @@ class Settings(Record, frozen=True):
         since=9,
         initial=1,
     )
-    access_without_passkey: int = _declare(
+    access_without_passkey: int = _retire(
         1,
-        SWITCH,
-        Group.SECURITY,
         Needs.CERTIFICATE,
-        said("Operators may change groups and security settings without a passkey"),
-        meaning="Whether a console session without a passkey may change"
-        " [local groups and security settings](console.md#changes-that-need-a-passkey).",
         since=9,
-        initial=0,
-        affects="In the console, operators need a passkey to change local groups and security settings.",
         risk=said("a phished console session can give users access or an exemption, and weaken the lockout"),
     )
     deleted_users_days: int = _declare(
@@ -785,35 +717,17 @@ class Settings(Record, frozen=True):
         since=9,
         initial=30,
     )
-    follow_disabled_accounts: int = _declare(
+    follow_disabled_accounts: int = _retire(
         0,
-        SWITCH,
-        Group.SECURITY,
         Needs.CERTIFICATE,
-        said("Disable unmatched users whose directory account is disabled"),
-        meaning="Whether a user who is not synchronized is disabled while"
-        " [the account with that name](first-factor.md#disabled-accounts-of-unmatched-users) is disabled or has"
-        " expired.",
         since=10,
-        initial=1,
-        affects="The next synchronization disables each unmatched user whose directory account is disabled or has"
-        " expired.",
         risk=said("a user who was never synchronized can sign in although the directory account is disabled"),
-        remedy="tighten",
     )
-    frontends_open_sessions: int = _declare(
+    frontends_open_sessions: int = _retire(
         1,
-        SWITCH,
-        Group.SECURITY,
         Needs.CERTIFICATE,
-        said("Every front end may open sessions for applications outside the site file"),
-        meaning="Whether a `frontend` certificate without the role `sessions` has"
-        " [single sign-on](single-sign-on.md#pages-that-you-run-by-hand) at applications outside the site file.",
         since=11,
-        initial=0,
-        affects="Sign-in pages that you run by hand need the role sessions for single sign-on.",
         risk=said("every front end can open single sign-on sessions for applications outside the site file"),
-        remedy="tighten",
     )
     disconnects_max: int = _declare(
         0,
@@ -826,10 +740,7 @@ class Settings(Record, frozen=True):
         " by its `departures_max`.",
         since=11,
         initial=5,
-        affects="If a directory, or a script or import without --yes, takes more users out of an application's"
-        " permitted groups, their disconnects wait for an approval. For these, departures_max no longer counts.",
         risk=said("a mistake in a script or an import can disconnect all users of an application"),
-        remedy="tighten",
     )
     long_locks: int = _declare(
         0,
@@ -841,10 +752,7 @@ class Settings(Record, frozen=True):
         " of codes and PINs that lasts twice as long as the last. Turning it off ends these locks at once.",
         since=12,
         initial=1,
-        affects="After 15 wrong codes or PINs in a row, each lock of a user's codes and PINs lasts twice as long as"
-        " the last, until a code is accepted or staff unlock the user.",
         risk=said("an attacker can go on guessing a user’s codes until one is right"),
-        remedy="tighten",
     )
     keep_deleted_tokens: int = _declare(
         0,
@@ -877,6 +785,8 @@ class Settings(Record, frozen=True):
 
 
 DECLARATIONS: Final[Mapping[str, Declaration]] = dict(zip(Settings.__struct_fields__, _declared, strict=True))
+# The settings that operators see.
+OFFERED: Final = {name: each for name, each in DECLARATIONS.items() if not each.is_retired}
 SETTINGS_RANGES: Final = {name: each.allowed for name, each in DECLARATIONS.items() if isinstance(each.allowed, Range)}
 SETTINGS_TEXTS: Final = {
     name: each.allowed for name, each in DECLARATIONS.items() if isinstance(each.allowed, TextForm)
@@ -904,6 +814,22 @@ def unsafe_settings(settings: Settings, command_version: int) -> Iterator[tuple[
 
 def remedy_of(name: str) -> str:
     """The command that gives a setting its safe value."""
-    each = DECLARATIONS[name]
-    safe = ("on" if each.initial else "off") if each.allowed == SWITCH else each.initial
-    return each.remedy or f"settings set {name} {safe}"
+    declaration = DECLARATIONS[name]
+    if declaration.is_retired:
+        return "settings set version_rise_held off"
+    return f"settings set {name} {word_for(name, declaration.initial)}"
+
+
+def word_for(name: str, value: int | str) -> str:
+    """A value as `watchword settings set` takes it."""
+    if name in _WORDS:
+        return _WORDS[name][int(value)]
+    if DECLARATIONS[name].allowed == SWITCH:
+        return "on" if value else "off"
+    return str(value)
+
+
+def is_retired_value(name: str, value: int | str) -> bool:
+    """Whether this is the unsafe value of a retired setting."""
+    declaration = DECLARATIONS[name]
+    return declaration.is_retired and value == declaration.default

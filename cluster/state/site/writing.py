@@ -74,3 +74,9 @@ def splice_file(
         moved = replace(organization, start=organization.start + shift, end=organization.end + shift)
         index = replace(index, extension=replace(index.extended, organization=moved))
     return file[:start] + table + file[end:], replace(index, editable=editable)
+
+
+def latest_file(reads: Reads) -> bytes:
+    """The present site file; empty if there is none."""
+    revision = revisions.head_of(reads).revision
+    return present_file(reads, revision) if revision else b""

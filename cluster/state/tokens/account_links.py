@@ -39,7 +39,7 @@ def lacks_link(reads: Reads, passkey: Token) -> bool:
     """Whether a synchronized user's passkey needs a link that it doesn't have."""
     if bound_account(reads, passkey.user_id) in ("", passkey.account):
         return False
-    return standing.is_tightened(reads) or reads.read_packed(ADOPTED, passkey.user_id.encode()) is not None
+    return standing.is_strict(reads) or reads.read_packed(ADOPTED, passkey.user_id.encode()) is not None
 
 
 def replaces_password(reads: Reads, passkey: Token) -> bool:
@@ -52,7 +52,7 @@ def needs_password(reads: Reads, session: Session) -> bool:
     """Whether a portal that checks passwords must ask for one, even if the session has two proofs."""
     if (passkey := reads.read(TOKENS, session.passkey.encode())) is not None:
         return lacks_link(reads, passkey)
-    return bool(bound_account(reads, session.user_id)) and standing.is_tightened(reads)
+    return bool(bound_account(reads, session.user_id)) and standing.is_strict(reads)
 
 
 @handles(LinkPasskey)

@@ -48,5 +48,5 @@ def counts_as_two(passkey: Token) -> bool:
 
 
 def opens_console(token: Token, staff: StaffRole) -> bool:
-    """Whether the console accepts the device. Staff from earlier releases keep the devices that they had."""
+    """Whether the console accepts the device. Only old journals and archives have staff who are not `strict`."""
     return is_trusted(token) or (token.added_by is AddedBy.UNKNOWN and not staff.strict)

@@ -44,7 +44,7 @@ def keep(transaction: Transaction, user_id: str, context: Context) -> None:
     assert settings is not None, "every state has settings"
     if context.command_version >= features.FORMER_USERS and settings.former_names_days:
         transaction.write(FORMER_USERS, user_id.encode(), FormerUser(context.now_ms, context.client_short))
-    if settings.deleted_users_days or standing.is_tightened(transaction):
+    if settings.deleted_users_days or standing.is_strict(transaction):
         _keep_restrictions(transaction, user_id, context)
 
 

@@ -1,4 +1,4 @@
-"""The selections of users that `watchword tighten`, `directory plan` and the console list, by their gRPC names."""
+"""The selections of users that `directory plan`, the console and the previous release list, by their gRPC names."""
 
 from collections.abc import Callable, Mapping
 from typing import Final

@@ -44,8 +44,8 @@ def _has_directory(reads: Reads) -> bool:
     return reads.read_packed(NEEDS, b"directory") is not None or any(each and each.at_ms for each in reports)
 
 
-def is_tightened(reads: Reads) -> bool:
-    """Whether the checks apply that an upgraded cluster gets only with `watchword tighten`."""
+def is_strict(reads: Reads) -> bool:
+    """Whether the checks apply that an upgraded cluster gets when its version rises to 15."""
     settings = reads.read(SETTINGS, SINGLE)
     assert settings is not None, "every state has settings"
     return not settings.lenient_directory
@@ -53,7 +53,7 @@ def is_tightened(reads: Reads) -> bool:
 
 def needs_mark(reads: Reads, user_id: str) -> bool:
     """Whether the user can't sign in without a password until an operator has marked the user as local."""
-    return standing_of(reads, user_id) is Standing.UNMATCHED and is_tightened(reads)
+    return standing_of(reads, user_id) is Standing.UNMATCHED and is_strict(reads)
 
 
 @handles(SetLocal)

@@ -84,7 +84,7 @@ async def import_file(client: Client, configuration: Configuration, path: Path, 
 async def _import_users(
     client: Client, configuration: Configuration, source: SourceFile, lease: HeldLease, report: Report
 ) -> None:
-    users = await settle(partial(read_users, source, configuration.user_mapping), client)
+    users = await settle(partial(read_users, source, configuration.user_mapping))
     work = UserImport(source, users, report.add_problem)
     is_partial = configuration.options.partial
     cluster = str(configuration.profile)  # a folder belongs to one cluster, so this identifies it
@@ -109,10 +109,8 @@ async def _import_tokens(client: Client, configuration: Configuration, source: S
         except FileRefused as refused:
             raise FileRefused(f"{configuration.users.name}, which assigns the tokens to users: {refused}") from None
 
-    tokens = await settle(lambda answers: read_tokens(source, replace(mapping, answers=answers)), client)
-    work = TokenImport(
-        tokens, await settle(read_assignments, client), report.add_problem, domain=options.without_domain
-    )
+    tokens = await settle(lambda answers: read_tokens(source, replace(mapping, answers=answers)))
+    work = TokenImport(tokens, await settle(read_assignments), report.add_problem, domain=options.without_domain)
     report.add_outcome(await work.run(client, partial=options.partial), work.plan)
     if report.good and not work.has_skipped:
         report.secrets = Secrets.ALL_IMPORTED

@@ -58,14 +58,14 @@ class ColumnMap:
         self.columns = ["" if each == name else each for each in self.columns]
         self.columns[place] = name
 
-    def propose(self, name: str, place: int, *, by_setting: bool = True) -> None:
+    def propose(self, name: str, place: int) -> None:
         """Use a column if the operator accepts it."""
         self.use(name, place)
         heading = self.headings[place]
         reason = worded(
             'the column %(heading)s seems to hold the field "%(name)s"', heading=quote_heading(heading), name=name
         )
-        self._proposals[Proposal(reason, "column", f"{name}={heading}", by_setting)] = place
+        self._proposals[Proposal(reason, "column", f"{name}={heading}")] = place
 
     def propose_other(self, proposal: Proposal) -> None:
         """Add a proposal that assigns no column, so that the operator gets all questions at once."""

@@ -12,7 +12,6 @@ from connectors.imports.errors import Problem
 from connectors.imports.line_lists import WARNING_LINES_MAX, lines_in_words, with_more
 from connectors.imports.pace import CHANGED_MAX, Pace, batches, with_retries
 from connectors.imports.plan import SKIPPED, UNCHANGED, Confirm, Outcome, Plan, Progress, Report
-from connectors.imports.proposals import HasSettings
 from connectors.imports.tokens.assignments import Assigner, Assignments
 from connectors.imports.tokens.checks import limit_errors
 from connectors.imports.tokens.model import ALGORITHMS, TYPES, FoundToken, TokenFile, valid
@@ -23,9 +22,9 @@ from watchword.names import normalised_name
 from watchword.token_calls import TOKENS_MAX, DeletedToken, StoredToken
 from watchword.v1.administration_pb2 import TOKEN_STATE_ACTIVE, TOKEN_TYPE_HOTP, AddTokenRequest, Token
 from watchword.v1.cluster_pb2 import GetStatusResponse
+from watchword.v1.settings_pb2 import Settings
 
 RUN_BYTES: Final = 12
-ADVANCING_VERSION: Final = 13  # the command version from which an import advances counters
 # The values of "change" in the JSON output.
 ADDED = "added"
 ASSIGNED = "assigned"
@@ -52,8 +51,10 @@ Show = Callable[[FoundToken, str], None]
 Results = Sequence[StoredToken | WatchwordError]
 
 
-class Cluster(HasSettings, OwnerCalls, Protocol):
+class Cluster(OwnerCalls, Protocol):
     """The methods of `watchword.client.Client` that are used here."""
+
+    async def get_settings(self) -> Settings: ...
 
     async def get_status(self) -> GetStatusResponse: ...
 
@@ -149,13 +150,6 @@ class TokenImport:
             elif isinstance(result, WatchwordError):
                 self._report(_refusal(token, result))
             elif result.settings and (other := joined("; ", _differences(token, result.settings))):
-                self._report(Problem(token.line, _other_settings(other)))
-            elif (
-                (known := result.settings)
-                and token.counter > known.counter
-                and not await self._has_version(cluster, ADVANCING_VERSION)
-            ):
-                other = worded("counter %(stored)s instead of %(given)s", stored=known.counter, given=token.counter)
                 self._report(Problem(token.line, _other_settings(other)))
             else:
                 checked.append((token, result))

@@ -103,7 +103,6 @@ def proposed_settings(table: Table, columns: Sequence[str], file_name: str, give
             worded("%(where)s mentions %(name)s %(value)s", where=where, name=name, value=value),
             name,
             value,
-            by_setting=where != by_name,
         )
         for name, values in places.items()
         for value, where in values.items()

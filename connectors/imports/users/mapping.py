@@ -84,8 +84,8 @@ class UserTable:
             [*filter(None, self.table.headings)]
             in (
                 [*FIELDS, LOCAL_GROUPS],
-                [*FIELDS],  # up to 0.8.0
-                [*FIELDS[: FIELDS.index("display_name")]],  # 0.2.0
+                [*FIELDS],  # Stored by 0.8.0
+                [*FIELDS[: FIELDS.index("display_name")]],  # Stored by 0.2.0
             )
         )
 
@@ -265,10 +265,10 @@ def _find_status(found: ColumnMap) -> None:
         if names_other_party(heading):
             continue
         if place in statuses and _names_status(heading):
-            found.propose("enabled", place, by_setting=False)
+            found.propose("enabled", place)
             return
         if values and _names_lock(heading) and all(map(_FLAG.fullmatch, values)):
-            found.propose("disabled", place, by_setting=False)
+            found.propose("disabled", place)
             return
 
 

@@ -10,7 +10,6 @@ from unittest.mock import AsyncMock, Mock
 
 import pytest
 
-from cluster.services import administration
 from cluster.services.rules import rules
 from cluster.state.core import copy_on_write
 from cluster.state.users import reads
@@ -248,15 +247,6 @@ async def test_a_changed_account_is_the_only_member_that_is_read_unless_its_grou
         accounts.publish()
         await connector.sync(full=False)
         assert "user7" not in await connector.members(), "a changed membership was missed"
-
-
-async def test_a_node_that_ignores_the_lists_hides_no_departure(tmp_path, monkeypatch):
-    monkeypatch.setattr(cluster, "PAGE_SIZE", 3)
-    monkeypatch.setattr(administration, "user_filter", lambda request: reads.UserFilter(source=request.source))
-    async with synchronized(tmp_path, accounts := Accounts(9)) as connector:
-        accounts.change("id-9", ou="former")
-        accounts.publish()
-        assert (await connector.sync(full=False)).departures == ("id-9",), "a departure was missed"
 
 
 async def test_a_node_lists_the_groups_of_the_named_accounts_only(tmp_path, monkeypatch):

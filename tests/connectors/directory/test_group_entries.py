@@ -20,9 +20,8 @@ from tests.support.directory.examples import GROUPS, PEOPLE, STAFF, VPN
 from tests.support.directory.hidden import Connector, binary, domain
 from tests.support.directory.servers import ldif, modification
 from tests.support.rules.examples import rule
-from tests.support.rules.organization import organization, problems
+from tests.support.rules.organization import held_node, organization, problems
 from watchword.v1.groups_pb2 import ListGroupsRequest
-from watchword.v1.settings_pb2 import Settings
 
 __all__ = ["domain"]  # fixtures
 
@@ -70,7 +69,6 @@ async def with_openldap(folder):
     entries = "".join((*units, *map(examples.entry, ("anna", "berta")), group("Kiosks", "anna")))
     with closing(await asyncio.to_thread(openldap.Slapd, folder, entries)) as slapd:
         async with organization(folder) as org:
-            await org.operator.set_settings(Settings(lenient_directory=False))
             text = examples.ldap(slapd).partition("[[items]]")[0] + f'[[items]]\nname = "all"\nbase = "{PEOPLE}"'
             connector = Connector(org, folder, openldap.READER_PASSWORD, text)
             await connector.sync()
@@ -206,7 +204,7 @@ async def test_members_from_another_forest_are_matched_by_their_sids(domain, tmp
     (tmp_path / "b").mkdir()
     other = await asyncio.to_thread(samba.Domain, tmp_path / "b" / "dc", examples.domain_entries(), "second")
     with closing(other):
-        async with organization(tmp_path) as org:
+        async with organization(tmp_path, held_node()) as org:
             first = Connector(org, tmp_path, samba.READER_PASSWORD, examples.active_directory(domain))
             # Both domains have the same accounts, so the second one's users are named without the domain.
             text = 'lease = "directory-b"\n' + examples.active_directory(other)
@@ -229,8 +227,8 @@ async def test_members_from_another_forest_are_matched_by_their_sids(domain, tmp
             assert "add each domain" in first.status()
             await second.sync()
             users = ("b-anna", "b-berta", "b-dora")
-            assert (await actions(org, *users), "only after `watchword tighten`" in first.status()) == ("- - -", True)
-            await org.operator.set_settings(Settings(lenient_directory=False))
+            assert (await actions(org, *users), "version has risen" in first.status()) == ("- - -", True)
+            await org.raise_version()
             assert await actions(org, *users) == "- skip skip", "a foreign member was missed"
             assert "group_other_domain" not in problems(org)
 

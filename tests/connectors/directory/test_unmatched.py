@@ -1,7 +1,6 @@
 """Synchronization watches the accounts of users whom it has never adopted. With OpenLDAP and Samba."""
 
 import asyncio
-import json
 from contextlib import asynccontextmanager, closing
 
 import pytest
@@ -14,11 +13,10 @@ from tests.support.directory import examples, openldap, samba
 from tests.support.directory.examples import PEOPLE, STAFF
 from tests.support.directory.hidden import Connector, domain
 from tests.support.directory.servers import ldif, modification
-from tests.support.rules.organization import organization, problems
+from tests.support.rules.organization import held_node, organization, problems
 from watchword.errors import InvalidArgument
 from watchword.v1.administration_pb2 import ROLE_OPERATOR
 from watchword.v1.identities_pb2 import AccountState
-from watchword.v1.settings_pb2 import Settings
 
 __all__ = ["domain"]  # fixtures
 
@@ -33,29 +31,28 @@ def leaver(name):
 
 
 @asynccontextmanager
-async def with_leavers(folder, names, most=500):
+async def with_leavers(folder, names, most=500, node=None):
     """The item selects only Anna. The leavers have tokens, and disabled accounts outside the base."""
     units = (ldif(each, "organizationalUnit") for each in (PEOPLE, FORMER))
     entries = "".join((*units, examples.entry("anna"), *map(leaver, names)))
     with closing(await asyncio.to_thread(openldap.Slapd, folder, entries, most)) as slapd:
-        async with organization(folder) as org:
+        async with organization(folder, node) as org:
             for name in (*names, "anna", "guest"):
                 await org.add(name)
             text = examples.ldap(slapd).partition("[[items]]")[0] + f'base = "{PEOPLE}"\n[[items]]\nname = "all"'
             yield org, slapd, Connector(org, folder, openldap.READER_PASSWORD, text)
 
 
-async def test_status_names_a_leaver_and_after_tighten_a_run_disables_the_leaver(tmp_path, capsys):
-    async with with_leavers(tmp_path, ["lena", "otto"]) as (org, slapd, connector):
+async def test_status_names_a_leaver_and_a_run_disables_the_leaver_once_the_version_has_risen(tmp_path):
+    async with with_leavers(tmp_path, ["lena", "otto"], node=held_node()) as (org, slapd, connector):
         await org.operator.set_user_role("lena", ROLE_OPERATOR)
         await connector.sync()
         assert await org.verify("lena", "vpn") == "ACCEPTED"
         assert problems(org) == ["account_disabled", "staff_unmatched"]
-        assert "are disabled (lena, otto): run `watchword tighten`" in connector.status()
+        assert "are disabled (lena, otto): let the cluster's version rise" in connector.status()
         assert "nor local (lena)" in connector.status()
 
-        assert await org.command("tighten", "follow_disabled_accounts", "--yes", "--json") == 0
-        assert json.loads(capsys.readouterr().out)["settings"][0]["affected"][0]["names"] == ["lena", "otto"]
+        await org.raise_version()
         await connector.sync(full=False)
         assert await org.verify("lena", "vpn") == "DISABLED", LEAVER
         assert await connector.enabled() == {"anna", "guest"}
@@ -81,11 +78,11 @@ async def test_status_names_a_leaver_and_after_tighten_a_run_disables_the_leaver
 
 async def test_leavers_neither_need_an_approval_nor_wait_for_one(tmp_path):
     names = [f"leaver{number}" for number in range(105)]
-    async with with_leavers(tmp_path, names) as (org, slapd, connector):
+    async with with_leavers(tmp_path, names, node=held_node()) as (org, slapd, connector):
         connector.departures_max = 0
         slapd.change(examples.entry("berta"))
         await connector.sync()
-        await org.operator.set_settings(Settings(follow_disabled_accounts=True))
+        await org.raise_version()
         assert (await connector.sync()).waiting is None
         assert await connector.enabled() == {"anna", "berta", "guest"}, LEAVER
 
@@ -101,7 +98,6 @@ def passed_on(name, *, is_selected=True):
 
 async def test_a_selected_namesake_is_a_successor_within_departures_max(tmp_path):
     async with with_leavers(tmp_path, ["lena", "otto", "paul"]) as (org, slapd, connector):
-        await org.operator.set_settings(Settings(follow_disabled_accounts=True))
         await org.operator.set_user_role("lena", ROLE_OPERATOR)
         await connector.sync()
         slapd.change(passed_on("lena") + passed_on("otto", is_selected=False))
@@ -120,7 +116,6 @@ async def test_a_selected_namesake_is_a_successor_within_departures_max(tmp_path
 
 async def test_an_account_is_learned_for_a_user_whom_the_last_release_has_disabled(tmp_path):
     async with with_leavers(tmp_path, ["lena", "otto"]) as (org, slapd, connector):
-        await org.operator.set_settings(Settings(follow_disabled_accounts=True))
         client, found = org.role("connector"), dict.fromkeys(("lena", "otto"), AccountState.ACCOUNT_STATE_DISABLED)
         org.node.now_ms += 1000
         await run_under_lease(client, "directory", lambda lease: client.report_accounts(lease.name, lease.epoch, found))
@@ -144,7 +139,6 @@ async def test_a_refused_search_is_a_problem_and_does_not_stop_the_run(tmp_path)
 @pytest.mark.long
 async def test_active_directory_finds_disabled_and_expired_accounts_under_each_spelling(domain, tmp_path):
     async with organization(tmp_path) as org:
-        await org.operator.set_settings(Settings(follow_disabled_accounts=True))
         for name in ("carl", "carl@example.test", "example\\carl", "other\\carl", "dora"):
             await org.add(name, token=False)
         connector = Connector(org, tmp_path, samba.READER_PASSWORD, examples.active_directory(domain))

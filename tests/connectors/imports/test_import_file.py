@@ -15,7 +15,6 @@ from tests.connectors.imports.fake_tokens import BASE32, SECRET, Cluster, contai
 from tests.connectors.imports.fake_users import Cluster as UserCluster
 from tests.support.imports.reading_files import only
 from watchword.v1.people_pb2 import HeldLease, Person
-from watchword.v1.settings_pb2 import Settings
 
 KEY = bytes(range(16))
 
@@ -83,16 +82,9 @@ def test_the_configuration_says_what_words_mean(tmp_path: Path) -> None:
         load_configuration(path)
 
 
-@pytest.mark.parametrize("guesses", [False, True, None])
-async def test_the_folder_uses_a_guessed_column_only_if_the_setting_allows_it(
-    tmp_path: Path, guesses: bool | None
-) -> None:
-    class WithSettings(UserCluster):
-        async def get_settings(self) -> Settings:
-            return Settings(import_guesses=guesses)  # a node of release 0.2.0 has no such setting
-
+async def test_the_folder_uses_no_guessed_column(tmp_path: Path) -> None:
     (tmp_path / "users.csv").write_text("user,Reach\nanna,+491701234567\n")
-    cluster, configuration = WithSettings(), load_configuration(configured(tmp_path, KEY.hex()))
+    cluster, configuration = UserCluster(), load_configuration(configured(tmp_path, KEY.hex()))
     report = await import_file(cast("Any", cluster), configuration, tmp_path / "users.csv", HeldLease())
-    assert (report.good, cluster.users) == ((False, []) if guesses is False else (True, ["anna"]))
-    assert ('phone = "Reach" under [columns]' in report.lines[0]) is (guesses is False)
+    assert (report.good, cluster.users) == (False, [])
+    assert 'phone = "Reach" under [columns]' in report.lines[0]

@@ -2,14 +2,11 @@
 
 import json
 
-from cluster.state.core import features
-from connectors.imports.tokens import import_run
 from connectors.imports.users.export import header, lines_of
 from tests.support.rules.organization import organization
-from watchword.v1.cluster_pb2 import GetStatusResponse
 
 
-async def test_a_newer_export_advances_a_counter_as_its_preview_shows(tmp_path, capsys, monkeypatch):
+async def test_a_newer_export_advances_a_counter_as_its_preview_shows(tmp_path, capsys):
     async with organization(tmp_path) as org:
         await org.operator.add_user("anna")
         seen, file = [], tmp_path / "tokens.csv"
@@ -22,11 +19,6 @@ async def test_a_newer_export_advances_a_counter_as_its_preview_shows(tmp_path, 
             (shown,) = json.loads(capsys.readouterr().out)["tokens"]
             await org.command("token", "import", str(file), "--secrets", "base32", "--yes")
             seen.append((shown["change"], (await org.operator.get_user("anna")).tokens[0].counter))
-        monkeypatch.setattr(org.node, "cluster_status", lambda: GetStatusResponse(command_version=12))
-        file.write_text(file.read_text().replace("430", "500"))
-        assert await org.command("token", "import", str(file), "--secrets", "base32", "--yes") == 1
-        assert "counter 460 instead of 500" in "".join(capsys.readouterr())
-    assert import_run.ADVANCING_VERSION == features.ADVANCED_COUNTERS
     assert seen == [("added", 401), ("counter advanced", 460), ("there already", 460)]
 
 

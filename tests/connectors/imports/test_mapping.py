@@ -43,20 +43,20 @@ def test_a_heading_decides_without_a_question(heading: str, cell: str, person: P
 
 
 @pytest.mark.parametrize(
-    ("heading", "cell", "name", "by_setting"),
+    ("heading", "cell", "name"),
     [
-        ("Colleague", PHONE, "phone", True),
-        ("Kontakt", "a@x.test", "mail", True),
-        ("Newsletter status", "inactive", "enabled", False),
-        ("Parking suspended", "yes", "disabled", False),
+        ("Colleague", PHONE, "phone"),
+        ("Kontakt", "a@x.test", "mail"),
+        ("Newsletter status", "inactive", "enabled"),
+        ("Parking suspended", "yes", "disabled"),
     ],
 )
-def test_contents_alone_only_lead_to_a_proposal(heading: str, cell: str, name: str, by_setting: bool) -> None:
+def test_contents_alone_only_lead_to_a_proposal(heading: str, cell: str, name: str) -> None:
     text = f"user,{heading}\nanna,{cell}\n"
     with pytest.raises(Unconfirmed) as raised:
         mapped(text)
     (proposal,) = raised.value.proposals
-    assert (proposal.value, proposal.by_setting) == (f"{name}={heading}", by_setting)
+    assert proposal.value == f"{name}={heading}"
     assert mapped(text, answers={proposal: True}).table.columns == ("user", name)
     assert mapped(text, UserMapping({name: heading})).table.columns == ("user", name)
     assert mapped(text, answers={proposal: False}).table.columns == ("user", "")
@@ -147,25 +147,23 @@ def tokens(path: Path, text: str, mapping: TokenMapping | None = None) -> TokenF
 
 
 @pytest.mark.parametrize(
-    ("name", "text", "option", "by_setting"),
+    ("name", "text", "option"),
     [
-        ("list", "serial,secret,Durée (s)\n1,{0},60\n", "column interval=Durée (s)", True),
-        ("list", "serial,secret,Kind\n1,{0},HOTP\n", "column type=Kind", True),
-        ("list", "serial,secret,Employee\n1,{0},anna@x.test\n", "column user=Employee", True),
-        ("list", "serial,Hemlighet\n1,{0}\n", "column secret=Hemlighet", True),
-        ("list", "# Feitian c200 with 60 s\n1,{0}\n", "interval 60", True),
-        ("list", "serial,Seed (8 digits)\n1,{0}\n", "digits 8", True),
-        ("list", "serial,secret,sha256\n1,{0},true\n", "algorithm SHA256", True),
-        ("hotp-replacements.csv", "serial,secret\n1,{0}\n", "type hotp", False),
+        ("list", "serial,secret,Durée (s)\n1,{0},60\n", "column interval=Durée (s)"),
+        ("list", "serial,secret,Kind\n1,{0},HOTP\n", "column type=Kind"),
+        ("list", "serial,secret,Employee\n1,{0},anna@x.test\n", "column user=Employee"),
+        ("list", "serial,Hemlighet\n1,{0}\n", "column secret=Hemlighet"),
+        ("list", "# Feitian c200 with 60 s\n1,{0}\n", "interval 60"),
+        ("list", "serial,Seed (8 digits)\n1,{0}\n", "digits 8"),
+        ("list", "serial,secret,sha256\n1,{0},true\n", "algorithm SHA256"),
+        ("hotp-replacements.csv", "serial,secret\n1,{0}\n", "type hotp"),
     ],
 )
-def test_a_guess_about_tokens_is_only_a_proposal(
-    tmp_path: Path, name: str, text: str, option: str, by_setting: bool
-) -> None:
+def test_a_guess_about_tokens_is_only_a_proposal(tmp_path: Path, name: str, text: str, option: str) -> None:
     with pytest.raises(Unconfirmed) as raised:
         tokens(tmp_path / name, text)
     (proposal,) = raised.value.proposals
-    assert (f"{proposal.option} {proposal.value}", proposal.by_setting) == (option, by_setting)
+    assert f"{proposal.option} {proposal.value}" == option
     (accepted,) = tokens(tmp_path / name, text, TokenMapping(answers={proposal: True})).found
     assert accepted.secret.hex() == SEEDS[0]
     if "secret=" not in option:

@@ -34,6 +34,7 @@ from tests.support.node.backups import CREATED_MS, identity_of, new_ring
 from tests.support.services.certificates import CLUSTER_ID, client_uri
 from tests.support.services.direct_node import CLIENT_ROLES, START_MS, DirectNode, first_state
 from tests.support.services.running_server import NoEvents
+from tests.support.state.fixtures import settings_with
 from watchword.v1 import (
     administration_pb2,
     administration_pb2_grpc,
@@ -165,7 +166,7 @@ def _prepared(settings: Settings | None) -> tuple[Any, list[Any]]:
 
 _RING = new_ring()
 _RECIPIENT = recipient_text(new_recovery_key(Random(4).randbytes).recipient)
-_STATES = (_prepared(None), _prepared(Settings(oath_pin=1)))
+_STATES = (_prepared(None), _prepared(settings_with(oath_pin=1)))
 
 
 def fuzz_one(data: bytes) -> None:

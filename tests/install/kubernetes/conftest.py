@@ -13,6 +13,7 @@ from tests.install import bases, image, packages
 from tests.install.bases import ROOT, call
 from tests.install.kubernetes.workstation import HERE, Workstation
 from tests.install.releases import COMMITS, released_package
+from tests.released.releases import PREVIOUS
 from tests.support.debian_packages import program
 
 
@@ -45,11 +46,10 @@ def kubernetes(tmp_path_factory):
         program(name, package)
     lab, new = bases.kept("kubernetes-1.34", lambda it: cluster(it, "fetch")), tmp_path_factory.mktemp("image")
     save_image(new, "new", 13, packages.built(), image.CONTAINERFILE)
-    released = [released_image(version) for version in ("0.8.0", "0.9.0")]
     if (lab / "state").exists():
         cluster(lab, "down")
     try:
-        cluster(lab, "up", new / "image.tar", *released)
+        cluster(lab, "up", new / "image.tar", released_image(PREVIOUS))
         yield lab
     finally:
         if not os.environ.get("WATCHWORD_KEEP_MACHINES"):

@@ -1,4 +1,4 @@
-"""A site with the chart and the image of 0.9.0 is upgraded. Then its Secret is overwritten, and it gets a new key.
+"""A site with the chart and the image of the previous release is upgraded. Then it loses its key, and gets a new one.
 
 The tests run in order.
 """
@@ -13,6 +13,7 @@ from tests.install.kubernetes.workstation import SECRET_PROBLEM
 from tests.install.machines import wait_for
 from tests.install.releases import COMMITS
 from tests.install.terminal import from_manual
+from tests.released.releases import PREVIOUS
 from tests.support.end_to_end.running import SECRET, code
 
 BUCKET = f"{S3_SERVER}/released"
@@ -65,8 +66,8 @@ def until_all_refuse_the_key(admin):
 def before_upgrade(admin):
     """Install the release, with a bucket and a kit. Return a time that only its own off-site copies cover."""
     archive = admin.folder / "released.tar"
-    call("git", "-C", ROOT, "archive", "--output", archive, f"{COMMITS['0.9.0']}:packaging/containers/chart")
-    values = "image=watchword:0.9.0,existingSecret=$RELEASE,backups.storageClass=shares,loadBalancer.enabled=true"
+    call("git", "-C", ROOT, "archive", "--output", archive, f"{COMMITS[PREVIOUS]}:packaging/containers/chart")
+    values = f"image=watchword:{PREVIOUS},existingSecret=$RELEASE,backups.storageClass=shares,loadBalancer.enabled=true"
     admin.run(f"mkdir released && tar -C released -xf {archive} && new_secret $RELEASE")
     admin.run(f"helm install $RELEASE released --set {values} && settled")
     admin.until_whole()

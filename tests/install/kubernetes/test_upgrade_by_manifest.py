@@ -1,6 +1,6 @@
-"""A site with the manifest and the image of 0.8.0 takes the generated manifest."""
+"""A site with the manifest and the image of the previous release takes the generated manifest."""
 
-from tests.released.releases import HERE
+from tests.released.releases import HERE, PREVIOUS
 
 
 def apply(admin, file, tag):
@@ -11,7 +11,7 @@ def apply(admin, file, tag):
 
 def test_an_upgrade_costs_no_sign_in_and_no_restorable_time(admin):
     admin.run("new_secret watchword")
-    apply(admin, HERE / "0.8.0/kubernetes.yaml", "0.8.0")
+    apply(admin, HERE / PREVIOUS / "kubernetes.yaml", PREVIOUS)
     admin.add_to_site(
         '[nodes]\ncertificate_names = ["watchword-grpc.mfa.svc"]\n[backups]\ndirectory = "/backups/watchword"'
     )

@@ -1,4 +1,4 @@
-"""A site of 0.8.0 takes this package, and then goes from Debian 12 to 13, by the manual. The tests run in order."""
+"""A site of the previous release takes this package, and goes from Debian 12 to 13. The tests run in order."""
 
 import pytest
 
@@ -8,6 +8,7 @@ from tests.install.releases import released_package, released_site
 from tests.install.single_node import PYTHON, check_byte_code
 from tests.install.site.company import ANSWERS, FLOATING, IN_DOMAIN, NEEDRESTART, TO_FLOATING, Company
 from tests.install.terminal import from_manual
+from tests.released.releases import PREVIOUS
 from watchword.version import __version__
 
 # Machines reach no mirror, so each has its own, with the packages that the upgrade needs. apt asks no questions.
@@ -25,7 +26,7 @@ PROCESSES = "systemctl show -p MainPID watchword watchword-agent watchword-hapro
 def company(lab: Lab) -> Company:
     base = bases.layer("mirror13", bases.layer("needrestart", bases.server(), NEEDRESTART), MIRROR)
     answers = ANSWERS | {"web.floating_address": FLOATING}
-    return Company(released_site(lab, "0.8.0", answers, f"{IN_DOMAIN} && {TO_FLOATING}", base))
+    return Company(released_site(lab, PREVIOUS, answers, f"{IN_DOMAIN} && {TO_FLOATING}", base))
 
 
 def test_the_site_takes_the_package_and_can_go_back_while_the_version_is_held(company: Company) -> None:
@@ -36,12 +37,12 @@ def test_the_site_takes_the_package_and_can_go_back_while_the_version_is_held(co
         for machine in site.machines:
             assert "did not finish" not in machine.install(package)
         first.run("systemctl stop watchword")
-        first.install(released_package("0.8.0"))
+        first.install(released_package(PREVIOUS))
         first.run("systemctl start watchword")
-        wait_for(lambda: "3 of 3 nodes" in site.status(), "the node of 0.8.0")
-        assert "0.8.0" in first.run("watchword --version")
+        wait_for(lambda: "3 of 3 nodes" in site.status(), "the node of the previous release")
+        assert PREVIOUS in first.run("watchword --version")
         assert "did not finish" not in first.install(package)
-        first.run("watchword settings set version_rise_held off; watchword tighten --yes")
+        first.run("watchword settings set version_rise_held off")
         site.settle(3)
     assert site.status().count(__version__) >= 3
 

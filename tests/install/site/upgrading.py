@@ -10,16 +10,15 @@ from tests.install.site.company import Company
 from watchword.version import __version__
 
 
-def check_restart(machine: Machine, since_s: float, *, is_paused: bool) -> None:
+def check_restart(machine: Machine, since_s: float) -> None:
     """HAProxy must never run without the sign-in page, even for a moment that no sign-in happens to meet."""
     journal = machine.run(f"journalctl -u 'watchword*' --since @{int(since_s)}")
     steps = re.findall(r"(?:Stopped|Starting) watchword-haproxy|(?:Stopping|Started) watchword-service@saml", journal)
     assert [each.split()[0] for each in steps] == ["Stopped", "Stopping", "Started", "Starting"], steps
     assert "service_ended" not in journal
-    assert ("SIGSTOP" in journal) == is_paused
 
 
-def upgrade(company: Company, release: str, after_each_step: Callable[[], None] = lambda: None) -> None:
+def upgrade(company: Company, after_each_step: Callable[[], None] = lambda: None) -> None:
     """No sign-in may fail meanwhile."""
     site, package = company.site, packages.built()
     first = site.machines[0]
@@ -37,18 +36,14 @@ def upgrade(company: Company, release: str, after_each_step: Callable[[], None] 
             printed = machine.install(package)
             assert "did not finish" not in printed, printed
             more_sign_ins()
-            check_restart(machine, began_s, is_paused=release == "0.4.0")
+            check_restart(machine, began_s)
         first.run("watchword settings set version_rise_held off")
-        site.settle(3)
-        more_sign_ins()
-        print(site.status(), first.run("watchword tighten --dry-run"))  # noqa: T201 - for review
-        first.run("watchword tighten --yes")
         site.settle(3)
         more_sign_ins()
         began_s = time.time()
         first.run("watchword restart")  # as the next upgrade will
         more_sign_ins()
-        check_restart(first, began_s, is_paused=False)
+        check_restart(first, began_s)
     assert site.status().count(__version__) >= 3
     assert site.signs_in_everywhere()
     assert site.has_pages_everywhere()

@@ -14,13 +14,18 @@ from cluster.services.api_keys.api_keys import ApiKeysService
 from cluster.services.core.state_gateway import StateGateway
 from cluster.services.problems.services import find_state_problems
 from cluster.services.staff.console_sessions import ConsoleSessions
+from cluster.state.challenges.records import CHALLENGES
+from cluster.state.core.codec import pack
+from cluster.state.core.commands import VERSION
+from cluster.state.members.commands import RaiseWithMigration, ReportMember
 from cluster.state.settings.records import OathPin
 from cluster.state.sign_in.attempts import locked_until_ms
 from cluster.state.site.programs import applications_by_service
 from cluster.state.site.records import SERVICE_ROLES
 from demo.telephones.passkey import Browser
 from factors.otp import Algorithm, Otp, code_at
-from tests.support.services.certificates import Leaf, client_uri
+from tests.support.services.certificates import CLUSTER_ID, Leaf, client_uri
+from tests.support.services.direct_node import MEMBER_ID
 from tests.support.services.issuing import ROOT, ClusterAuthority
 from tests.support.services.running_server import run_server
 from tests.support.services.site import RecordingNode, Site
@@ -32,6 +37,7 @@ from watchword.v1 import people_pb2 as people
 from watchword.v1 import phones_pb2 as phones
 from watchword.v1 import self_service_pb2 as self_service
 from watchword.v1 import settings_pb2
+from watchword.v1.errands_pb2 import Errand
 
 ORIGIN = "https://mfa.example.org"
 PHONE = "+493023125001"
@@ -111,11 +117,23 @@ class Organization(Site):
         access = AccessContext(application, address, options.pop("password_checked", True))
         return await options.pop("client", self.frontend).assess(user_id, access=access, **options)
 
+    def keys_for(self, call: Errand) -> str:
+        """What the user has to press before # in this call."""
+        return self.node.state.read(CHALLENGES, bytes.fromhex(call.challenge_id)).answer
+
+    async def raise_version(self) -> None:
+        """Finish the upgrade of a cluster of an earlier command version."""
+        sender = {"client": f"watchword://{CLUSTER_ID}/node/{MEMBER_ID}"}
+        held = self.node.state.identity.command_version
+        await self.node.propose(pack(ReportMember(VERSION, "new"), request_id="new", version=held, **sender), 1)
+        await self.node.propose(pack(RaiseWithMigration(VERSION), request_id="raise", version=VERSION, **sender), 1)
+        assert self.node.state.identity.command_version == VERSION
+
     async def lock_out(self, user_id: str) -> None:
         """Send wrong codes until the user is locked out, at the site's first application if it has one."""
         state = self.node.state
         of_site = (name for names in applications_by_service(state).values() for name in names)
-        access = AccessContext(next(of_site, "no rule names this"))
+        access = AccessContext(next(of_site, "no rule names this"), password_checked=True)
         for number in range(state.settings.lockout_failures):
             await self.frontend.verify(user_id, f"{number:06}", access=access)
         assert locked_until_ms(self.node.state, user_id.encode(), self.node.now_ms), "the codes were not examined"
@@ -169,6 +187,11 @@ async def organization(folder: Path, node: RecordingNode | None = None) -> Async
             settings_pb2.Settings(passkey_domain="mfa.example.org", passkey_origins=ORIGIN)
         )
         yield made
+
+
+def held_node() -> RecordingNode:
+    """A node whose version is held after an upgrade. It still has the unsafe values of the retired settings."""
+    return RecordingNode(command_version=VERSION - 1)
 
 
 def problems(org):

@@ -47,6 +47,7 @@ from cluster.state.members.records import Member
 from cluster.state.settings.records import Settings
 from tests.support.services.certificates import CLUSTER_ID, client_uri
 from tests.support.services.running_server import Services
+from tests.support.state.fixtures import settings_with
 from watchword.v1 import cluster_pb2
 
 Submitted = tuple[bytes, Callable[[Result | Unavailable], None]]
@@ -59,7 +60,7 @@ NO_ISSUING_KEY = IssuingKey(b"private", b"certificate", b"root")
 # Each client is named after its role. "everything" has the roles of the client that `watchword up` adds.
 ROLES: Mapping[str, frozenset[Role]] = {
     **{role.value: frozenset({role}) for role in Role},
-    "everything": frozenset({Role.OPERATOR, Role.FRONTEND}),
+    "everything": frozenset({Role.OPERATOR, Role.FRONTEND, Role.EXEMPTIONS}),
 }
 # For tests that list clients. The API has no name for the roles of agents and alerts, which no client can be given.
 CLIENT_ROLES = {name: roles for name, roles in ROLES.items() if roles.isdisjoint({Role.AGENT, Role.ALERTS})}
@@ -78,7 +79,7 @@ def first_state(
         roles={client_uri(name): own for name, own in roles.items()},
         issuing_key=issuing_key,
         digest_key=bytes(range(32)),
-        settings=settings,
+        settings=settings or settings_with(command_version),
     )
 
 

@@ -12,13 +12,10 @@ from typing import Any, TypeVar
 
 import httpx
 import tomli_w
-from msgspec.structs import replace
 
 from cluster.state.challenges.records import CHALLENGES, USER_CHALLENGES, Challenge
-from cluster.state.core.codec import pack
 from cluster.state.core.commands import VERSION
 from cluster.state.mail.records import MAILS, USER_MAILS
-from cluster.state.members.commands import RaiseVersion, ReportMember
 from cluster.state.settings.declarations import DECLARATIONS
 from cluster.state.settings.records import Settings
 from cluster.state.users.records import USERS
@@ -27,8 +24,7 @@ from demo.telephones.passkey import Browser
 from tests.support.app_phone import Phone
 from tests.support.directory.servers import certified
 from tests.support.rules.organization import Organization, organization
-from tests.support.services.certificates import CLUSTER_ID
-from tests.support.services.direct_node import CLIENT_ROLES, MEMBER_ID
+from tests.support.services.direct_node import CLIENT_ROLES
 from tests.support.services.site import CSR, RecordingNode, leaf_of
 from tests.support.sign_in.directory import Account, Directory
 from tests.support.sign_in.servers import APPLICATIONS, PROGRAMS, Servers
@@ -183,19 +179,15 @@ class Company:
         return [state.read(MAILS, each).kind.name for each in state.read(USER_MAILS, person.user.encode()) or ()]
 
     async def raise_version(self) -> None:
-        node = f"watchword://{CLUSTER_ID}/node/{MEMBER_ID}"
-        held = self.org.node.state.identity.command_version
-        await self.org.node.propose(pack(ReportMember(VERSION, "new"), request_id="new", client=node, version=held), 1)
-        await self.org.node.propose(pack(RaiseVersion(VERSION), request_id="raise", client=node, version=VERSION), 1)
-        assert self.org.node.state.identity.command_version == VERSION
+        await self.org.raise_version()
         await self._store_site()
 
 
 @asynccontextmanager
-async def company(folder: Path, pins: str = NO_PIN, version: int = VERSION) -> AsyncIterator[Company]:
-    """The cluster is a new one of this command version."""
+async def company(folder: Path, pins: str = NO_PIN, version: int = VERSION, **values: int) -> AsyncIterator[Company]:
+    """The cluster is a new one of this command version, except for these `values` of its settings."""
     initial = {name: each.initial for name, each in DECLARATIONS.items() if each.since <= version}
-    node = RecordingNode(roles=CLIENT_ROLES, settings=replace(Settings(), **initial), command_version=version)
+    node = RecordingNode(roles=CLIENT_ROLES, settings=Settings(**initial | values), command_version=version)
     async with organization(folder, node) as org, AsyncExitStack() as stack:
         await (made := Company()).start(org, folder, stack, pins)
         yield made

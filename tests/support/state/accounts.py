@@ -8,12 +8,11 @@ from cluster.state.clients.commands import AcquireLease
 from cluster.state.core import expiring
 from cluster.state.core.commands import VERSION
 from cluster.state.core.records import Role
-from cluster.state.core.results import Code, Refused, Result
+from cluster.state.core.results import Code, Refused
 from cluster.state.mail.commands import TakeMail
 from cluster.state.mail.records import MAILS
 from cluster.state.sessions import sessions
 from cluster.state.sessions.commands import AddPasskey, ConfirmByPin, OpenByCode, OpenByPasskey, PinCheck
-from cluster.state.settings.records import Settings
 from cluster.state.sign_in.commands import PasskeyFacts, PinGenerated, SetPin
 from cluster.state.sign_in.records import PINS, PinHash
 from cluster.state.staff import console as staff_console
@@ -22,7 +21,7 @@ from cluster.state.tokens import passkeys
 from cluster.state.tokens.records import TOKENS
 from cluster.state.users.commands import PutUser
 from cluster.state.users.records import USERS, Method
-from tests.support.state.fixtures import CLUSTER_ID, Driver, hotp, new_state
+from tests.support.state.fixtures import CLUSTER_ID, Driver, hotp, new_state, settings_with
 from tests.support.state.phones import Network
 
 CLIENTS = {role: f"watchword://{CLUSTER_ID}/client/{role}" for role in Role}
@@ -41,7 +40,7 @@ class Accounts(Driver):
 
     def __init__(self, version=VERSION, *, clients=(), **settings):
         safe = {"self_code_alone": 0} if version > 6 else {}
-        chosen = Settings(passkey_domain=DOMAIN, app_address=f"https://app.{DOMAIN}", **safe | settings)
+        chosen = settings_with(version, passkey_domain=DOMAIN, app_address=f"https://app.{DOMAIN}", **safe | settings)
         roles = {name: [role] for role, name in CLIENTS.items()} | dict(clients)
         super().__init__(new_state(chosen, roles, command_version=version))
         self.drawn = 0
@@ -55,11 +54,6 @@ class Accounts(Driver):
             acquired = self.run(AcquireLease(name, HOUR_MS), client=CLIENTS[role])
             if acquired.code is Code.OK:
                 self.network.epochs[name] = int(acquired.token_id)
-
-    def ok(self, command, **more) -> Result:
-        result = self.run(command, **more)
-        assert result.code is Code.OK, (result.code, result.field)
-        return result
 
     def draw(self, size):
         self.drawn += 1

@@ -2,6 +2,8 @@
 
 from collections.abc import Sequence
 
+from msgspec.structs import replace
+
 from cluster.state.apply import State
 from cluster.state.clients.records import IssuingKey
 from cluster.state.core.codec import pack, pack_group
@@ -9,7 +11,7 @@ from cluster.state.core.commands import VERSION, Command
 from cluster.state.core.event_kinds import EVENT_KINDS
 from cluster.state.core.records import ClusterIdentity, Role
 from cluster.state.core.results import Code, Reason, Result
-from cluster.state.genesis import genesis
+from cluster.state.genesis import FIRST_SETTINGS, genesis
 from cluster.state.handlers import CURRENT
 from cluster.state.members.records import Member
 from cluster.state.settings.records import Settings
@@ -28,6 +30,11 @@ SECRET = b"12345678901234567890"
 OTP = Otp(SECRET, Algorithm.SHA1, 6)
 
 
+def settings_with(command_version: int = VERSION, /, **values: int | str) -> Settings:
+    """The settings of a new cluster, except for `values`. An earlier version begins with the stored defaults."""
+    return replace(FIRST_SETTINGS if command_version >= VERSION else Settings(), **values)
+
+
 def new_state(
     settings: Settings | None = None, roles: dict[str, list[Role]] | None = None, *, command_version: int = VERSION
 ) -> State:
@@ -37,7 +44,7 @@ def new_state(
         roles=roles or {OPERATOR: [Role.OPERATOR], FRONTEND: [Role.FRONTEND]},
         issuing_key=IssuingKey(b"private", b"certificate", b"root"),
         digest_key=bytes(range(32)),
-        settings=settings,
+        settings=settings or settings_with(command_version),
     )
 
 
@@ -73,6 +80,11 @@ class Driver:
     ) -> Result:
         packed = self.packed(command, client=client, request_id=request_id, generated=generated)
         return self.entry([packed])[0][0]
+
+    def ok(self, command: Command, **more) -> Result:
+        result = self.run(command, **more)
+        assert result.code is Code.OK, (result.code, result.field)
+        return result
 
     def verify(
         self, user_id: str, passcode: str, *, token_id: str = "", request_id: str | None = None, client: str = FRONTEND

@@ -26,7 +26,7 @@ from cluster.state.users.commands import PutUser
 from cluster.state.users.reads import get_details
 from cluster.state.users.records import Method
 from factors.challenge import Outcome
-from tests.support.state.fixtures import CLUSTER_ID, FRONTEND, OPERATOR, Driver, new_state
+from tests.support.state.fixtures import CLUSTER_ID, FRONTEND, OPERATOR, Driver, new_state, settings_with
 
 CALLER = f"watchword://{CLUSTER_ID}/client/caller"
 CONNECTOR = f"watchword://{CLUSTER_ID}/client/connector"
@@ -41,8 +41,8 @@ ROLES = {
 encode = msgspec.msgpack.encode
 
 
-def settings(**values: int) -> Settings:
-    return Settings(lockout_window_ms=24 * 3600 * 1000, **values)
+def settings(command_version: int = VERSION, **values: int) -> Settings:
+    return settings_with(command_version, lockout_window_ms=24 * 3600 * 1000, **values)
 
 
 @dataclass
@@ -141,7 +141,7 @@ class Network:
 
 def ready(*, command_version: int = VERSION, **values: int) -> Network:
     """A network with both connectors, where DE is open, and anna has a phone and a backup phone."""
-    network = Network(Driver(new_state(settings(**values), ROLES, command_version=command_version)))
+    network = Network(Driver(new_state(settings(command_version, **values), ROLES, command_version=command_version)))
     network.open("DE")
     network.connect(Method.PHONE_CALL, Method.TEXT_MESSAGE)
     network.person("anna", backup_phone=BACKUP, allowed="3")

@@ -5,7 +5,7 @@ from dataclasses import dataclass, field
 import msgspec
 
 from cluster.state.core.results import Code, Result
-from cluster.state.settings.records import OathPin, Settings
+from cluster.state.settings.records import OathPin
 from cluster.state.sign_in.commands import (
     ChangePin,
     IssueBypass,
@@ -20,7 +20,7 @@ from cluster.state.sign_in.pins import code_lengths
 from cluster.state.sign_in.records import PinHash
 from factors.passcode import LETTERED, Split, normalise, splits
 from factors.recovery import draw, fingerprint
-from tests.support.state.fixtures import FRONTEND, OPERATOR, Driver, new_state
+from tests.support.state.fixtures import FRONTEND, OPERATOR, Driver, new_state, settings_with
 
 encode = msgspec.msgpack.encode
 SALT = b"salt of 16 bytes"
@@ -30,7 +30,7 @@ SALT = b"salt of 16 bytes"
 class Desk:
     """A driver, and the PINs of the users: by user, newest first."""
 
-    driver: Driver = field(default_factory=lambda: Driver(new_state(Settings(oath_pin=OathPin.REQUIRED))))
+    driver: Driver = field(default_factory=lambda: Driver(new_state(settings_with(oath_pin=OathPin.REQUIRED))))
     pins: dict[str, list[tuple[bytes, str]]] = field(default_factory=dict)
     drawn: int = 0
 

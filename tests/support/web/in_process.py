@@ -25,9 +25,9 @@ from watchword import errors
 from watchword.access import AccessContext, Requirement
 from watchword.browser_calls import Remembered, SignInDescription
 from watchword.challenge import Challenge
-from watchword.v1.browsers_pb2 import RequestSetupLinkResponse
+from watchword.v1.browsers_pb2 import FinishSignInRequest, FinishSignInResponse, RequestSetupLinkResponse
 from watchword.v1.first_factor_pb2 import RefusedSignIn
-from watchword.v1.identities_pb2 import FindAccountResponse, GetAcrRulesResponse, GetClaimsResponse
+from watchword.v1.identities_pb2 import FindAccountResponse, GetClaimsResponse
 from watchword.verification import Verification
 
 BASE = "https://mfa.example.org"
@@ -64,8 +64,7 @@ class FakeCluster:
     passkey_options: str = ""
     bound: dict[str, str] = field(default_factory=dict)  # users by account
     permanent_ids: dict[str, str] = field(default_factory=dict)
-    acr_any_method: bool = False
-    command_version: int = 7
+    claims: dict[str, object] = field(default_factory=dict)  # of every user
     requirement: Requirement = field(default_factory=Requirement)
     assessed: list[AccessContext] = field(default_factory=list)
     browsers: dict[bytes, Remembered] = field(default_factory=dict)  # each was remembered an hour ago
@@ -94,14 +93,24 @@ class FakeCluster:
         return found if found and found.method in methods and (max_age_s is None or max_age_s > 3600) else None
 
     async def recheck_sign_in(self, sign_in: SignInDescription, method: str, proved_ms: int = 0) -> int | None:
-        self._since(8)
+        self._check_available()
         return int(time.time() * 1000)
 
-    async def is_user_active(self, user_id: str, permanent_id: str, generation: int) -> None:
-        self._since(9)
+    async def is_user_active(self, user_id: str, permanent_id: str, generation: int) -> bool:
+        self._check_available()
+        return True
 
-    async def finish_sign_in(self, sign_in: SignInDescription, proved: object) -> None:
-        self._since(9)
+    async def finish_sign_in(self, sign_in: SignInDescription, proved: FinishSignInRequest) -> FinishSignInResponse:
+        """Decides by the request alone. The tests in `tests/sign_in` have a real cluster's decisions."""
+        permanent_id = await self.get_permanent_id(sign_in.user_id)
+        if proved.HasField("claims") and proved.permanent_id != permanent_id:
+            return FinishSignInResponse(cause="no_longer_valid")
+        claims = GetClaimsResponse(signed_in=True, permanent_id=permanent_id, **self.claims)
+        if proved.claims.needs_email and not claims.email:
+            return FinishSignInResponse(cause="no_email_address")
+        if proved.unsuitable or proved.claims.email:
+            return FinishSignInResponse(cause="request_not_met")
+        return FinishSignInResponse(accepted=True, claims=claims)
 
     async def end_web_session(self, sign_in: SignInDescription, secret: bytes, cause: int, index: str | None) -> bool:
         """No request has a session's index."""
@@ -202,7 +211,7 @@ class FakeCluster:
         return contents if owner == user_id else None
 
     async def find_account(self, account: str, user_id: str) -> FindAccountResponse:
-        self._since(7)
+        self._check_available()
         user = self.bound.get(account, "" if user_id in self.bound.values() else user_id)
         return FindAccountResponse(user_id=user, bound=account in self.bound)
 
@@ -212,25 +221,16 @@ class FakeCluster:
         self.bound[account] = user_id
 
     async def report_fraud(self, user_id: str, *, application: str = "", address: str = "") -> None:
-        self._since(7)
+        self._check_available()
         self.reported.append((user_id, application))
 
     async def get_permanent_id(self, user_id: str) -> str:
-        self._since(7)
+        self._check_available()
         return self.permanent_ids.setdefault(user_id, secrets.token_hex(16))
 
-    async def get_claims(self, user_id: str, groups: Iterable[str] = ()) -> GetClaimsResponse:
-        return GetClaimsResponse(signed_in=True, permanent_id=await self.get_permanent_id(user_id))
-
-    async def get_acr_rules(self) -> GetAcrRulesResponse:
-        self._since(7)
-        return GetAcrRulesResponse(any_method=self.acr_any_method)
-
-    def _since(self, command_version: int) -> None:
+    def _check_available(self) -> None:
         if self.fails is not None:
             raise self.fails
-        if self.command_version < command_version:
-            raise errors.FailedPrecondition("a node is too old for this", reason="CLUSTER_VERSION")
 
     def _decide(self, passcode: str, request_id: str | None) -> Verification:
         if self.fails is not None:
