@@ -484,7 +484,7 @@ class ErrorKind(Enum):
         "receipt",
     )
     ENROLLMENT_EXPIRED = _precondition(
-        "the authenticator app was not confirmed within 15 minutes",
+        "the authenticator app was not confirmed within 15 minutes, or before the user got another method",
         "add it again, and show the new QR code",
         "token_id",
     )

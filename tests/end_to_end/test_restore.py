@@ -21,6 +21,9 @@ import pytest
 from tests.end_to_end.archives import missing, restored, with_archive
 from tests.end_to_end.restoring import command, run
 from tests.support.end_to_end.running import SECRET_BYTES, WAIT_S, Cluster, Process, code, enrol, wait_for
+from tests.support.owned import ADD_OWNER
+from tests.support.services.site import reason
+from watchword import load_profile
 from watchword.client import Client
 from watchword.errors import WatchwordError
 from watchword.v1 import administration_pb2
@@ -158,6 +161,36 @@ async def test_a_cluster_is_restored_from_a_backup_alone(start: Start, tmp_path:
     cluster.kill(1)  # with three nodes again, one may fail
     async with cluster.client(timeout_s=20.0) as client:
         assert await people[0].sign_in(client)
+
+
+async def test_a_programs_own_users_are_restored(start: Start, tmp_path: Path) -> None:
+    cluster = start("--nodes", "1")
+    run(cluster, *ADD_OWNER, "--out", tmp_path / "shop")
+    async with Client(load_profile(tmp_path / "shop")) as shop:
+        await shop.add_user("Ann")
+        added = await shop.add_token("Ann", administration_pb2.TOKEN_TYPE_TOTP, pending=True)
+        app = pyotp.parse_uri(added.uri)
+        assert isinstance(app, pyotp.TOTP)
+        receipt = await shop.confirm_token(added.token_id, app.now())
+        recovery_codes = await shop.issue_recovery_codes("Ann", receipt=receipt)
+        await asyncio.to_thread(run, cluster, "backup", "create", tmp_path / "backup")
+        used = app.at(int(time.time()) + 30)
+        assert (await shop.verify("Ann", used)).accepted
+    assert cluster.stop() == 0
+    shutil.rmtree(cluster.node(1))
+
+    assert run(cluster, "restore", tmp_path / "backup", "--dir", cluster.node(1))["users"] == 1
+    cluster = start("--nodes", "1")
+    async with Client(load_profile(tmp_path / "shop")) as shop, cluster.client() as operator:
+        assert [token.token_id for token in (await shop.get_user("Ann")).tokens] == [added.token_id]
+        assert not (await operator.list_users()).users
+        assert await reason(shop.issue_recovery_codes("Ann", receipt=receipt)) == "RECEIPT_NEEDED"
+        assert (await shop.verify("Ann", recovery_codes[0])).reason == "RESTORED"
+        refused = await shop.verify("Ann", used)
+        assert (refused.accepted, refused.reason) == (False, "RESTORED")
+        assert refused.retry_after_s > 0
+        bypass = await operator.issue_bypass("APP:shop:Ann", "can't wait")
+        assert await shop.issue_recovery_codes("Ann", receipt=(await shop.verify("Ann", bypass.passcode)).receipt)
 
 
 async def test_a_cluster_is_restored_from_one_nodes_directory(start: Start) -> None:

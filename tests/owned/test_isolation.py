@@ -1,6 +1,8 @@
 """An owner can name only its own users, and no other sign-in can name them."""
 
 import sys
+from importlib import import_module
+from pkgutil import iter_modules
 from random import Random
 
 import pyotp
@@ -8,6 +10,7 @@ import pytest
 from google.protobuf import descriptor_pool
 from google.protobuf.descriptor import FieldDescriptor
 from google.protobuf.message_factory import GetMessageClass
+from google.rpc.code_pb2 import PERMISSION_DENIED, UNIMPLEMENTED
 from grpc import aio
 
 from cluster.services.roles import ALLOWED, FOR_OWNED_USERS
@@ -24,9 +27,11 @@ from cluster.state.users.commands import AddUser, PutUser
 from tests.support.owned import owned_records
 from tests.support.services.certificates import client_uri
 from tests.support.state.fixtures import reloaded
-from watchword import TOKEN_TYPE_TOTP
+from watchword import TOKEN_TYPE_TOTP, v1
 from watchword.names import normalised_name, stored_name
 from watchword.v1.administration_pb2 import ROLE_OPERATOR
+from watchword.v1.calls_pb2 import CallBatch, StreamedCall
+from watchword.v1.calls_pb2_grpc import CallsStub
 
 OWNERS_METHODS = {
     *("Authentication/Verify", "Authentication/VerifyStream"),
@@ -214,6 +219,37 @@ async def test_owned_users_change_no_answer_to_a_front_end_or_a_connector(org, s
 
 async def test_every_other_method_refuses_an_owner(org, shop):
     assert await org.open_to(shop.leaf) == OWNERS_METHODS | FOR_EVERY_CLIENT
+
+
+async def test_the_contract_has_no_method_that_the_table_of_roles_forgets_to_close(org, shop):
+    """It takes the methods from the descriptors, and tries each one on its own and on the stream of calls."""
+    modules = [import_module(f"watchword.v1.{each.name}") for each in iter_modules(v1.__path__)]
+    files = [module.DESCRIPTOR for module in modules if module.__name__.endswith("_pb2")]
+    services = [service for file in files for service in file.services_by_name.values()]
+    names = {f"{service.name}/{method.name}" for service in services for method in service.methods}
+    channel = org.server.channel_of(shop.leaf)
+    closed = sorted(f"/watchword.v1.{name}" for name in names - OWNERS_METHODS - FOR_EVERY_CLIENT)
+    assert len(closed) > 150
+    for method in closed:
+        code = await channel.stream_stream(method)(iter([b""]), timeout=30).code()
+        assert code.name in ("PERMISSION_DENIED", "UNIMPLEMENTED"), method
+    stream = CallsStub(channel).Stream(timeout=30)
+    await stream.read()
+    for number, method in enumerate(closed):
+        await stream.write(CallBatch(calls=[StreamedCall(number=number, method=method)]))
+        (result,) = (await stream.read()).results
+        assert result.error.code in (PERMISSION_DENIED, UNIMPLEMENTED), method
+    stream.cancel()
+
+
+async def test_a_loss_reveals_nothing_by_what_it_keeps(org, shop, blog):
+    token_ids, _ = await add_others(org, blog)
+    await shop.sign_up("alice")
+    channel = org.server.channel_of(shop.leaf)
+    method = "/watchword.v1.Administration/ReportLost"
+    kept = (*token_ids, "stock", "unknown")
+    answers = {await call(channel, method, {"request_id": each, "user_id": "alice", "keep": each}) for each in kept}
+    assert len(answers) == 1
 
 
 async def test_an_owned_id_changes_nothing_in_any_other_method(org, shop):

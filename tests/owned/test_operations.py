@@ -1,10 +1,14 @@
 """Owned users are users like any other for staff, and stay out of what concerns employees."""
 
 import json
+import os
+from itertools import product
 from types import SimpleNamespace
 
 import pytest
 
+from cluster.node.events.lines import WITHHELD, lines_of, timestamp
+from cluster.services.audit.event_source import EventRecord
 from cluster.services.owned.listing import without_owners_changes
 from cluster.services.problems import owners as problems
 from cluster.state import invariants
@@ -15,14 +19,15 @@ from cluster.state.owned.owners import count_site_users
 from cluster.state.sign_in import spraying
 from cluster.state.tokens.records import DELETED_TOKENS, REVOKED_SECRETS, USED_CODES
 from cluster.state.users.records import DELETED_USERS, DELETIONS, FORMER_USERS, RESTORABLE_TOKENS
+from datastore.recipients import new_recovery_key, recipient_text
 from tests.support.owned import ADD_OWNER, owned_records, restore, shop_of, table_of
-from tests.support.rules.organization import organization
+from tests.support.rules.organization import held_node, organization
 from tests.support.services.direct_node import CLIENT_ROLES
 from tests.support.services.site import CSR, RecordingNode, leaf_of, reason
 from tests.support.state.fixtures import reloaded
 from watchword import TOKEN_TYPE_HOTP, TOKEN_TYPE_TOTP, AccessContext, errors
 from watchword.v1 import console_pb2 as console
-from watchword.v1.administration_pb2 import ROLE_OWNER, ROLE_PROGRAM
+from watchword.v1.administration_pb2 import ROLE_OWNER, ROLE_PROGRAM, AddTokenRequest
 from watchword.v1.people_pb2 import PersonChange
 from watchword.v1.settings_pb2 import OATH_PIN_REQUIRED, Settings
 
@@ -110,6 +115,69 @@ async def test_lists_reports_and_limits_count_only_employees(org, shop):
         report = await org.operator.get_report(console.GetReportRequest(kind=kind))
         assert [row.cells[0] for row in report.rows] == employees
     assert (await org.operator.get_overview()).people == count_site_users(org.node.state) == 2
+
+
+async def test_the_dashboard_counts_a_programs_sign_ins_only_if_it_is_asked_for_them(org, shop):
+    assert await shop.sign_in(await shop.sign_up("alice"))
+    await shop.client.verify("nobody", "000000")
+    await org.add("anna")
+    assert await org.verify("anna", "vpn") == "ACCEPTED"
+    for applications, expected in (([], (1, 0)), (["shop"], (1, 1))):
+        period = (await org.operator.get_overview(since_ms=1, applications=applications)).period
+        assert (period.accepted, period.rejected) == expected
+
+
+async def test_the_reports_of_events_have_only_employees(org, shop):
+    await shop.sign_up("Alice")
+    await org.add("anna")
+    pseudonym_of = org.node.state.pseudonyms.pseudonym_of
+    org.node.events = [
+        EventRecord(index, timestamp(org.node.now_ms), kind=kind, pseudonym=pseudonym_of(user))
+        for index, (kind, user) in enumerate(
+            product(("bypass_issued", "user_blocked", "user_disabled"), (ALICE, "anna"))
+        )
+    ]
+    for kind in (console.REPORT_KIND_BYPASSES, console.REPORT_KIND_BLOCKS, console.REPORT_KIND_LEAVERS):
+        report = await org.operator.get_report(console.GetReportRequest(kind=kind))
+        assert [row.cells[1] for row in report.rows] == ["anna"]
+
+
+async def test_the_audit_trail_withholds_a_reason_that_names_the_user(org, shop):
+    await shop.sign_up("Alice")
+    subjects = []
+    for text in (f"{ALICE} called", "alice called", "lost phone"):
+        await org.operator.issue_bypass(ALICE, text)
+        events = [each for each in org.node.recorded if each.kind == "bypass_issued"][-1:]
+        (line,) = lines_of(1, org.node.now_ms, events, org.node.state.pseudonyms.pseudonym_of, "")
+        subjects.append(line.subject)
+    assert subjects == [WITHHELD, WITHHELD, "lost phone"]
+
+
+@pytest.mark.parametrize("event", ["lost", "deleted"])
+async def test_an_old_export_does_not_bring_back_a_lost_phone(org, shop, event):
+    alice = await shop.sign_up("Alice")
+    secret = alice.app.byte_secret()
+    exported = AddTokenRequest(user_id=ALICE, type=TOKEN_TYPE_TOTP, secret=secret)
+    (unchanged,) = await org.operator.put_tokens([exported])
+    assert unchanged.token_id == alice.token_id
+    await (shop.client.report_lost("Alice") if event == "lost" else shop.client.delete_token(alice.token_id))
+    (refusal,) = await org.operator.put_tokens([exported])
+    assert getattr(refusal, "reason", "accepted") == "SECRET_REVOKED"
+    assert await reason(org.operator.add_token(ALICE, TOKEN_TYPE_TOTP, secret=secret)) == "SECRET_REVOKED"
+    assert not await shop.sign_in(alice)
+    await org.operator.add_token(ALICE, TOKEN_TYPE_TOTP)
+    await org.operator.add_token(ALICE, TOKEN_TYPE_TOTP, secret=secret, revive=True)
+    assert await shop.sign_in(alice)
+
+
+async def test_while_the_version_is_held_no_program_owns_users_and_no_export_is_asked_for(tmp_path, capsys):
+    """A node of the previous release would ignore the application, and export the site's secrets."""
+    (tmp_path / "key.pub").write_text(recipient_text(new_recovery_key(os.urandom).recipient))
+    async with organization(tmp_path, held_node()) as org:
+        assert await reason(org.manage(table_of("shop"))) == "CLUSTER_VERSION"
+        export = ("token", "export", str(tmp_path / "out"), "--recipient", str(tmp_path / "key.pub"), "--with-secrets")
+        assert await org.command(*export, "--application", "shop") != 0
+        assert "--application needs command version" in capsys.readouterr().err
 
 
 async def test_the_list_of_changes_omits_what_a_program_does_to_its_users(org, shop):

@@ -1,10 +1,12 @@
 """A stolen password alone adds no device: a further app and recovery codes need the receipt of an accepted code."""
 
+import pyotp
 import pytest
 
 from cluster.state.owned.records import CONFIRMATION_MS, RECEIPT_MS
 from tests.support.owned import restore
 from tests.support.services.site import reason
+from watchword import TOKEN_TYPE_TOTP
 
 
 async def refuses(shop, name, receipt):
@@ -67,9 +69,10 @@ async def test_an_abandoned_enrollment_is_repeated(org, shop):
 
 async def test_a_disabled_user_enrolls_nothing(org, shop):
     await shop.client.add_user("alice")
-    app = await shop.begin_app("alice")
     await org.operator.disable_user("APP:shop:alice")
-    assert await reason(shop.client.confirm_token(app.token_id, shop.code(app))) == "USER_BARRED"
+    added = await org.operator.add_token("APP:shop:alice", TOKEN_TYPE_TOTP, pending=True)
+    code = pyotp.parse_uri(added.uri).at(org.node.now_ms // 1000)
+    assert await reason(shop.client.confirm_token(added.token_id, code)) == "USER_BARRED"
     assert await reason(shop.begin_app("alice")) == "USER_BARRED"
 
 
@@ -82,3 +85,41 @@ async def test_the_helpdesks_bypass_gives_a_receipt(org, shop):
     new = await shop.begin_app("alice", (await shop.client.verify("alice", bypass.passcode)).receipt)
     await shop.client.confirm_token(new.token_id, shop.code(new))
     assert await shop.sign_in(new)
+
+
+@pytest.mark.parametrize("event", ["lost", "deleted", "token disabled", "disabled", "blocked"])
+async def test_a_revocation_by_staff_ends_the_app_that_a_thief_has_begun(org, shop, event):
+    alice = await shop.sign_up("alice")
+    thiefs = await shop.begin_app("alice", await shop.sign_in(alice))
+    match event:
+        case "lost":
+            await org.operator.report_lost("APP:shop:alice")
+        case "deleted":
+            await org.operator.delete_token(alice.token_id)
+        case "token disabled":
+            await org.operator.disable_token(alice.token_id)
+        case "disabled":
+            await org.operator.disable_user("APP:shop:alice")
+            await org.operator.enable_user("APP:shop:alice")
+        case "blocked":
+            await org.operator.block_user("APP:shop:alice", reason="fraud")
+            await org.operator.unblock_user("APP:shop:alice")
+    assert await reason(shop.client.confirm_token(thiefs.token_id, shop.code(thiefs))) == "NO_SUCH_TOKEN"
+
+
+async def test_a_program_may_delete_the_old_app_before_the_new_one_is_confirmed(shop):
+    alice = await shop.sign_up("alice")
+    new = await shop.begin_app("alice", alice.receipt)
+    await shop.client.delete_token(alice.token_id)
+    assert await shop.client.confirm_token(new.token_id, shop.code(new))
+
+
+@pytest.mark.parametrize("method", ["token", "bypass"])
+async def test_an_app_without_a_receipt_is_only_ever_the_first_method(org, shop, method):
+    await shop.client.add_user("alice")
+    thiefs = await shop.begin_app("alice")
+    if method == "token":
+        await org.operator.add_token("APP:shop:alice", TOKEN_TYPE_TOTP)
+    else:
+        await org.operator.issue_bypass("APP:shop:alice", "called us")
+    assert await reason(shop.client.confirm_token(thiefs.token_id, shop.code(thiefs))) == "ENROLLMENT_EXPIRED"

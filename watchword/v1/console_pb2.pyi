@@ -1229,7 +1229,9 @@ class GetOverviewRequest(_message.Message):
     """
     @_builtins.property
     def applications(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
-        """Count only the sign-ins at these applications: up to 16 names, in any case."""
+        """Count only the sign-ins at these applications: up to 16 names, in any case. Without any, the figures omit the
+        programs that have users of their own.
+        """
 
     def __init__(
         self,

@@ -19,6 +19,7 @@ from cluster.node.events.event_changes import WITHHELD, with_changes
 from cluster.services.audit.event_source import EventRecord
 from cluster.state.apply import State
 from cluster.state.core.names import STAFF_USER
+from cluster.state.core.owned_names import is_owned, name_of
 from cluster.state.core.results import ACCEPTANCES, Event, OwnEvent, Reason, StepEvent, decision_of
 from cluster.state.sign_in import tallies
 
@@ -236,5 +237,8 @@ def _hide_staff_name(client: str, pseudonym: Callable[[str], str]) -> str:
 
 def _without_name(text: str, user_id: str) -> str:
     """Free text, or WITHHELD if it contains the user's name: the trail is not encrypted."""
-    has_name = len(user_id) >= NAME_CHARACTERS_MIN and user_id in text.casefold()
+    if not text:
+        return text
+    names = (user_id.casefold(), name_of(user_id).casefold()) if is_owned(user_id) else (user_id,)
+    has_name = any(len(name) >= NAME_CHARACTERS_MIN and name in text.casefold() for name in names)
     return WITHHELD if has_name else text

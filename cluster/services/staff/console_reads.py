@@ -349,9 +349,7 @@ class ConsoleReads(console_pb2_grpc.ConsoleServicer):
             of_events.row(event, names.get(event.pseudonym, f"~{event.pseudonym}"), client_shown(event.client, names))
             for event in found.events
         ]
-        if request.kind == messages.REPORT_KIND_LEAVERS:
-            rows = [row for row in rows if not is_owned(row[1])]
-        rows = [(*row, get_details(state, row[1]).display_name) for row in rows]
+        rows = [(*row, get_details(state, row[1]).display_name) for row in rows if not is_owned(row[1])]
         return _build_trail_report((*of_events.columns, "display_name"), rows, _token(found.older), found, now_ms)
 
 

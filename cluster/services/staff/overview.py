@@ -9,6 +9,7 @@ from cluster.services.staff.helpdesk_scope import IsOwn
 from cluster.state.apply import State
 from cluster.state.challenges.records import HOUR_MS
 from cluster.state.core.results import ACCEPTANCES
+from cluster.state.owned.records import OWNERS
 from cluster.state.sign_in import tallies
 from cluster.state.users.blocks import is_blocked
 from cluster.state.users.reads import get_details
@@ -92,12 +93,15 @@ class Hours:
         """Return the overview's figures of sign-ins, as GetOverviewRequest describes them."""
         hours = list((yield from self.refresh(state, now_ms)).items())
         names = {*map(str.casefold, applications)}
+        owners = {key.decode() for key in state.keys(OWNERS)}
         answer = messages.GetOverviewResponse(now_ms=now_ms, counted_since_ms=tallies.counted_since_ms(state, now_ms))
         total = Counter[_Key]()
         for hour_ms, whole in hours if since_ms else hours[-tallies.RECENT_HOURS :]:
-            hour = (
-                _hour_of({key: n for key, n in whole.counts.items() if key[2].casefold() in names}) if names else whole
-            )
+            hour = whole
+            if names:
+                hour = _hour_of({key: n for key, n in whole.counts.items() if key[2].casefold() in names})
+            elif owners:
+                hour = _hour_of({key: n for key, n in whole.counts.items() if key[2] not in owners})
             if hour.counts and since_ms:
                 answer.hours.add(hour_ms=hour_ms, accepted=hour.accepted, rejected=hour.rejected)
                 total.update(hour.counts if hour_ms >= since_ms else {})

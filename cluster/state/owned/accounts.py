@@ -11,6 +11,7 @@ from msgspec.structs import replace
 from cluster.state.core.command_registry import handles
 from cluster.state.core.context import Context, Reads
 from cluster.state.core.owned_names import is_owned
+from cluster.state.core.records import Role
 from cluster.state.core.results import Code, Decision, Event, Refused, Result
 from cluster.state.core.store import Transaction
 from cluster.state.owned.commands import (
@@ -24,7 +25,7 @@ from cluster.state.owned.records import CONFIRMATION_MS, RECEIPT_MS, RECEIPTS, R
 from cluster.state.rules.requirements import is_unenrolled
 from cluster.state.sign_in import authentication, one_time_codes
 from cluster.state.tokens import lifecycle
-from cluster.state.tokens.records import AddedBy, TokenStatus, TokenType
+from cluster.state.tokens.records import AddedBy, Token, TokenStatus, TokenType
 from cluster.state.users import accounts, blocks, former_users
 from cluster.state.users.records import USERS, existing_user
 
@@ -61,7 +62,7 @@ def confirm_app(transaction: Transaction, command: ConfirmOwnedApp, context: Con
     """FAILED_PRECONDITION: `user_barred`, `enrollment_expired`, and those of ConfirmToken."""
     token = lifecycle.existing_token(transaction, command.token_id)
     _check_may_sign_in(transaction, token.user_id, context)
-    if token.status is TokenStatus.PENDING and not 0 <= context.now_ms - token.created_ms < CONFIRMATION_MS:
+    if token.status is TokenStatus.PENDING and _has_expired(transaction, token, context.now_ms):
         raise Refused(Code.FAILED_PRECONDITION, "enrollment_expired")
     result = lifecycle.confirm_token(transaction, command, context)
     if result.code is Code.OK:
@@ -88,6 +89,23 @@ def erase_user(transaction: Transaction, command: EraseOwnedUser, context: Conte
     if not former_users.erase_kept(transaction, command.user_id) and user is None:
         raise Refused(Code.NOT_FOUND, "user_id")
     return context.user_result("owned_user_erased", command.user_id)
+
+
+def end_enrollment(transaction: Transaction, user_id: str, context: Context) -> list[Event]:
+    """Follow a revocation by staff. A pending app may have come from a stolen phone, and its code would give a receipt.
+
+    The program's own deletions keep it, since the program may delete the old app before the new one is confirmed.
+    """
+    if not is_owned(user_id) or Role.OWNER in context.roles:
+        return []
+    return _delete_pending_tokens(transaction, user_id, context)
+
+
+def _has_expired(reads: Reads, pending: Token, now_ms: int) -> bool:
+    """An app that was added without a receipt also expires when its user gets another method."""
+    if pending.added_by is AddedBy.SELF_ENROLLED and not is_unenrolled(reads, pending.user_id.encode(), now_ms):
+        return True
+    return not 0 <= now_ms - pending.created_ms < CONFIRMATION_MS
 
 
 def _check_may_sign_in(transaction: Transaction, user_id: str, context: Context) -> None:

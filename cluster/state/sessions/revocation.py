@@ -19,6 +19,7 @@ from cluster.state.core.results import Event, Reason, Result
 from cluster.state.core.store import ERASED, ERASED_IF_LOST, USER_TABLES, Table, Transaction
 from cluster.state.mail import outbox
 from cluster.state.mail.commands import FinishMail
+from cluster.state.owned import accounts as owned_accounts
 from cluster.state.sessions import sessions
 from cluster.state.sessions.commands import OfSession
 from cluster.state.sessions.records import LINKS, Proof
@@ -52,7 +53,8 @@ def follow(before: Reads, transaction: Transaction, command: Command, result: Re
             forgetting.forget_all(transaction, event.user_id, context)
             ended = _end_challenge(transaction, event.user_id, context)
             withheld = outbox.withhold_links(transaction, event.user_id, context) if event.kind in _OF_THEFT else ()
-            result = replace(result, events=(*result.events, *ended, *withheld))
+            deleted = owned_accounts.end_enrollment(transaction, event.user_id, context)
+            result = replace(result, events=(*result.events, *ended, *withheld, *deleted))
     return result
 
 

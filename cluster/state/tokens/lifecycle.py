@@ -82,6 +82,8 @@ def _enroll(transaction: Transaction, command: AddToken, context: Context) -> Re
     restorable_tokens.erase_secret(transaction, token)
     give_to_user(transaction, command.user_id, token_id, token, context)
     revoked_secrets.check(transaction, token, context, revives=isinstance(command, ReviveToken))
+    if command.secret:
+        revoked_secrets.check_owned(transaction, command.user_id, revives=isinstance(command, ReviveToken))
     return context.user_result("token_added", command.user_id, token_id)
 
 

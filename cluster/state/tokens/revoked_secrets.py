@@ -9,18 +9,20 @@ final deletion also leaves a mark, which outranks every kept token.
 | When a secret is | Call |
 |---|---|
 | lost, or deleted for good | `mark` |
-| added by a command | `check` |
+| added by a command | `check`, and `check_owned` unless it is generated |
 | kept, or brought back with its user | `is_marked` |
 | revived, or its token is enabled | `unmark` |
 """
 
 from cluster.state.core import features
 from cluster.state.core.context import Context, Reads
+from cluster.state.core.owned_names import is_owned
 from cluster.state.core.results import Code, Refused
 from cluster.state.core.store import Transaction
 from cluster.state.tokens import deleted_tokens, restorable_tokens, used_codes
 from cluster.state.tokens.records import REVOKED_SECRETS, Token
 from cluster.state.users import deleted_users
+from cluster.state.users.records import USERS
 
 
 def check(transaction: Transaction, token: Token, context: Context, *, revives: bool) -> None:
@@ -30,6 +32,16 @@ def check(transaction: Transaction, token: Token, context: Context, *, revives: 
     elif context.command_version >= features.REVOKED_SECRETS and _is_revoked(
         transaction.without_changes(), token, context
     ):
+        raise Refused(Code.FAILED_PRECONDITION, "secret_revoked")
+
+
+def check_owned(transaction: Transaction, user_id: str, *, revives: bool) -> None:
+    """Refuse any given secret for a program's user who has had a token deleted. FAILED_PRECONDITION: `secret_revoked`.
+
+    The secrets that programs enroll leave no mark, so an earlier export would bring a lost phone back.
+    """
+    user = transaction.read(USERS, user_id.encode()) if is_owned(user_id) else None
+    if user is not None and user.had_token and not revives:
         raise Refused(Code.FAILED_PRECONDITION, "secret_revoked")
 
 

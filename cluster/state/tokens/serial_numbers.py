@@ -45,6 +45,8 @@ def put_token(transaction: Transaction, command: PutToken, context: Context) -> 
     token_id, token = stored or new_token(transaction, command, context)
     if stored is None:
         revoked_secrets.check(transaction, token, context, revives=_revives(command, context))
+        if command.secret:
+            revoked_secrets.check_owned(transaction, command.user_id, revives=_revives(command, context))
         restorable_tokens.erase_secret(transaction, token)
     updates: list[Event] = []
     if stored and _is_ahead(command, token) and context.command_version >= features.ADVANCED_COUNTERS:
