@@ -88,7 +88,8 @@ async def test_a_call_is_accepted_or_denied_and_a_code_replaces_one_that_fails(o
         (challenges.OUTCOME_BUSY, ASKS_CODE),
     ):
         assert await terminal.begin("anna") == f"Answer the call to …{PHONE[-4:]}."
-        await org.role("caller").report(lease, await job_of(org, lease), outcome)
+        call = await job_of(org, lease)
+        await org.role("caller").report(lease, call, outcome, digits=org.keys_for(call) * (said == ACCEPTED))
         assert await terminal.next() == said
 
 

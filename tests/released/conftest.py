@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.released.releases import COMMAND_VERSIONS, StoredCluster
+from tests.released.releases import COMMAND_VERSIONS, PAUSE_S, StoredCluster
 from tests.support.client.fake_cluster import authority, fake_cluster
 from tests.support.end_to_end.fake_time import warm
 from tests.support.kept_files import kept_path
@@ -34,11 +34,16 @@ def archive() -> str:
 
 
 @pytest.fixture
-def stored(tmp_path: Path, version: str, archive: str) -> Iterator[StoredCluster]:
+def pause_s() -> int:
+    return PAUSE_S
+
+
+@pytest.fixture
+def stored(tmp_path: Path, version: str, archive: str, pause_s: int) -> Iterator[StoredCluster]:
     # Stored nodes keep their ports, so only one test at a time may start them.
     with kept_path("stored.lock").open("w") as lock:
         fcntl.flock(lock, fcntl.LOCK_EX)
-        cluster = StoredCluster.unpack(version, tmp_path / "stored", archive)
+        cluster = StoredCluster.unpack(version, tmp_path / "stored", archive, pause_s)
         with warm(cluster.environment) as cluster.environment:
             yield cluster
             cluster.close()

@@ -55,6 +55,7 @@ PRINTED = {
     "intranet": "application show intranet",
     "kiosk": "application show kiosk",
 }
+PAUSE_S = 30  # on the nodes' clock, between the end of the recording and the test
 PORT = 17900  # the stored cluster's first port; `running.free_ports` gives it to no other test
 
 
@@ -88,14 +89,14 @@ class StoredCluster:
     nodes: dict[int, Process] = field(default_factory=dict)
 
     @classmethod
-    def unpack(cls, version: str, directory: Path, archive: str = "cluster") -> StoredCluster:
+    def unpack(cls, version: str, directory: Path, archive: str = "cluster", pause_s: int = PAUSE_S) -> StoredCluster:
         extract(HERE / version / f"{archive}.tar.gz", directory)
         for path in (*directory.rglob("*.toml"), *directory.rglob("*.json")):
             text = path.read_text()
             if "@DIR@" in text:
                 path.write_text(text.replace("@DIR@", str(directory)))
         stopped_s = max(each.stat().st_mtime for each in directory.rglob("*.journal"))
-        offset_s = int(stopped_s + 30 - time.time())
+        offset_s = int(stopped_s + pause_s - time.time())
         profile = {"WATCHWORD_PROFILE": str(directory / "cluster" / "client.toml")}
         return cls(directory, faketime(f"{offset_s:+d}") | profile, offset_s)
 

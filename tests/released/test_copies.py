@@ -17,6 +17,12 @@ RELEASES = [*COMMAND_VERSIONS]
 WITH_KITS = RELEASES[2:]  # kits and off-site copies began with 0.3.0
 
 
+@pytest.fixture
+def pause_s():
+    """The copies were recorded in the minutes after their cluster."""
+    return 900
+
+
 def unpack_copies(version, tmp_path):
     extract(HERE / version / "copies.tar.gz", tmp_path)
     return tmp_path / "copies"
@@ -40,7 +46,9 @@ def test_the_kits_recovery_key_opens_off_site_copies_with_the_state_of_the_folde
     for name in ("incoming", "fetched"):
         (tmp_path / name).mkdir()
 
-    OffsiteFetcher(store, keys, RecoveryTarget(), tmp_path / "incoming", tmp_path / "fetched").fetch(account.cluster_id)
+    OffsiteFetcher(
+        store, keys, RecoveryTarget(recovery_key_files="use"), tmp_path / "incoming", tmp_path / "fetched"
+    ).fetch(account.cluster_id)
 
     fetched = recover_source(BackupFiles(), tmp_path / "fetched", keys).state
     near = recover_source(BackupFiles(), copies / "backups", keys).state

@@ -51,9 +51,16 @@ def matches(rule: dict[str, Any], user: str, application: str, address: str, org
         (application in rule["applications"] if "applications" in rule else application not in {"portal", "console"})
         and ("groups" not in rule or set(rule["groups"]) & set(GROUPS[user]))
         and user in rule.get("users", [user])
-        and ("networks" not in rule or in_networks or (not address and rule["action"] == "deny"))
+        and ("networks" not in rule or in_networks)
         and org.date(0) <= rule.get("until", org.date(0))
     )
+
+
+def where_addresses_are_known(rule: dict[str, Any]) -> dict[str, Any]:
+    """With an unknown address, the strictest possible result counts. test_properties.py checks that."""
+    listed = rule.get("applications", APPLICATIONS)
+    known = [each for each in APPLICATIONS if each not in WITHOUT_ADDRESS]
+    return rule | {"applications": [each for each in known if each in listed] or known}
 
 
 @pytest.fixture
@@ -71,11 +78,13 @@ async def test_explain_agrees_with_every_front_end(org: Organization, paths: Pat
         await paths.next_day()
         rules = [random_rule(random, each, org) for each in range(random.randint(1, 7))]
         rules = some_continuing(Random(number), rules) if number % 2 else rules
+        rules = [where_addresses_are_known(each) if "networks" in each else each for each in rules]
         rules.append({"name": "Known", "action": "require", "applications": APPLICATIONS, "until": org.date(-1)})
         await org.apply(tomli_w.dumps({"rules": rules}))
         for application in APPLICATIONS:
             user = random.choice(list(GROUPS))
-            address = "" if application in WITHOUT_ADDRESS else random.choice(ADDRESSES)
+            has_networks = any("networks" in each for each in rules)
+            address = "" if application in WITHOUT_ADDRESS else random.choice(ADDRESSES[has_networks:])
             case = (user, application, address, rules)
             explained = await org.operator.explain_rules(user, application, address)
             hits = [matches(each, user, application, address, org) for each in rules]

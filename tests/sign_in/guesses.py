@@ -165,12 +165,15 @@ class Calls:
         def challenge() -> Any:
             return self._org.node.state.read(CHALLENGES, bytes.fromhex(key))
 
+        answer = challenge().answer if challenge() else ""
+        named_digit = answer if method == CALL else ""  # whoever has the phone hears it
+
         async def send(text: str, id_: str) -> Any:
             job, report = Errand(challenge_id=key, attempt=begun.attempt), self._org.role("caller").report
-            following = await report(self._leases[lease], job, outcome, digits=text, request_id=id_)
+            following = await report(self._leases[lease], job, outcome, digits=named_digit + text, request_id=id_)
             return following, challenge() and challenge().reason
 
-        return Target((challenge() and challenge().answer) or PIN, send, lambda each: each[0] == Next.VERIFIED)
+        return Target(answer.removeprefix(named_digit) or PIN, send, lambda each: each[0] == Next.VERIFIED)
 
     async def reply(self) -> Target:
         return await self.keypad(TEXT)

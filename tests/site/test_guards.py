@@ -156,7 +156,8 @@ def test_rewriting_a_site_file_turns_no_text_into_an_option(text):
     assert "# once: for sync" in added
     earlier = fallback(delivery(added.encode()), delivery(texts.without_application(added, "vpn").encode()))
     assert parse_site_file(earlier.file)["applications"] == {"new": options}
-    assert texts.split_operator_file(texts.format_site_file(EXAMPLE, 1, {"a": text}).encode()).settings == {"a": text}
+    settings = {"issuer": text}
+    assert texts.split_operator_file(texts.format_site_file(EXAMPLE, 1, settings).encode()).settings == settings
 
 
 def test_a_comment_hides_no_option_from_the_diff():
@@ -338,7 +339,7 @@ COMMENTED = f'# Größe matters\n{EXAMPLE}\n# --- Email ---\n\n# Ask Anna first.
 @pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig", "utf-16"])
 @pytest.mark.parametrize("line_end", ["\n", "\r\n"])
 def test_show_edit_and_apply_keep_comments(encoding, line_end):
-    settings = {"lockout": 5, "table": {"a": 1}}
+    settings = {"lockout_failures": 5, "issuer": "Example"}
     edited = texts.format_site_file(COMMENTED, 7, settings).replace("Example Ltd", "Other Ltd").replace("\n", line_end)
     expected = (COMMENTED.replace("Example Ltd", "Other Ltd"), settings, 7, texts.digest_of(settings))
     assert texts.split_operator_file(edited.encode(encoding)) == texts.Written(*expected)

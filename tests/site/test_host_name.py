@@ -112,10 +112,12 @@ async def test_at_a_terminal_each_command_lists_what_is_affected_and_asks(desk, 
     assert [(await run("site", "revert", "2", *each))[0] for each in ((), ("--yes",))] == [1, 0], APPLIED
 
 
-async def test_a_script_is_warned_of_a_new_host_name_and_goes_on(desk, run, moving):
+async def test_a_script_needs_yes_for_a_new_host_name(desk, run, moving):
     for words in moving:
         code, said = await run(*words)
-        assert (code, lists_all(said), "can interrupt sign-ins" in said) == (0, True, True), said
+        assert (code, lists_all(said), "--yes" in said) == (1, True, True), APPLIED
+        assert b"https://login.example.com" not in (await desk.operator.get_site()).file, APPLIED
+        assert (await run(*words, "--yes"))[0] == 0
         assert b"https://login.example.com" in (await desk.operator.get_site()).file
         assert await entity_id(run) == ENTITY_ID
         code, reverted = await run("site", "revert", "2", "--json")
@@ -167,4 +169,5 @@ async def test_a_mistyped_floating_address_replaces_no_working_one_unasked(run):
         assert await interrupted(run, floating(*addresses)) == expected, APPLIED
     assert (await run("site", "apply", floating("192.0.2.1")))[0] == 1, APPLIED
     code, said = await run("site", "apply", floating("192.0.2.31"))
-    assert (code, "given up: 192.0.2.30" in said, "warning: this change can" in said) == (0, True, True)
+    assert (code, "given up: 192.0.2.30" in said) == (1, True), APPLIED
+    assert (await run("site", "apply", floating("192.0.2.31"), "--yes"))[0] == 0

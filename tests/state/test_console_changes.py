@@ -12,10 +12,9 @@ from cluster.state.site import branding, revisions, upgrades
 from cluster.state.site.applications import index_of
 from cluster.state.site.commands import AddWithSessions, ChangeBranding
 from cluster.state.site.declarations import ENTRA_NAME
-from cluster.state.site.records import APPLICATION_INDEX, LOGO, Application, Branding, Details, options_of, saml_key_of
+from cluster.state.site.records import LOGO, Application, Branding, Details, options_of, saml_key_of
 from connectors.look import LOGO_BYTES_MAX
 from frontends.entra.options import EntraOptions
-from frontends.site import editable, services
 from frontends.site.reading import parse_site_file
 from tests.support.state.accounts import CLIENTS, person
 from tests.support.state.applications import FILE, INVALID, PNG, TENANT, VPN, WIKI, Desk
@@ -134,13 +133,6 @@ def test_an_entity_id_that_looks_like_a_path_is_refused():
     answer = desk.change("gateway", SAML, details=Details(("file:a\\b",)))
     desk.check()
     assert answer == "entity_ids", INVALID
-
-
-def test_older_nodes_get_an_index_that_they_can_read():
-    file = FILE + b'application = "Paris"\n'
-    index = editable.index_of(file, services.validate_site_file(file), extended=False)
-    assert (list(index.editable), sorted(index.offers)) == (["berlin"], ["oidc", "plugin", "radius"])
-    assert len(msgspec.msgpack.decode(APPLICATION_INDEX.encode(index))) == 5
 
 
 def test_the_cluster_and_the_programs_agree():

@@ -134,13 +134,12 @@ def test_an_inherited_name_keeps_its_groups_and_a_namesake_gets_only_its_restric
         assert site.decisions("bea") == POSSIBLE, NAMESAKE
 
 
-@pytest.mark.parametrize("upgrade", [Grouped.upgrade, upgrade_by_restore])
-def test_a_source_in_a_stored_rule_counts_only_after_tightening(upgrade):
+def test_a_source_in_a_stored_rule_counts_only_after_tightening():
     site = with_users(8)
     site.ok(SetMembership("dirk", "app:vpn", True))
     site.report(missing=["local:kiosks", "app:vpn"])
     site.apply((*rules_about("local:kiosks"), Rule("Colon", ("kiosk",), ("app:vpn",), action=Action.SKIP)))
-    upgrade(site)
+    site.upgrade()
     assert site.decisions("lena") == STRANGER, CHANGED
     site.tighten()
     assert (site.decisions("lena"), site.decisions("dirk")) == (MEMBER, "SKIP REQUIRE DENY")

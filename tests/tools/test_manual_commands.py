@@ -16,6 +16,7 @@ ROOT = Path(__file__).parents[2]
 PAGES = [*ROOT.glob("*.md"), *ROOT.glob("docs/**/*.md"), *ROOT.glob("*/DESIGN.md"), *ROOT.glob("cluster/*/DESIGN.md")]
 PAGES += ROOT.glob("development/*.md")
 PACKAGES = ("agent", "cluster", "connectors", "datastore", "demo", "frontends", "tools", "watchword")
+ENDED = {"tighten"}  # the notes of the releases that had these commands still name them
 OF_ALL = {"--json", "--profile", "--verbose", "--wide", "--help"}
 WATCHWORD: Any = typer.main.get_command(application())
 
@@ -47,6 +48,7 @@ def test_a_wrong_command_is_found(line: str) -> None:
 
 def test_the_commands_in_the_manual_exist() -> None:
     lines = [(page.name, line) for page in PAGES for line in commands_in(page.read_text())]
+    lines = [(page, line) for page, line in lines if page != "CHANGELOG.md" or unknown_in(line) not in ENDED]
     assert len(lines) > 300
     assert [(page, line) for page, line in lines if unknown_in(line)] == []
 

@@ -38,8 +38,6 @@ def test_check_finds_a_certificate_with_which_nobody_would_get_in(
     for option in ("require_token = false\n", 'exempt_networks = ["192.0.2.0/24"]\n'):
         assert check(option) == 2
         assert "--role frontend --role exemptions" in capsys.readouterr().err
-    node.answers["GetUser"] = [CallError(ErrorKind.NO_SUCH_USER, "-")]  # an auditor at a node of release 0.2.0
-    assert check("require_token = false\n") == 0
     node.stop()
     assert check("require_user_match = false\n") == 0, "the cluster may not run yet"
     assert "warning" not in capsys.readouterr().err

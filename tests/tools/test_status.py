@@ -107,8 +107,6 @@ def test_monitoring_gets_one_line_and_its_own_exit_codes(
     first.answers["GetStatus"], second.answers["GetStatus"] = [well[0]], [well[1]]
     code, line = check()
     assert (code, "problems_unknown" in line) == (1, True), "a missing list counts as an empty one"
-    first.answers["ListMachines"] = [ListMachinesResponse(services=["radius"])]
-    assert "service_unassigned" in check()[1], "what a node of release 0.3.0 knows is not shown"
     first.answers["ListProblems"] = [ListProblemsResponse()]
     assert check() == (0, "OK: the cluster can lose 1 more node\n")
     second.stop()

@@ -218,7 +218,7 @@ class Passkeys:
             right = (
                 self._is_own_challenge(challenge, purpose)
                 and (not handle or (owner is not None and compare_digest(handle, owner.handle)))
-                and (in_app or _was_asked_by(challenge, role))
+                and (purpose != _SIGN_IN or _was_asked_by(challenge, role))  # the others have one kind of asker
             )
             try:
                 server.authenticate_complete(

@@ -109,7 +109,8 @@ class Attempt:
         while following == NEXT_AGAIN:
             challenge_id, call = self.company.challenge(self.person)
             errand = Errand(challenge_id=challenge_id.hex(), attempt=call.attempt)
-            digits = number + (self.pin() if call.pin else "") if is_right else ""
+            named_digit = call.answer if len(call.answer) == 1 else ""  # the call itself says it
+            digits = (number or named_digit) + (self.pin() if call.pin else "") if is_right else ""
             following = await org.role("caller").report(self.company.leases["voice"], errand, outcome, digits=digits)
 
     async def while_held(self, request: Awaitable[T]) -> T:
