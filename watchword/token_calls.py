@@ -3,7 +3,7 @@
 from collections.abc import Sequence
 from typing import NamedTuple
 
-from watchword.calls import Calls, newer_call
+from watchword.calls import Calls
 from watchword.errors import AlreadyExists, FailedPrecondition, WatchwordError
 from watchword.grpc_errors import failed_of
 from watchword.v1 import administration_pb2 as administration
@@ -15,7 +15,7 @@ TOKENS_MAX = 100  # in one call
 class StoredToken(NamedTuple):
     """A token in the cluster. `user_tokens` is the number of tokens that its user has.
 
-    `settings` is set only by `check_tokens`, if the token already exists. Older nodes don't report it.
+    `settings` is set only by `check_tokens`, if the token already exists.
     """
 
     token_id: str
@@ -48,12 +48,17 @@ class TokenCalls(Calls):
         serial: str = "",
         hardware: bool | None = None,
         revive: bool = False,
+        label: str = "",
+        receipt: str = "",
         request_id: str | None = None,
     ) -> administration.AddTokenResponse:
         """Enroll an authenticator. The response's `uri` contains the secret; no later call shows it.
 
         With a `serial` number, `user_id` may be empty, and the token is added unassigned. `hardware` says whether
         it is a hardware token or an app: `report_lost` disables a token of unknown kind.
+
+        `label` names the account in the app. A program's own user needs the `receipt` from `verify`, unless the user
+        has never enrolled.
 
         Raises FailedPrecondition (SECRET_REVOKED) for a secret that was lost or deleted for good, without `revive`.
         """
@@ -72,6 +77,8 @@ class TokenCalls(Calls):
             serial=text("serial", serial),
             hardware=hardware,
             revive=revive,
+            label=text("label", label),
+            receipt=text("receipt", receipt),
         )
         return await self._call(lambda stubs: stubs.administration.AddToken, request)
 
@@ -136,12 +143,15 @@ class TokenCalls(Calls):
         request = administration.ListTokensRequest(unassigned=True, page_size=page_size, page_token=page_token)
         return await self._call(lambda stubs: stubs.administration.ListTokens, request)
 
-    async def confirm_token(self, token_id: str, code: str, *, request_id: str | None = None) -> None:
-        """Activate a pending token with a code from it. Raises FailedPrecondition if the code is wrong."""
+    async def confirm_token(self, token_id: str, code: str, *, request_id: str | None = None) -> str:
+        """Activate a pending token with a code from it. Raises FailedPrecondition if the code is wrong.
+
+        A program with users of its own gets a receipt, as from `verify`.
+        """
         request = administration.ConfirmTokenRequest(
             request_id=self._request_id(request_id), token_id=text("token_id", token_id), code=text("code", code)
         )
-        await self._call(lambda stubs: stubs.administration.ConfirmToken, request)
+        return (await self._call(lambda stubs: stubs.administration.ConfirmToken, request)).receipt
 
     async def resync_token(
         self, token_id: str, first_code: str, second_code: str, *, request_id: str | None = None
@@ -185,7 +195,7 @@ class TokenCalls(Calls):
     async def list_deleted_tokens(
         self, token_ids: Sequence[str] = (), *, since_ms: int = 0
     ) -> list[administration.DeletedToken]:
-        """List the deleted tokens that are kept, oldest first. Needs release 0.10.0.
+        """List the deleted tokens that are kept, oldest first.
 
         `token_ids` selects up to TOKENS_MAX of them.
         """
@@ -193,18 +203,17 @@ class TokenCalls(Calls):
             token_ids=[text("token_ids", token_id) for token_id in token_ids], since_ms=since_ms
         )
         tokens: list[administration.DeletedToken] = []
-        with newer_call():
-            while True:
-                page = await self._call(lambda stubs: stubs.administration.ListDeletedTokens, request)
-                tokens += page.tokens
-                if not page.next_after:
-                    return tokens
-                request.after = page.next_after
+        while True:
+            page = await self._call(lambda stubs: stubs.administration.ListDeletedTokens, request)
+            tokens += page.tokens
+            if not page.next_after:
+                return tokens
+            request.after = page.next_after
 
     async def restore_token(
         self, deleted: administration.DeletedToken, *, chosen_by_id: bool = False, request_id: str | None = None
     ) -> None:
-        """Restore a token from `list_deleted_tokens`. Needs an operator's certificate, and release 0.10.0.
+        """Restore a token from `list_deleted_tokens`. Needs an operator's certificate.
 
         Without `chosen_by_id`, the tokens of staff and of users who have enrolled again are refused.
         """
@@ -214,8 +223,7 @@ class TokenCalls(Calls):
             deleted_ms=deleted.deleted_ms,
             chosen_by_id=chosen_by_id,
         )
-        with newer_call():
-            await self._call(lambda stubs: stubs.administration.RestoreToken, request)
+        await self._call(lambda stubs: stubs.administration.RestoreToken, request)
 
 
 def _parse_token_results(response: administration.PutTokensResponse) -> Sequence[StoredToken | WatchwordError]:

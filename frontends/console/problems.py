@@ -165,6 +165,7 @@ PROBLEMS: Final[Mapping[str, Plain]] = {
         said("A user or an LDAP application shares it. Give Watchword a separate account."),
     ),
     "long_locks": Plain(said("Users with a long lock after many wrong codes or PINs: %(count)s.")),
+    "users_max_near": Plain(said("The application %(subject)s has nearly as many users as it may have.")),
     "staff_unmatched": Plain(said("Staff who are neither synchronized nor local: %(count)s.")),
     "directory_hidden_members": Plain(
         said("The directory %(subject)s hides members of a group, so the group keeps its last ones."),
@@ -225,7 +226,8 @@ PROBLEMS: Final[Mapping[str, Plain]] = {
     "service_failed": Plain(said("The service %(subject)s has failed.")),
     "machine_silent": Plain(said("The agent of %(subject)s is offline."), said("Start that machine, or its agent.")),
     **dict.fromkeys(
-        ("node_stopped", "node_fenced", "node_waiting", "out_of_service"), Plain(said("%(subject)s is offline."))
+        ("node_stopped", "node_fenced", "node_waiting", "out_of_service", "version_too_old"),
+        Plain(said("%(subject)s is offline.")),
     ),
     "disk_full": Plain(
         said("The disk of %(subject)s is full."), said("Free up space there. The node then starts by itself.")

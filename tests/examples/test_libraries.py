@@ -27,6 +27,11 @@ WHO, SENT = {"user": "anna", "userAddress": ADDRESS}, {"userId": "anna", "client
 GROUPS, AT = {"group": "A", "further_groups": "B; C D"}, datetime.fromtimestamp(1_800_000_000, UTC)
 BEGIN, PINS = {"showsNumber": True, "pin": "1", "language": "de"}, {"oldPin": "1", "code": "2", "newPin": "3"}
 SHOWN = {"where": "…12", "number": "42", "attempt": 2, "reply": True}
+# test_own_users.py makes these against a node.
+OWNERS_CALLS = (
+    *("AddUser", "GetUser", "DeleteUser", "AddToken"),
+    *("ConfirmToken", "DeleteToken", "IssueRecoveryCodes", "ReportLost"),
+)
 # For each call: the program's fields, the request, the response, and the result.
 CALLS = {
     "Assess": (
@@ -65,7 +70,7 @@ CALLS = {
 
 @both
 async def test_each_call_of_the_contract_carries_its_fields(library, fake_cluster):
-    assert {*CALLS, "GetStatus"} == {*re.findall(r"rpc (\w+)", (EXAMPLES / "program.proto").read_text())}
+    assert {*CALLS, "GetStatus", *OWNERS_CALLS} == {*re.findall(r"rpc (\w+)", (EXAMPLES / "program.proto").read_text())}
     (node,) = fake_cluster.start(1)
     async with library.opened(fake_cluster.profile_path(), 30) as client:
         for method, (fields, request, response, expected) in CALLS.items():
@@ -131,7 +136,7 @@ async def test_a_read_only_profile_with_one_name_for_all_nodes(library, fake_clu
 
 def test_go_passes_gofmt_vet_and_staticcheck(go, tmp_path):
     packages("go-staticcheck")
-    sources = {"watchword": CLIENTS / "go", "signin": EXAMPLES / "go", "signup": EXAMPLES / "sign-up"}
+    sources = {"watchword": CLIENTS / "go", "signin": EXAMPLES / "go"}
     for name, source in sources.items():
         shutil.copytree(source, tmp_path / "src" / name)
     variables = {"GO111MODULE": "off", "GOPATH": f"{tmp_path}:{DEBIANS}", "PATH": "/usr/bin:/bin"}

@@ -5,7 +5,7 @@ from cluster.state.rules import known_groups
 from cluster.state.users import claims as stored
 from frontends import web_applications
 from frontends.oidc import asked
-from frontends.oidc.acr import AcrValues
+from frontends.oidc.acr import methods_by_acr
 from frontends.oidc.codes import Codes
 from frontends.oidc.service import OidcPages
 from frontends.web import around_factor, claims, second_factor
@@ -23,7 +23,7 @@ _READ = "claims_are_read_only_after_a_sign_in_and_not_by_a_namesake", _TOLD
 _NAMES = "each_group_needs_its_own_name", "DID NOT RAISE"
 _PKCE = "pkce_is_optional_only_with_a_secret_and_cannot_be_removed", _LET_IN
 _IN_A_ROW = "any_number_of_sign_ins_in_a_row_works", "a code was displaced"
-_ACR = "only_a_passkey_is_phishing_resistant_and_earlier_applications_keep_their_values", _TOLD
+_ACR = "only_a_passkey_is_phishing_resistant", _TOLD
 _AMR = "amr_claims_only_what_happened", _TOLD
 _BARRED = "blocked_and_disabled_users_are_told_only_after_their_password", _TOLD
 _FRAUD = "fraud_is_reported_only_after_a_password_and_cancel_reports_nothing", "fraud was reported"
@@ -41,7 +41,7 @@ MUTANTS = tuple(
         ("public-without-pkce", asked.check, " or client.needs_pkce(redirect_uri)", "", _PKCE),
         ("removed-challenge", Codes.exchange, "else not verifier", "else True", _PKCE),
         ("displaced-code", second_factor._keep_outcome, "_owner_of(kept_id)", "'alice'", _IN_A_ROW),
-        ("lenient-acr", AcrValues.methods, "if strict:", "if False:", _ACR),
+        ("lenient-acr", methods_by_acr, "if not strict:", "if True:", _ACR),
         ("cookie-as-passkey", OidcPages._finish, "question.first and answered.remembered_s", "False", _ACR),
         ("app-as-pop", claims.amr_of, "method == APP", "False", _AMR),
         ("barred-without-password", assessing.assess_sign_in, "access.password and (user", "(user", _BARRED),

@@ -63,6 +63,7 @@ from tests.mutants import (
     speed,
     transport,
     trial,
+    upgrades,
     web_applications,
     web_tokens,
 )
@@ -120,6 +121,7 @@ MUTANTS: tuple[Mutant, ...] = (
     *alerts.MUTANTS,
     *directory.MUTANTS,
     *groups.MUTANTS,
+    *upgrades.MUTANTS,
     *permitted.MUTANTS,
     *guessing.MUTANTS,
     *reviews.MUTANTS,

@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.released.releases import COMMAND_VERSIONS, StoredCluster, program_cases
+from tests.released.releases import COMMAND_VERSIONS, PAUSE_S, StoredCluster
 from tests.support.client.fake_cluster import authority, fake_cluster
 from tests.support.end_to_end.fake_time import warm
 from tests.support.kept_files import kept_path
@@ -22,11 +22,10 @@ def pytest_itemcollected(item: pytest.Item) -> None:
         item.add_marker(pytest.mark.serial)
 
 
-@pytest.fixture(scope="module", params=program_cases(COMMAND_VERSIONS, [*COMMAND_VERSIONS][-1]))
-def version(request: pytest.FixtureRequest) -> str:
+@pytest.fixture(scope="module")
+def version() -> str:
     """The release whose program a test starts. A test of stored data sets its own cases."""
-    release: str = request.param
-    return release
+    return [*COMMAND_VERSIONS][-1]
 
 
 @pytest.fixture
@@ -35,11 +34,16 @@ def archive() -> str:
 
 
 @pytest.fixture
-def stored(tmp_path: Path, version: str, archive: str) -> Iterator[StoredCluster]:
+def pause_s() -> int:
+    return PAUSE_S
+
+
+@pytest.fixture
+def stored(tmp_path: Path, version: str, archive: str, pause_s: int) -> Iterator[StoredCluster]:
     # Stored nodes keep their ports, so only one test at a time may start them.
     with kept_path("stored.lock").open("w") as lock:
         fcntl.flock(lock, fcntl.LOCK_EX)
-        cluster = StoredCluster.unpack(version, tmp_path / "stored", archive)
+        cluster = StoredCluster.unpack(version, tmp_path / "stored", archive, pause_s)
         with warm(cluster.environment) as cluster.environment:
             yield cluster
             cluster.close()

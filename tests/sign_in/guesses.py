@@ -8,8 +8,8 @@ from typing import Any, NamedTuple
 from cluster.state.challenges.records import CHALLENGES
 from cluster.state.core import codec
 from cluster.state.core.results import Next, Reason, Result
+from cluster.state.genesis import FIRST_SETTINGS
 from cluster.state.mail.records import MAILS, MailKind
-from cluster.state.settings.declarations import DECLARATIONS, Settings
 from cluster.state.tokens.records import TOKENS
 from factors.ms_chap import response_of
 from factors.otp import Algorithm, Otp, code_at
@@ -34,7 +34,7 @@ class CountingNode(RecordingNode):
     """A new cluster's node. `examined` counts the secrets that it has found to be wrong."""
 
     def __init__(self) -> None:
-        super().__init__(settings=Settings(**{name: each.initial for name, each in DECLARATIONS.items()}))
+        super().__init__(settings=FIRST_SETTINGS)
         self.examined, self.kinds = 0, set[int]()
 
     def _count(self, command: bytes, result: Result) -> Result:
@@ -165,12 +165,15 @@ class Calls:
         def challenge() -> Any:
             return self._org.node.state.read(CHALLENGES, bytes.fromhex(key))
 
+        answer = challenge().answer if challenge() else ""
+        named_digit = answer if method == CALL else ""  # whoever has the phone hears it
+
         async def send(text: str, id_: str) -> Any:
             job, report = Errand(challenge_id=key, attempt=begun.attempt), self._org.role("caller").report
-            following = await report(self._leases[lease], job, outcome, digits=text, request_id=id_)
+            following = await report(self._leases[lease], job, outcome, digits=named_digit + text, request_id=id_)
             return following, challenge() and challenge().reason
 
-        return Target((challenge() and challenge().answer) or PIN, send, lambda each: each[0] == Next.VERIFIED)
+        return Target(answer.removeprefix(named_digit) or PIN, send, lambda each: each[0] == Next.VERIFIED)
 
     async def reply(self) -> Target:
         return await self.keypad(TEXT)

@@ -4,7 +4,7 @@ from collections.abc import Sequence
 from functools import partial
 from typing import Final
 
-from cluster.node.events.addresses import key_for_writing, key_of
+from cluster.node.events.addresses import key_of
 from cluster.node.events.lines import lines_of
 from cluster.node.events.pages import match_line
 from cluster.services.audit.event_source import Wanted
@@ -22,7 +22,7 @@ from tools.restore import preparation
 from tools.restore.request import RestoreRequest
 from tools.times import moment
 from watchword.errors import NotFound
-from watchword.names import normalised_name
+from watchword.names import stored_name
 from watchword.user_search import is_called
 from watchword.v1.events_pb2 import ReadEventsRequest
 
@@ -45,7 +45,7 @@ def search(backups: RestoreRequest, request: ReadEventsRequest, output: Output, 
 
         found, meant = replay()
         name = request.user_id
-        if not name or request.pseudonym or normalised_name(name) in {*meant, *(e.user_id for e in found.events)}:
+        if not name or request.pseudonym or stored_name(name) in {*meant, *(e.user_id for e in found.events)}:
             return found
         if len(meant) > 1:
             raise NotFound(f"several users are called {name}", advice="give the user name", reason="AMBIGUOUS_USER")
@@ -93,14 +93,14 @@ class _Observer:
 
         prefix = client_prefix(state.identity.cluster_id)
         key = key_of(state)
-        for line in lines_of(state.position.index, stamp_ms, events, pseudonym_of, prefix, key_for_writing(state)):
+        for line in lines_of(state.position.index, stamp_ms, events, pseudonym_of, prefix, key_of(state)):
             if record := match_line(line, b"", self._wanted, key):
                 self.selection.take(event_message(record, names, node=""))
 
     def on_history_end(self, state: State) -> None:
         if not self._user:
             return
-        if former_users.is_named(state, (name := normalised_name(self._user)).encode()):
+        if former_users.is_named(state, (name := stored_name(self._user)).encode()):
             self.meant.add(name)
             return
         for key in state.keys(USERS):

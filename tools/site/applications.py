@@ -1,6 +1,5 @@
 """`watchword application …`: the VPNs, gateways and other programs that ask for a second factor."""
 
-import json
 from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import asdict
@@ -36,10 +35,11 @@ TRIES: Final = 8  # when other operators change the site at the same time
 # Of each kind, the option that says which program it is.
 PEERS: Final = {name: each.peers for name, each in KINDS.items()} | {"saml": "entity_ids"}
 FIRST_FACTOR_HELP: Final = "With --oidc: who checks the password. Default: directory; required if the site has none."
-SUBJECT_HELP: Final = "With --oidc: what identifies users. Default: permanent_id, but see the setting subject_by_name."
+SUBJECT_HELP: Final = "With --oidc: what identifies users. Default: permanent_id."
 NAME_ID_HELP: Final = "With --saml: what identifies users. Default: name, unless the metadata asks for another."
 SHARED_HELP: Final = "With --saml or --oidc: share one sign-in with other such applications. Not for VPNs."
 CHECKED_HELP: Final = "With --program or --plugin: it checks the password first. Otherwise only codes work."
+OWN_HELP: Final = "With --program and --password-checked: it enrolls users of its own, and signs in no others."
 OUT_HELP: Final = "With --program: a new directory for the certificate. Default: ./NAME."
 LABELS: Final = {
     "servers": "{} servers",
@@ -115,6 +115,7 @@ async def add(
     public: Annotated[bool, typer.Option("--public", help="With --oidc: an app that has no secret.")] = False,
     name_id: Annotated[NameId | None, typer.Option(help=NAME_ID_HELP, show_default=False)] = None,
     password_checked: Annotated[bool, typer.Option("--password-checked", help=CHECKED_HELP)] = False,
+    own_users: Annotated[bool, typer.Option("--own-users", help=OWN_HELP)] = False,
     api_key: Annotated[bool, typer.Option("--api-key", help="With --program: an API key, not a certificate.")] = False,
     out: Annotated[Path | None, typer.Option(help=OUT_HELP, metavar="DIR", show_default=False)] = None,
     yes: Annotated[bool, typer.Option("--yes", help="Don't ask if other front ends will be rejected.")] = False,
@@ -137,7 +138,7 @@ async def add(
     by_kind = {"radius": radius, "oidc": oidc, "plugin": plugin, "entra": entra, "ldap": ldap, "saml": saml}
     only_for: dict[str, tuple[str, object]] = {"--acs-url": ("saml", acs_url), "--name-id": ("saml", name_id)}
     only_for |= {"--service-account": ("ldap", service_account), "--public": ("oidc", public)}
-    only_for |= {"--api-key": ("program", api_key), "--out": ("program", out)}
+    only_for |= {"--api-key": ("program", api_key), "--out": ("program", out), "--own-users": ("program", own_users)}
     only_for |= {"--single-sign-on": ("saml" if saml else "oidc", single_sign_on)}
     kind, peers = _kind_in(by_kind | {"program": [name] * program}, only_for)
     if api_key and out:
@@ -145,11 +146,11 @@ async def add(
     further, notes = saml_options(peers, acs_url or [], name_id or "", has_groups=bool(group)) if saml else ({}, [])
     further |= _sign_in_options(first_factor, subject, passwordless=passwordless, single_sign_on=single_sign_on)
     lists = {"service_accounts": service_account, "groups": group, "permitted_groups": permitted_group}
-    further |= {option: each for option, each in (lists | {"password_checked": password_checked}).items() if each}
+    further |= programs.given_options(lists, password_checked=password_checked, own_users=own_users, api_key=api_key)
     secret = changes.new_value(name).decode() if KINDS[kind].secret and not public else None
     async with session.client() as client:
         await warn_of_groups(client, [*(group or ()), *(permitted_group or ())], session.output.note)
-        further = await _add_default_options(client, kind, further, session.output)
+        further = _add_default_options(kind, further)
 
         def options_for(tables: dict[str, Any]) -> dict[str, Any]:
             return _with_first_factor(_new_options(name, kind, peers, tables) | further, tables)
@@ -264,32 +265,15 @@ def _kind_in(by_kind: dict[str, list[str] | None], only_for: dict[str, tuple[str
     return given.popitem()
 
 
-async def _add_default_options(client: "Client", kind: str, options: dict[str, Any], output: Output) -> dict[str, Any]:
-    """The options with the defaults of new applications, and without those that must wait for an upgrade."""
+def _add_default_options(kind: str, options: dict[str, Any]) -> dict[str, Any]:
+    """The options with the defaults of new applications."""
     from cluster.state.site.kept_options import NEW_TOKEN_LIFETIME_S
-    from cluster.state.site.upgrades import BEFORE_0_5, BEFORE_0_6
-    from tools.site import changes
 
     options = dict(options)
     if kind == "oidc":
-        if "subject" not in options and ("first_factor" in options or not await _keeps_names(client)):
-            options["subject"] = Subject.PERMANENT_ID.value
+        options.setdefault("subject", Subject.PERMANENT_ID.value)
         options["token_lifetime_s"] = NEW_TOKEN_LIFETIME_S
-    attributes = options.get("attributes", {})
-    later = [(options, "", str(each)) for each in ("token_lifetime_s", "acs_indexes") if each in options]
-    later += [(attributes, "attributes.", each) for each in ("given_name", "family_name") if each in attributes]
-    latest = [(options, "", "slo_url")] if "slo_url" in options else []
-    if (later or latest) and (oldest := (await changes.unfinished_upgrade(client))[0]) in BEFORE_0_6:
-        for table, prefix, option in (later if oldest in BEFORE_0_5 else []) + latest:
-            line = f"{prefix}{option} = {json.dumps(table.pop(option))}"
-            output.note(f"warning: when all machines are upgraded, add this with `watchword site edit`: {line}")
     return options
-
-
-async def _keeps_names(client: "Client") -> bool:
-    """Whether `sub` stays the name, as scripts for release 0.3.0 expect. Its nodes don't have the setting."""
-    settings = await client.get_settings()
-    return settings.subject_by_name or not settings.HasField("subject_by_name")
 
 
 def _new_options(name: str, kind: str, peers: list[str], tables: dict[str, Any]) -> dict[str, Any]:
@@ -476,16 +460,22 @@ async def _change_key(session: Session, name: str, *, activate: bool) -> dict[st
 
 
 @command(application, "remove")
-async def remove(session: Session, name: NameArgument) -> ExitCode:
+async def remove(
+    session: Session,
+    name: NameArgument,
+    delete_users: Annotated[bool, typer.Option("--delete-users", help="First delete a program's own users.")] = False,
+    yes: Annotated[bool, typer.Option("--yes", help="With --delete-users: don't ask for a confirmation.")] = False,
+) -> ExitCode:
     """Remove an application, and delete its secret. Its users can no longer sign in.
 
-    A program's certificates and API keys are revoked permanently.
+    A program's certificates and API keys are revoked permanently. A program that has users of its own needs
+    --delete-users, which only a restore of the cluster can undo.
 
     With --json: {"name"}
     """
     from cluster.state.site.records import saml_key_of
     from frontends.site import reading, texts
-    from tools.site import changes
+    from tools.site import changes, owned_users
 
     async def remove_from(client: "Client", text: str, revision: int) -> str:
         options = _options_of(name, reading.parse_site_file(text.encode()))
@@ -495,6 +485,10 @@ async def remove(session: Session, name: NameArgument) -> ExitCode:
         return str(options.get("secret", "")).removeprefix(reading.PREFIX)
 
     async with session.client() as client:
+        if delete_users and _options_of(name, reading.parse_site_file((await client.get_site()).file)).get("own_users"):
+            if not ask_to_confirm(f"Delete all users of {name} for good?", yes):
+                raise FailedPrecondition("nothing was changed", advice="confirm it, or add --yes")
+            await owned_users.delete_all(client, name)
         if secret := await _change_site_file(client, remove_from):
             await client.remove_secret(secret)
         await changes.wait_until_applied(client, session.output)

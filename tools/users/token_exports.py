@@ -11,7 +11,7 @@ from tools.backup.exports import KIND, SCHEMA, RecipientOption
 from tools.output import ExitCode
 from tools.session import Session, command
 from tools.users.tokens import tokens
-from watchword.errors import InvalidArgument, Unexpected
+from watchword.errors import FailedPrecondition, InvalidArgument, Unexpected
 from watchword.plurals import counted
 
 if TYPE_CHECKING:
@@ -33,6 +33,9 @@ async def export(
     with_secrets: Annotated[
         bool, typer.Option("--with-secrets", help="Required: with this file, its recipients can generate all codes.")
     ] = False,
+    application: Annotated[
+        str, typer.Option(help="Export the tokens of this program's own users, instead of the site's.", metavar="NAME")
+    ] = "",
 ) -> ExitCode:
     """Export all active tokens to an encrypted file.
 
@@ -44,6 +47,7 @@ async def export(
 
     For example: watchword token export tokens.sealed --recipient recovery.pub --with-secrets
     """
+    from cluster.state.core import features
     from datastore.errors import DatastoreError
     from datastore.files import RealFiles
     from tools.backup.creation import load_recipient_texts
@@ -59,10 +63,17 @@ async def export(
     files = RealFiles()
     try:
         async with session.client() as client:
+            if application and (await client.get_status()).command_version < features.OWNED_USERS:
+                # A node of an earlier release would ignore the option, and export the secrets of the site's users.
+                raise FailedPrecondition(
+                    f"--application needs command version {features.OWNED_USERS}",
+                    reason="CLUSTER_VERSION",
+                    advice="finish the upgrade of all nodes first",
+                )
             written = files.create(str(file))
             try:
                 with Progress("bytes") as shown:
-                    end = await _receive_export(client, recipients, written, shown.count)
+                    end = await _receive_export(client, recipients, application, written, shown.count)
                 written.sync()
             except BaseException:
                 with contextlib.suppress(DatastoreError):
@@ -79,9 +90,9 @@ async def export(
 
 
 async def _receive_export(
-    client: "Client", recipients: Sequence[str], written: "File", show: Callable[[int], None]
+    client: "Client", recipients: Sequence[str], application: str, written: "File", show: Callable[[int], None]
 ) -> "TokenExportEnd":
-    async for part in client.export_tokens(recipients):
+    async for part in client.export_tokens(recipients, application=application):
         if part.HasField("end"):
             return part.end
         written.append(part.data)

@@ -18,8 +18,8 @@ from cluster.node.events.addresses import AddressKey
 from cluster.node.events.event_changes import WITHHELD, with_changes
 from cluster.services.audit.event_source import EventRecord
 from cluster.state.apply import State
-from cluster.state.core import features
 from cluster.state.core.names import STAFF_USER
+from cluster.state.core.owned_names import is_owned, name_of
 from cluster.state.core.results import ACCEPTANCES, Event, OwnEvent, Reason, StepEvent, decision_of
 from cluster.state.sign_in import tallies
 
@@ -217,12 +217,7 @@ def lines_of(
 
 
 def methods_of(state: State, events: Sequence[Event]) -> Sequence[str]:
-    """Return the method of each event that is an accepted sign-in, since its device may be deleted later.
-
-    There are none while a node could be downgraded to a release that treats the field as damage.
-    """
-    if state.identity.command_version < features.MONTH_OF_TALLIES:
-        return ()
+    """Return the method of each event that is an accepted sign-in, since its device may be deleted later."""
     return [
         tallies.method_of(state, each.kind, each.token_id).name
         if each.kind in tallies.KINDS and each.reason in ACCEPTANCES
@@ -242,5 +237,8 @@ def _hide_staff_name(client: str, pseudonym: Callable[[str], str]) -> str:
 
 def _without_name(text: str, user_id: str) -> str:
     """Free text, or WITHHELD if it contains the user's name: the trail is not encrypted."""
-    has_name = len(user_id) >= NAME_CHARACTERS_MIN and user_id in text.casefold()
+    if not text:
+        return text
+    names = (user_id.casefold(), name_of(user_id).casefold()) if is_owned(user_id) else (user_id,)
+    has_name = any(len(name) >= NAME_CHARACTERS_MIN and name in text.casefold() for name in names)
     return WITHHELD if has_name else text

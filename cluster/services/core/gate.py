@@ -7,7 +7,7 @@ from __future__ import annotations  # gRPC's types are generic in their stubs on
 
 import time
 import traceback
-from collections.abc import AsyncIterator, Awaitable, Callable, Iterator, Mapping
+from collections.abc import AsyncIterator, Awaitable, Callable, Collection, Iterator, Mapping
 from contextlib import contextmanager
 from contextvars import ContextVar
 from dataclasses import dataclass
@@ -25,6 +25,7 @@ from cluster.services.core.admission import SIGN_IN, Admission, CallShares
 from cluster.services.core.identity import certificate_identity
 from cluster.services.core.node_interfaces import SESSION_KEY, UNATTENDED_KEY, ApiKeys, Sessions
 from cluster.services.errors import CallError, ErrorKind, abort
+from cluster.services.owned.staff_names import current_method
 from cluster.services.roles import (
     ALLOWED,
     FOR_INVITED,
@@ -91,6 +92,7 @@ class Gate(aio.ServerInterceptor):
     - `roles_of` and `is_revoked` read the local state. A revoked client has no role.
     - `is_current` returns False while the local state may lack clients, because the node is joining or partitioned. An
       unknown client is then told to try another node.
+    - `check_version(method, metadata)` raises CallError if the cluster's version is too old for this program to answer.
     - `sessions` holds the console sessions of staff. Without it, no call is made on behalf of a user.
     - `api_keys` checks the keys of scripts. Without it, calls that carry a key are refused.
     - `incarnation` is sent with every response, so that clients recognize a response from before a restore.
@@ -107,6 +109,7 @@ class Gate(aio.ServerInterceptor):
         is_revoked: Callable[[str], bool],
         log: FilteringBoundLogger,
         is_current: Callable[[], bool] = lambda: True,
+        check_version: Callable[[str, Collection[str]], None] = lambda _method, _metadata: None,
         sessions: Sessions | None = None,
         api_keys: ApiKeys | None = None,
         incarnation: str = "",
@@ -120,6 +123,7 @@ class Gate(aio.ServerInterceptor):
         self._is_revoked = is_revoked
         self._log = log
         self._is_current = is_current
+        self._check_version = check_version
         self._sessions = sessions
         self._api_keys = api_keys
         self._metadata = ((INCARNATION_KEY, incarnation),) if incarnation else ()
@@ -269,6 +273,7 @@ class Gate(aio.ServerInterceptor):
         peer = context.auth_context()
         identity = certificate_identity(peer, self._cluster_id)
         metadata = dict(context.invocation_metadata() or ())
+        self._check_version(method, metadata)
         # This needs no role: the client may have been added after the time to which this node was restored.
         if INCARNATION_KEY in metadata and identity.kind != "join" and not self._is_revoked(identity.uri):
             self._on_incarnation(identity, str(metadata[INCARNATION_KEY]))
@@ -283,6 +288,7 @@ class Gate(aio.ServerInterceptor):
         certificate = identity.uri
         with self._in_flight[service].hold_place(certificate, limits.CALLS_IN_FLIGHT_MAX[service]):
             # Each call runs in its own task, so the value does not outlive the call.
+            current_method.set(method)
             _caller.set(Caller(acting_identity or identity.client, method, authorize, certificate, session))
             yield
 

@@ -8,6 +8,7 @@ from cluster.services.challenges.phones import country_of
 from cluster.services.core.state_gateway import DRY_RUN_REQUEST_ID, StateGateway
 from cluster.services.disconnects import receipts
 from cluster.services.errors import CallError
+from cluster.services.owned import remedies as owned_remedies
 from cluster.services.users.user_details import mail_message
 from cluster.services.views import (
     add_user_status,
@@ -24,6 +25,7 @@ from cluster.state.challenges.commands import CountryRule, SetCountries, VerifyC
 from cluster.state.challenges.jobs import BACKUP_MARK
 from cluster.state.clients import reads as client_reads
 from cluster.state.core.commands import Command
+from cluster.state.core.owned_names import is_owned
 from cluster.state.core.results import PHONE_CALL, TEXT_MESSAGE, Code
 from cluster.state.mail.commands import RetryMail
 from cluster.state.mail.records import MAILS, MAILS_FAILED, USER_MAILS, MailKind
@@ -66,8 +68,9 @@ def explain_user(
 ) -> messages.ExplainPersonResponse:
     state = gateway.state
     found = problems.explain(state, user_id, now_ms, country_of, has_quorum=has_quorum)
+    shown = owned_remedies.fit_problems(found.problems) if is_owned(user_id) else found.problems
     answer = messages.ExplainPersonResponse(
-        hindrances=[_problem(state, each) for each in found.problems],
+        hindrances=[_problem(state, each) for each in shown],
         works=map(people_pb2.Method.ValueType, found.works),
     )
     user = user_reads.get_user(state, user_id, now_ms)
@@ -175,7 +178,7 @@ def _list_allowed_remedies(gateway: StateGateway, user: UserView, tokens: Sequen
         Remedy.DISABLE_TOKEN: may(DisableToken(token_id)),
         Remedy.DELETE_TOKEN: may(DeleteToken(token_id)),
     }
-    if state.settings.oath_pin and links.lacks_pin(state, user_id.encode()):
+    if state.settings.oath_pin and not is_owned(user_id) and links.lacks_pin(state, user_id.encode()):
         del exact[Remedy.BYPASS]  # a bypass is entered after the PIN, which the user lacks
     found = [remedy for remedy, code in exact.items() if code is Code.OK]
     if Remedy.DELETE_TOKEN in found:  # these need the same permissions
@@ -186,4 +189,4 @@ def _list_allowed_remedies(gateway: StateGateway, user: UserView, tokens: Sequen
         found.append(Remedy.ASSIGN_TOKEN)
     if may(VerifyCaller(user_id, Method.APP)) is not Code.PERMISSION_DENIED:
         found.append(Remedy.VERIFY_CALLER)
-    return sorted(found)
+    return sorted(set(found) - owned_remedies.IMPOSSIBLE if is_owned(user_id) else found)

@@ -4,6 +4,7 @@ import re
 from collections.abc import Iterable
 from typing import Final, cast
 
+from cluster.state.core.owned_names import is_owned_key
 from cluster.state.core.records import Record
 from cluster.state.core.store import DISCARDED, ERASED, ERASED_IF_LOST, KEPT, RESTORED, Table
 from factors import pin as pins
@@ -144,21 +145,27 @@ def _logon_names(_key: bytes, packed: bytes) -> list[bytes]:
     return [each.encode() for each in LOGON_NAMES.decode(packed)]
 
 
-def _terms_of_streaks(_key: bytes, packed: bytes) -> list[bytes]:
+def _terms_of_streaks(key: bytes, packed: bytes) -> list[bytes]:
+    if is_owned_key(key):  # the warning about long locks is for the site's users
+        return []
     return [WAS_LOCKED] if any(each.locked_until_ms for _, each in STREAKS.decode(packed).by_lockout) else []
 
 
 # The lockouts of docs/lockouts.md.
-MAIN_FAILURES: Final = Table("failures", Failures, later_fields=3, of_user=RESTORED, revoked=KEPT)
-FAILURES_WITHOUT_PASSWORD: Final = Table("failures_apart", Failures, later_fields=3, of_user=RESTORED, revoked=KEPT)
-SECOND_PROOF_FAILURES: Final = Table("failed_confirmations", Failures, later_fields=2, of_user=RESTORED, revoked=KEPT)
-CONSOLE_FAILURES: Final = Table("console_failures", Failures, of_user=RESTORED, revoked=KEPT)
+MAIN_FAILURES: Final = Table("failures", Failures, later_fields=3, of_user=RESTORED, revoked=KEPT, in_order=True)
+FAILURES_WITHOUT_PASSWORD: Final = Table(
+    "failures_apart", Failures, later_fields=3, of_user=RESTORED, revoked=KEPT, in_order=True
+)
+SECOND_PROOF_FAILURES: Final = Table(
+    "failed_confirmations", Failures, later_fields=2, of_user=RESTORED, revoked=KEPT, in_order=True
+)
+CONSOLE_FAILURES: Final = Table("console_failures", Failures, of_user=RESTORED, revoked=KEPT, in_order=True)
 OTHER_LOCKOUTS: Final = (FAILURES_WITHOUT_PASSWORD, SECOND_PROOF_FAILURES, CONSOLE_FAILURES)
 LOCKOUTS: Final = (MAIN_FAILURES, *OTHER_LOCKOUTS)
 WAS_LOCKED: Final = b"locked"
 # See `long_locks`.
 STREAKS: Final[Table[Streaks]] = Table(
-    "streaks", Streaks, of_user=RESTORED, revoked=ERASED_IF_LOST, terms=_terms_of_streaks
+    "streaks", Streaks, of_user=RESTORED, revoked=ERASED_IF_LOST, terms=_terms_of_streaks, in_order=True
 )
 STREAK_EPOCH: Final = Table("streak_epoch", int)  # at most one record: how often `long_locks` was turned off
 FAILURE_BUDGETS: Final = Table("failure_budgets", int)  # failures without a password, by hour and application

@@ -25,6 +25,7 @@ def remember(transaction: Transaction, token: Token, context: Context) -> None:
         context.command_version < features.DELETED_TOKENS
         or not token.type.has_codes
         or token.status is TokenStatus.PENDING
+        or used_codes.is_from_program(token)
     ):
         return
     if transaction.count(DELETED_TOKENS) < REMEMBERED_MAX:
