@@ -44,5 +44,5 @@ def list_machine_problems(directory: Path) -> Iterator[SiteProblem]:
         if os.path.exists(host.etc / sealing.PLAIN):
             yield notice("key_not_sealed", sealing.NO_TPM)
         if os.path.exists(host.node / FENCED):
-            text = "a failover has replaced this machine's node: run `watchword rejoin HOST CODE` there"
+            text = "a failover or a restore has replaced this machine's node: run `watchword rejoin HOST CODE` there"
             yield warning("node_fenced", f"{text}, with a code from `watchword machine code`")

@@ -18,6 +18,7 @@ from cluster.raft.status import EngineStatus, PeerStatus
 from cluster.services.clients.leases import lease_message
 from cluster.services.clients.refusing_clients import RefusingClients
 from cluster.services.core.node_interfaces import UnavailableCause
+from cluster.services.errors import ErrorKind
 from cluster.services.members.keys import keys_message
 from cluster.state.apply import State
 from cluster.state.clients import reads as client_reads
@@ -66,6 +67,7 @@ class ClusterViews:
         )
         self.serving = False
         self.takes_calls = False  # what the health checks answer: it serves, or did so until an election began
+        self.hold: ErrorKind | None = None  # what sign-ins get while they are held; see `pause_watch`
         self.awaits_services = False  # only /readyz follows this; see `services_wait`
 
     def is_ready(self) -> bool:

@@ -25,6 +25,7 @@ RECOVERING = ".recovering"
 OLDER_COPY = "older-copy"
 READY = "ready"  # in RECOVERING, once the new files are complete
 FENCED = "fenced"
+PAUSES = "pauses.json"
 FREE_SPACE = "free-space.json"
 # Damaged files are renamed: this, and the time, are added to their names.
 ASIDE = ".damaged-"

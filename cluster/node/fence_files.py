@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import time
+from collections.abc import Mapping
 from pathlib import Path
 from typing import Final
 
@@ -10,7 +11,7 @@ import msgspec
 
 from cluster.node.directory import FENCED
 from cluster.node.errors import DataRefusedError
-from cluster.node.fence_rules import Fence
+from cluster.node.fence_rules import Fence, with_ignored
 from cluster.raft.fence_notice import Notice
 from datastore.files import RealFiles
 from datastore.private_files import replace_file
@@ -26,7 +27,7 @@ def read_fence(directory: Path) -> Fence | None:
         return None
     except (OSError, msgspec.DecodeError) as error:
         raise DataRefusedError(
-            f"{directory / FENCED}: this node was fenced by a failover, and the record of it can't be read; run"
+            f"{directory / FENCED}: this node was fenced, and the record of it can't be read; run"
             " `watchword rejoin`, or delete the file if no other cluster is running"
         ) from error
 
@@ -43,16 +44,31 @@ def read_lifted_fences(directory: Path) -> dict[str, int]:
         return {}
 
 
-def lift_fence(directory: Path, fence: Fence) -> None:
-    ignored = read_lifted_fences(directory) | {fence.notice.incarnation_id: fence.notice.counter}
+def write_lifted_fences(directory: Path, ignored: Mapping[str, int]) -> None:
     replace_file(directory / LIFTED, msgspec.json.encode(ignored))
+
+
+def lift_fence(directory: Path, fence: Fence) -> None:
+    write_lifted_fences(directory, with_ignored(read_lifted_fences(directory), fence.notice))
     (directory / FENCED).unlink()
     RealFiles().sync_directory(str(directory))
 
 
-def describe_fence(notice: Notice) -> str:
+def _describe_origin(notice: Notice) -> str:
     at = time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime(notice.at_ms / 1000))
-    return f"fenced: a failover on {notice.name} began incarnation {notice.counter} at {at}, which replaces this node"
+    kind = "restore" if notice.is_restore else "failover"
+    return f"a {kind} on {notice.name} began incarnation {notice.counter} at {at}"
+
+
+def describe_fence(notice: Notice) -> str:
+    return f"fenced: {_describe_origin(notice)}, which replaces this node"
+
+
+def describe_second_copy(notice: Notice) -> str:
+    return (
+        f"another copy of this cluster is running at {notice.client_address}: {_describe_origin(notice)}; stop the copy"
+        " that is not in use (docs/disaster-recovery.md#a-second-copy-of-the-cluster-is-running)"
+    )
 
 
 def fence_advice(directory: Path) -> str | None:

@@ -15,6 +15,7 @@ from cluster.state.members.membership import members_of
 from cluster.state.members.records import FAILOVER
 
 RIVALS_KEPT: Final = 8
+IGNORED_KEPT: Final = 256
 
 
 class Fence(msgspec.Struct, frozen=True):
@@ -51,19 +52,35 @@ def notice_of(state: State, now_ms: int, rivals: Iterable[Notice] = ()) -> tuple
         first.name,
         first.client_address,
         first.peer_address,
+        failovers.is_from_restore(state),
     )
     answered = (each.peer_address for each in rivals if each.incarnation_id != identity.incarnation_id)
     return notice, list(dict.fromkeys((*failovers.list_replaced_peers(state, failover), *answered)))
 
 
-def fence_for(notice: Notice, state: State, member_id: str, lifted: Collection[str]) -> Fence | None:
-    """The fence that an authenticated notice puts on the member with this state; None if it goes on serving."""
+def fence_for(
+    notice: Notice, state: State, member_id: str, lifted: Collection[str], *, was_paused: bool = False
+) -> Fence | None:
+    """The fence that an authenticated notice puts on the member with this state; None if it goes on serving.
+
+    `was_paused`: the member did not serve at the notice's time. A restore fences only such members, since anyone may
+    practice one beside the live site. A failover fences any restore with the same number.
+    """
+    if notice.is_restore and not was_paused:
+        return None
     failover = state.read(FAILOVER, SINGLE)
+    if failovers.is_from_restore(state) and not notice.is_restore:
+        failover = None
     identity = state.identity
     standing = IncarnationRank(identity.incarnation_counter, failover.at_ms if failover else 0, identity.incarnation_id)
     if not fences(notice, standing, lifted):
         return None
     return Fence(notice, tuple(each.peer_address for key, each in members_of(state).items() if key != member_id))
+
+
+def with_ignored(ignored: Mapping[str, int], notice: Notice) -> dict[str, int]:
+    """Add the notice's incarnation to the latest ones that a node ignores: their numbers by their IDs."""
+    return dict([*ignored.items(), (notice.incarnation_id, notice.counter)][-IGNORED_KEPT:])
 
 
 def plan_takeover(

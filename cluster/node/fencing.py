@@ -1,4 +1,4 @@
-"""Sends the notice of a failover to the nodes that it has replaced, and runs a node that has received one.
+"""Sends the notice of a failover or a restore to the replaced nodes, and runs a node that it has fenced.
 
 A fenced node takes no part in its cluster and answers no client. It keeps running only to say why on its metrics port,
 and to pass the notice on to members that the new cluster does not know.

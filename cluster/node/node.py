@@ -8,9 +8,9 @@ from __future__ import annotations
 
 import asyncio
 import os
-from collections import deque
 from collections.abc import Sequence
 from contextlib import suppress
+from dataclasses import replace
 from random import SystemRandom
 from typing import Any, NamedTuple
 
@@ -42,15 +42,17 @@ from cluster.node.container import SERVICES_STARTING, control_file
 from cluster.node.errors import EXIT_STOPPED, AddressError, errno_of, exit_code_of_failure
 from cluster.node.events.reader import TrailReader
 from cluster.node.events.trail import DIRECTORY, TrailLimits
-from cluster.node.fence_files import read_fence, read_lifted_fences, write_fence
-from cluster.node.fence_rules import RIVALS_KEPT, Fence, fence_for, notice_of
+from cluster.node.fence_files import read_fence, write_fence
+from cluster.node.fence_rules import Fence, notice_of
 from cluster.node.file_reloader import FileReloader
 from cluster.node.known_addresses import DnsWatch, keep_addresses
 from cluster.node.logs import Threshold
 from cluster.node.measures import Measures
 from cluster.node.metrics.exposition import Sources
 from cluster.node.metrics.port import metrics_responder
+from cluster.node.notices import Notices
 from cluster.node.open_files import connections_max, raise_limit
+from cluster.node.pausing import Pausing
 from cluster.node.problems import Problems
 from cluster.node.recovery_advice import advise_on_changed_address
 from cluster.node.scrub.scrub import Scrub
@@ -235,7 +237,6 @@ class Node:
         self.reason = ""  # why the node failed
         self.errno = 0
         self.fence: Fence | None = None
-        self._rivals: deque[Notice] = deque(maxlen=RIVALS_KEPT)
         self._wide_intake = False
         self._automatic_backups: AutomaticBackups | None = None
         self._backups_task: asyncio.Task[None] | None = None
@@ -270,8 +271,11 @@ class Node:
             on_failure=self._on_failure,
             log=self._log,
         )
-        self._gateway = StateGateway(LocalReplicatedState(self._consensus))
         self._views = ClusterViews(self._consensus)
+        directory = self._configuration.directory
+        self._pausing = Pausing(directory, self._consensus, self._views, self._log)
+        self._notices = Notices(directory, self._consensus, self._pausing.watch, self._log)
+        self._gateway = StateGateway(LocalReplicatedState(self._consensus), self._pausing.find_hold)
 
     def _create_services(self) -> None:
         """Create the services that outlast a gRPC server, which is replaced with each new certificate."""
@@ -333,6 +337,7 @@ class Node:
             sessions=ConsoleSessions(self._gateway, self._clock.wall_ms),
             api_keys=ApiKeysService(self._gateway, self._clock.wall_ms),
             is_current=self._views.is_ready,
+            hold=self._pausing.find_hold,
             incarnation=f"{self._opened.identity.incarnation_counter}-{self._opened.identity.incarnation_id}",
             log=self._log,
             on_call=measures.record_call,
@@ -409,8 +414,9 @@ class Node:
             peers.close()
             raise
         self._events.start()
-        self._lifted = read_lifted_fences(self._configuration.directory)
-        self._consensus.links.told_of_failover = self._on_failover_notice
+        self._consensus.links.told_of_failover = self._on_notice
+        self._consensus.links.on_serving_peer = self._pausing.watch.on_serving_peer
+        self._consensus.engine.delay_first_election(self._pausing.watch.election_delay_s)
         self._consensus.start(peers)
         self._start_tasks()
         self._follow_backups(self._options.backups)
@@ -443,7 +449,7 @@ class Node:
             follow_site_names(self._consensus, certificate, self._views.is_ready),
             self._make_bootstrap_port().run(),
             fencing.announce(
-                lambda: notice_of(self._consensus.state, self._clock.wall_ms(), self._rivals),
+                lambda: notice_of(self._consensus.state, self._clock.wall_ms(), self._notices.rivals),
                 lambda: self._consensus.links.client_tls,
             ),
         )
@@ -459,7 +465,7 @@ class Node:
     def _known_hosts(self) -> set[str]:
         """The needed hosts, the nodes that this one fences, and those that commands on this machine connect to."""
         state = self._consensus.state
-        _, fenced = notice_of(state, self._clock.wall_ms(), self._rivals) or (None, ())
+        _, fenced = notice_of(state, self._clock.wall_ms(), self._notices.rivals) or (None, ())
         clients = (each.client_address for each in member_reads.members(state).values())
         return self._needed_hosts() | {*map(host_of, (*clients, *fenced))}
 
@@ -539,11 +545,14 @@ class Node:
     async def _watch_health(self) -> None:
         services = ServicesWait(None if self._is_temporary else control_file(SERVICES_STARTING), self._options.name)
         while True:
-            self._set_serving(serving=self._views.is_ready())
+            self._pausing.watch.tick()
+            self._views.hold = self._pausing.find_hold()
+            self._set_serving(serving=self._views.is_ready() and self._views.hold is None)
             if self._views.serving:
                 services.update(self._consensus.state, self._clock.monotonic())
             self._views.awaits_services = not services.is_over
-            takes_calls = self._views.serving or (self._views.takes_calls and self._views.awaits_election())
+            was_open = self._views.takes_calls and self._views.hold is None
+            takes_calls = self._views.serving or (was_open and self._views.awaits_election())
             if takes_calls != self._views.takes_calls:
                 self._views.takes_calls = takes_calls
                 self._health.set_serving(serving=takes_calls)
@@ -560,6 +569,8 @@ class Node:
     def _set_serving(self, *, serving: bool) -> None:
         if serving != self._views.serving:
             self._views.serving = serving
+            links = self._consensus.links
+            links.own = replace(links.own, is_serving=serving)
             self._log.info("serving" if serving else "not_serving")
 
     async def _maintain(self) -> None:
@@ -580,6 +591,7 @@ class Node:
             self._consensus.observation.problems.set("dns_failing", dns.problem(self._needed_hosts()))
             self._consensus.observation.problems.set("disk_slow", self._consensus.syncing.problem())
             report_refusals(self._consensus)
+            self._notices.report_second_copy()
             self._views.peer_problems.update()
 
     async def _write_data_file(self) -> None:
@@ -618,12 +630,10 @@ class Node:
         ahead_ms = log_ahead_ms(self._consensus.state.position.stamp_ms, self._clock.wall_ms())
         self._consensus.observation.problems.set("log_ahead_of_clock", log_ahead_text(ahead_ms))
 
-    def _on_failover_notice(self, notice: Notice) -> None:
-        """Stop serving if the failover replaces this node's incarnation."""
-        fence = fence_for(notice, self._consensus.state, self._opened.member_id, self._lifted)
-        if fence is None:
-            self._rivals.append(notice)
-        elif not self._stopped.done():
+    def _on_notice(self, notice: Notice) -> None:
+        """Stop serving if a failover or a restore has replaced this node."""
+        fence = self._notices.receive(notice)
+        if fence is not None and not self._stopped.done():
             self.fence = fence
             self._stopped.set_result(EXIT_STOPPED)
 
@@ -654,6 +664,8 @@ class Node:
         """End the background tasks, and all calls that would otherwise stay open."""
         for task in self._tasks:
             task.cancel()
+        self._pausing.watch.on_stop()
+        self._notices.close()
         self._set_serving(serving=False)
         self._views.takes_calls = False
         self._health.close()
@@ -681,6 +693,7 @@ class Node:
         await self._consensus.close()
         if not await asyncio.to_thread(self._events.close):
             self._log.warning("events_left_to_the_journal", waiting=self._events.unsynced_count)
+        await self._pausing.close()
         await self._metrics.close()
         self._log.info("stopped")
 
@@ -699,6 +712,7 @@ class Node:
         self._hashes.close()
         self._stop_serving()
         await self._client_port.close(0.2)
+        await self._pausing.close()
         await self._metrics.close()
         # The journal has the events that cannot be written any more.
         await asyncio.to_thread(self._events.close, LAST_EVENTS_S)

@@ -33,6 +33,9 @@ class Problems:
     def clear(self, name: str) -> None:
         self._found.pop(name, None)
 
+    def text_of(self, name: str) -> str | None:
+        return self._found[name].text if name in self._found else None
+
     def list_all(self) -> tuple[Problem, ...]:
         """All problems, sorted by name."""
         return tuple(self._found[name] for name in sorted(self._found))

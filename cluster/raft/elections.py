@@ -44,6 +44,7 @@ class Elections:
         self._gone_leader_id: str | None = None
         self._pre_ballot: Ballot | None = None
         self._next_round = 0.0
+        self.not_before = -math.inf  # no election begins earlier, unless a leader was heard
         self._clocks_requested_at = -math.inf
         self._ballot: Ballot | None = None
         self._transfer_term: int | None = None
@@ -53,6 +54,7 @@ class Elections:
         self.leader_heard = self._monotonic()
         self._pre_ballot = None
         self._gone_leader_id = None
+        self.not_before = -math.inf
 
     def on_leader_gone(self, leader: str) -> None:
         """Ask for pre-votes without waiting for the timeout. Peers that still have the leader refuse them.
@@ -83,7 +85,7 @@ class Elections:
     # -- campaigning -------------------------------------------------------------------------------------------------
     def may_campaign(self) -> bool:
         """Whether to start an election; called at each tick after the election timeout. Asks for pre-votes first."""
-        if not self._membership.is_voter:
+        if not self._membership.is_voter or self._monotonic() < self.not_before:
             self.core.clear_transfer()
             return False
         if not self._membership.other_voters or self._transfer_term == self.core.term:

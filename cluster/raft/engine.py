@@ -280,6 +280,10 @@ class Engine:
         self._wire.post(leader, HandOver(((group.group_id, group.payload, group.cost),)))
         return True
 
+    def delay_first_election(self, seconds: float) -> None:
+        """Begin no election for this long. The member still votes, and follows a leader."""
+        self._elections.not_before = self.monotonic() + seconds
+
     def transfer_leadership(self, member_id: str | None = None) -> None:
         """Transfer leadership, if this member leads, to `member_id` or to any peer that has caught up."""
         self._core.enter()

@@ -1,8 +1,8 @@
-"""The notice with which a cluster that was made by a failover stops the nodes that it has replaced. It is pure.
+"""The notice with which a cluster that was made by a failover or a restore stops the nodes that it has replaced.
 
 A notice is the first and only frame of a connection to a peer port, in place of an introduction. It counts only from a
-node's certificate of the same cluster. Nodes send notices only if `watchword failover` has recorded that in their
-state, which a restore and a drill never do, or if they are fenced themselves.
+node's certificate of the same cluster. Nodes send notices only if a failover or a real restore has recorded that in
+their state, which a rehearsal and a drill never do, or if they are fenced themselves. This module is pure.
 """
 
 from collections.abc import Callable, Collection
@@ -11,12 +11,15 @@ from typing import Annotated, Final, NamedTuple
 import msgspec
 from msgspec import Meta
 
-_MARK: Final = b"failover "  # no introduction begins like this, so earlier releases refuse the frame
+# No introduction begins like these, so a release that doesn't know a mark refuses the frame. A field would not do for
+# a restore, because release 0.10.0 skips unknown fields, and would obey that notice without its condition.
+_FAILOVER_MARK: Final = b"failover "
+_RESTORE_MARK: Final = b"restore "
 _Text = Annotated[str, Meta(pattern=r"^[!-~]{1,270}\Z")]
 
 
-class Notice(msgspec.Struct, frozen=True):
-    """The incarnation that a failover began at `at_ms`, and the name and addresses of its first node."""
+class Notice(msgspec.Struct, frozen=True, omit_defaults=True):
+    """The incarnation that a failover or a restore began at `at_ms`, and the name and addresses of its first node."""
 
     counter: Annotated[int, Meta(ge=2, lt=2**31)]
     incarnation_id: Annotated[str, Meta(pattern=r"^[0-9a-f]{1,64}\Z")]
@@ -24,6 +27,7 @@ class Notice(msgspec.Struct, frozen=True):
     name: _Text
     client_address: _Text
     peer_address: _Text
+    is_restore: bool = False
 
 
 class IncarnationRank(NamedTuple):
@@ -54,12 +58,16 @@ def may_announce(certified: tuple[str, str] | None, cluster_id: str, was_removed
 
 
 def encode_notice(notice: Notice) -> bytes:
-    return _MARK + msgspec.msgpack.encode(notice)
+    return (_RESTORE_MARK if notice.is_restore else _FAILOVER_MARK) + msgspec.msgpack.encode(notice)
 
 
 def decode_notice(frame: bytes) -> Notice | None:
     """Decode a notice. Returns None if the frame is not a valid one."""
+    mark = _RESTORE_MARK if frame.startswith(_RESTORE_MARK) else _FAILOVER_MARK
+    if not frame.startswith(mark):
+        return None
     try:
-        return msgspec.msgpack.decode(frame[len(_MARK) :], type=Notice) if frame.startswith(_MARK) else None
+        notice = msgspec.msgpack.decode(frame[len(mark) :], type=Notice)
     except (msgspec.DecodeError, UnicodeDecodeError, RecursionError):
         return None
+    return notice if notice.is_restore == (mark == _RESTORE_MARK) else None

@@ -39,6 +39,7 @@ class Introduction:
 
     Peers that do not know the node's address yet take it from `host` and `port`. `session` is random for each process.
     `intended` is the member that a dialing node wants to reach. Releases before 0.7.0 name none.
+    `is_serving`: the node signs users in at this moment. Releases before 0.11.0 never say so.
     """
 
     cluster_id: str
@@ -50,11 +51,12 @@ class Introduction:
     session: str = ""
     version: int = PROTOCOL_VERSION
     intended: str = ""
+    is_serving: bool = False
 
 
 def encode_introduction(own: Introduction) -> bytes:
     identity = [own.version, own.cluster_id, own.incarnation_counter, own.incarnation_id, own.member_id]
-    packed: bytes = msgpack.packb([*identity, own.host, own.port, own.session, own.intended])
+    packed: bytes = msgpack.packb([*identity, own.host, own.port, own.session, own.intended, own.is_serving])
     return packed
 
 
@@ -94,7 +96,10 @@ def decode_introduction(frame: bytes) -> Introduction:
             *more,  # a later release may add further fields
         ] if 0 <= port <= PORT_MAX:
             intended = more[0] if more and isinstance(more[0], str) else ""
-            return Introduction(cluster_id, counter, incarnation_id, member_id, host, port, session, version, intended)
+            is_serving = len(more) > 1 and more[1] is True
+            return Introduction(
+                cluster_id, counter, incarnation_id, member_id, host, port, session, version, intended, is_serving
+            )
         case _:
             raise RefusedError("the first frame is not an introduction")
 

@@ -122,6 +122,7 @@ class Links:
         self.was_removed = was_removed
         self.told_of_removal = told_of_removal
         self.told_of_failover: Callable[[Notice], None] = lambda _: None  # the node sets this
+        self.on_serving_peer: Callable[[], None] = lambda: None  # and this
         self._told_of_another = told_of_another
         self._on_peer_gone = gone
         self._resolve = resolve
@@ -332,6 +333,8 @@ class Links:
             self._incoming[member_id] = connection
             self._known_hosts.add(connection.host)
             self._wake[member_id].set()  # the peer is running: dial it now
+            if connection.was_serving:
+                self.on_serving_peer()
 
     def on_connection_ended(self, connection: PeerConnection, member_id: str | None) -> None:
         """Forget a connection that has ended. `member_id` is None if it was never opened."""

@@ -213,6 +213,7 @@ class IncomingConnection(PeerConnection):
         super().__init__(owner)
         self.host = host
         self.session = ""
+        self.was_serving = False  # when it connected
         self.received_at = 0.0
 
     def _on_introduction(self, frame: bytes) -> None:
@@ -231,6 +232,7 @@ class IncomingConnection(PeerConnection):
         if not self._owner.admits(other):
             raise RefusedError(f"member {other.member_id} is not a member of this cluster; it must join first")
         self.session = other.session
+        self.was_serving = other.is_serving
         assert self._transport is not None, "frames come after the connection"
         self._transport.write(encode_frame(encode_introduction(self._owner.own)))
         self._open(other.member_id)

@@ -186,6 +186,11 @@ class ErrorKind(Enum):
     STOPPING = _unavailable("this node is stopping")
     OUT_OF_SERVICE = _unavailable("this node took itself out of service; its log says why")
     CATCHING_UP = _unavailable("this node is behind the other nodes and still catching up")
+    CHECKING_BACKUPS = _unavailable("this node is checking its backup folder, after a start or a jump of its clock")
+    CLUSTER_REVERTED = _unavailable(
+        "the cluster was reverted to an earlier state, and signs no user in",
+        advice="ask an operator to follow the advice of `watchword status`",
+    )
     NOT_FILLED = _unavailable("this node has not received the cluster's current state yet", advice="ask another node")
     BACKUP_FAILED = _unavailable("this node could not write the backup", advice="read its log, or ask another node")
     CHANGE_PENDING = _unavailable(

@@ -118,6 +118,7 @@ class Options:
     - `counter_jump`: how many codes each HOTP token skips, for each period in which codes may have been used unseen.
     - `keep_one_time_codes` is unsafe, because used recovery codes and bypasses would work again.
     - With `failover`, the new cluster fences the former members, and the nodes at `further_peers`.
+    - With `sends_notice`, a restore fences those of them that were down at its time.
     - With `trial`, it is only a rehearsal, and forgets the former machines.
     """
 
@@ -127,6 +128,7 @@ class Options:
     failover: bool = False
     further_peers: tuple[str, ...] = ()
     trial: Trial | None = None
+    sends_notice: bool = False
 
 
 @dataclass(slots=True)
@@ -289,7 +291,7 @@ class _StateConverter:
         yield MEMBERS.name, successor.member_id.encode(), _encode(successor.member)
         if self._options.trial is not None:
             yield TRIAL.name, SINGLE, _encode(self._options.trial)
-        if self._options.failover:
+        if self._options.failover or self._options.sends_notice:
             peers = self._options.further_peers
             failover = new_failover(self._state, self._last_stamp_ms, successor.member, peers, self.now_ms)
             yield FAILOVER.name, SINGLE, _encode(failover)

@@ -17,6 +17,7 @@ from typing import Any, Self
 
 import pytest
 
+from cluster.node.certificates.own_credentials import issue_node_credentials
 from cluster.node.restore.source import recover_source
 from cluster.state.apply import State
 from cluster.state.users.records import USERS
@@ -315,7 +316,7 @@ def test_a_code_works_once(
     answers = Answers(*accepted)
     monkeypatch.setattr(IsolatedNode, "client", lambda *_: answers)
     isolated = IsolatedNode(Path(), isolated_node.make_loopback_node(), Path())
-    operator = canary.issue_node_credentials(node.state_at(2), 1_790_000_000_000)
+    operator = issue_node_credentials(node.state_at(2), 1_790_000_000_000)
     attempt = canary.sign_in(isolated, operator, node.state_at(2))
     if what:
         with pytest.raises(RestoreDiffers, match=what):
@@ -343,7 +344,7 @@ def test_a_signal_during_the_start_leaves_no_process_behind(
     monkeypatch.setattr(subprocess, "Popen", started)
     isolated = IsolatedNode(tmp_path, isolated_node.make_loopback_node(), tmp_path / "words")
     with pytest.raises(KeyboardInterrupt), cleanup.interrupt_on_signals():
-        isolated.start(canary.issue_node_credentials(node.state_at(2), 1_790_000_000_000))
+        isolated.start(issue_node_credentials(node.state_at(2), 1_790_000_000_000))
     isolated.stop()
     assert sleeper.poll() == -signal.SIGTERM
 
@@ -361,7 +362,7 @@ def test_the_node_is_started_by_a_name_that_earlier_releases_have(
     monkeypatch.setattr(subprocess, "Popen", refuse_to_start)
     isolated = IsolatedNode(tmp_path, isolated_node.make_loopback_node(), tmp_path / "words")
     with pytest.raises(BlockingIOError):
-        isolated.start(canary.issue_node_credentials(node.state_at(2), 1_790_000_000_000))
+        isolated.start(issue_node_credentials(node.state_at(2), 1_790_000_000_000))
     arguments = [str(os.getpid()), str(tmp_path / "watchword.toml")]
     assert commands == [[sys.executable, "-P", "-m", "tools.restore.drill_node", *arguments]]
 

@@ -11,10 +11,7 @@ import secrets
 from cryptography.hazmat.primitives.asymmetric import ec
 
 from agent.machine.client_files import key_pem, signed_request
-from cluster.node.certificates.x509 import Credential, issue_node, node_identity
 from cluster.state.apply import State
-from cluster.state.clients import reads as client_reads
-from cluster.state.members.reads import members
 from cluster.state.settings.records import OathPin
 from factors.otp import Algorithm, Otp, code_at
 from tools.drill.isolated_node import IsolatedNode
@@ -25,14 +22,6 @@ from watchword.v1 import administration_pb2 as administration
 
 SECRET_BYTES = 20
 FIRST_COUNTER = 0
-
-
-def issue_node_credentials(state: State, now_ms: int) -> Credentials:
-    """Issue a certificate for the restored cluster's node."""
-    issuing = client_reads.issuing_key(state)
-    node = node_identity(state.identity.cluster_id, min(members(state)))
-    certificate = issue_node(Credential(issuing.certificate, issuing.private_key), node, ("localhost",), now_ms)
-    return Credentials(issuing.root_certificate, certificate.chain_pem, certificate.key_pem)
 
 
 async def get_operator_credentials(node: IsolatedNode, as_node: Credentials) -> Credentials:

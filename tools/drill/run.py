@@ -22,6 +22,7 @@ from typing import Any
 
 from agent.machine.host import this_host
 from cluster.node.backup.file_check import check_state
+from cluster.node.certificates.own_credentials import issue_node_credentials
 from cluster.node.clock import system_wall_ms
 from cluster.node.directory import DATA_FILE
 from cluster.node.interpreter import release_memory
@@ -43,7 +44,7 @@ from tools.backup.default_folder import folder_in_site_file
 from tools.backup.incoming_backup import resolve_backup_target
 from tools.cluster.view import hashed_digest
 from tools.drill import stored_copies
-from tools.drill.canary import get_operator_credentials, issue_node_credentials, sign_in
+from tools.drill.canary import get_operator_credentials, sign_in
 from tools.drill.cleanup import ignore_signals, interrupt_on_signals, run_interruptibly, temporary_drill_directory
 from tools.drill.isolated_node import IsolatedNode, make_loopback_node
 from tools.drill.site_check import check_site, has_site

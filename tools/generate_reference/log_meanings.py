@@ -8,12 +8,13 @@ OF_ALL_SERVERS: Final = {
     "reloaded": "After SIGHUP, the log was reopened and the certificates were reloaded.",
 }
 OF_NODES: Final = {
-    "fenced": "A failover has replaced this node's cluster. The node no longer serves clients: run `watchword rejoin`.",
+    "fenced": "A failover or a restore has replaced this node, which no longer serves clients: run `watchword rejoin`.",
+    "pauses_not_stored": "The node could not record when it was down, or which restores it ignores: check its disk.",
     "address_changed": "The configured address is not the one that the cluster knows. This is expected behind NAT.",
     "another_process": "Another process runs as this node: stop one of them, and never run a copy of a node.",
-    "archive_ahead": "The backup folder has entries that this cluster lacks, as after a revert of all nodes: restore"
-    " from the folder, or run `watchword failover`.",
-    "second_copy": "Another running copy of this cluster writes to the backup folder: stop the one that is not in use.",
+    "archive_ahead": "The backup folder has entries that this cluster lacks, as after a revert of all nodes: follow"
+    " the advice of `watchword status`.",
+    "second_copy": "Another copy of this cluster is running: stop the one that is not in use.",
     "archive_begins": "The archive starts after this log entry.",
     "archive_behind": "Entries have waited 30 s to be archived: check the speed of the archive's disk.",
     "archive_damaged": "An archive file is damaged; the backup that was just written replaces its entries.",

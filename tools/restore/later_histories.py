@@ -71,6 +71,7 @@ class HistoryEnd:
     folder: Path | None
     addresses: list[str]
     is_rekeyed: bool
+    peer_addresses: tuple[str, ...] = ()
 
 
 @dataclass(slots=True)
@@ -307,6 +308,7 @@ class _LaterHistoryScan:
             folder=backup_folder_of(last),
             addresses=[member.client_address for member in member_reads.members(last).values()],
             is_rekeyed=self._is_rekeyed(parts, last),
+            peer_addresses=tuple(member.peer_address for member in member_reads.members(last).values()),
         )
         self._findings.ends.append(end)
         self.named_folders += [*former_folders(last), *reported_folders(last)]

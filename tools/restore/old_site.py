@@ -1,10 +1,11 @@
-"""Looks for the old site before `restore --kit` starts a second one beside it.
+"""Looks for the old site before a restore starts a second one beside it.
 
 Only a proof stops the restore: a node that shows this cluster's certificate, or a new file of this cluster in the
 backup folder or off site. A fenced node does not listen for clients, so it gives no such proof. Silence proves nothing.
 """
 
 import asyncio
+import os
 import socket
 import ssl
 import tempfile
@@ -20,7 +21,9 @@ from typing import Any, Final
 from agent.machine.host import Host
 from agent.offsite.access import StoreFailed
 from agent.offsite.names import parse_stored_name
+from cluster.node.certificates.own_credentials import issue_node_credentials
 from cluster.node.certificates.tls_files import node_of_certificate
+from cluster.node.clock import system_wall_ms
 from cluster.node.restore.archive_source import ARCHIVE
 from cluster.state.clients.reads import issuing_key
 from cluster.state.core.names import parse_address
@@ -36,6 +39,7 @@ from tools.restore.site_folder import backup_folder_of, backups_table
 from tools.times import moment
 from watchword.client import Client
 from watchword.errors import FailedPrecondition, WatchwordError
+from watchword.problems import current_statuses
 from watchword.profile import Profile, load_profile
 from watchword.v1.cluster_pb2 import GetStatusResponse
 
@@ -79,19 +83,17 @@ def check_stopped(keys: RestoreKeys, prepared: PreparedRestore, source: Path | N
     if source is not None and recovered.kind == ARCHIVE:
         folder = source
     cluster_id = recovered.identity.cluster_id
-    keys = replace(keys, roots=keys.roots or issuing_key(recovered.state).root_certificate)
+    roots = keys.roots or issuing_key(recovered.state).root_certificate
     with tempfile.TemporaryDirectory(dir=host.memory) as temporary:
         profile = None
         if keys.kit is not None:
             kits.unpack(keys.kit, Path(temporary, "kit"))
             profile = replace(load_profile(Path(temporary, "kit", "client.toml")), incarnation_file=None)
-        members = [member.client_address for member in member_reads.members(recovered.state).values()]
-        members += (address for end in ends for address in end.addresses)
-        addresses = tuple(sorted({*(profile.endpoints if profile else ()), *members}))
+        addresses = tuple(sorted({*(profile.endpoints if profile else ()), *_list_former_addresses(prepared)}))
         answered = list[str]()
         watch = _FolderWatch(folder, cluster_id)
         attempts = (
-            partial(_try_node, address, _make_tls_context(keys, profile), cluster_id, answered.append)
+            partial(_try_node, address, _make_tls_context(roots, profile), cluster_id, answered.append)
             for address in addresses
         )
         _run_in_threads(WATCH_S, [watch.run, *attempts], until=lambda: bool(answered or watch.added))
@@ -105,6 +107,38 @@ def check_stopped(keys: RestoreKeys, prepared: PreparedRestore, source: Path | N
     return OldSiteCheck(
         addresses, folder if watch.is_listed else None, _check_offsite(keys, host) if looks_off_site else ""
     )
+
+
+def find_quorum(prepared: PreparedRestore) -> str | None:
+    """Return the address of a former node that reports a quorum, if one does."""
+    state = prepared.recovered.state
+    tls = _make_tls_context(issuing_key(state).root_certificate, None)
+    answered = list[str]()
+    attempts = [
+        partial(_try_node, address, tls, state.identity.cluster_id, answered.append)
+        for address in _list_former_addresses(prepared)
+    ]
+    _run_in_threads(STATUS_S, attempts, until=lambda: False)
+    if not answered:
+        return None
+
+    async def ask() -> str | None:
+        unused = Path(os.devnull)
+        profile = Profile(tuple(sorted(answered)), unused, unused, unused)
+        with suppress(WatchwordError):
+            credentials = issue_node_credentials(state, system_wall_ms())
+            async with Client(profile, credentials=credentials, timeout_s=STATUS_S) as client:
+                statuses = current_statuses(await client.get_statuses())
+            return next((address for address, status in statuses.items() if status.quorum), None)
+        return None
+
+    return asyncio.run(ask())
+
+
+def _list_former_addresses(prepared: PreparedRestore) -> set[str]:
+    """The client addresses of the nodes at the recovery point, and in the proven later data."""
+    addresses = {member.client_address for member in member_reads.members(prepared.recovered.state).values()}
+    return addresses | {address for end in prepared.later.ends if end.is_proven for address in end.addresses}
 
 
 def _check_offsite(keys: RestoreKeys, host: Host) -> str:
@@ -165,12 +199,12 @@ def _run_in_threads(seconds: float, jobs: Iterable[Callable[[], None]], until: C
         time.sleep(POLL_S / 5)
 
 
-def _make_tls_context(keys: RestoreKeys, profile: Profile | None) -> ssl.SSLContext:
+def _make_tls_context(roots: bytes, profile: Profile | None) -> ssl.SSLContext:
     """Make a context that checks no host name, since a node's certificate proves enough under any."""
     tls = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
     tls.check_hostname = False
     tls.set_alpn_protocols(["h2"])
-    tls.load_verify_locations(cadata=(keys.roots or b"").decode())
+    tls.load_verify_locations(cadata=roots.decode())
     if profile is not None:
         tls.load_cert_chain(profile.certificate_file, profile.key_file)
     return tls

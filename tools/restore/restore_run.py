@@ -28,7 +28,7 @@ from tools.kek_source import CREDENTIAL, KEK_VARIABLE, required_keys, sources
 from tools.nodes import development_layout
 from tools.nodes.errors import print_node_error
 from tools.nodes.joining import check_kek_place, checked_hosts, checked_location, options_of
-from tools.restore import addresses, in_container, steps
+from tools.restore import addresses, in_container, restore_notice, steps
 from tools.restore.arguments import RestoreArguments, RestoreExit
 from tools.restore.report_form import print_report
 from tools.restore.restore_keys import RestoreKeys
@@ -178,6 +178,8 @@ def _restore_into_directory(session: Session, arguments: RestoreArguments) -> in
         options=steps.options_in(arguments),
         tables={} if layout is None else {"log": {"file": development_layout.LOG_FILE}},
     )
+    if not arguments.dry_run:
+        plan = restore_notice.with_notice(plan, prepared, session.output)
     restoration, document = steps.build_incarnation(prepared, plan, session.output, now_ms)
     if arguments.dry_run:
         return steps.end_dry_run(document, session.output)

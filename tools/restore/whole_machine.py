@@ -21,7 +21,7 @@ from datastore.private_files import replace_file
 from tools.install import nodes, starting
 from tools.nodes.joining import options_of
 from tools.output import Output
-from tools.restore import addresses, break_in, in_container, old_site, steps
+from tools.restore import addresses, break_in, in_container, old_site, restore_notice, steps
 from tools.restore.arguments import RestoreArguments, RestoreExit
 from tools.restore.break_in_report import LAST_TASK
 from tools.restore.preparation import PreparedRestore
@@ -197,6 +197,7 @@ def _write_restored_node(host: Host, arguments: RestoreArguments, session: Sessi
         output.note("Checking that the old site has stopped.")
         checked = old_site.check_stopped(keys, prepared, arguments.source, host)
         output.note(checked.line())
+    plan = restore_notice.with_notice(plan, prepared, output, has_stopped=checked is not None)
     now_ms = system_wall_ms()
     restoration, document = steps.build_incarnation(prepared, plan, output, now_ms)
     document["old_site"] = checked and checked.document()

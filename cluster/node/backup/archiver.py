@@ -30,9 +30,10 @@ from cluster.node.backup.problems import (
     is_disk_full,
 )
 from cluster.node.offload import SingleTaskWorker
+from cluster.node.pause_watch import FolderFinding
 from cluster.services.problems.comparisons import AHEAD, explain_foreign_entry
 from cluster.state.apply import State
-from cluster.state.members.commands import RecordForeignEntry
+from cluster.state.members.commands import RecordForeignEntry, RecordForeignHistory
 from cluster.state.members.foreign_entries import foreign_entry
 from cluster.state.members.origins import origins_of
 from datastore.archive import ArchiveSummary
@@ -203,6 +204,12 @@ class Archiver:
             self.list_again()
         return self._seen_at >= at and self._continuity.is_own and not self.is_stopped
 
+    def judge_folder_since(self, at: float) -> FolderFinding:
+        """What a listing that began at this time or later has found. If none has begun, one will."""
+        if self.is_own_since(at):
+            return FolderFinding.OWN
+        return FolderFinding.UNDECIDED if self._seen_at >= at else FolderFinding.NOT_LISTED
+
     def _report_foreign_entry(self, foreign: LogPoint, now: float) -> None:
         """Tell the cluster about a foreign entry. Until all nodes know that command, only this node reports it.
 
@@ -225,9 +232,10 @@ class Archiver:
             self._problems.set(AHEAD, explain_foreign_entry(self._directory.path, foreign.index))
         elif now >= self._not_before:
             self._not_before = now + RETRY_S
-            command = RecordForeignEntry(
-                foreign.index, foreign.term, foreign.stamp_ms or 0, foreign.digest or b"", self._parted_ms
-            )
+            entry = (foreign.index, foreign.term, foreign.stamp_ms or 0, foreign.digest or b"", self._parted_ms)
+            command = RecordForeignEntry(*entry)
+            if self._applied.state.identity.command_version >= RecordForeignHistory.SINCE:
+                command = RecordForeignHistory(*entry, self._continuity.find_foreign_end_ms())
             self._applied.propose(command, lambda: None)
 
     def _report_other_writers(self, names: Sequence[str]) -> None:

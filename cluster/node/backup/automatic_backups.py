@@ -23,6 +23,7 @@ from cluster.node.backup.sharing import FolderKind, SharingWatch
 from cluster.node.configuration.options import BackupOptions
 from cluster.node.consensus.proposer import Unavailable
 from cluster.node.offload import SingleTaskWorker, WorkerThread
+from cluster.node.pause_watch import FolderFinding
 from cluster.raft.entries import stamp_of
 from cluster.state.apply import Snapshot, State
 from cluster.state.clients.commands import HoldNodeLease
@@ -245,10 +246,14 @@ class AutomaticBackups:
         """The index after which the archive still needs the journal's entries, as far as memory allows."""
         return self._archiver.needed_index
 
+    def judge_folder_since(self, at: float) -> FolderFinding:
+        return self._archiver.judge_folder_since(at)
+
     async def watch(self) -> None:
         await asyncio.gather(self._keep_ticking(), self._sharing.watch())
 
     async def _keep_ticking(self) -> None:
+        self._archiver.tick()  # after a start, sign-ins wait for the first listing
         while not self._consensus.failed:
             await asyncio.sleep(TICK_S)
             self._tick()

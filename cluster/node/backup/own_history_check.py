@@ -45,6 +45,12 @@ class OwnHistoryCheck:
         """Whether all files were judged, and none is foreign."""
         return self.foreign is None and not self._beyond
 
+    def find_foreign_end_ms(self) -> int:
+        """The time of the last listed entry in the history that `foreign` belongs to; 0 if it is not known."""
+        assert self.foreign is not None, "a foreign file was found"
+        later = (end for end in self._known if end.index >= self.foreign.index)
+        return max(end.stamp_ms or 0 for end in (self.foreign, *later))
+
     def judge_listing(self, ends: frozenset[LogPoint]) -> None:
         """Judge the files of a new listing."""
         self._beyond = (self._beyond & ends) | (ends - self._known)

@@ -15,6 +15,7 @@ from cluster.node.clock import log_ahead_ms
 from cluster.node.metrics.exposition import CONTENT_TYPE, Exposition, Sources
 from cluster.node.metrics.responder import HttpResponder, Page
 from cluster.raft.status import LAG_ENTRIES_MAX
+from cluster.services.errors import ErrorKind
 
 __all__ = ["Sources", "healthz", "metrics_responder", "readyz"]
 
@@ -81,6 +82,10 @@ def explain_not_serving(sources: Sources) -> str:
         return "out of service: it met a newer command"
     if log_ahead_ms(consensus.state.position.stamp_ms, consensus.clock.wall_ms()):
         return "the log's time is ahead of this clock"
+    if sources.views.hold is ErrorKind.CLUSTER_REVERTED:
+        return "reverted: the backup folder has later data; see `watchword status`"
+    if sources.views.hold is ErrorKind.CHECKING_BACKUPS:
+        return "checking the backup folder"
     status = consensus.engine.status()
     behind = f"{status.lag} entries behind"
     if not status.quorum:

@@ -24,6 +24,7 @@ from cluster.services.core import fields
 from cluster.services.core.admission import SIGN_IN, Admission, CallShares
 from cluster.services.core.identity import certificate_identity
 from cluster.services.core.node_interfaces import SESSION_KEY, UNATTENDED_KEY, ApiKeys, Sessions
+from cluster.services.core.sign_in_hold import Hold, no_hold, refuse_held_call
 from cluster.services.errors import CallError, ErrorKind, abort
 from cluster.services.roles import (
     ALLOWED,
@@ -91,6 +92,7 @@ class Gate(aio.ServerInterceptor):
     - `roles_of` and `is_revoked` read the local state. A revoked client has no role.
     - `is_current` returns False while the local state may lack clients, because the node is joining or partitioned. An
       unknown client is then told to try another node.
+    - `hold` returns the error that sign-ins get while the node holds them.
     - `sessions` holds the console sessions of staff. Without it, no call is made on behalf of a user.
     - `api_keys` checks the keys of scripts. Without it, calls that carry a key are refused.
     - `incarnation` is sent with every response, so that clients recognize a response from before a restore.
@@ -107,6 +109,7 @@ class Gate(aio.ServerInterceptor):
         is_revoked: Callable[[str], bool],
         log: FilteringBoundLogger,
         is_current: Callable[[], bool] = lambda: True,
+        hold: Hold = no_hold,
         sessions: Sessions | None = None,
         api_keys: ApiKeys | None = None,
         incarnation: str = "",
@@ -120,6 +123,7 @@ class Gate(aio.ServerInterceptor):
         self._is_revoked = is_revoked
         self._log = log
         self._is_current = is_current
+        self._hold = hold
         self._sessions = sessions
         self._api_keys = api_keys
         self._metadata = ((INCARNATION_KEY, incarnation),) if incarnation else ()
@@ -264,7 +268,7 @@ class Gate(aio.ServerInterceptor):
         """Authenticate, authorize and count a call.
 
         Raises:
-            CallError: UNAUTHENTICATED, PERMISSION_DENIED, INVALID_ARGUMENT or RESOURCE_EXHAUSTED.
+            CallError: UNAUTHENTICATED, PERMISSION_DENIED, INVALID_ARGUMENT, UNAVAILABLE or RESOURCE_EXHAUSTED.
         """
         peer = context.auth_context()
         identity = certificate_identity(peer, self._cluster_id)
@@ -279,6 +283,7 @@ class Gate(aio.ServerInterceptor):
                 self._on_certificate(identity.uri, pem)
         if request is MALFORMED:
             raise CallError(ErrorKind.MALFORMED_MESSAGE)
+        refuse_held_call(self._hold, method)
         service = method[1:].partition("/")[0]
         certificate = identity.uri
         with self._in_flight[service].hold_place(certificate, limits.CALLS_IN_FLIGHT_MAX[service]):

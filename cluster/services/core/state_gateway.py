@@ -10,6 +10,7 @@ from cluster.services.core.deadline import budget_s
 from cluster.services.core.gate import current_caller
 from cluster.services.core.node_interfaces import QueueFull, ReplicatedState, Unavailable
 from cluster.services.core.refusals import error_of_result, error_of_unavailable, raise_if_refused, subject_of
+from cluster.services.core.sign_in_hold import Hold, no_hold, refuse_held_command
 from cluster.services.core.versions import refuse_newer
 from cluster.services.errors import CallError, ErrorKind
 from cluster.services.members.trials import refuse_in_trial
@@ -34,8 +35,9 @@ class StateGateway:
     and never commit its writes. A read of the latest state sends a barrier through the log, which changes nothing.
     """
 
-    def __init__(self, replicated: ReplicatedState) -> None:
+    def __init__(self, replicated: ReplicatedState, hold: Hold = no_hold) -> None:
         self._replicated = replicated
+        self._hold = hold
 
     @property
     def state(self) -> State:
@@ -69,6 +71,7 @@ class StateGateway:
         access: AccessContext = NO_ACCESS,
     ) -> Result:
         """Have the cluster apply a command on behalf of `client`. A refusal is returned, and not raised."""
+        refuse_held_command(self._hold, command)
         packed = self._pack_command(command, request_id, client, generated, access)
         return await self._propose_packed(packed, timeout_s, client)
 
@@ -154,6 +157,7 @@ class StateGateway:
             else:
                 answer(error_of_result(outcome) or outcome)
 
+        refuse_held_command(self._hold, command)
         packed = self._pack_command(command, request_id, client, b"", access)
         try:
             self._replicated.submit(packed, timeout_s, on_outcome, client)

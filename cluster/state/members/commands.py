@@ -280,3 +280,20 @@ class RecordForeignEntry(Command, frozen=True):
     stamp_ms: int
     digest: bytes
     parted_ms: int
+
+
+class RecordForeignHistory(RecordForeignEntry, frozen=True):
+    """Also says when the history with that entry ends."""
+
+    KIND = 1950
+    SINCE = 15
+    ACCESS = RecordForeignEntry.ACCESS
+    ended_ms: int
+
+
+class ConfirmRevert(Command, frozen=True):
+    """A node reports that it was not serving when the foreign history ended."""
+
+    KIND = 1951
+    SINCE = 15
+    ACCESS = allow(proposer="node/")

@@ -1,4 +1,4 @@
-"""What the state says about the failover that began its incarnation. Only a restore writes that record."""
+"""What the state says about the failover or the real restore that began its incarnation. No command writes that."""
 
 from collections.abc import Sequence
 from typing import Final
@@ -6,7 +6,8 @@ from typing import Final
 from cluster.state.core.context import Reads
 from cluster.state.core.store import IDENTITY, SINGLE
 from cluster.state.members.membership import members_of
-from cluster.state.members.records import FAILOVER, Failover, Member
+from cluster.state.members.origins import key_of
+from cluster.state.members.records import FAILOVER, ORIGINS, Failover, Member
 
 # By then the certificates of the replaced nodes have expired.
 ANNOUNCED_MS: Final = 400 * 24 * 3600 * 1000
@@ -24,6 +25,14 @@ def new_failover(before: Reads, last_ms: int, first: Member, further_peers: Sequ
     return Failover(now_ms, last_ms, identity.incarnation_id, first, names, tuple(dict.fromkeys(peers))[:PEERS_MAX])
 
 
+def is_from_restore(reads: Reads) -> bool:
+    """Whether a restore began this incarnation. If so, its record is that of a restore."""
+    identity = reads.read(IDENTITY, SINGLE)
+    assert identity is not None, "every state has an identity"
+    origin = reads.read(ORIGINS, key_of(identity.incarnation_counter))
+    return origin is not None and not origin.is_failover
+
+
 def announced_failover(reads: Reads, now_ms: int) -> Failover | None:
     """The failover whose notice the nodes send."""
     failover = reads.read(FAILOVER, SINGLE)
@@ -37,6 +46,6 @@ def list_replaced_peers(reads: Reads, failover: Failover) -> list[str]:
 
 
 def may_rejoin(reads: Reads, name: str) -> bool:
-    """Whether a failover has replaced the node of this machine, whose agent may have followed the new cluster since."""
+    """Whether the node of this machine was replaced. Its agent may have followed the new cluster since."""
     failover = reads.read(FAILOVER, SINGLE)
     return failover is not None and name in failover.names

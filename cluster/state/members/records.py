@@ -74,7 +74,7 @@ class FormerMember(Record, frozen=True):
 
 
 class Failover(Record, frozen=True):
-    """The failover that began this incarnation. A restore removes the record, so its nodes fence nobody."""
+    """The failover or real restore that began this incarnation. A drill or a rehearsal has none, and fences nobody."""
 
     at_ms: int
     last_ms: int  # the stamp of the last entry that the first node had
