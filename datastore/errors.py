@@ -34,6 +34,10 @@ _REMEDIES: dict[int | None, str] = {
 }
 
 
+NOT_REGULAR = "it is not a regular file"
+A_STREAM = f"{NOT_REGULAR}, but a pipe or a device"
+
+
 class AdvisedError(Exception):
     """An error whose message is the problem, a semicolon, and the advice. Only this class takes the two apart."""
 

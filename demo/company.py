@@ -2,6 +2,7 @@
 
 DIR/company/log       the log of the LDAP server and of the drills
 DIR/company/backups   the backup folder of all nodes
+DIR/company/recovery.key   the recovery key, which opens the backups too; in production, keep it offline
 
 The site keeps these tables, so once DIR/company exists, `watchword up` runs this program with any options.
 """
@@ -9,6 +10,7 @@ The site keeps these tables, so once DIR/company exists, `watchword up` runs thi
 from __future__ import annotations
 
 import asyncio
+import os
 import time
 from contextlib import closing, suppress
 from dataclasses import dataclass, field
@@ -23,6 +25,8 @@ from cluster.node.clock import system_wall_ms
 from cluster.node.configuration.options import SITE_BACKUPS
 from cluster.node.signals import handling_signals
 from cluster.state.site.upgrades import BEFORE_0_6, FIRST_WITH_AGENTS
+from datastore.private_files import replace_file
+from datastore.recipients import new_recovery_key, parse_recovery_key, recipient_text, recovery_text
 from demo.calls import has_calls
 from demo.directory import entries, site
 from demo.directory.server import LdapServer
@@ -42,6 +46,7 @@ from watchword.errors import FailedPrecondition, WatchwordError
 from watchword.profile import load_profile
 
 BACKUPS: Final = "backups"
+RECOVERY_KEY: Final = "recovery.key"
 SETTLE_S: Final = 10.0  # for the nodes to find each other in the backup folder
 DRILL_EVERY_MS: Final = 86_400_000
 LOOK_S: Final = 5.0  # between checks whether a drill is due
@@ -108,6 +113,8 @@ class DevelopmentCompany(DevelopmentProgram):
         if not self.is_demo:
             return tables
         tables.setdefault("backups", backups)
+        if tables["backups"].get("directory") == backups["directory"] and not tables["backups"].get("recipients"):
+            tables["backups"] = tables["backups"] | {"recipients": [self._load_recipient()]}
         if takes_alerts:  # not until the agent of a folder from release 0.3.0 has run; the next start adds the table
             tables.setdefault("alerts", {"to": [mail_of("operator")]})
         if not (tables.get("directory") or tables.get("directories")):
@@ -115,6 +122,13 @@ class DevelopmentCompany(DevelopmentProgram):
             for name in ("portal", "console"):  # users who are added by hand have no account in the directory
                 tables[name] = {"ask_password": False} | tables[name]
         return tables
+
+    def _load_recipient(self) -> str:
+        """Return the public half of the demo's recovery key, which the first call makes."""
+        path = self.directory / RECOVERY_KEY
+        if not path.exists():
+            replace_file(path, recovery_text(new_recovery_key(os.urandom)).encode())
+        return recipient_text(parse_recovery_key(str(path), path.read_bytes()).recipient)
 
     def serve(self) -> int:
         asyncio.run(self._run())

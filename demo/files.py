@@ -8,7 +8,7 @@ DIR/kek.key            the key-encryption key; in production, keep it away from 
 DIR/root.key           the root authority's key; in production, keep it offline
 DIR/node-1/ ...        one directory a node: watchword.toml, certificate, data file, journal, log, pid
 DIR/agent/             the agent, which runs the services of the site file: agent.toml, certificate, log, pid
-DIR/company/           the backups of the demo, and the log of its directory
+DIR/company/           the backups of the demo, their recovery key, and the log of its directory
 """
 
 from __future__ import annotations

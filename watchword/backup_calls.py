@@ -21,7 +21,12 @@ class BackupCalls(Calls):
     """A part of `watchword.client.Client`."""
 
     async def create_backup(
-        self, recipients: Sequence[str] = (), *, request_id: str | None = None, needs_confirmation: bool = False
+        self,
+        recipients: Sequence[str] = (),
+        *,
+        request_id: str | None = None,
+        needs_confirmation: bool = False,
+        skip_check: bool = False,
     ) -> AsyncGenerator[backup.CreateBackupResponse, None]:
         """Back up the cluster. Yields progress reports, a description, the bytes of the backup, and an end message.
 
@@ -29,7 +34,10 @@ class BackupCalls(Calls):
         no time limit, but fails if the node sends nothing for a minute.
         """
         request = backup.CreateBackupRequest(
-            request_id=self._request_id(request_id), recipients=recipients, needs_confirmation=needs_confirmation
+            request_id=self._request_id(request_id),
+            recipients=recipients,
+            needs_confirmation=needs_confirmation,
+            skip_check=skip_check,
         )
         async with self._open_stream(lambda stubs: stubs.backup.Create, request) as responses:
             async for response in responses:

@@ -172,6 +172,7 @@ def of_cluster(answers: Answers) -> Iterator[SiteProblem]:
     yield from _find_server_problems(statuses.values())
     yield from _find_overload_problems(statuses.values())
     yield from _find_refusing_clients(statuses.values())
+    yield from _find_backup_problems(statuses.values())
     outdated = [certificate for status in statuses.values() for certificate in status.outdated_certificates]
     for old in sorted(outdated, key=lambda certificate: certificate.valid_until_ms):
         advice = "it was renewed, but the old one is still in use; deploy the new one to every copy of the profile"
@@ -246,6 +247,23 @@ def _find_refusing_clients(statuses: Iterable[GetStatusResponse]) -> Iterator[Si
                 " a restore or a failover has replaced these nodes, stop them, and give it the new ones"
             )
             yield warning("client_refuses_nodes", text, subject=refusal.client)
+
+
+def _find_backup_problems(statuses: Iterable[GetStatusResponse]) -> Iterator[SiteProblem]:
+    """These name no machine, so the nodes that share a folder report each of them only once."""
+    for node in (status.node for status in statuses):
+        for name in node.archive.damaged_backups:
+            text = (
+                f"the backup {node.archive.directory}/{name} is damaged or can't be read on {node.id}: check that"
+                " storage, and delete the file or replace it with a good copy"
+            )
+            yield warning("backup_damaged", text, subject=name)
+        if node.archive.lacks_recovery_key:
+            advice = "run `watchword kit create`"
+            if not node.in_container:
+                advice += ", or on nodes that were set up by hand, add a recipient (docs/by-hand.md#prepare)"
+            text = f"only the nodes' own key opens the backups, so they would be lost together with it: {advice}"
+            yield critical("backups_without_key", text)
 
 
 def of_node(node: NodeStatus) -> Iterator[SiteProblem]:

@@ -111,8 +111,8 @@ class SiteCalls(Calls):
         with newer_call():
             await self._call(lambda stubs: stubs.site.ChangeSamlKey, request)
 
-    async def record_drill(self, drill: site.Drill) -> None:
-        request = site.RecordDrillRequest(request_id=self._request_id(None), drill=drill)
+    async def record_drill(self, drill: site.Drill, *, only_evidence: bool = False) -> None:
+        request = site.RecordDrillRequest(request_id=self._request_id(None), drill=drill, only_evidence=only_evidence)
         with newer_call():
             await self._call(lambda stubs: stubs.site.RecordDrill, request)
 

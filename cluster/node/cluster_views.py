@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+import os
 from collections.abc import Callable, Sequence
+from dataclasses import asdict
 from typing import Final
 
 from cluster.node.backup.automatic_backups import AutomaticBackups
@@ -33,6 +35,7 @@ from cluster.state.members.reads import key_status
 from cluster.state.members.records import BACKUP_REQUEST, LAST_BACKUP, BackupRequest, Member, MemberReport
 from cluster.state.members.versions import common_version
 from cluster.state.settings.declarations import unsafe_settings
+from cluster.state.site.records import KIT
 from cluster.state.staff.records import WAITING_CHANGES
 from datastore.keys import key_text
 from watchword.incarnation import Incarnation
@@ -242,6 +245,10 @@ def _make_archive_status(
         requested_ms=request.at_ms,
         requested_index=request.index,
         restorable=None if status.restorable is None else _make_period_message(status.restorable),
+        directory=os.path.abspath(archiving.path),
+        retention=cluster_pb2.ArchiveStatus.Retention(**asdict(archiving.keep_numbers)),
+        damaged_backups=status.damaged_backups,
+        lacks_recovery_key=not archiving.options.recipients and state.read(KIT, SINGLE) is None,
     )
 
 

@@ -21,6 +21,7 @@ from typing import Final
 
 import msgspec
 
+from cluster.node.backup.newest_verified import find_newest_verified
 from cluster.node.certificates.checks import UNREADABLE, check_own, leads_to
 from cluster.node.certificates.listening_sockets import explain_loopback, listen
 from cluster.node.certificates.renewal import DAYS_LOW
@@ -32,7 +33,12 @@ from cluster.node.errors import AddressError, CertificateError, NodeError
 from cluster.node.fence_files import fence_advice
 from cluster.node.key_ring import load_keks
 from cluster.node.recovery_advice import advise_on_changed_address, advise_on_expired_certificate, advise_on_older_copy
-from cluster.node.storage.last_known_good import advise_on_interrupted_recovery, examine, recovery_options
+from cluster.node.storage.last_known_good import (
+    advise_on_interrupted_recovery,
+    describe_good_copies,
+    examine,
+    recovery_options,
+)
 from cluster.state.core.names import Address
 from cluster.state.members.records import MEMBERS, Member
 from datastore.datafile import DataFileReader, read_data_file
@@ -192,19 +198,21 @@ def _check_copies(
         return []  # a running node checks its files itself, and changes them meanwhile
     try:
         kek, *others = load_keks(configuration, files, environment)
-        examined = examine(files, configuration.directory, KeyRing(kek, new_data_key(os.urandom), held=tuple(others)))
+        keys = KeyRing(kek, new_data_key(os.urandom), held=tuple(others))
+        examined = examine(files, configuration.directory, keys)
     except DatastoreError:
         return []  # an earlier check has reported it
-    good = ", ".join(f"{copy.path} (entry {copy.index})" for copy in examined.copies) or "none"
+    good = ", ".join(f"{copy.path} (entry {copy.index})" for copy in examined.copies)
     if examined.is_good and not unfinished_recovery:
         return [Check("last known good", Verdict.OK, f"{good}; the journal continues from there")]
+    backup = find_newest_verified(configuration, keys)
     options = unfinished_recovery or recovery_options(
-        examined, configuration.path, now_ms, is_service=configuration.is_service
+        examined, configuration.path, now_ms, is_service=configuration.is_service, backup=backup
     )
     damage = [Check("damage", Verdict.FAIL, each) for each in examined.problems]
     return [
         *damage,
-        Check("last known good", Verdict.WARN, good),
+        Check("last known good", Verdict.WARN, describe_good_copies(good, backup)),
         *(Check("way back", Verdict.WARN, option) for option in options),
     ]
 

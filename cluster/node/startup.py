@@ -9,6 +9,7 @@ from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
 
+from cluster.node.backup.newest_verified import find_newest_verified
 from cluster.node.certificates.tls_files import TlsFiles, check_tls_files, load_tls_files
 from cluster.node.certificates.x509 import validity
 from cluster.node.clock import AHEAD_MAX_MS, NodeClock, check_lone_start
@@ -86,7 +87,11 @@ def prepare(
     except NewerDataError:
         raise
     except (Damaged, NotFound, ForeignFile, DataRefusedError) as error:
-        error.args = (explain_damage(error, files, configuration.directory, keys, configuration.path),)
+        find_backup = partial(find_newest_verified, configuration, keys)
+        is_service = configuration.is_service
+        error.args = (
+            explain_damage(error, files, directory, keys, configuration.path, find_backup, is_service=is_service),
+        )
         raise
     finally:
         progress.end()

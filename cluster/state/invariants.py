@@ -143,11 +143,14 @@ def find_violations(
             done += len(piece)
             on_progress(done, total)
         yield from (Violation(table.name, problem) for _, problem in sorted(problems))
-    users = set(state.keys(USERS))
+    users = set[bytes]()
+    for piece in state.pieces(USERS):  # in small steps, since a node runs this beside its event loop
+        users.update(piece)
     for table in _OF_USERS:
         unknown = sum(len(set(piece) - users) for piece in filter(None, state.pieces(table)))
         if unknown:
             yield Violation(table.name, f"{unknown} records belong to no user")
+        on_progress(done, total)
     yield from _check_members(state)
 
 

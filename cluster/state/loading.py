@@ -5,7 +5,7 @@ records, because other threads cannot run during such a call.
 """
 
 from collections import defaultdict
-from collections.abc import Iterable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from itertools import groupby, islice
 from operator import itemgetter
 from typing import Any, Final, NamedTuple
@@ -61,13 +61,27 @@ def fill_store(store: Store, records: Iterable[Record], foreign: frozenset[str])
         if len(contents) != len(stored_keys):
             raise DamagedState(name, "a record occurs twice")
         store.fill(name, contents, stored_keys)
+    _check_whole(store, owners)
+    return Filled(foreign_records, owners.has_stray_ids)
+
+
+def check_records(store: Store, pause: Callable[[], None]) -> None:
+    """Apply the checks of `fill_store` to the records that a store has. Raises DamagedState."""
+    owners = _OwnershipCheck()
+    for name, pieces in store.freeze().items():
+        for piece in filter(None, pieces):
+            owners.add(name, list(piece), _decode_records(name, piece, piece.values()))
+            pause()
+    _check_whole(store, owners)
+
+
+def _check_whole(store: Store, owners: "_OwnershipCheck") -> None:
     for table in TABLES.values():
         if table.single and store.read_packed(table, SINGLE) is None:
             raise DamagedState(table.name, "its record is missing")
     if (setting := settings_out_of_range(store.read_single(SETTINGS))) is not None:
         raise DamagedState(SETTINGS.name, f"{setting} is out of range")
     owners.check(store)
-    return Filled(foreign_records, owners.has_stray_ids)
 
 
 def _decode_records(name: str, keys: Iterable[bytes], values: Iterable[bytes]) -> list[Any]:

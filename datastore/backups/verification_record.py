@@ -49,6 +49,7 @@ class VerificationRecord(msgspec.Struct, frozen=True):
     takeovers: tuple[
         IncarnationChange, ...
     ] = ()  # those that have led to it, so that pruning needs no key to know them
+    keep: tuple[int, int, int, int] | None = None  # the retention of the node that made it: see `KeepNumbers`
 
 
 def record_path(path: str) -> str:

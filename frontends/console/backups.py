@@ -38,13 +38,15 @@ KIT_FILE: Final = "watchword-recovery-kit.txt"
 
 
 class DrillRow(NamedTuple):
-    """Only the latest drills have a known duration and source."""
+    """Of the drills before release 0.11.0, only the latest have a known duration, and none has the other values."""
 
     at_ms: int
     failed_step: str
     by: str = ""
     recovery_ms: int = 0
     is_offsite: bool = False
+    users: str = ""
+    problem: str = ""
 
 
 @dataclass(frozen=True, slots=True)
@@ -102,14 +104,26 @@ async def _drill_events(staff: Staff) -> ListChangesResponse:
 
 def drills_of(recovery: Recovery, events: Sequence[AuditEvent]) -> list[DrillRow]:
     """The drills in the audit trail and in the summary, newest first."""
-    rows = [DrillRow(each.at_ms, "" if each.subject == "ok" else each.subject, author(each)[0]) for each in events]
+    rows = [*map(_make_drill_row, events)]
     for last in filter(None, (recovery.last_drill, recovery.last_offsite_drill)):
-        row = next((each for each in rows if each[:2] == (last.at_ms, last.failed_step)), None)
+        key = (last.at_ms, last.failed_step)
+        row = next((each for each in rows if each[:2] == key), DrillRow(*key))
         rows = [each for each in rows if each is not row]
-        rows.append(
-            DrillRow(last.at_ms, last.failed_step, row.by if row else "", last.recovery_ms, bool(last.offsite_url))
-        )
+        rows.append(row._replace(recovery_ms=last.recovery_ms, is_offsite=bool(last.offsite_url)))
     return sorted(rows, reverse=True)
+
+
+def _make_drill_row(event: AuditEvent) -> DrillRow:
+    values = {change.field: change.new[0] for change in event.changes if change.new}
+    return DrillRow(
+        event.at_ms,
+        "" if event.subject == "ok" else event.subject,
+        author(event)[0],
+        number_in(values, "recovery_ms"),
+        "offsite_url" in values,
+        values.get("users", ""),
+        values.get("problem", ""),
+    )
 
 
 def _timeline_values(period: Period, query: Mapping[str, str], clock: Clock, *, has_kit: bool) -> dict[str, Any]:

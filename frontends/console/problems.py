@@ -281,6 +281,14 @@ PROBLEMS: Final[Mapping[str, Plain]] = {
         said("If it is yours, set “confirmed = true” in that table with “watchword site edit”."),
     ),
     "backups_lost": Plain(said("Backups have vanished or are damaged, so some earlier times can’t be restored.")),
+    "backup_damaged": Plain(
+        said("The backup %(subject)s is damaged or can’t be read."),
+        said("Check the storage, and delete the file or replace it with a good copy."),
+    ),
+    "backups_without_key": Plain(
+        said("Only the nodes’ own key opens the backups, so they would be lost together with it."),
+        said("Run “watchword kit create”, or add a recovery key as a recipient of the backups."),
+    ),
     "backups_off": Plain(
         said("No backups are scheduled."),
         said("Run “watchword setup backups”. In containers, add the table [backups] to the site file."),
@@ -295,7 +303,10 @@ PROBLEMS: Final[Mapping[str, Plain]] = {
     ),
     **dict.fromkeys(
         ("drill_failed", "offsite_drill_failed"),
-        Plain(said("The restore drill has failed, so a restore may fail too.")),
+        Plain(
+            said("The restore drill has failed, so a restore may fail too."),
+            said("The report “Restore drills” shows the cause."),
+        ),
     ),
     **dict.fromkeys(
         ("drill_lacks_memory", "offsite_drill_lacks_memory"),
@@ -338,7 +349,7 @@ PROBLEMS: Final[Mapping[str, Plain]] = {
         said("The backups contain changes that the nodes don’t have."),
         said("The machines may have been reverted to snapshots. No backups are being made."),
     ),
-    "second_copy": Plain(said("A second copy of this site is writing to the backup folder.")),
+    "second_copy": Plain(said("A second copy of this site is running.")),
     "records_differ": Plain(said("The data on %(subject)s differs from that on the other nodes.")),
     "records_disputed": Plain(said("The nodes have different data.")),
     "records_not_compared": Plain(said("The data on %(subject)s has not been checked for over a day.")),

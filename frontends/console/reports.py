@@ -36,10 +36,11 @@ KINDS: Final = {
     "blocks": (console.REPORT_KIND_BLOCKS, said("Blocked users")),
     "staff": (console.REPORT_KIND_STAFF, said("Staff and roles")),
     "leavers": (console.REPORT_KIND_LEAVERS, said("Former users")),
+    "drills": (console.REPORT_KIND_DRILLS, said("Restore drills")),
 }
 SELECTING: Final = ("application", "cause", "rule")  # the columns, and parameters, that name one exemption
 CUT_OFF: Final = said("Only the first %(number)s rows were exported. “watchword report” prints all of them.")
-OVER_TIME: Final = frozenset({"exemptions", "bypasses", "blocks", "leavers"})
+OVER_TIME: Final = frozenset({"exemptions", "bypasses", "blocks", "leavers", "drills"})
 TIME: Final = "_ms"  # the end of the names of columns with times
 COLUMNS: Final = {
     "application": said("Application"),
@@ -76,13 +77,25 @@ COLUMNS: Final = {
     "until": said("Until"),
     "user": said("User"),
     "who": said("Name"),
+    "applications": said("Applications"),
+    "backup": said("Backup"),
+    "cluster_id": said("Cluster"),
+    "incarnation": said("Incarnation"),
+    "problem": said("Problem"),
+    "recovery_point": said("Recovery point"),
+    "recovery_seconds": said("Recovery time in seconds"),
+    "result": said("Result"),
+    "source": said("Source"),
+    "step": said("Failed step"),
+    "tokens": said("Tokens"),
 }
 # The columns that contain our own keywords, which are translated, and those keywords. Other cells are shown as is.
-IN_WORDS: Final = frozenset({"change", "kind", "others", "pin", "state", "status"})
+IN_WORDS: Final = frozenset({"change", "kind", "others", "pin", "result", "source", "state", "status"})
 WORDS: Final = (
     *(said("enabled"), said("disabled"), said("yes"), said("no"), said("person"), said("certificate")),
     *(said("valid"), said("ended"), said("revoked"), said("blocked"), said("unblocked")),
-    *(said("left"), said("deleted"), said("locked")),
+    *(said("left"), said("deleted"), said("locked"), said("passed"), said("failed")),
+    *(said("stored"), said("offsite"), said("new"), said("given")),
 )
 METHODS: Final = {
     "passkey": said("Passkey"),

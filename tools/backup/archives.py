@@ -17,10 +17,13 @@ if TYPE_CHECKING:
     from datastore.backups.listing import IncarnationFiles
 
 archives = group("archive", "List and verify the files of the continuous archive.")
-Directory = Annotated[
-    Path,
+FolderArgument = Annotated[
+    Path | None,
     typer.Argument(
-        metavar="DIR", readable=False, help="The directory of a node's [backups] table.", show_default=False
+        metavar="[DIR]",
+        readable=False,
+        show_default=False,
+        help="The backup directory. Default: the current directory if it has backups, or else the site's folder.",
     ),
 ]
 COLUMNS = ("INCARNATION", "BACKUPS", "FROM INDEX", "TO INDEX", "ARCHIVES", "GAPS", "OLDEST BACKUP", "LAST WRITTEN")
@@ -31,8 +34,16 @@ def register(app: typer.Typer) -> None:
     app.add_typer(archives)
 
 
+def folder_or_default(session: Session, directory: Path | None) -> Path:
+    if directory is not None:
+        return directory
+    from tools.backup.default_folder import find_default_folder
+
+    return find_default_folder(session)
+
+
 @command(archives, "list", has_table=True)
-def list_(session: Session, directory: Directory) -> ExitCode:
+def list_(session: Session, directory: FolderArgument = None) -> ExitCode:
     """Show the times and the log entries that the archive covers.
 
     There is one row for each incarnation of the cluster. A restore starts a new incarnation. Only the names of archive
@@ -41,6 +52,7 @@ def list_(session: Session, directory: Directory) -> ExitCode:
     With --json: {"incarnations": [{"incarnation", "backups", "archives", "first_index", "last_index", "oldest_backup",
     "newest_backup", "oldest_backup_ms", "last_written_ms", "gaps": [{"first_index", "last_index", "bridged_at"}]}]}
     """
+    directory = folder_or_default(session, directory)
     incarnations = list_incarnations(directory)
     if session.output.as_json:
         session.output.answer({"incarnations": incarnations})
@@ -58,7 +70,7 @@ def print_archives(session: Session, incarnations: list[dict[str, Any]]) -> None
 
 
 @command(archives, "verify")
-def verify(session: Session, directory: Directory, kek: KekOption = None) -> int:
+def verify(session: Session, directory: FolderArgument = None, kek: KekOption = None) -> int:
     """Check that the cluster can be restored from a directory.
 
     Reads all files, checks for gaps between them, and reads the latest state as a restore does. It fails on the damage
@@ -72,7 +84,7 @@ def verify(session: Session, directory: Directory, kek: KekOption = None) -> int
     "with_former_key"}]}; "reach" is the last entry that a restore would have; with exit code 3 or 4, also "error" and
     "message"
     """
-    return verify_directory(session, directory, kek)
+    return verify_directory(session, folder_or_default(session, directory), kek)
 
 
 def verify_directory(session: Session, directory: Path, kek: list[Path] | None) -> int:

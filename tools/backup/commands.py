@@ -6,6 +6,7 @@ from typing import TYPE_CHECKING, Annotated
 
 import typer
 
+from tools.backup.archives import FolderArgument, folder_or_default
 from tools.kek_source import KekOption
 from tools.output import ExitCode, is_terminal
 from tools.session import EndpointOption, Session, command, group
@@ -150,32 +151,12 @@ def verify(
     return verdict.code
 
 
-DirectoryArgument = Annotated[
-    Path,
-    typer.Argument(
-        metavar="[DIR]",
-        readable=False,
-        show_default=False,
-        help="The backup directory. Default: the current directory.",
-    ),
-]
 COLUMNS = ("FILE", "AGE", "ENTRY", "CLUSTER", "INCARNATION", "BYTES", "VERIFIED", "CREATED")
 CORE_COLUMNS = ("FILE", "AGE", "VERIFIED")
 
 
 @command(backups, "list", has_table=True)
-def list_(
-    session: Session,
-    directory: Annotated[
-        Path | None,
-        typer.Argument(
-            metavar="[DIR]",
-            readable=False,
-            show_default=False,
-            help="The backup directory. Default: the current directory if it has backups, or else the site's folder.",
-        ),
-    ] = None,
-) -> ExitCode:
+def list_(session: Session, directory: FolderArgument = None) -> ExitCode:
     """List the backups in a directory, newest first.
 
     VERIFIED is "opened" if the backup was decrypted and all records were read, "compared" if it was compared with the
@@ -188,10 +169,7 @@ def list_(
     from tools.backup.listing import list_backups
     from tools.times import duration, moment, now_ms
 
-    if directory is None:
-        from tools.backup.default_folder import find_folder_for_listing
-
-        directory = find_folder_for_listing(session)
+    directory = folder_or_default(session, directory)
     now = now_ms()
     backups_found = list_backups(_open_directory(directory), directory)
     if session.output.as_json:
@@ -242,24 +220,29 @@ PruneKekOption = Annotated[
 @command(backups, "prune")
 def prune(
     session: Session,
-    directory: DirectoryArgument = Path(),
+    directory: FolderArgument = None,
     keep_hourly: Annotated[int | None, typer.Option(metavar="N", min=0, help="Keep N hourly backups.")] = None,
     keep_daily: Annotated[int | None, typer.Option(metavar="N", min=0, help="Keep N daily backups.")] = None,
     keep_weekly: Annotated[int | None, typer.Option(metavar="N", min=0, help="Keep N weekly backups.")] = None,
     keep_monthly: Annotated[int | None, typer.Option(metavar="N", min=0, help="Keep N monthly backups.")] = None,
     kek: PruneKekOption = None,
     dry_run: Annotated[bool, typer.Option("--dry-run", help="Only print what would be removed.")] = False,
+    yes: Annotated[bool, typer.Option("--yes", help="Do not ask before keeping less than the site does.")] = False,
 ) -> ExitCode:
     """Delete old backups according to a retention policy.
 
-    By default, 24 hourly, 7 daily, 4 weekly and 12 monthly backups are kept; with any --keep option, the others are 0.
-    Periods without a backup do not count. A few more are kept, so that a restore reaches back over the longest
-    period. All files are checked first, and only an intact one replaces another. Without --kek, a backup is checked
-    by its recorded checksum, and archive files can't be checked. The newest intact backup is always kept.
+    By default, it keeps what the site keeps, as the nodes or the newest backup's record say. Without scheduled backups,
+    that is 24 hourly, 7 daily, 4 weekly and 12 monthly backups. With any --keep option, the others are 0, and keeping
+    less than the site needs a confirmation. Periods without a backup do not count. A few more are kept, so that a
+    restore reaches back over the longest period. All files are checked first, and only an intact one replaces another.
+    Without --kek, a backup is checked by its recorded checksum, and archive files can't be checked. The newest intact
+    backup is always kept.
 
     Unneeded archive files and partial files more than a day old are also deleted. Other files are left alone, and
     so are backups that you have named yourself. The nodes prune the site's folder themselves, and report a loss if
-    this command keeps less there than the site file says.
+    this command keeps less there than they do.
+
+    Exit codes: 1 if keeping less was not confirmed, or the site's retention is not known.
 
     With --json: {"directory", "dry_run", "kept": [FILE], "removed": [FILE], "newest_verified": [FILE], "unverified":
     [CLUSTER_ID], "archives_removed": [FILE], "reasons": {FILE: TEXT}}
@@ -269,18 +252,26 @@ def prune(
     from datastore.errors import DatastoreError
     from tools.backup import listing
     from tools.backup.incoming_backup import NotStored
+    from tools.backup.site_retention import choose_retention, describe_retention
     from tools.kek_source import required_keys
     from tools.long_work import exit_if_stalled
     from tools.times import now_ms
 
-    given = (keep_hourly, keep_daily, keep_weekly, keep_monthly)
-    uses_defaults = all(number is None for number in given)
-    keep = KeepNumbers() if uses_defaults else KeepNumbers(*(number or 0 for number in given))
+    numbers = (keep_hourly, keep_daily, keep_weekly, keep_monthly)
+    given = None if all(each is None for each in numbers) else KeepNumbers(*(each or 0 for each in numbers))
+    directory = folder_or_default(session, directory)
     keys = required_keys(session, kek) if kek else None
     try:
         with exit_if_stalled(session.output, ExitCode.UNEXPECTED):
             files = _open_directory(directory)
             listed = listing.list_backups(files, directory)
+        keep = choose_retention(session, listed, given, is_confirmed=yes or dry_run)
+        if keep is None:
+            session.output.note("Nothing was changed.")
+            return ExitCode.REJECTED
+        if given is None:
+            session.output.note(f"Keeping {describe_retention(keep)} backups.")
+        with exit_if_stalled(session.output, ExitCode.UNEXPECTED):
             plan = listing.plan_directory(files, directory, listed, keep, keys)
             if not dry_run:
                 delete_planned(files, str(directory), plan.reasons)

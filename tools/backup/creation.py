@@ -165,7 +165,7 @@ async def _receive(
     check_size: Callable[[int], None],
 ) -> dict[str, Any]:
     with Progress("backup") as progress:
-        async for part in client.create_backup(recipients, needs_confirmation=True):
+        async for part in client.create_backup(recipients, needs_confirmation=True, skip_check=keys is not None):
             note_progress()
             incoming.take_message(part)
             if part.HasField("description"):

@@ -94,7 +94,7 @@ def note_verification(path: Path, digest: str, *, opened: bool, sha256: str | No
         sha256 = sha256 or sha256_of(files, str(path))
         before = read_record(files, str(path))
         # The record keeps what says why the backup was made.
-        origin = (before.scheduled, before.requested, before.takeovers) if before else (False, False, ())
+        origin = (before.scheduled, before.requested, before.takeovers, before.keep) if before else ()
         record = VerificationRecord(
             digest, sha256, call_as_folder_owner(path, os.stat).st_size, now_ms(), opened, *origin
         )

@@ -47,9 +47,11 @@ def drill(
     on that node, and cleans up. With --from alone, it does not contact the cluster.
 
     With --stored or --kit, it restores the newest stored backup and the archive after it, as you would after a
-    disaster, and `watchword status` reports a failure of the site's own copies. If the site file has no [backups],
-    --stored works like --live. It fails if a restore would refuse the data or skip a damaged copy, if renamed files
-    hide later changes, or if the site's copies have stayed behind the running nodes for over two backup intervals.
+    disaster, and `watchword status` reports a failure of the site's own copies. It fails if the site has no backup
+    folder, if a restore would refuse the data or skip a damaged copy, if renamed files hide later changes, or if the
+    site's copies have stayed behind the running nodes for over two backup intervals.
+
+    Each drill that contacts the cluster leaves an audit event, and `watchword report drills` lists them.
 
     In a container, or as root on an installed machine, you need no --kek.
 
@@ -60,9 +62,11 @@ def drill(
 
     Exit codes: 0 if all steps succeeded; 1 if one failed; 2 for a usage error.
 
-    With --json: {"ok", "recovery_point_seconds", "recovery_time_seconds", "digest_equal", "steps": [{"name", "ok",
-    "seconds"}]}, and "error" and "message" if a step failed; recovery_point_seconds is the age of the data that came
-    back, recovery_time_seconds the time from the verified backup to the first sign-in
+    With --json: {"ok", "at", "source", "cluster_id", "incarnation", "backup", "index", "counts": {"users", "tokens",
+    "applications"}, "recovery_point", "recovery_point_seconds", "recovery_time_seconds", "digest_equal", "steps":
+    [{"name", "ok", "seconds"}]}, and "error" and "message" if a step failed; "source" is stored, offsite, new or given;
+    recovery_point is the time of the data that came back, in milliseconds since 1970 like "at", recovery_point_seconds
+    its age, and recovery_time_seconds the time from reading the backup to the first sign-in
 
     For example: watchword drill --stored --json
     """

@@ -1,4 +1,4 @@
-"""The steps of `watchword drill`, and its report.
+"""The steps of `watchword drill`. `evidence.py` has its report.
 
 | why the drill stops | what remains |
 |---|---|
@@ -14,8 +14,8 @@ import contextlib
 import os
 import shutil
 import time
+from collections.abc import Sequence
 from dataclasses import dataclass, replace
-from functools import partial
 from itertools import chain, repeat
 from pathlib import Path
 from typing import Any
@@ -35,32 +35,33 @@ from cluster.state.core import digest
 from cluster.state.core.records import SCHEMA_VERSION
 from cluster.state.core.request_memory import CLIENTS, REQUESTS
 from cluster.state.core.store import LARGE_ORDERED_TABLES, USER_TABLES
+from cluster.state.site.commands import RecordDrillEvidence
 from cluster.state.tokens.records import PASSKEYS, TOKENS
 from datastore.datafile import iterate_with_pauses, read_data_file, state_digest
 from datastore.files import RealFiles
 from datastore.recipients import OpeningKeys, RecoveryKey, recipient_text
 from tools.backup import creation
-from tools.backup.default_folder import folder_in_site_file
+from tools.backup.default_folder import choose_mounted, list_site_folders, statuses_of
 from tools.backup.incoming_backup import resolve_backup_target
 from tools.cluster.view import hashed_digest
-from tools.drill import stored_copies
+from tools.drill import evidence, stored_copies
 from tools.drill.canary import get_operator_credentials, sign_in
 from tools.drill.cleanup import ignore_signals, interrupt_on_signals, run_interruptibly, temporary_drill_directory
+from tools.drill.evidence import DrillFindings
 from tools.drill.isolated_node import IsolatedNode, make_loopback_node
 from tools.drill.site_check import check_site, has_site
-from tools.drill.steps import DrillFailure, RestoreDiffers, Step, StepFailed, Steps
+from tools.drill.steps import RestoreDiffers, StepFailed, Steps
 from tools.install import kit_offsite
 from tools.install.kit_file import Kit
 from tools.long_work import exit_if_stalled
-from tools.output import ExitCode, Output, is_terminal
+from tools.output import ExitCode
 from tools.progress import Progress
 from tools.restore import memory
 from tools.restore.offsite_fetcher import RecoveryTarget
 from tools.restore.request import RestoreRequest
 from tools.restore.restore_keys import RestoreKeys
 from tools.session import Session
-from tools.times import duration
-from watchword.errors import WatchwordError
+from watchword.errors import FailedPrecondition, WatchwordError
 from watchword.v1.cluster_pb2 import GetStatusResponse
 from watchword.v1.site_pb2 import Drill as DrillResult
 
@@ -73,21 +74,6 @@ START = "start"
 SIGN_IN = "sign_in"
 SITE = "site"
 TEAR_DOWN = "tear_down"
-
-
-_DESCRIPTIONS = {
-    BACKUP: "Ask the cluster for the backup to test",
-    VERIFY: "Read and verify the backup",
-    RESTORE: "Restore a temporary node",
-    COMPARE: "Compare its data with the source",
-    START: "Start the node",
-    SIGN_IN: "Sign in a test user",
-    SITE: "Check the site file and its secrets",
-    TEAR_DOWN: "Remove the temporary files",
-}
-_LACKS_ROOM = frozenset({memory.TooLittleMemory.reason, memory.NO_DISK})
-STEP_WIDTH = 12
-TROUBLESHOOTING = "see docs/troubleshooting.md#backup-problems"
 
 
 @dataclass(frozen=True, slots=True)
@@ -104,69 +90,61 @@ class DrillArguments:
         """The kit, if its off-site copies are tested."""
         return self.keys.kit if self.source is None else None
 
-
-@dataclass(slots=True)
-class DrillFindings:
-    """The measured times and the result of the data comparison. A field is None if the drill stopped earlier."""
-
-    recovery_point_s: float | None = None
-    recovery_time_s: float | None = None
-    digest_equal: bool | None = None
+    @property
+    def kind_of_source(self) -> str:
+        if self.offsite_kit is not None:
+            return evidence.OFFSITE
+        if self.is_stored:
+            return evidence.STORED
+        return evidence.NEW if self.source is None else evidence.GIVEN
 
 
 def drill_command(session: Session, arguments: DrillArguments) -> ExitCode:
     names = [VERIFY, RESTORE, COMPARE, START, SIGN_IN, TEAR_DOWN]
     asks_cluster = arguments.is_stored or arguments.source is None
-    steps = Steps([BACKUP, *names] if asks_cluster else names, time.monotonic, partial(_print_step, session.output))
-    findings = DrillFindings()
+    steps = Steps([BACKUP, *names] if asks_cluster else names, time.monotonic)
+    findings = DrillFindings(system_wall_ms(), arguments.kind_of_source)
     this_host().use_scratch()
     # Another program fetches the off-site copies, with its own timeouts.
     limit = exit_if_stalled(session.output) if arguments.offsite_kit is None else contextlib.nullcontext()
     with limit, interrupt_on_signals(), temporary_drill_directory() as place:
         _run_steps(session, arguments, place, steps, findings)
-    document = build_drill_document(steps, findings)
     if asks_cluster:
-        run_interruptibly(_record_result(session, arguments, document))
-    session.output.answer(document, "", *_verdict_lines(steps.failure, findings))
+        run_interruptibly(_record_result(session, arguments, evidence.build_drill_message(steps.failure, findings)))
+    session.output.answer(evidence.build_drill_document(steps, findings), *evidence.describe_drill(steps, findings))
     return ExitCode.OK if steps.ok else ExitCode.REJECTED
 
 
-def _print_step(output: Output, step: Step) -> None:
-    """Print a step's row as soon as it has ended. A closed output must not keep the drill from cleaning up."""
-    if output.as_json:
-        return
-    row = f"{step.name}\t{'ok' if step.ok else 'FAILED'}\t{step.seconds:.2f} s\t{_DESCRIPTIONS[step.name]}"
-    with contextlib.suppress(OSError):
-        print(row.expandtabs(STEP_WIDTH) if is_terminal() else row, flush=True)
-
-
-async def _record_result(session: Session, arguments: DrillArguments, document: dict[str, Any]) -> None:
-    """Tell the cluster the result, for its list of problems. The result stands even if that is not possible."""
-    failed = next((step["name"] for step in document["steps"] if step["ok"] is False), "")
-    result = DrillResult(failed_step=failed, recovery_ms=round(1000 * (document["recovery_time_seconds"] or 0)))
-    if _lacked_memory(document):
-        result.failed_step = DRILL_LACKS_MEMORY
-        failed = ""  # it has found nothing wrong with a backup
+async def _record_result(session: Session, arguments: DrillArguments, result: DrillResult) -> None:
+    """Tell the cluster the result, for its audit trail and its problems. The result stands even if that fails."""
     if arguments.offsite_kit is not None:
         if not (reader := kit_offsite.reader_in(arguments.offsite_kit)):
             return  # there was nothing to test
         result.offsite_url = reader.access.options.url
     try:
         async with session.client(timeout_s=RECORD_S) as client:
-            # With --stored, another path may be the same share, so only its failure says nothing about the site.
-            if (failed or arguments.keys.kit) and await stored_copies.is_other_folder(client, arguments.source):
-                session.output.note("This is not the site's backup folder, so `watchword status` ignores the result.")
-            elif failed or arguments.is_stored or "backups" not in (await client.list_machines()).services:
-                await client.record_drill(result)
-            elif not result.failed_step:
-                # A new backup says nothing about the stored ones, so it must not hide their failure.
-                session.output.note("This tested a new backup. For `watchword status`, only --stored or --kit counts.")
+            statuses = await statuses_of(client)
+            folders = await list_site_folders(client, statuses)
+            why_ignored = await _explain_why_ignored(arguments, result, folders)
+            if why_ignored:
+                session.output.note(why_ignored)
+            if not why_ignored or statuses[0].command_version >= RecordDrillEvidence.SINCE:
+                await client.record_drill(result, only_evidence=bool(why_ignored))
     except WatchwordError as error:
         session.output.note(f"warning: the result is not recorded: {error}")
 
 
-def _lacked_memory(document: dict[str, Any]) -> bool:
-    return document.get("error") in _LACKS_ROOM
+async def _explain_why_ignored(arguments: DrillArguments, result: DrillResult, folders: Sequence[Path]) -> str:
+    """Say why `watchword status` must ignore this result, which says nothing about the site's copies; or return ""."""
+    found_fault = result.failed_step not in {"", DRILL_LACKS_MEMORY}
+    # With --stored, another path may be the same share, so only its failure says nothing about the site.
+    if (found_fault or arguments.keys.kit) and await stored_copies.is_other_folder(arguments.source, folders):
+        return "This is not the site's backup folder, so `watchword status` ignores the result."
+    if arguments.kind_of_source == evidence.STORED and arguments.source is None and not folders:
+        return "The site stores no backups, so `watchword status` ignores the result."
+    if folders and not (found_fault or arguments.is_stored):
+        return "This was a drill with a new backup. For `watchword status`, only --stored or --kit counts."
+    return ""
 
 
 def _run_steps(session: Session, arguments: DrillArguments, place: Path, steps: Steps, findings: DrillFindings) -> None:
@@ -181,12 +159,13 @@ def _run_steps(session: Session, arguments: DrillArguments, place: Path, steps: 
 
 def _restore_and_sign_in(drill: Drill, steps: Steps, findings: DrillFindings) -> None:
     """Run all steps except the final cleanup. Raises StepFailed."""
-    began_ms = system_wall_ms()
     if BACKUP in steps.all:
         steps.run(BACKUP, drill.take_backup)
-    as_of_ms = steps.run(VERIFY, lambda: drill.verify(began_ms))
-    findings.recovery_point_s = max(0, system_wall_ms() - as_of_ms) / 1000
     began = time.monotonic()
+    as_of_ms = steps.run(VERIFY, lambda: drill.verify(findings.began_ms))
+    findings.tested = drill.describe_data()
+    findings.recovery_point_ms = as_of_ms
+    findings.recovery_point_s = max(0, system_wall_ms() - as_of_ms) / 1000
     if steps.run(RESTORE, drill.restore):
         steps.add_before_last(SITE)
     findings.digest_equal = False
@@ -217,31 +196,34 @@ class Drill:
     def take_backup(self) -> None:
         if self._arguments.is_stored:
             self._stored = self._find_stored()
-            if self._stored is not None:
-                return
+            return
         (self._place / "backup").mkdir(mode=0o700)
         document = run_interruptibly(self._take_backup())
         self._backup = Path(document["file"])
         self._reported = document["cluster_id"], document["index"], document["digest"]
 
-    def _find_stored(self) -> stored_copies.StoredCopies | None:
-        """Ask the cluster which copies to test. Returns None if the site has no folder for backups."""
+    def _find_stored(self) -> stored_copies.StoredCopies:
+        """Ask the cluster which copies to test. Raises WatchwordError if it has none."""
         arguments = self._arguments
         output = self._session.output
 
         async def ask() -> tuple[Path | None, bool, list[GetStatusResponse]]:
             async with self._session.client(endpoint=arguments.endpoint) as client:
                 await stored_copies.check_own_history(client)
-                folder = arguments.source or await folder_in_site_file(client)
-                is_copy = await stored_copies.is_other_folder(client, arguments.source)
-                return folder, is_copy, await stored_copies.statuses_of(client)
+                statuses = await statuses_of(client)
+                folders = await list_site_folders(client, statuses)
+            if arguments.offsite_kit:
+                return None, False, statuses
+            if arguments.source is None and not folders:
+                advice = "turn scheduled backups on (docs/backups.md), name a folder with --from, or use --live"
+                raise FailedPrecondition("the site has no backup folder", reason="NO_BACKUP_FOLDER", advice=advice)
+            folder = arguments.source or await choose_mounted(folders)
+            return folder, await stored_copies.is_other_folder(arguments.source, folders), statuses
 
         folder, is_copy, statuses = run_interruptibly(ask())
         responsible = () if is_copy else statuses  # the nodes that must keep these copies current
-        if (is_copy and arguments.keys.kit) or arguments.offsite_kit:  # such copies need not have the latest entries
-            return stored_copies.StoredCopies(arguments.source, statuses[0].incarnation, statuses=responsible)
-        if folder is None:
-            return None
+        if folder is None or (is_copy and arguments.keys.kit):  # such copies need not have the latest entries
+            return stored_copies.StoredCopies(folder, statuses[0].incarnation, statuses=responsible)
         stored = stored_copies.find_stored_copies(folder, statuses)
         if not stored.is_shared:
             output.note(f"warning: {folder} would not survive its machine; --kit tests the off-site copies")
@@ -284,6 +266,15 @@ class Drill:
         self._verified = Position(position.index, position.term, position.stamp_ms, position.running_digest), records
         # Changes made during a new backup may be missing from it, so measure from its start.
         return summary.created_ms if self._reported is None else began_ms
+
+    def describe_data(self) -> evidence.TestedData:
+        """Describe what `verify` has read. New and fetched files are temporary, so their folder is left out."""
+        assert self._recovered is not None, "it was verified"
+        path = self._recovered.file
+        is_temporary = self._arguments.kind_of_source in {evidence.NEW, evidence.OFFSITE}
+        return evidence.TestedData.of(
+            self._recovered, os.path.basename(path) if is_temporary else os.path.abspath(path)
+        )
 
     def restore(self) -> bool:
         """Restore the temporary node. Returns whether its state has a site file."""
@@ -377,32 +368,3 @@ def _copy_without_users(state: State) -> State:
     """Return the settings, rules, clients and site, which the later steps read beside the running node."""
     large = {*USER_TABLES, *LARGE_ORDERED_TABLES, TOKENS, PASSKEYS, APP_DEVICES}
     return state.copy(replaced={REQUESTS, CLIENTS, *(each.name for each in large)})
-
-
-def build_drill_document(steps: Steps, findings: DrillFindings) -> dict[str, Any]:
-    document: dict[str, Any] = {
-        "ok": steps.ok,
-        "recovery_point_seconds": findings.recovery_point_s,
-        "recovery_time_seconds": findings.recovery_time_s,
-        "digest_equal": findings.digest_equal,
-        "steps": [step.document() for step in steps.all.values()],
-    }
-    if steps.failure is not None:
-        document["error"] = steps.failure.reason
-        document["message"] = steps.failure.message
-    return document
-
-
-def _verdict_lines(failure: DrillFailure | None, findings: DrillFindings) -> list[str]:
-    """Return the end of the report: whether the drill has passed, what it has measured, and what to do."""
-    point = "not known" if findings.recovery_point_s is None else f"{_format_seconds(findings.recovery_point_s)} ago"
-    took = "not measured" if findings.recovery_time_s is None else _format_seconds(findings.recovery_time_s)
-    measured = f"Recovery point: {point}. Recovery time: {took}."
-    if failure is None:
-        return ["Drill passed: the data matches, a user signed in, and a used code was refused.", measured]
-    when = "before it could test the backup" if failure.reason in _LACKS_ROOM else f"at the step {failure.step}"
-    return [f"Drill failed {when}: {failure.problem}.", measured, f"What to do: {failure.advice or TROUBLESHOOTING}"]
-
-
-def _format_seconds(seconds: float) -> str:
-    return f"{seconds:.1f} s" if seconds < 120 else duration(round(1000 * seconds))

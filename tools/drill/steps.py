@@ -51,15 +51,12 @@ def _describe_failure(step: str, error: Exception) -> DrillFailure:
 
 
 class Steps:
-    """The ordered steps of a drill. `on_end` is called with each step that has run."""
+    """The ordered steps of a drill."""
 
-    def __init__(
-        self, names: Sequence[str], monotonic: Callable[[], float], on_end: Callable[[Step], None] = lambda _step: None
-    ) -> None:
+    def __init__(self, names: Sequence[str], monotonic: Callable[[], float]) -> None:
         self.all = {name: Step(name) for name in names}
         self.failure: DrillFailure | None = None
         self._monotonic = monotonic
-        self._on_end = on_end
 
     def add_before_last(self, name: str) -> None:
         """Add a step that only some backups need."""
@@ -82,7 +79,6 @@ class Steps:
 
     def _end(self, step: Step, began: float) -> None:
         step.seconds = round(self._monotonic() - began, 3)
-        self._on_end(step)
 
     @property
     def ok(self) -> bool:

@@ -11,13 +11,13 @@ from typing import Final
 
 from cluster.node.backup.mounts import read_mounts
 from cluster.node.backup.sharing import FolderKind, has_mark
-from cluster.node.errors import DirectoryError
+from cluster.node.errors import DataRefusedError, DirectoryError
+from cluster.node.restore.archive_source import NO_GOOD_BACKUP
 from cluster.node.restore.histories import HistorySelector
 from cluster.node.restore.state_copy import RecoveredState
 from cluster.services.problems.comparisons import AHEAD
 from cluster.state.apply import Position
 from datastore.header import incarnation_name
-from tools.backup.default_folder import folder_in_site_file
 from tools.drill.steps import RestoreDiffers
 from tools.output import Output
 from tools.restore.preparation import SCHEDULES_MAX, Purpose, prepare
@@ -25,10 +25,12 @@ from tools.restore.request import RestoreRequest
 from tools.times import duration
 from watchword.client import Client
 from watchword.errors import FailedPrecondition
-from watchword.problems import current_statuses
 from watchword.v1.cluster_pb2 import GetStatusResponse, Incarnation
 
 UPLOAD_MS_MAX: Final = 120_000  # off-site copies lag behind the folder, however short the backup interval is
+_MAKE_A_BACKUP: Final = (
+    "check the storage, move the damaged files out of the folder, run `watchword backup create`, and repeat the drill"
+)
 
 
 @dataclass(frozen=True, slots=True)
@@ -50,18 +52,11 @@ def choose_running_history(incarnation: Incarnation) -> HistorySelector:
     return HistorySelector(incarnation_name(incarnation.counter, incarnation.id), is_running=True)
 
 
-async def is_other_folder(client: Client, source: Path | None) -> bool:
-    """Whether a folder was named that is not the site file's, such as a copy of it."""
-    site_folder = source and await folder_in_site_file(client)
-    return (
-        source is not None
-        and site_folder is not None
-        and await asyncio.to_thread(_are_different_folders, source, site_folder)
-    )
-
-
-def _are_different_folders(one: Path, other: Path) -> bool:
-    return os.path.realpath(one) != os.path.realpath(other)
+async def is_other_folder(source: Path | None, site_folders: Collection[Path]) -> bool:
+    """Whether a folder was named that is not the site's, such as a copy of it."""
+    if source is None or not site_folders:
+        return False
+    return await asyncio.to_thread(lambda: os.path.realpath(source) not in map(os.path.realpath, site_folders))
 
 
 async def check_own_history(client: Client) -> None:
@@ -70,11 +65,6 @@ async def check_own_history(client: Client) -> None:
         raise RestoreDiffers(
             "the copies hold another history than the running cluster", advice="see `watchword status`"
         )
-
-
-async def statuses_of(client: Client) -> list[GetStatusResponse]:
-    """Return the statuses of the nodes that answer. Raises WatchwordError if none does."""
-    return [*current_statuses(await client.get_statuses()).values()] or [await client.get_status()]
 
 
 def find_stored_copies(given: Path, statuses: Collection[GetStatusResponse]) -> StoredCopies:
@@ -114,7 +104,11 @@ def read_for_drill(request: RestoreRequest, output: Output, now_ms: int, stored_
     try:
         prepared = prepare(request, Purpose.DRILL, output, now_ms)
     except DirectoryError as error:
-        raise RestoreDiffers(error.problem, advice="check `watchword status`") from error
+        raise RestoreDiffers(error.problem, advice=_advise_on_folder(request)) from error
+    except DataRefusedError as error:
+        if NO_GOOD_BACKUP in error.problem:  # the advice of a restore names options that a drill lacks
+            error.args = (f"{error.problem}; {_MAKE_A_BACKUP}",)
+        raise
     for warning in prepared.warnings:
         output.note(f"warning: {warning}")
     if prepared.failures:
@@ -125,3 +119,10 @@ def read_for_drill(request: RestoreRequest, output: Output, now_ms: int, stored_
             advice="check the mount, and whether another program deletes files",
         )
     return prepared.recovered
+
+
+def _advise_on_folder(request: RestoreRequest) -> str:
+    """A drill has no option that chooses a history, but with --stored it takes that of the running cluster."""
+    if request.wanted.choice.is_running:
+        return "check that the folder is mounted, and see `watchword status`"
+    return "name one backup file with --from, or add --stored to test the copies of the running cluster"

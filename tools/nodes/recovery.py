@@ -10,6 +10,7 @@ Until the last step the node either refuses to start, or starts with its old fil
 
 from __future__ import annotations
 
+import asyncio
 import contextlib
 import os
 import re
@@ -24,6 +25,7 @@ from agent.machine.client_files import replace_certificate, request_of
 from agent.machine.own_profiles import node_client
 from agent.machine.ownership import hand_over_on_exit
 from cluster.node import bootstrap
+from cluster.node.backup.newest_verified import find_newest_verified
 from cluster.node.certificates.checks import UNREADABLE
 from cluster.node.certificates.tls_files import node_of_certificate
 from cluster.node.certificates.x509 import hosts_of, identity_of
@@ -171,7 +173,8 @@ async def _become_a_new_member(recovery: Recovery) -> str | None:
     configuration = recovery.configuration
     session = recovery.session
     keks = load_keks(configuration, recovery.files)
-    examined = examine(recovery.files, recovery.directory, KeyRing(keks[0], new_data_key(os.urandom), held=keks[1:]))
+    keys = KeyRing(keks[0], new_data_key(os.urandom), held=keks[1:])
+    examined = examine(recovery.files, recovery.directory, keys)
     if examined.is_good and not recovery.although_good and not advise_on_older_copy(configuration):
         start = service.start_command(configuration.kek) or f"watchword serve --config {configuration.path}"
         raise FailedPrecondition(
@@ -180,7 +183,7 @@ async def _become_a_new_member(recovery: Recovery) -> str | None:
             " others refuse it, repeat this command with --although-good",
         )
     async with session.client(timeout_s=WAIT_S) as client:
-        view = await _view(client, examined, configuration)
+        view = await _view(client, examined, configuration, keys)
         same = _old_members(view, configuration)
         # The invitation comes first: if the profile is this node's root@NAME, the removal revokes it.
         token = join_token.decode((await client.invite(INVITATION_S)).token)
@@ -196,14 +199,23 @@ async def _become_a_new_member(recovery: Recovery) -> str | None:
     return removed
 
 
-async def _view(client: Client, examined: ExaminedFiles, configuration: LoadedConfiguration) -> ClusterView:
+async def _view(
+    client: Client, examined: ExaminedFiles, configuration: LoadedConfiguration, keys: KeyRing
+) -> ClusterView:
     """Return the state of the node's cluster. If it cannot rebuild the node, raise an error with the alternatives."""
     answers = await client.get_statuses()
     refusal = refusal_of(answers)
     if refusal is not None:
         raise refusal
     statuses = [answer for answer in answers.values() if not isinstance(answer, WatchwordError)]
-    options = recovery_options(examined, configuration.path, system_wall_ms(), is_service=configuration.is_service)
+    backup = (
+        None
+        if any(each.quorum for each in statuses)
+        else await asyncio.to_thread(find_newest_verified, configuration, keys)
+    )
+    options = recovery_options(
+        examined, configuration.path, system_wall_ms(), is_service=configuration.is_service, backup=backup
+    )
     ways = "; or: ".join(each for each in options if "node recover" not in each)
     if not statuses and examined.is_alone:
         raise FailedPrecondition(

@@ -22,6 +22,7 @@ TIME = "_ms"  # the end of the names of columns with times
 PAGE = 1_000
 CORE = ("AT", "USER", "WHO", "CHANGE", "DEVICES", "METHODS", "ROLES", "STATE", "STATUS", "REASON", "BY")
 CORE_OF_EXEMPTIONS = ("APPLICATION", "CAUSE", "RULE", "USER", "USERS", "OTHERS", "USES", "RISK")
+CORE_OF_DRILLS = ("AT", "RESULT", "SOURCE", "USERS", "RECOVERY SECONDS", "PROBLEM")
 SCOPE = (
     "This report covers only sign-ins that ask Watchword. Systems that don't ask it are not covered, and neither are "
     "the options of servers that are configured by hand."
@@ -37,6 +38,7 @@ class ReportName(StrEnum):
     BLOCKS = "blocks"
     STAFF = "staff"
     LEAVERS = "leavers"
+    DRILLS = "drills"
 
 
 def register(app: typer.Typer) -> None:
@@ -57,7 +59,8 @@ async def report(
     """Report on factors, exemptions, bypasses, staff and more.
 
     REPORT is factors (each user's factors), without-factor, exemptions, exempt-users, bypasses, blocks, staff (users
-    and certificates with their roles) or leavers. The factors, without-factor and staff reports show the current state.
+    and certificates with their roles), leavers or drills (restore drills, with what each has tested). The factors,
+    without-factor and staff reports show the current state.
     The exemptions report shows every way in without a second factor, with its uses in the period, and exempt-users
     names its users; docs/exemptions.md explains both. The others cover a period, newest first. They come from the most
     complete audit trail, and any missing period is named.
@@ -105,7 +108,8 @@ async def report(
     if as_csv:
         _print_csv(columns, rows)
     else:
-        _print_table(session.output, columns, rows, CORE_OF_EXEMPTIONS if "cause" in columns else CORE)
+        core = CORE_OF_DRILLS if kind is ReportName.DRILLS else CORE
+        _print_table(session.output, columns, rows, CORE_OF_EXEMPTIONS if "cause" in columns else core)
     for period in missing:
         session.output.note(missing_line(period))
     if counted_ms:

@@ -24,7 +24,7 @@ _sym_db = _symbol_database.Default()
 
 
 
-DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x19watchword/v1/backup.proto\x12\x0cwatchword.v1\"Y\n\x13\x43reateBackupRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12\x12\n\nrecipients\x18\x02 \x03(\t\x12\x1a\n\x12needs_confirmation\x18\x03 \x01(\x08\"I\n\x14\x43onfirmBackupRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12\r\n\x05index\x18\x02 \x01(\x04\x12\x0e\n\x06\x64igest\x18\x03 \x01(\x0c\"\x17\n\x15\x43onfirmBackupResponse\"\xc0\x01\n\x14\x43reateBackupResponse\x12\x30\n\x08progress\x18\x01 \x01(\x0b\x32\x1c.watchword.v1.BackupProgressH\x00\x12\x36\n\x0b\x64\x65scription\x18\x02 \x01(\x0b\x32\x1f.watchword.v1.BackupDescriptionH\x00\x12\x0e\n\x04\x64\x61ta\x18\x03 \x01(\x0cH\x00\x12&\n\x03\x65nd\x18\x04 \x01(\x0b\x32\x17.watchword.v1.BackupEndH\x00\x42\x06\n\x04part\"*\n\x0e\x42\x61\x63kupProgress\x12\x0c\n\x04\x64one\x18\x01 \x01(\x04\x12\n\n\x02of\x18\x02 \x01(\x04\"\xe0\x02\n\x11\x42\x61\x63kupDescription\x12\x12\n\nsize_bytes\x18\x01 \x01(\x04\x12\x0e\n\x06sha256\x18\x02 \x01(\x0c\x12\x12\n\ncluster_id\x18\x03 \x01(\t\x12\x1b\n\x13incarnation_counter\x18\x04 \x01(\x04\x12\x16\n\x0eincarnation_id\x18\x05 \x01(\t\x12\r\n\x05index\x18\x06 \x01(\x04\x12\x0c\n\x04term\x18\x07 \x01(\x04\x12\x10\n\x08stamp_ms\x18\x08 \x01(\x03\x12\x12\n\ncreated_ms\x18\t \x01(\x03\x12\x0e\n\x06schema\x18\n \x01(\r\x12\x0e\n\x06\x64igest\x18\x0b \x01(\x0c\x12;\n\x06\x63ounts\x18\x0c \x03(\x0b\x32+.watchword.v1.BackupDescription.CountsEntry\x12\x0f\n\x07key_ids\x18\r \x03(\t\x1a-\n\x0b\x43ountsEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\r\n\x05value\x18\x02 \x01(\x04:\x02\x38\x01\"=\n\x13\x45xportTokensRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12\x12\n\nrecipients\x18\x02 \x03(\t\"[\n\x14\x45xportTokensResponse\x12\x0e\n\x04\x64\x61ta\x18\x01 \x01(\x0cH\x00\x12+\n\x03\x65nd\x18\x02 \x01(\x0b\x32\x1c.watchword.v1.TokenExportEndH\x00\x42\x06\n\x04part\"2\n\x0eTokenExportEnd\x12\x0e\n\x06tokens\x18\x01 \x01(\x04\x12\x10\n\x08left_out\x18\x02 \x01(\x04\"\x1b\n\tBackupEnd\x12\x0e\n\x06sha256\x18\x01 \x01(\x0c\x32\x88\x02\n\x06\x42\x61\x63kup\x12Q\n\x06\x43reate\x12!.watchword.v1.CreateBackupRequest\x1a\".watchword.v1.CreateBackupResponse0\x01\x12R\n\x07\x43onfirm\x12\".watchword.v1.ConfirmBackupRequest\x1a#.watchword.v1.ConfirmBackupResponse\x12W\n\x0c\x45xportTokens\x12!.watchword.v1.ExportTokensRequest\x1a\".watchword.v1.ExportTokensResponse0\x01\x42\x1aZ\x18watchword/v1;watchwordv1b\x06proto3')
+DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x19watchword/v1/backup.proto\x12\x0cwatchword.v1\"m\n\x13\x43reateBackupRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12\x12\n\nrecipients\x18\x02 \x03(\t\x12\x1a\n\x12needs_confirmation\x18\x03 \x01(\x08\x12\x12\n\nskip_check\x18\x04 \x01(\x08\"I\n\x14\x43onfirmBackupRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12\r\n\x05index\x18\x02 \x01(\x04\x12\x0e\n\x06\x64igest\x18\x03 \x01(\x0c\"\x17\n\x15\x43onfirmBackupResponse\"\xc0\x01\n\x14\x43reateBackupResponse\x12\x30\n\x08progress\x18\x01 \x01(\x0b\x32\x1c.watchword.v1.BackupProgressH\x00\x12\x36\n\x0b\x64\x65scription\x18\x02 \x01(\x0b\x32\x1f.watchword.v1.BackupDescriptionH\x00\x12\x0e\n\x04\x64\x61ta\x18\x03 \x01(\x0cH\x00\x12&\n\x03\x65nd\x18\x04 \x01(\x0b\x32\x17.watchword.v1.BackupEndH\x00\x42\x06\n\x04part\"*\n\x0e\x42\x61\x63kupProgress\x12\x0c\n\x04\x64one\x18\x01 \x01(\x04\x12\n\n\x02of\x18\x02 \x01(\x04\"\xe0\x02\n\x11\x42\x61\x63kupDescription\x12\x12\n\nsize_bytes\x18\x01 \x01(\x04\x12\x0e\n\x06sha256\x18\x02 \x01(\x0c\x12\x12\n\ncluster_id\x18\x03 \x01(\t\x12\x1b\n\x13incarnation_counter\x18\x04 \x01(\x04\x12\x16\n\x0eincarnation_id\x18\x05 \x01(\t\x12\r\n\x05index\x18\x06 \x01(\x04\x12\x0c\n\x04term\x18\x07 \x01(\x04\x12\x10\n\x08stamp_ms\x18\x08 \x01(\x03\x12\x12\n\ncreated_ms\x18\t \x01(\x03\x12\x0e\n\x06schema\x18\n \x01(\r\x12\x0e\n\x06\x64igest\x18\x0b \x01(\x0c\x12;\n\x06\x63ounts\x18\x0c \x03(\x0b\x32+.watchword.v1.BackupDescription.CountsEntry\x12\x0f\n\x07key_ids\x18\r \x03(\t\x1a-\n\x0b\x43ountsEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\r\n\x05value\x18\x02 \x01(\x04:\x02\x38\x01\"=\n\x13\x45xportTokensRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12\x12\n\nrecipients\x18\x02 \x03(\t\"[\n\x14\x45xportTokensResponse\x12\x0e\n\x04\x64\x61ta\x18\x01 \x01(\x0cH\x00\x12+\n\x03\x65nd\x18\x02 \x01(\x0b\x32\x1c.watchword.v1.TokenExportEndH\x00\x42\x06\n\x04part\"2\n\x0eTokenExportEnd\x12\x0e\n\x06tokens\x18\x01 \x01(\x04\x12\x10\n\x08left_out\x18\x02 \x01(\x04\"\x1b\n\tBackupEnd\x12\x0e\n\x06sha256\x18\x01 \x01(\x0c\x32\x88\x02\n\x06\x42\x61\x63kup\x12Q\n\x06\x43reate\x12!.watchword.v1.CreateBackupRequest\x1a\".watchword.v1.CreateBackupResponse0\x01\x12R\n\x07\x43onfirm\x12\".watchword.v1.ConfirmBackupRequest\x1a#.watchword.v1.ConfirmBackupResponse\x12W\n\x0c\x45xportTokens\x12!.watchword.v1.ExportTokensRequest\x1a\".watchword.v1.ExportTokensResponse0\x01\x42\x1aZ\x18watchword/v1;watchwordv1b\x06proto3')
 
 _globals = globals()
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, _globals)
@@ -35,27 +35,27 @@ if not _descriptor._USE_C_DESCRIPTORS:
   _globals['_BACKUPDESCRIPTION_COUNTSENTRY']._loaded_options = None
   _globals['_BACKUPDESCRIPTION_COUNTSENTRY']._serialized_options = b'8\001'
   _globals['_CREATEBACKUPREQUEST']._serialized_start=43
-  _globals['_CREATEBACKUPREQUEST']._serialized_end=132
-  _globals['_CONFIRMBACKUPREQUEST']._serialized_start=134
-  _globals['_CONFIRMBACKUPREQUEST']._serialized_end=207
-  _globals['_CONFIRMBACKUPRESPONSE']._serialized_start=209
-  _globals['_CONFIRMBACKUPRESPONSE']._serialized_end=232
-  _globals['_CREATEBACKUPRESPONSE']._serialized_start=235
-  _globals['_CREATEBACKUPRESPONSE']._serialized_end=427
-  _globals['_BACKUPPROGRESS']._serialized_start=429
-  _globals['_BACKUPPROGRESS']._serialized_end=471
-  _globals['_BACKUPDESCRIPTION']._serialized_start=474
-  _globals['_BACKUPDESCRIPTION']._serialized_end=826
-  _globals['_BACKUPDESCRIPTION_COUNTSENTRY']._serialized_start=781
-  _globals['_BACKUPDESCRIPTION_COUNTSENTRY']._serialized_end=826
-  _globals['_EXPORTTOKENSREQUEST']._serialized_start=828
-  _globals['_EXPORTTOKENSREQUEST']._serialized_end=889
-  _globals['_EXPORTTOKENSRESPONSE']._serialized_start=891
-  _globals['_EXPORTTOKENSRESPONSE']._serialized_end=982
-  _globals['_TOKENEXPORTEND']._serialized_start=984
-  _globals['_TOKENEXPORTEND']._serialized_end=1034
-  _globals['_BACKUPEND']._serialized_start=1036
-  _globals['_BACKUPEND']._serialized_end=1063
-  _globals['_BACKUP']._serialized_start=1066
-  _globals['_BACKUP']._serialized_end=1330
+  _globals['_CREATEBACKUPREQUEST']._serialized_end=152
+  _globals['_CONFIRMBACKUPREQUEST']._serialized_start=154
+  _globals['_CONFIRMBACKUPREQUEST']._serialized_end=227
+  _globals['_CONFIRMBACKUPRESPONSE']._serialized_start=229
+  _globals['_CONFIRMBACKUPRESPONSE']._serialized_end=252
+  _globals['_CREATEBACKUPRESPONSE']._serialized_start=255
+  _globals['_CREATEBACKUPRESPONSE']._serialized_end=447
+  _globals['_BACKUPPROGRESS']._serialized_start=449
+  _globals['_BACKUPPROGRESS']._serialized_end=491
+  _globals['_BACKUPDESCRIPTION']._serialized_start=494
+  _globals['_BACKUPDESCRIPTION']._serialized_end=846
+  _globals['_BACKUPDESCRIPTION_COUNTSENTRY']._serialized_start=801
+  _globals['_BACKUPDESCRIPTION_COUNTSENTRY']._serialized_end=846
+  _globals['_EXPORTTOKENSREQUEST']._serialized_start=848
+  _globals['_EXPORTTOKENSREQUEST']._serialized_end=909
+  _globals['_EXPORTTOKENSRESPONSE']._serialized_start=911
+  _globals['_EXPORTTOKENSRESPONSE']._serialized_end=1002
+  _globals['_TOKENEXPORTEND']._serialized_start=1004
+  _globals['_TOKENEXPORTEND']._serialized_end=1054
+  _globals['_BACKUPEND']._serialized_start=1056
+  _globals['_BACKUPEND']._serialized_end=1083
+  _globals['_BACKUP']._serialized_start=1086
+  _globals['_BACKUP']._serialized_end=1350
 # @@protoc_insertion_point(module_scope)

@@ -27,9 +27,14 @@ class CreateBackupRequest(_message.Message):
     REQUEST_ID_FIELD_NUMBER: _builtins.int
     RECIPIENTS_FIELD_NUMBER: _builtins.int
     NEEDS_CONFIRMATION_FIELD_NUMBER: _builtins.int
+    SKIP_CHECK_FIELD_NUMBER: _builtins.int
     request_id: _builtins.str
     needs_confirmation: _builtins.bool
     """The backup counts as the last one only after Confirm. Otherwise it counts once the node has sent all of it."""
+    skip_check: _builtins.bool
+    """The caller decrypts the backup and applies the checks of a restore itself, so the node need not. Since release
+    0.11.0; earlier nodes never apply them.
+    """
     @_builtins.property
     def recipients(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
         """Up to 16 public recovery keys (recipient:1:...). Their owners can decrypt the backup, as can owners of the
@@ -42,10 +47,11 @@ class CreateBackupRequest(_message.Message):
         request_id: _builtins.str = ...,
         recipients: _abc.Iterable[_builtins.str] | None = ...,
         needs_confirmation: _builtins.bool = ...,
+        skip_check: _builtins.bool = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["needs_confirmation", b"needs_confirmation", "recipients", b"recipients", "request_id", b"request_id"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["needs_confirmation", b"needs_confirmation", "recipients", b"recipients", "request_id", b"request_id", "skip_check", b"skip_check"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 

@@ -297,6 +297,34 @@ class ArchiveStatus(_message.Message):
 
     DESCRIPTOR: _descriptor.Descriptor
 
+    @_typing.final
+    class Retention(_message.Message):
+        """For how many hours, days, weeks and months a backup is kept."""
+
+        DESCRIPTOR: _descriptor.Descriptor
+
+        HOURLY_FIELD_NUMBER: _builtins.int
+        DAILY_FIELD_NUMBER: _builtins.int
+        WEEKLY_FIELD_NUMBER: _builtins.int
+        MONTHLY_FIELD_NUMBER: _builtins.int
+        hourly: _builtins.int
+        daily: _builtins.int
+        weekly: _builtins.int
+        monthly: _builtins.int
+        def __init__(
+            self,
+            *,
+            hourly: _builtins.int = ...,
+            daily: _builtins.int = ...,
+            weekly: _builtins.int = ...,
+            monthly: _builtins.int = ...,
+        ) -> None: ...
+        _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+        def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+        _ClearFieldArgType: _TypeAlias = _typing.Literal["daily", b"daily", "hourly", b"hourly", "monthly", b"monthly", "weekly", b"weekly"]  # noqa: Y015
+        def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+        def WhichOneof(self, oneof_group: _Never) -> None: ...
+
     ARCHIVED_INDEX_FIELD_NUMBER: _builtins.int
     LAG_MS_FIELD_NUMBER: _builtins.int
     BACKUP_INDEX_FIELD_NUMBER: _builtins.int
@@ -310,6 +338,10 @@ class ArchiveStatus(_message.Message):
     REQUESTED_INDEX_FIELD_NUMBER: _builtins.int
     SCHEDULE_MS_FIELD_NUMBER: _builtins.int
     RUNNING_MS_FIELD_NUMBER: _builtins.int
+    DIRECTORY_FIELD_NUMBER: _builtins.int
+    RETENTION_FIELD_NUMBER: _builtins.int
+    DAMAGED_BACKUPS_FIELD_NUMBER: _builtins.int
+    LACKS_RECOVERY_KEY_FIELD_NUMBER: _builtins.int
     archived_index: _builtins.int
     """The last entry in the archive."""
     lag_ms: _builtins.int
@@ -336,9 +368,21 @@ class ArchiveStatus(_message.Message):
     schedule_ms: _builtins.int
     """The time between scheduled backups, and how long this node's process has been running."""
     running_ms: _builtins.int
+    directory: _builtins.str
+    """The fields below exist since release 0.11.0. Front ends and connectors don't get them.
+    The absolute path of the backup folder.
+    """
+    lacks_recovery_key: _builtins.bool
+    """The cluster has no recovery kit and this node no recipient, so only the nodes' own key opens the backups."""
     @_builtins.property
     def restorable(self) -> Global___RestorablePeriod:
         """Absent until the node has checked the folder's files, and while it can't. Front ends and connectors don't get it."""
+
+    @_builtins.property
+    def retention(self) -> Global___ArchiveStatus.Retention: ...
+    @_builtins.property
+    def damaged_backups(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
+        """The names of the newest 100 backups in the folder that are damaged or can't be read."""
 
     def __init__(
         self,
@@ -356,10 +400,14 @@ class ArchiveStatus(_message.Message):
         requested_index: _builtins.int = ...,
         schedule_ms: _builtins.int | None = ...,
         running_ms: _builtins.int | None = ...,
+        directory: _builtins.str = ...,
+        retention: Global___ArchiveStatus.Retention | None = ...,
+        damaged_backups: _abc.Iterable[_builtins.str] | None = ...,
+        lacks_recovery_key: _builtins.bool = ...,
     ) -> None: ...
-    _HasFieldArgType: _TypeAlias = _typing.Literal["_archived_index", b"_archived_index", "_backup_age_ms", b"_backup_age_ms", "_backup_index", b"_backup_index", "_idle", b"_idle", "_lag_ms", b"_lag_ms", "_recovery_point_ms", b"_recovery_point_ms", "_running_ms", b"_running_ms", "_schedule_ms", b"_schedule_ms", "_surviving_recovery_point_ms", b"_surviving_recovery_point_ms", "archived_index", b"archived_index", "backup_age_ms", b"backup_age_ms", "backup_index", b"backup_index", "idle", b"idle", "lag_ms", b"lag_ms", "recovery_point_ms", b"recovery_point_ms", "restorable", b"restorable", "running_ms", b"running_ms", "schedule_ms", b"schedule_ms", "surviving_recovery_point_ms", b"surviving_recovery_point_ms"]  # noqa: Y015
+    _HasFieldArgType: _TypeAlias = _typing.Literal["_archived_index", b"_archived_index", "_backup_age_ms", b"_backup_age_ms", "_backup_index", b"_backup_index", "_idle", b"_idle", "_lag_ms", b"_lag_ms", "_recovery_point_ms", b"_recovery_point_ms", "_running_ms", b"_running_ms", "_schedule_ms", b"_schedule_ms", "_surviving_recovery_point_ms", b"_surviving_recovery_point_ms", "archived_index", b"archived_index", "backup_age_ms", b"backup_age_ms", "backup_index", b"backup_index", "idle", b"idle", "lag_ms", b"lag_ms", "recovery_point_ms", b"recovery_point_ms", "restorable", b"restorable", "retention", b"retention", "running_ms", b"running_ms", "schedule_ms", b"schedule_ms", "surviving_recovery_point_ms", b"surviving_recovery_point_ms"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["_archived_index", b"_archived_index", "_backup_age_ms", b"_backup_age_ms", "_backup_index", b"_backup_index", "_idle", b"_idle", "_lag_ms", b"_lag_ms", "_recovery_point_ms", b"_recovery_point_ms", "_running_ms", b"_running_ms", "_schedule_ms", b"_schedule_ms", "_surviving_recovery_point_ms", b"_surviving_recovery_point_ms", "archived_index", b"archived_index", "backup_age_ms", b"backup_age_ms", "backup_index", b"backup_index", "folder", b"folder", "idle", b"idle", "lag_ms", b"lag_ms", "recovery_point_ms", b"recovery_point_ms", "requested_index", b"requested_index", "requested_ms", b"requested_ms", "restorable", b"restorable", "running_ms", b"running_ms", "schedule_ms", b"schedule_ms", "surviving_recovery_point_ms", b"surviving_recovery_point_ms"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["_archived_index", b"_archived_index", "_backup_age_ms", b"_backup_age_ms", "_backup_index", b"_backup_index", "_idle", b"_idle", "_lag_ms", b"_lag_ms", "_recovery_point_ms", b"_recovery_point_ms", "_running_ms", b"_running_ms", "_schedule_ms", b"_schedule_ms", "_surviving_recovery_point_ms", b"_surviving_recovery_point_ms", "archived_index", b"archived_index", "backup_age_ms", b"backup_age_ms", "backup_index", b"backup_index", "damaged_backups", b"damaged_backups", "directory", b"directory", "folder", b"folder", "idle", b"idle", "lacks_recovery_key", b"lacks_recovery_key", "lag_ms", b"lag_ms", "recovery_point_ms", b"recovery_point_ms", "requested_index", b"requested_index", "requested_ms", b"requested_ms", "restorable", b"restorable", "retention", b"retention", "running_ms", b"running_ms", "schedule_ms", b"schedule_ms", "surviving_recovery_point_ms", b"surviving_recovery_point_ms"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     _WhichOneofReturnType__archived_index: _TypeAlias = _typing.Literal["archived_index"]  # noqa: Y015
     _WhichOneofArgType__archived_index: _TypeAlias = _typing.Literal["_archived_index", b"_archived_index"]  # noqa: Y015

@@ -496,6 +496,8 @@ class _ReportKindEnumTypeWrapper(_enum_type_wrapper._EnumTypeWrapper[_ReportKind
     """
     REPORT_KIND_EXEMPT_USERS: _ReportKind.ValueType  # 8
     """The users behind the rows of that report, with one row for each user and exemption. Since release 0.7.0."""
+    REPORT_KIND_DRILLS: _ReportKind.ValueType  # 9
+    """Restore drills, with what each has tested. Since release 0.11.0."""
 
 class ReportKind(_ReportKind, metaclass=_ReportKindEnumTypeWrapper): ...
 
@@ -516,6 +518,8 @@ columns. If counting takes too long, `coverage.searched_since_ms` says from when
 """
 REPORT_KIND_EXEMPT_USERS: ReportKind.ValueType  # 8
 """The users behind the rows of that report, with one row for each user and exemption. Since release 0.7.0."""
+REPORT_KIND_DRILLS: ReportKind.ValueType  # 9
+"""Restore drills, with what each has tested. Since release 0.11.0."""
 Global___ReportKind: _TypeAlias = ReportKind  # noqa: Y015
 
 @_typing.final

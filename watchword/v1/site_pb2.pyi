@@ -857,14 +857,19 @@ class Drill(_message.Message):
     FAILED_STEP_FIELD_NUMBER: _builtins.int
     RECOVERY_MS_FIELD_NUMBER: _builtins.int
     OFFSITE_URL_FIELD_NUMBER: _builtins.int
+    EVIDENCE_FIELD_NUMBER: _builtins.int
     at_ms: _builtins.int
     """When it was recorded, Unix time in milliseconds."""
     failed_step: _builtins.str
     """Empty if it succeeded."""
     recovery_ms: _builtins.int
-    """The time from the verified backup to the first sign-in."""
+    """The time from reading the backup to the first sign-in. Before release 0.11.0, it began after the reading."""
     offsite_url: _builtins.str
     """The off-site storage that it restored from; empty for a folder or a new backup."""
+    @_builtins.property
+    def evidence(self) -> Global___DrillEvidence:
+        """Only in RecordDrillRequest, since release 0.11.0. It goes into the audit event."""
+
     def __init__(
         self,
         *,
@@ -872,14 +877,68 @@ class Drill(_message.Message):
         failed_step: _builtins.str = ...,
         recovery_ms: _builtins.int = ...,
         offsite_url: _builtins.str = ...,
+        evidence: Global___DrillEvidence | None = ...,
     ) -> None: ...
-    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    _HasFieldArgType: _TypeAlias = _typing.Literal["evidence", b"evidence"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["at_ms", b"at_ms", "failed_step", b"failed_step", "offsite_url", b"offsite_url", "recovery_ms", b"recovery_ms"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["at_ms", b"at_ms", "evidence", b"evidence", "failed_step", b"failed_step", "offsite_url", b"offsite_url", "recovery_ms", b"recovery_ms"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
 Global___Drill: _TypeAlias = Drill  # noqa: Y015
+
+@_typing.final
+class DrillEvidence(_message.Message):
+    """What a drill has tested. Only `source` and `problem` are set if it could not read the backup."""
+
+    DESCRIPTOR: _descriptor.Descriptor
+
+    SOURCE_FIELD_NUMBER: _builtins.int
+    CLUSTER_ID_FIELD_NUMBER: _builtins.int
+    INCARNATION_FIELD_NUMBER: _builtins.int
+    BACKUP_FIELD_NUMBER: _builtins.int
+    INDEX_FIELD_NUMBER: _builtins.int
+    USERS_FIELD_NUMBER: _builtins.int
+    TOKENS_FIELD_NUMBER: _builtins.int
+    APPLICATIONS_FIELD_NUMBER: _builtins.int
+    RECOVERY_POINT_MS_FIELD_NUMBER: _builtins.int
+    PROBLEM_FIELD_NUMBER: _builtins.int
+    source: _builtins.str
+    """"stored", "offsite", "new" or "given"."""
+    cluster_id: _builtins.str
+    incarnation: _builtins.int
+    backup: _builtins.str
+    """The full backup that it began with; at most 500 bytes."""
+    index: _builtins.int
+    """The last log entry that it restored."""
+    users: _builtins.int
+    tokens: _builtins.int
+    applications: _builtins.int
+    recovery_point_ms: _builtins.int
+    """The time of the restored data, Unix time in milliseconds."""
+    problem: _builtins.str
+    """Why it failed; at most 500 bytes."""
+    def __init__(
+        self,
+        *,
+        source: _builtins.str = ...,
+        cluster_id: _builtins.str = ...,
+        incarnation: _builtins.int = ...,
+        backup: _builtins.str = ...,
+        index: _builtins.int = ...,
+        users: _builtins.int = ...,
+        tokens: _builtins.int = ...,
+        applications: _builtins.int = ...,
+        recovery_point_ms: _builtins.int = ...,
+        problem: _builtins.str = ...,
+    ) -> None: ...
+    _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
+    def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["applications", b"applications", "backup", b"backup", "cluster_id", b"cluster_id", "incarnation", b"incarnation", "index", b"index", "problem", b"problem", "recovery_point_ms", b"recovery_point_ms", "source", b"source", "tokens", b"tokens", "users", b"users"]  # noqa: Y015
+    def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
+    def WhichOneof(self, oneof_group: _Never) -> None: ...
+
+Global___DrillEvidence: _TypeAlias = DrillEvidence  # noqa: Y015
 
 @_typing.final
 class RecordDrillRequest(_message.Message):
@@ -887,7 +946,12 @@ class RecordDrillRequest(_message.Message):
 
     REQUEST_ID_FIELD_NUMBER: _builtins.int
     DRILL_FIELD_NUMBER: _builtins.int
+    ONLY_EVIDENCE_FIELD_NUMBER: _builtins.int
     request_id: _builtins.str
+    only_evidence: _builtins.bool
+    """Write only the audit event, because the drill has not tested the site's stored copies. Nodes before release 0.11.0
+    ignore this, so set it only from command version 15 on.
+    """
     @_builtins.property
     def drill(self) -> Global___Drill: ...
     def __init__(
@@ -895,10 +959,11 @@ class RecordDrillRequest(_message.Message):
         *,
         request_id: _builtins.str = ...,
         drill: Global___Drill | None = ...,
+        only_evidence: _builtins.bool = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _typing.Literal["drill", b"drill"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["drill", b"drill", "request_id", b"request_id"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["drill", b"drill", "only_evidence", b"only_evidence", "request_id", b"request_id"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 

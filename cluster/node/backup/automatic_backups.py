@@ -65,6 +65,7 @@ class BackupStatus:
     is_stopped: bool = False  # the folder has another history, and so have its off-site copies
     restorable: RestorableTimes | None = None
     was_shared: bool = False
+    damaged_backups: Sequence[str] = ()
 
 
 class NodeLog:
@@ -159,6 +160,7 @@ class AutomaticBackups:
 
     def __init__(self, consensus: Consensus, options: BackupOptions, path: str, log: FilteringBoundLogger) -> None:
         self.options = options
+        self.path = path
         self._consensus = consensus
         self._node_log = NodeLog(consensus, options.recipients)
         self._wall_ms = consensus.clock.wall_ms
@@ -204,7 +206,7 @@ class AutomaticBackups:
             self._backup_work,
             self._backup_problems,
             every_s=options.schedule_s,
-            keep=self._keep_numbers,
+            keep=self.keep_numbers,
             monotonic=self._monotonic,
             wall_ms=self._wall_ms,
             is_own_since=self._archiver.is_own_since,
@@ -214,7 +216,7 @@ class AutomaticBackups:
         self._period = self._make_period_watch(directory, keys, log)
 
     @property
-    def _keep_numbers(self) -> KeepNumbers:
+    def keep_numbers(self) -> KeepNumbers:
         options = self.options
         return KeepNumbers(options.keep_hourly, options.keep_daily, options.keep_weekly, options.keep_monthly)
 
@@ -234,7 +236,7 @@ class AutomaticBackups:
             self._node_log,
             work,
             member_id=opened.member_id,
-            keep=self._keep_numbers,
+            keep=self.keep_numbers,
             keys=keys,
             monotonic=self._monotonic,
             wall_ms=self._wall_ms,
@@ -309,6 +311,7 @@ class AutomaticBackups:
             was_shared=self._sharing.was_shared,
             is_idle=is_own and seen is not None and archived >= node_log.applied_index,
             is_stopped=is_stopped,
+            damaged_backups=() if is_stopped else self._period.damaged_backups,
             restorable=None if is_stopped else self._period.describe_restorable_times(point_ms, archived),
         )
 

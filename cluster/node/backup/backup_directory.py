@@ -11,12 +11,13 @@ import errno
 import os
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import suppress
-from dataclasses import dataclass, replace
+from dataclasses import astuple, dataclass, replace
 from functools import partial
 from typing import Final
 
 from cluster.node.backup.directory_contents import DirectoryContents
 from cluster.node.backup.file_cache import FileCache
+from cluster.node.backup.file_check import check_snapshot
 from cluster.node.backup.idle_entries import WAIT_MS
 from cluster.node.backup.inventory import Inventory
 from cluster.node.backup.log_positions import UNREADABLE, LogPoint, read_archive_points, read_backup_points
@@ -332,8 +333,13 @@ class BackupDirectory:
         takeovers: Sequence[IncarnationChange] = (),
         *,
         is_requested: bool = False,
+        keep: KeepNumbers | None = None,
     ) -> DatedBackup:
-        """Writes the whole state to a new backup, under a data key of its own. The log's time dates it."""
+        """Writes the whole state to a new backup, under a data key of its own. The log's time dates it.
+
+        Data that a restore would refuse is not written, so that no older backup is pruned in its favor.
+        """
+        check_snapshot(snapshot, self._pause)
         created_ms = max(leased_ms, snapshot.position.stamp_ms)
         index = snapshot.position.index
         # The name has only the incarnation's number, which a copy of the cluster may have too.
@@ -356,6 +362,7 @@ class BackupDirectory:
             scheduled=True,
             requested=is_requested,
             takeovers=tuple(takeovers[-TAKEOVERS_MAX:]),
+            keep=keep and astuple(keep),
         )
         # This syncs the directory last. If that fails, the schedule still finds the backup, and doesn't repeat it.
         write_record(self._files, path, record, f"{self.member_id}-{self._random(UNIQUE_BYTES).hex()}")

@@ -11,11 +11,13 @@ from dataclasses import dataclass
 from cluster.node.errors import DataRefusedError
 from cluster.node.progress import OnProgress, no_progress
 from cluster.node.storage.state_file import load_data_file
-from cluster.state.apply import State
+from cluster.state.apply import Snapshot, State
 from cluster.state.invariants import find_violations
+from cluster.state.snapshot_check import find_defect
 from cluster.state.tokens.records import TOKENS
 from cluster.state.users.records import USERS
-from datastore.datafile import DataFileSummary
+from datastore.datafile import DataFileSummary, Pause
+from datastore.errors import DatastoreError
 from datastore.files import Files
 from datastore.wrapping import KeyUnwrapper
 
@@ -55,3 +57,16 @@ def check_state(state: State, path: str, on_progress: OnProgress) -> None:
     violation = next(find_violations(state, lambda done, total: on_progress(done, total, "checking")), None)
     if violation is not None:
         raise DataRefusedError(f"{path}: its state is invalid: {violation}; use another copy")
+
+
+class NotRestorable(DatastoreError):
+    """A restore would refuse the cluster's present data."""
+
+
+def check_snapshot(snapshot: Snapshot, pause: Pause) -> None:
+    """Raises NotRestorable unless a backup of this snapshot would pass `check_backup`."""
+    if defect := find_defect(snapshot, pause):
+        raise NotRestorable(
+            f"a restore would refuse the cluster's data ({defect}); keep the nodes running and the older backups, and"
+            " report this defect"
+        )

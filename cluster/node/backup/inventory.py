@@ -35,12 +35,16 @@ NAME_PRECISION_MS = 1000
 
 @dataclass(frozen=True, slots=True)
 class CheckedFiles:
-    """The result of an inventory. `damaged` has the paths of the files that are not intact."""
+    """The result of an inventory. `damaged` has the paths of the files that are not intact.
+
+    `damaged_backups` has those of the backups among them, and of backups without a readable header.
+    """
 
     intact: tuple[IntactFile, ...]
     damaged: frozenset[str]
     spans: tuple[Span, ...]
     tips: dict[int, int]  # the last entry that an archive file is named for, by incarnation
+    damaged_backups: frozenset[str] = frozenset()
 
 
 def list_lineage(state: State) -> set[str]:
@@ -76,8 +80,8 @@ class Inventory:
         Raises DatastoreError, also if a file is merged or pruned meanwhile.
         """
         verdicts: dict[str, IntactFile | None] = {}
-        listed = list_directory(self.files, self.path, self.cluster_id).holdings
-        holdings = [each for each in listed if incarnations is None or each.name in incarnations]
+        listing = list_directory(self.files, self.path, self.cluster_id)
+        holdings = [each for each in listing.holdings if incarnations is None or each.name in incarnations]
         for incarnation_files in holdings:
             for path, check in iterate_with_pauses(self._list_checks(incarnation_files), self._pause):
                 verdicts[path] = None
@@ -94,7 +98,12 @@ class Inventory:
                 (archive.last_index for archive in incarnation_files.archives), default=0
             )
         damaged = frozenset(path for path, verdict in verdicts.items() if verdict is None)
-        return CheckedFiles(intact, damaged, tuple(spans), tips)
+        suspects = (*damaged, *(path for path, _ in listing.unreadable))
+        return CheckedFiles(intact, damaged, tuple(spans), tips, frozenset(filter(self._is_own_backup, suspects)))
+
+    def _is_own_backup(self, path: str) -> bool:
+        name = parse_backup_name(os.path.basename(path))
+        return name is not None and self.cluster_id.startswith(name.cluster_prefix)
 
     def _list_checks(
         self, incarnation_files: IncarnationFiles

@@ -20,6 +20,7 @@ from typing import Final, TypeVar
 from structlog.typing import FilteringBoundLogger
 
 from cluster.node.backup.backup_directory import CLOCK_DIFFERENCE_MS_MAX
+from cluster.node.backup.file_check import check_snapshot
 from cluster.node.backup.token_export import KIND, SCHEMA, TokenExport
 from cluster.node.consensus.consensus import Consensus
 from cluster.node.offload import WorkerThread, run_in
@@ -120,7 +121,7 @@ class OnDemandBackups:
         return len(self._jobs)
 
     @contextmanager
-    def make(self, snapshot: Snapshot, recipients: Sequence[str]) -> Iterator[BackupJob]:
+    def make(self, snapshot: Snapshot, recipients: Sequence[str], *, skip_check: bool = False) -> Iterator[BackupJob]:
         """Start writing a backup in a thread, and yield its job. The backup is discarded when the block ends."""
         parsed_recipients = tuple(dict.fromkeys(_parse_recipients([*recipients, *self._site_recipients()])))
         if len(self._jobs) >= limits.BACKUPS_MAX:
@@ -129,8 +130,9 @@ class OnDemandBackups:
         free = self._free(os.path.dirname(self._generations.path) or ".")
         if free < RESERVE_BYTES + expected_bytes * (self.active + 1):
             raise NoRoom
-        job = BackupJob(partial(self.write, snapshot, parsed_recipients), snapshot.count, self._log, self._jobs.discard)
-        del snapshot  # its memory is free as soon as it is written
+        write = partial(self.write, snapshot, parsed_recipients, skip_check=skip_check)
+        job = BackupJob(write, snapshot.count, self._log, self._jobs.discard)
+        del snapshot, write  # its memory is free as soon as it is written
         self._jobs.add(job)
         try:
             yield job
@@ -165,6 +167,8 @@ class OnDemandBackups:
         recipients: tuple[Recipient, ...],
         on_step: Pause,
         on_progress: OnProgress = no_progress,
+        *,
+        skip_check: bool = False,
     ) -> FinishedBackup:
         """Write a backup, in a worker thread. `on_step` is called after each slice of work, and may raise an error."""
         ring = self._keys()
@@ -179,6 +183,8 @@ class OnDemandBackups:
             self._pause()
             on_step()
 
+        if not skip_check:
+            check_snapshot(snapshot, pause)
         summary = write_snapshot(
             self._files, path, self._identity, keys, self._random, snapshot, created_ms, pause, on_progress
         )

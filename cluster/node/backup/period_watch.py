@@ -1,12 +1,16 @@
 """Watches the period that this node's backup folder can restore, and tells the cluster when it changes.
 
 A loss counts once two inventories in a row have found it. In between, the archiver replaces missing files from the
-journal, and a share that was unmounted is recognized as such.
+journal, and a share that was unmounted is recognized as such. The same holds for a damaged backup.
+
+A file is read when it is new or has changed, but a failing disk changes no date. So with each new backup, one of the
+older ones is read again, in turn.
 """
 
 from __future__ import annotations
 
 import math
+import os
 from collections.abc import Callable, Sequence
 from contextlib import suppress
 from dataclasses import astuple, dataclass
@@ -38,6 +42,7 @@ INVENTORY_INTERVAL_S: Final = 20.0
 CONFIRM_S: Final = 10.0
 AWAY_MS: Final = 7 * 86_400_000  # after this time, a local folder is taken to have replaced the share
 BACKUPS_LISTED_MAX: Final = 500
+DAMAGED_LISTED_MAX: Final = 100
 _PRESENT: Final = frozenset({FolderKind.SHARED, FolderKind.LOCAL, FolderKind.UNPROVEN})
 
 
@@ -89,6 +94,10 @@ class PeriodWatch:
         self._known: BackupFolder | None = None  # the cluster's record, with what was archived since
         self._is_suspicious = False  # the last inventory has found a loss, which the next one must confirm
         self._has_new_loss = False  # confirmed, and not yet recorded by the cluster
+        self._backup_paths: Sequence[str] = ()  # the intact ones, sorted
+        self._read_again = ""  # the one that was last read again
+        self._seem_damaged: frozenset[str] = frozenset()
+        self.damaged_backups: Sequence[str] = ()  # their names, the newest first
 
     def tick(self, folder: FolderKind, newest: DatedBackup | None) -> None:
         """Begin an inventory if one is due, or at once if `newest`, the archiver's latest backup, has changed."""
@@ -100,15 +109,29 @@ class PeriodWatch:
         has_new_backup = newest != self._newest and not self._is_suspicious
         if self._work.busy or not (self._monotonic() >= self._next_at or has_new_backup):
             return
+        again = self._choose_backup_to_read_again() if newest != self._newest else ""
         self._newest = newest
         lineage = list_lineage(self._applied.state)
         key_ids = self._list_present_key_ids()
 
         def take_inventory() -> tuple[CheckedFiles, int | None]:
-            checked = self._inventory.check_files(lineage)
+            checked = self._inventory.check_files(lineage, again)
             return checked, periods.opens_from_ms(checked.intact, key_ids)
 
         self._work.begin(take_inventory, lambda result: self._on_inventory(*result), self._on_failure)
+
+    def _choose_backup_to_read_again(self) -> str:
+        later = (path for path in self._backup_paths if path > self._read_again)
+        self._read_again = next(later, min(self._backup_paths, default=""))
+        return self._read_again
+
+    def _note_damaged_backups(self, checked: CheckedFiles) -> None:
+        self._backup_paths = sorted(each.path for each in checked.intact if each.backup_ms)
+        confirmed = checked.damaged_backups & self._seem_damaged
+        if confirmed != checked.damaged_backups:
+            self._next_at = self._monotonic() + CONFIRM_S
+        self._seem_damaged = checked.damaged_backups
+        self.damaged_backups = sorted(map(os.path.basename, confirmed), reverse=True)[:DAMAGED_LISTED_MAX]
 
     def _list_present_key_ids(self) -> list[str]:
         ring = self._keys()
@@ -160,6 +183,7 @@ class PeriodWatch:
         self._next_at = self._monotonic() + INVENTORY_INTERVAL_S
         self._opens_from_ms = opens_from_ms
         self._directory.damaged = checked.damaged
+        self._note_damaged_backups(checked)
         state = self._applied.state
         self._backups_ms = sorted(each.backup_ms for each in checked.intact if each.backup_ms)[-BACKUPS_LISTED_MAX:]
         self._tip = checked.tips.get(state.identity.incarnation_counter, 0)

@@ -371,7 +371,9 @@ class BackupSchedule:
         is_requested: bool,
     ) -> ScheduledBackupResult:
         """Write the backup, then prune and merge, in the worker thread. The backup counts even if the rest fails."""
-        backup = self._directory.write_backup(snapshot, leased_ms, takeovers, is_requested=is_requested)
+        backup = self._directory.write_backup(
+            snapshot, leased_ms, takeovers, is_requested=is_requested, keep=self._keep
+        )
         pruned = PruningResult(0, 0)
         try:
             pruned = self._prune(backup, facts)

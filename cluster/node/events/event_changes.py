@@ -10,7 +10,7 @@ from ipaddress import ip_network
 from typing import Any, Final
 
 import msgspec
-from msgspec.structs import replace
+from msgspec.structs import asdict, replace
 
 from cluster.services.audit.event_source import PSEUDONYM_MARK, USERS_FIELD, Change
 from cluster.services.rules import rule_file
@@ -18,6 +18,7 @@ from cluster.services.site.file_facts import applications_in
 from cluster.state.core.results import Event, ValuesEvent
 from cluster.state.rules.differences import options_of
 from cluster.state.rules.records import DELETED, REMEMBER, UNENROLLED, Rule
+from cluster.state.site.commands import RecordDrillEvidence
 from cluster.state.site.records import APPLICATIONS_MAX
 
 WITHHELD: Final = "[withheld]"
@@ -43,6 +44,7 @@ _WORDS: Final[Mapping[str, Mapping[Any, str]]] = {
 _IN_CONSOLE: Final = ("application_changed", "application_removed")
 _UNITS_MS: Final = {"d": 86_400_000, "h": 3_600_000, "min": 60_000, "ms": 1}
 _rule: Final = msgspec.msgpack.Decoder(tuple[int, Rule])
+_decode_drill: Final = msgspec.msgpack.Decoder(RecordDrillEvidence).decode
 
 Options = Mapping[str, Any]
 EventWithChanges = tuple[int, Event, tuple[Change, ...]]
@@ -62,6 +64,8 @@ def with_changes(events: Sequence[Event], pseudonym: Callable[[str], str]) -> li
         try:
             if event.kind == "site_changed":
                 _add_applications(expanded, position, event)
+            elif event.kind == "drill_finished":
+                _set_changes(expanded, -1, _list_drill_values(_decode_drill(event.after)))
             else:
                 old = _decode_options(event, event.before, pseudonym)
                 new = _decode_options(event, event.after, pseudonym)
@@ -91,6 +95,17 @@ def _add_applications(expanded: list[EventWithChanges], position: int, event: Va
         elif changes:
             kind = "application_applied" if name in new else "application_dropped"
             expanded.append((position, replace(event, kind=kind, subject=_cut(name, VALUE_BYTES_MAX)), changes))
+
+
+def _list_drill_values(drill: RecordDrillEvidence) -> tuple[Change, ...]:
+    """Return what a drill has tested, as new values. Those that it has not found out are left out."""
+    values = asdict(drill.evidence) | {"offsite_url": drill.offsite_url, "recovery_ms": drill.recovery_ms}
+    counts = ("users", "tokens", "applications") if drill.evidence.cluster_id else ()
+    return tuple(
+        Change(field, new=(_cut(_format_value(field, value), VALUE_BYTES_MAX),))
+        for field, value in values.items()
+        if value or field in counts
+    )
 
 
 def _decode_options(event: ValuesEvent, data: bytes, pseudonym: Callable[[str], str]) -> Options:

@@ -210,6 +210,9 @@ def list_applied_archives(incarnation_files: IncarnationFiles, copy: StateCopy) 
     )
 
 
+NO_GOOD_BACKUP = "holds no good backup"
+
+
 def make_no_backup_error(
     files_by_history: Mapping[History, IncarnationFiles], directory: str, until: Until, problems: list[str]
 ) -> NodeError:
@@ -228,7 +231,7 @@ def make_no_backup_error(
         which = " of the chosen incarnation"
         advice = f"add one, choose one of {names} with --from-incarnation, or specify an earlier time with --at"
     reasons = f" ({', '.join(problems)})" if problems else ""
-    return DataRefusedError(f"{directory}: holds no good backup{which}{reasons}; {advice}")
+    return DataRefusedError(f"{directory}: {NO_GOOD_BACKUP}{which}{reasons}; {advice}")
 
 
 def _check_not_behind(incarnation_files: IncarnationFiles, copy: StateCopy, unread: tuple[int, int, str]) -> None:

@@ -6,11 +6,15 @@ counts.
 
 from __future__ import annotations
 
+import shlex
+from collections.abc import Callable
 from dataclasses import dataclass, replace
 from datetime import UTC, datetime
 from functools import partial
 from pathlib import Path
 
+from cluster.node.backup.newest_verified import FolderBackup
+from cluster.node.container import is_in_container
 from cluster.node.directory import DATA_FILE, RECOVERING, aside_suffix, journal_directory, received_path
 from cluster.node.errors import DataRefusedError
 from cluster.raft.entries import configuration_in
@@ -137,16 +141,22 @@ def _is_alone(copy: GoodCopy, log: RecoveredLog) -> bool:
 
 
 def recovery_options(
-    examined: ExaminedFiles, configuration: Path, now_ms: int, *, is_service: bool = False
+    examined: ExaminedFiles,
+    configuration: Path,
+    now_ms: int,
+    *,
+    is_service: bool = False,
+    backup: FolderBackup | None = None,
 ) -> list[str]:
     """Return the recovery options, best first. Each says what is lost and includes its command.
 
-    `is_service`: only systemd can start the node.
+    `is_service`: only systemd can start the node. `backup`: what the node's backup folder has.
     """
     start = "systemctl start watchword" if is_service else f"watchword serve --config {configuration}"
     restore = partial(_advise_restore, examined.directory, is_service=is_service)
+    from_folder = _advise_restore_from_folder(backup, is_service=is_service)
     if not examined.copies:
-        return [_advise_recovery_from_peers(configuration), f"if no other node is left: {restore(None)}"]
+        return [_advise_recovery_from_peers(configuration), from_folder or f"if no other node is left: {restore(None)}"]
     directory = examined.directory
     newest = examined.copies[0]
     current = directory / DATA_FILE
@@ -165,6 +175,8 @@ def recovery_options(
             f"if no other node is left, restore the cluster from all the data that this node had: {restore(directory)}"
         )
     else:
+        if from_folder:
+            options.append(from_folder)
         written = datetime.fromtimestamp(newest.created_ms // 1000, UTC).strftime("%Y-%m-%d %H:%M:%SZ")
         options.append(
             f"if no other node is left, and no backup is newer, restore {newest.path}; everything after entry"
@@ -185,6 +197,26 @@ def _advise_restore(directory: Path, source: Path | None, *, is_service: bool) -
     )
 
 
+def _advise_restore_from_folder(backup: FolderBackup | None, *, is_service: bool) -> str:
+    """How to restore the folder's newest verified backup, with the archive after it; empty without such a backup."""
+    if backup is None or backup.newest is None:
+        return ""
+    folder = shlex.quote(str(backup.folder))
+    command = f"watchword restore {folder} --dir NEW_DIR {shlex.join(backup.restore_options)}"
+    if is_in_container():
+        command = f"watchword leave --force && watchword restore {folder}"
+    elif is_service:
+        command = f"watchword leave --force && watchword restore --kit KIT {folder}"
+    return f"if no other node is left, restore {backup.newest.name} and the archive after it: {command}"
+
+
+def describe_good_copies(good: str, backup: FolderBackup | None) -> str:
+    """Name the node's own good copies. If it has none, name its newest verified backup."""
+    if good:
+        return good
+    return "none" if backup is None else f"no file of this node, and {backup.describe()}"
+
+
 def _advise_recovery_from_peers(configuration: Path) -> str:
     return (
         "if the cluster's other nodes are running, this node can get its data from them, with an operator's profile:"
@@ -199,7 +231,16 @@ def advise_on_interrupted_recovery(directory: Path, configuration: Path) -> list
     return [f"a recovery was interrupted; finish it: watchword node recover --dir {configuration.parent}"]
 
 
-def explain_damage(error: Exception, files: Files, directory: Path, keys: KeyUnwrapper, configuration: Path) -> str:
+def explain_damage(
+    error: Exception,
+    files: Files,
+    directory: Path,
+    keys: KeyUnwrapper,
+    configuration: Path,
+    find_backup: Callable[[], FolderBackup | None] = lambda: None,
+    *,
+    is_service: bool = False,
+) -> str:
     """One line: the error, the last known good copy, and the command that lists the recovery options."""
     if instructions := advise_on_interrupted_recovery(directory, configuration):
         return f"{error}. {instructions[0]}"
@@ -211,5 +252,8 @@ def explain_damage(error: Exception, files: Files, directory: Path, keys: KeyUnw
     except DatastoreError as further:
         return f"{what} The other copies could not be examined: {further}"
     older = f", and {len(copies) - 1} more" if len(copies) > 1 else ""
-    good = f"{copies[0].path} (entry {copies[0].index}){older}" if copies else "none"
+    backup = None if copies else find_backup()
+    good = describe_good_copies(f"{copies[0].path} (entry {copies[0].index}){older}" if copies else "", backup)
+    if from_folder := _advise_restore_from_folder(backup, is_service=is_service):
+        good += f"; {from_folder}"
     return f"{what} Last known good: {good}; for the recovery options, run: watchword diagnose --config {configuration}"

@@ -54,7 +54,7 @@ class BackupService(backup_pb2_grpc.BackupServicer):
         # From here on the state has every change that was acknowledged before this call.
         state = await self._gateway.read_latest_state(context)
         try:
-            with self._source.make(state.snapshot(), recipients) as in_progress:
+            with self._source.make(state.snapshot(), recipients, skip_check=request.skip_check) as in_progress:
                 backup = await self._wait_with_progress(in_progress, context)
                 # Record it before sending the first byte: a client that disconnects at the end still has the backup.
                 await self._record(backup, request_id)

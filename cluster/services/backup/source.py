@@ -48,7 +48,7 @@ class NoRecipient(Exception):
 
 
 class BackupFailed(Exception):
-    """The disk failed, or the node stopped. The node's log has the details."""
+    """The disk failed, the data is not valid, or the node stopped. The node's log has the details."""
 
 
 class BackupInProgress(Protocol):
@@ -81,8 +81,12 @@ class TokenExport(Protocol):
 
 
 class BackupSource(Protocol):
-    def make(self, snapshot: Snapshot, recipients: Sequence[str]) -> AbstractContextManager[BackupInProgress]:
+    def make(
+        self, snapshot: Snapshot, recipients: Sequence[str], *, skip_check: bool = False
+    ) -> AbstractContextManager[BackupInProgress]:
         """Start a backup in a thread of its own. `snapshot` is released as soon as it is written.
+
+        It fails if a restore would refuse the data, unless `skip_check` leaves that check to the caller.
 
         Raises:
             TooManyBackups, NoRoom, NoRecipient

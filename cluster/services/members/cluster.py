@@ -62,7 +62,8 @@ def filter_status(roles: frozenset[Role], status: cluster_pb2.GetStatusResponse)
         status.ClearField("failed_servers")
         status.ClearField("loads")
         if status.node.HasField("archive"):
-            status.node.archive.ClearField("restorable")
+            for name in ("restorable", "directory", "retention", "damaged_backups", "lacks_recovery_key"):
+                status.node.archive.ClearField(name)
         status.ClearField("outdated_certificates")
         status.ClearField("refusing_clients")
         for node in (status.node, *status.peers):

@@ -5,29 +5,41 @@ from typing import Final
 
 from cluster.state.core.context import Reads
 from cluster.state.members.comparisons import findings
-from cluster.state.members.foreign_entries import foreign_entry
+from cluster.state.members.foreign_entries import ForeignEntry, foreign_entry
 from cluster.state.members.membership import members_of
-from watchword.problems import critical, warning
+from watchword.problems import critical, outage, warning
 from watchword.v1.problems_pb2 import SiteProblem
 
 AHEAD: Final = "archive_ahead"
 CASE: Final = "docs/disaster-recovery.md#the-nodes-have-different-data"
+REVERT_CASE: Final = "docs/disaster-recovery.md#all-nodes-were-reverted-to-snapshots"
 DECIDED_WITHIN_MS: Final = 5 * 60_000  # until then, a slower node may still show which of two hashes is right
 MISSED_MS_MAX: Final = 86_400_000
 
 
 def explain_foreign_entry(folder: str, index: int) -> str:
-    """What a foreign entry in the backup folder means, and the two ways out."""
+    """What a foreign entry in the backup folder means while nothing proves a revert, and the two ways out."""
     return (
-        f"{folder} holds changes that this cluster does not have (entry {index}), so all nodes were reverted to"
-        " snapshots or a copy of them has run; no backups are made, and revoked users or used codes may be valid"
-        " again: restore from the folder, or keep the present state with `watchword failover`"
-        " (docs/disaster-recovery.md#all-nodes-were-reverted-to-snapshots)"
+        f"{folder} holds changes that this cluster does not have (entry {index}), so a copy of the nodes has run or all"
+        " nodes were reverted to snapshots; no backups are made, and revoked users or used codes may be valid again:"
+        " keep the present state with `watchword failover --only-this-source`, or restore from the folder"
+        f" ({REVERT_CASE})"
+    )
+
+
+def _explain_revert(foreign: ForeignEntry) -> str:
+    return (
+        f"all nodes were reverted to snapshots, and sign no user in, because the backup folder of {foreign.node} holds"
+        f" later changes (entry {foreign.index}): on that machine, run `watchword failover` to go on with the later"
+        f" data, or `watchword failover --only-this-source` to stay at the reverted state ({REVERT_CASE})"
     )
 
 
 def find_record_problems(reads: Reads, now_ms: int) -> Iterator[SiteProblem]:
-    if foreign := foreign_entry(reads):
+    foreign = foreign_entry(reads)
+    if foreign is not None and foreign.is_revert:
+        yield outage(AHEAD, _explain_revert(foreign), since_ms=foreign.found_ms)
+    elif foreign is not None:
         text = explain_foreign_entry(f"the backup folder of {foreign.node}", foreign.index)
         yield critical(AHEAD, text, since_ms=foreign.found_ms)
     members = members_of(reads)

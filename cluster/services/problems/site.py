@@ -141,7 +141,7 @@ def find_drill_problems(
     elif drill.failed_step:
         text = (
             f'the restore drill has failed at the step "{drill.failed_step}", so a restore may fail too: fix the cause'
-            f" that {log} shows, and repeat the drill"
+            " that `watchword report drills` shows, and repeat the drill"
         )
         yield warning("drill_failed", text, since_ms=drill.at_ms)
     due_ms = (drill.at_ms or created_ms) + DRILL_OVERDUE_MS

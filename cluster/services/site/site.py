@@ -17,7 +17,7 @@ from cluster.services.core.versions import refuse_newer
 from cluster.services.errors import CallError, ErrorKind, invalid
 from cluster.services.rules import group_checks
 from cluster.services.rules.current_file import with_names
-from cluster.services.site import node_names, permitted_groups, session_cookie
+from cluster.services.site import drills, node_names, permitted_groups, session_cookie
 from cluster.services.site.agents import AgentCalls, report_message, services_in
 from cluster.services.site.console_changes import branding_in, choices_in, details_in
 from cluster.services.site.file_facts import (
@@ -55,9 +55,7 @@ from cluster.state.site.commands import (
     ChangeSamlKey,
     PermitGroups,
     PutPart,
-    RecordDrill,
     RecordKit,
-    RecordOffsiteDrill,
     RemoveMachine,
     RemoveSecret,
     RequestCheck,
@@ -108,7 +106,6 @@ _DIGEST_BYTES: Final = 32
 _KIT_BYTES_MAX: Final = 768
 _FACTS_BYTES_MAX: Final = 32 * 1024
 _ORIGINS_BYTES_MAX: Final = 8_000
-_STEP_BYTES_MAX: Final = 32
 _VERSION_MAX: Final = 1 << 53
 
 
@@ -262,10 +259,7 @@ class SiteService(AgentCalls):
         return await asyncio.to_thread(generated_value, secret, secrets.token_bytes, self._wall_ms())
 
     async def RecordDrill(self, request: messages.RecordDrillRequest, context: Context) -> messages.RecordDrillResponse:
-        step = fields.shown_text("drill.failed_step", request.drill.failed_step, _STEP_BYTES_MAX)
-        took_ms = fields.check_range("drill.recovery_ms", request.drill.recovery_ms, 0, _VERSION_MAX)
-        url = fields.shown_text("drill.offsite_url", request.drill.offsite_url, _KIT_BYTES_MAX)
-        command = RecordOffsiteDrill(step, took_ms, url) if url else RecordDrill(step, took_ms)
+        command = drills.command_for(request, self._gateway.state.identity.command_version)
         await self._gateway.propose_or_raise(command, request.request_id, context)
         return messages.RecordDrillResponse()
 

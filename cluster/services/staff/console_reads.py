@@ -342,8 +342,11 @@ class ConsoleReads(console_pb2_grpc.ConsoleServicer):
             of_events.row(event, names.get(event.pseudonym, f"~{event.pseudonym}"), client_shown(event.client, names))
             for event in found.events
         ]
-        rows = [(*row, get_details(state, row[1]).display_name) for row in rows]
-        return _build_trail_report((*of_events.columns, "display_name"), rows, _token(found.older), found, now_ms)
+        columns = of_events.columns
+        if "user" in columns:
+            columns = (*columns, "display_name")
+            rows = [(*row, get_details(state, row[1]).display_name) for row in rows]
+        return _build_trail_report(columns, rows, _token(found.older), found, now_ms)
 
 
 def has_console(state: State) -> bool:

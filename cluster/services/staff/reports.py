@@ -56,7 +56,7 @@ class OfUsers(NamedTuple):
 class OfEvents(NamedTuple):
     """A report with one row for each event of certain kinds. `row` gets the names of the user and the caller.
 
-    The user is in the second column.
+    If it has a user, that is in the second column.
     """
 
     columns: Cells
@@ -135,6 +135,19 @@ def _block(event: EventRecord, user: str, by: str) -> Cells:
     return str(event.at_ms), user, event.kind.removeprefix("user_"), by, event.subject
 
 
+def _drill(event: EventRecord, _user: str, by: str) -> Cells:
+    """A drill before release 0.11.0 has only its time, its result and its caller."""
+    values = {change.field: change.new[0] for change in event.changes if change.new}
+    is_passed = event.subject == "ok"
+    took_s = f"{int(values['recovery_ms']) / 1000:.1f}" if "recovery_ms" in values else ""
+    known = {"recovery_point_ms": "0", **values, "recovery_seconds": took_s, "step": "" if is_passed else event.subject}
+    return str(event.at_ms), "passed" if is_passed else "failed", by, *(known.get(name, "") for name in _OF_DRILLS)
+
+
+_OF_DRILLS: Final = (
+    *("source", "cluster_id", "incarnation", "backup", "users", "tokens", "applications"),
+    *("recovery_point_ms", "recovery_seconds", "step", "problem"),
+)
 OF_USERS: Final = {
     console.REPORT_KIND_FACTORS: OfUsers(
         (
@@ -159,6 +172,7 @@ OF_EVENTS: Final = {
         frozenset({"user_left", "user_disabled", "user_deleted"}),
         lambda event, user, by: _block(event, user, by)[:4],
     ),
+    console.REPORT_KIND_DRILLS: OfEvents(("at_ms", "result", "by", *_OF_DRILLS), frozenset({"drill_finished"}), _drill),
 }
 STAFF_COLUMNS: Final = ("who", "kind", "roles", "since_ms", "by", "until_ms", "state", "display_name")
 

@@ -57,6 +57,19 @@ class CopyOnWriteDict:
         result._count = sum(map(len, pieces))
         return result
 
+    @classmethod
+    def from_frozen(cls, pieces: FrozenPieces) -> "CopyOnWriteDict":
+        """Build a dict that shares the pieces that `freeze` has returned in this process."""
+        result = cls()
+        unsplit_count = 1 << (len(pieces).bit_length() - 1)
+        result._pieces = list(pieces)
+        result._shared = bytearray(b"\1") * len(pieces)
+        result._count = sum(map(len, pieces))
+        result._mask = unsplit_count - 1
+        result._wider = 2 * unsplit_count - 1
+        result._split = len(pieces) - unsplit_count
+        return result
+
     def __len__(self) -> int:
         return self._count
 

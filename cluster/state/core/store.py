@@ -155,6 +155,15 @@ class Store:
         self._orders: dict[str, SortedKeys | list[bytes]] = {table.name: SortedKeys() for table in LARGE_ORDERED_TABLES}
         self._indexes = {name: SecondaryIndex(table.terms) for name, table in TABLES.items() if table.terms}
 
+    @classmethod
+    def from_frozen(cls, tables: Mapping[str, FrozenPieces]) -> "Store":
+        """Return a store that shares frozen tables, only to check them. It has neither indexes nor `keys_from`."""
+        store = cls()
+        store._tables = {name: CopyOnWriteDict.from_frozen(pieces) for name, pieces in tables.items()}
+        store._orders = {}
+        store._indexes = {}
+        return store
+
     def read(self, table: Table[R], key: bytes) -> R | None:
         packed = self._tables[table.name].get(key)
         return None if packed is None else table.decode(packed)

@@ -1,8 +1,10 @@
 """The commands of the site file, secrets and machines, with the roles that may propose them."""
 
+from typing import Final
+
 from cluster.state.core import answers
 from cluster.state.core.commands import Command, Effect, Passkey, allow
-from cluster.state.core.records import Role
+from cluster.state.core.records import Record, Role
 from cluster.state.site.kept_options import SamlChoices
 from cluster.state.site.records import Application, Branding, Details, Kit, MachineReport, Parts
 
@@ -166,6 +168,34 @@ class RecordOffsiteDrill(RecordDrill, frozen=True):
     SINCE = 8
     ACCESS = RecordDrill.ACCESS
     offsite_url: str
+
+
+DRILL_TEXT_BYTES_MAX: Final = 500
+
+
+class DrillEvidence(Record, frozen=True):
+    """What a drill has tested. site.proto describes the fields."""
+
+    source: str
+    cluster_id: str
+    incarnation: int
+    backup: str
+    index: int
+    users: int
+    tokens: int
+    applications: int
+    recovery_point_ms: int
+    problem: str
+
+
+class RecordDrillEvidence(RecordOffsiteDrill, frozen=True):
+    """`offsite_url` may be empty. With `is_only_evidence`, the drill says nothing about the site's stored copies."""
+
+    KIND = 1952
+    SINCE = 15
+    ACCESS = RecordDrill.ACCESS
+    evidence: DrillEvidence
+    is_only_evidence: bool
 
 
 class SetSecret(Command, frozen=True):

@@ -20,9 +20,7 @@ from cluster.state.rules import permitted
 from cluster.state.site import console_origin, contents, kept, older_needs, programs
 from cluster.state.site.commands import (
     ActivateSite,
-    RecordDrill,
     RecordKit,
-    RecordOffsiteDrill,
     RemoveSecret,
     RequestCheck,
     RequestCheckByStaff,
@@ -37,8 +35,6 @@ from cluster.state.site.records import (
     GENERATED,
     HEAD,
     KIT,
-    LAST_DRILL,
-    LAST_OFFSITE_DRILL,
     NEEDS,
     PLUGIN_ORIGINS,
     REVISIONS,
@@ -49,13 +45,11 @@ from cluster.state.site.records import (
     SECRETS_MAX,
     SERVICE_ROLES,
     ApplicationIndex,
-    Drill,
     FactsWithPrograms,
     FileFacts,
     Head,
     LaterFileFacts,
     Need,
-    OffsiteDrill,
     Parts,
     Revision,
     Secret,
@@ -202,19 +196,6 @@ def add_revision(transaction: Transaction, file: Parts, index: ApplicationIndex,
             transaction.delete(REVISIONS, key)
     note_change(transaction, context, revision)
     return revision
-
-
-@handles(RecordDrill)
-def record_drill(transaction: Transaction, command: RecordDrill, context: Context) -> Result:
-    transaction.write(LAST_DRILL, SINGLE, Drill(context.now_ms, command.failed_step, command.recovery_ms))
-    return context.change_result("drill_finished", command.failed_step or "ok")
-
-
-@handles(RecordOffsiteDrill)
-def record_offsite_drill(transaction: Transaction, command: RecordOffsiteDrill, context: Context) -> Result:
-    drill = OffsiteDrill(context.now_ms, command.failed_step, command.recovery_ms, command.offsite_url)
-    transaction.write(LAST_OFFSITE_DRILL, SINGLE, drill)
-    return context.change_result("drill_finished", command.failed_step or "ok")
 
 
 def _write_needs(transaction: Transaction, wanted: Wanted, context: Context) -> None:
