@@ -40,7 +40,7 @@ groups:
         expr: watchword_fenced == 1
         labels: { severity: ticket }
         annotations:
-          summary: "A failover has replaced {{ $labels.instance }}, and revocations that only it saw are not in force."
+          summary: "A failover or a restore has replaced {{ $labels.instance }}, and revocations that only it saw are not in force."
           action: Run `watchword rejoin` on its machine.
       - alert: WatchwordNodeNotServing
         expr: watchword_serving == 0

@@ -6,14 +6,17 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from frontends.console.backups import drills_of
 from frontends.console.timeline import WIDTH_MIN, Axis, nearest_ms, stretches_of
 from tests.console.backup_sites import GAP, report
 from tests.support.console.desk import text_of
 from tests.support.console.fake import CODE, NOW_MS
 from tests.support.portal.visitor import Visitor
-from watchword.health import Period
+from watchword.health import Period, recovery_of
 from watchword.problems import warning
 from watchword.v1.administration_pb2 import ROLE_OPERATOR
+from watchword.v1.events_pb2 import AuditEvent, ValueChange
+from watchword.v1.site_pb2 import Drill, ListMachinesResponse
 
 READY, DOUBTFUL = "You can recover this site.", "Recovery needs attention."
 
@@ -49,6 +52,8 @@ def test_a_problem_of_recovery_changes_the_verdict_and_another_is_pointed_to(sai
         "share_unmounted",
         "offsite_overdue",
         "second_copy",
+        "backup_damaged",
+        "backups_without_key",
         "problems_unknown",
         "service_failed",
     ):
@@ -91,3 +96,15 @@ def test_every_gap_is_visible_and_no_time_in_it_is_offered(edges, at_s):
     assert (gap.kind, width >= WIDTH_MIN, 0 <= x <= 100 - width) == ("gap", True, True)
     found = nearest_ms(period, 1000 * at_s)
     assert found is None or any(first <= found <= last for first, last in period.parts)
+
+
+def test_a_drills_event_gives_its_row_the_counts_and_the_cause():
+    def event(at_ms, subject, **values):
+        changes = [ValueChange(field=name, new=[value]) for name, value in values.items()]
+        return AuditEvent(kind="drill_finished", at_ms=at_ms, subject=subject, client="client/op", changes=changes)
+
+    events = [event(3, "verify", problem="a.backup is damaged"), event(2, "ok", users="7", recovery_ms="1500")]
+    recovery = recovery_of([], ListMachinesResponse(last_drill=Drill(at_ms=3, failed_step="verify")))
+    rows = drills_of(recovery, [*events, event(1, "ok")])
+    found = [(each.failed_step, each.problem, each.users, each.recovery_ms) for each in rows]
+    assert found == [("verify", "a.backup is damaged", "", 0), ("", "", "7", 1500), ("", "", "", 0)]

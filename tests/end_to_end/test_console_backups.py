@@ -44,6 +44,10 @@ def test_the_commands_work_and_the_verdicts_are_those_of_status(tmp_path):
         run_shown("drill")
         both_say("OK", "The backups restore")
         examine(console, "console-backups-real")
+        console.get_by_role("link", name="All drills, with what they have tested").click()
+        assert all(each in console.inner_text("main") for each in ("passed", "stored", str(folder)))
+        recovery_key = cluster.directory / "company" / "recovery.key"
+        assert run("backup", "verify", str(max(folder.glob("*.backup"))), "--kek", str(recovery_key))[0] == 0
         console.goto(urljoin(console.url, "/console/application?name=sample-program"))
         assert all(each in console.inner_text("main") for each in (*cluster.profile.endpoints, "sample.customer"))
         examine(console, "console-program")

@@ -111,7 +111,7 @@ async def test_a_drill_beside_three_running_nodes(start: Start, places: Path) ->
     hosts = {host.removeprefix("::ffff:") for host, _ in own}
     assert len(hosts) == 1
     assert hosts.pop().startswith("127.")
-    assert set(document) == {"ok", "recovery_point_seconds", "recovery_time_seconds", "digest_equal", "steps"}
+    assert (document["source"], document["counts"]) == ("new", {"users": 2, "tokens": 0, "applications": 0})
     assert (document["ok"], document["digest_equal"]) == (True, True)
     assert [(step["name"], step["ok"]) for step in document["steps"]] == [(name, True) for name in ENDS]
     assert 0 < document["recovery_time_seconds"] <= sum(step["seconds"] for step in document["steps"])

@@ -5,7 +5,6 @@ import socket
 import ssl
 import time
 
-import httpx
 import pytest
 
 from cluster.node import fence_rules, fencing
@@ -22,25 +21,12 @@ from datastore.keys import load_kek
 from datastore.recipients import OpeningKeys
 from tests.support.end_to_end.fixtures import start
 from tests.support.end_to_end.running import code, wait_for
-from tests.support.locations.commands import command, run
+from tests.support.locations.commands import command, readiness, run, until
 from watchword.v1.console_pb2 import ListChangesRequest, ListSignInsRequest
 
 __all__ = ["start"]
 
 SECRET = "GEZDGNBVGY3TQOJQGEZDGNBVGY3TQOJQ"
-
-
-def readiness(cluster, number):
-    address = load_configuration(cluster.node(number) / "watchword.toml").metrics
-    try:
-        answer = httpx.get(f"http://{address}/readyz", trust_env=False).json()
-    except httpx.HTTPError:
-        return "down"
-    return answer["reason"].partition(":")[0] or answer["status"]
-
-
-def until(cluster, state, *numbers):
-    wait_for(lambda: all(readiness(cluster, each) == state for each in numbers), f"{numbers} to be {state}")
 
 
 def fail_over(cluster, number):

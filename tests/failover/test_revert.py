@@ -43,10 +43,10 @@ def test_a_failover_closes_the_folders_codes_and_repeats_its_revocations(new_hos
     host.start(NODE)
     assert host.run("user", "add", "newcomer").code == 0
 
-    wait_for(lambda: "archive_ahead" in problems_of(host), "the problem")
+    wait_for(lambda: "--only-this-source` to stay" in host.run("status", "--json").stdout, "the proof of the revert")
     archive = status_of(host)["nodes"][0]["archive"]
-    assert (archive["recovery_point_ms"], host.run("status", "--check").code) == (None, 1)
-    assert console_verdict(host.profile) == 1
+    assert (archive["recovery_point_ms"], host.run("status", "--check").code) == (None, 2)
+    assert console_verdict(host.profile) == 2
     assert host.run("acknowledge", "archive_ahead").code != 0
     assert host.run("drill", "--stored", "--kek", host.etc / "kek.key").code == 1
 

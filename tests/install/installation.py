@@ -1,5 +1,6 @@
 """A site on three machines, installed with the commands in docs/install.md."""
 
+import json
 import re
 import shutil
 import time
@@ -141,6 +142,10 @@ class Site:
     def has_pages_everywhere(self) -> bool:
         fetch = f"curl -fsS -m 10 https://{domain.WEB_NAME}/ --resolve {domain.WEB_NAME}:443:"
         return all(self.dc.attempt(fetch + each.address).returncode == 0 for each in self.machines)
+
+
+def join_arguments(machine: Machine) -> str:
+    return "{server} {code}".format(**json.loads(machine.run("watchword machine code --json")))
 
 
 def new_site(lab: Lab, other_answers: dict[str, str], in_domain: str = "true", base: bases.Base | None = None) -> Site:

@@ -164,8 +164,9 @@ def test_the_exit_code_for_files_that_need_another_key_or_release(
 
 
 def test_pruning_by_hand_removes_archive_files_too(place: Path, capsys: pytest.CaptureFixture[str]) -> None:
-    assert answer(capsys, "backup", "prune", place, "--keep-hourly", 1)[1]["removed"] == [], "both are of this hour"
-    arguments = ("backup", "prune", place, "--keep-hourly", 0)
+    kept = answer(capsys, "backup", "prune", place, "--keep-hourly", 1, "--yes")[1]
+    assert kept["removed"] == [], "both are of this hour"
+    arguments = ("backup", "prune", place, "--keep-hourly", 0, "--yes")
     _, planned = answer(capsys, *arguments, "--dry-run")
     assert len(planned["removed"]) == 1
     assert len(planned["archives_removed"]) > 3

@@ -157,7 +157,7 @@ async def test_an_abandoned_backup_ends_and_leaves_no_file(place: Place) -> None
     driver = busy()
     backups = place.backups(driver.state)
     place.go.clear()
-    with backups.make(driver.state.snapshot(), []) as making:
+    with backups.make(driver.state.snapshot(), [], skip_check=True) as making:
         assert await making.wait_until_written(0.05) is None
         assert [name for name in place.files if name.endswith(".tmp")]
     place.go.set()

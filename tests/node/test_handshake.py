@@ -106,7 +106,12 @@ def test_a_refusal_says_why(other: Introduction, certified: tuple[str, str] | No
 def test_the_intended_member_is_named_except_by_earlier_releases() -> None:
     fields = msgpack.unpackb(encode_introduction(replace(OWN, intended=OTHER.member_id)))
     assert decode_introduction(msgpack.packb(fields)).intended == OTHER.member_id
-    assert decode_introduction(msgpack.packb(fields[:-1])) == OWN
+    assert decode_introduction(msgpack.packb(fields[:-2])) == OWN
+
+
+def test_a_node_says_that_it_serves_except_in_earlier_releases() -> None:
+    fields = msgpack.unpackb(encode_introduction(replace(OWN, is_serving=True)))
+    assert [decode_introduction(msgpack.packb(each)).is_serving for each in (fields, fields[:-1])] == [True, False]
 
 
 def test_what_later_programs_add_is_left_aside() -> None:

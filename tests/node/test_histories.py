@@ -112,7 +112,7 @@ def test_after_a_revert_the_problem_stays_and_the_folder_is_left_alone(live):
     work(5, reverted)
 
     (problem,) = find_record_problems(reverted.node.state, 0)
-    assert re.match(r"critical \[archive_ahead\] the backup folder of node-1 .*restore.*failover", line_of(problem))
+    assert re.match(r"critical \[archive_ahead\] the backup folder of node-1 .*failover.*restore", line_of(problem))
     assert foreign_entry(reverted.node.state).parted_ms == stamp_of(live.stage.entries[7].data)
     assert contents(live.stage) == before
     assert live.has(restored(live.stage).state)

@@ -50,7 +50,7 @@ def test_root_works_on_a_share_that_refuses_it(watchword, tmp_path):
     assert {each.stat().st_uid for each in (tmp_path / "0").rglob("*")} == {0}
 
 
-def test_only_list_and_create_find_the_sites_folder(watchword, tmp_path, monkeypatch, capsys):
+def test_all_commands_find_the_sites_folder(watchword, tmp_path, monkeypatch, capsys):
     for each in (share := tmp_path / "share", home := tmp_path / "home"):
         each.mkdir(mode=0o750)
     monkeypatch.chdir(home)
@@ -61,11 +61,13 @@ def test_only_list_and_create_find_the_sites_folder(watchword, tmp_path, monkeyp
     watchword("site", "apply", tmp_path / "site.toml")
     assert Path(watchword("backup", "create")["file"]).parent == share
     assert watchword("backup", "list")["directory"] == str(share)
-    assert watchword("backup", "prune")["kept"] == []
+    assert watchword("backup", "prune")["directory"] == str(share)
+    assert len(watchword("archive", "list")["incarnations"]) == 1
+    assert watchword("archive", "verify")["ok"]
     for _ in range(2):
         watchword("backup", "create", ".")
     assert watchword("backup", "list")["directory"] == "."
-    assert len(watchword("backup", "prune", "--keep-hourly", "0")["removed"]) == 1
+    assert len(watchword("backup", "prune", "--keep-hourly", "0", "--yes")["removed"]) == 1
 
 
 def test_a_backup_that_is_not_stored_fails_and_does_not_count(watchword):

@@ -387,17 +387,25 @@ def printed_lines(capsys: pytest.CaptureFixture[str], *arguments: str | Path) ->
 def test_a_failed_drill_ends_with_its_verdict_and_the_remedy(node: Stopped, watchword: Run, tmp_path, capsys) -> None:
     backup = node.backup(tmp_path / "b", 5)
     flip(backup)
-    *rows, _, verdict, measured, remedy = printed_lines(capsys, "--from", backup)
-    assert [row.split("\t")[:2] for row in rows] == [["verify", "FAILED"], ["tear_down", "ok"]]
+    *rows, _, verdict, remedy = printed_lines(capsys, "--from", backup)
+    assert [row.split()[:2] for row in rows] == [["verify", "FAILED"], ["tear_down", "ok"]]
     assert verdict.startswith(f"Drill failed at the step verify: {backup} is damaged")
-    assert measured == "Recovery point: not known. Recovery time: not measured."
     assert remedy == "What to do: use another copy"
 
 
-def test_a_passed_drill_shows_each_step_once(node: Stopped, watchword: Run, tmp_path: Path, capsys) -> None:
-    *rows, _, verdict, measured = printed_lines(capsys, "--from", node.backup(tmp_path / "b", 5))
-    assert [row.split("\t")[:2] for row in rows] == [
-        [name, "ok"] for name in ("verify", "restore", "compare", "start", "sign_in", "tear_down")
-    ]
+def test_a_passed_drill_names_what_it_has_tested(node: Stopped, watchword: Run, tmp_path: Path, capsys) -> None:
+    backup = node.backup(tmp_path / "b", 5)
+    verdict, tested, cluster, restored, point, took = printed_lines(capsys, "--from", backup)
     assert verdict.startswith("Drill passed")
-    assert re.fullmatch(r"Recovery point: \d+ d ago\. Recovery time: [\d.]+ s\.", measured)
+    assert tested == f"Tested: the given backup {backup}"
+    assert cluster == f"Cluster {node.identity.cluster_id}, incarnation 1."
+    assert re.fullmatch(r"Restored: \d+ users?, \d+ tokens?, 0 applications, up to entry 5\.", restored)
+    assert re.fullmatch(r"Recovery point: \S+ ?\S*, \d+ d ago\.", point)
+    assert re.fullmatch(r"Recovery time: [\d.]+ s, from reading the backup to the first sign-in\.", took)
+
+
+def test_a_folder_without_a_good_backup_gets_advice_for_a_drill(node: Stopped, watchword: Run, tmp_path, capsys):
+    (share := tmp_path / "share").mkdir()
+    flip(node.backup(share / "1.backup", 5))
+    *_, remedy = printed_lines(capsys, "--from", share)
+    assert ("run `watchword backup create`" in remedy, "--" in remedy) == (True, False)

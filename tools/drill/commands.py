@@ -51,11 +51,8 @@ def drill(
     folder, if a restore would refuse the data or skip a damaged copy, if renamed files hide later changes, or if the
     site's copies have stayed behind the running nodes for over two backup intervals.
 
-    Each drill that contacts the cluster leaves an audit event, and `watchword report drills` lists them.
-
-    In a container, or as root on an installed machine, you need no --kek.
-
-    If the backup has a site file, the step "site" checks that it is valid and that all its secrets are there.
+    `watchword report drills` lists the past drills. In a container, or as root on an installed machine, you need no
+    --kek. If the backup has a site file, the step "site" checks that it is valid and that all its secrets are there.
 
     A drill that would not fit into the available memory stops before it loads the backup, with NOT_ENOUGH_MEMORY.
     If a container's data volume is too small, the error is NOT_ENOUGH_DISK.

@@ -14,7 +14,7 @@ from cluster.state.core.commands import Command, Effect
 Hold: TypeAlias = Callable[[], ErrorKind | None]
 
 _SERVICES: Final = ("Authentication", "Challenges", "SelfService", "App", "StoreApp")
-_FURTHER: Final = ("Console/SignIn", "Site/CheckServiceAccount")
+_FURTHER: Final = ("Console/SignIn", "Phones/ReportFraud", "Site/CheckServiceAccount")
 _EXCEPT: Final = ("Challenges/TakeDisconnects",)  # it only takes access away
 HELD_METHODS: Final = frozenset(
     method

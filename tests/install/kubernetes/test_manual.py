@@ -5,9 +5,11 @@ The tests run in order.
 
 import re
 import shlex
+import time
 from contextlib import contextmanager
 from itertools import count
 
+from cluster.node.pause_watch import LONG_PAUSE_MS
 from tests.install.kubernetes.surroundings import CURL, S3_SERVER, copy_off_site, create_bucket
 from tests.install.kubernetes.workstation import SECRET_PROBLEM, WATCHWORD
 from tests.install.machines import wait_for
@@ -52,9 +54,12 @@ def recovering(admin):
 def test_the_chart_installs_a_site_with_backups(admin):
     assert "AND THE BACKUPS" in admin.follow("install")
     admin.until_whole()
+    wait_for(lambda: admin.answer("status")["recovery"]["period"], "a backup, which doesn't wait for the kit", 180, 3)
+    assert "backups_without_key" in admin.attempt("ww status --check").stdout
+    admin.note_passphrase(admin.follow("first-kit"))
+    assert "backups_without_key" not in admin.attempt("ww status --check").stdout
     admin.start_front_end()
     admin.run(f"ww user add anna; ww token add anna --type hotp --secret {SECRET}")
-    assert admin.answer("status")["recovery"]["period"]
     admin.follow("upgrade")
 
 
@@ -90,6 +95,7 @@ def test_a_rehearsal_reaches_nothing_of_the_live_site(admin):
         admin.run(f"setsid -f timeout 120 bash -c {forward} </dev/null >forward.log 2>&1")
         wait_for(lambda: "Forwarding" in (admin.folder / "forward.log").read_text(), "the forwarded port")
         assert "ACCEPT" in admin.run(f"{WATCHWORD} verify anna {code(20)} --profile throwaway/client.toml")
+        assert "second_copy" not in admin.attempt("ww status --check").stdout, "the rehearsal has sent a notice"
         admin.follow("end-rehearsal")
     names = admin.run(f"kubectl exec watchword-0 -- ls /backups/watchword; {CURL} {BUCKET}")
     assert {*re.findall(r"(?m)(?:^|watchword-[0-9a-f]{8}-)(\d+)-", names)} == {"1"}
@@ -142,6 +148,29 @@ def test_two_restores_in_a_row(admin):
             admin.follow("restore", old="2026-03-01T02:30:00Z", new=at)
     assert [bool(admin.answer(f"user show {each}")) for each in ("ben", "mistake")] == [True, False]
     assert admin.answer("status")["recovery"]["period"]["from_ms"] == restorable_from
+
+
+def test_two_former_pods_return_after_a_restore_and_accept_no_request(admin):
+    former = ("watchword-1", "watchword-2")
+    admin.run(f"ww user add leaver; ww token add leaver --type hotp --secret {SECRET}; ww backup create")
+    with recovering(admin):
+        admin.run("kubectl scale statefulset/$RELEASE --replicas 1")
+        wait_for(lambda: len(admin.pods()) == 1, "the end of two pods", 180, 1)
+        back_at = time.monotonic() + LONG_PAUSE_MS / 1000
+        admin.run("ww leave --force --yes && ww restore /backups/watchword && ww user disable leaver")
+        time.sleep(max(0.0, back_at - time.monotonic()))
+        admin.run("kubectl scale statefulset/$RELEASE --replicas 3")
+
+        def are_fenced():
+            assert admin.decide("leaver", code(0)) == "REJECT"
+            logs = [admin.attempt(f"kubectl logs {pod}").stdout for pod in former]
+            assert not any('"serving"' in each for each in logs)
+            return all('"fenced"' in each for each in logs)
+
+        wait_for(are_fenced, "the fences", 300, 1)
+        for pod in former:
+            assert not admin.pods()[pod]["status"]["containerStatuses"][0]["ready"]
+            admin.run("kubectl exec {} -- watchword rejoin {server} {code}".format(pod, **admin.answer("machine code")))
 
 
 def test_the_kit_and_the_bucket_bring_the_site_back_under_other_names(admin):

@@ -23,6 +23,8 @@ def test_an_upgrade_costs_no_sign_in_and_no_restorable_time(admin):
         apply(admin, "packaging/containers/kubernetes.yaml", "new")
         admin.run("ww drill --stored")
 
+    admin.note_passphrase(admin.follow("first-kit"))  # the upgrade step for a site without a kit
+    admin.follow("drill", admin.passphrase)
     admin.until_healthy()
     after = admin.answer("status")
     assert after["command_version"] > before["command_version"]

@@ -155,7 +155,7 @@ def test_a_stale_mount_is_named_and_nothing_passes_or_is_pruned_meanwhile(share)
     share.server.run(MOVE_TO_NEW_VOLUME)
     stored = share.server.run("ls /srv/watchword")
     assert "the mount is stale" in share.wait_for_problem("archive_failing")
-    for command in (DRILL, DRY_RUN, f"{WATCHWORD} backup prune {FROM_SHARE} --keep-hourly 1"):
+    for command in (DRILL, DRY_RUN, f"{WATCHWORD} backup prune {FROM_SHARE} --keep-hourly 1 --yes"):
         code, output = share.reader.attempt(command)
         assert code != 0
         assert "the mount is stale" in " ".join(output.split())

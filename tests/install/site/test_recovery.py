@@ -9,16 +9,13 @@ import re
 from tests.install import domain, packages
 from tests.install.browser import browser_at
 from tests.install.gateway import ACCEPTED, REJECTED, Token
+from tests.install.installation import join_arguments
 from tests.install.machines import DOMAIN, Machine, wait_for
 from tests.install.site.company import WIKI, Company
 from tests.install.terminal import from_manual
 
 USERS = [f"user{number:02}" for number in range(20)]
 DATA_FILE = "/var/lib/watchword/node/mfa.data"
-
-
-def join_arguments(machine: Machine) -> str:
-    return "{server} {code}".format(**json.loads(machine.run("watchword machine code --json")))
 
 
 def until_email(company: Company, text: str) -> None:

@@ -11,7 +11,7 @@ from contextlib import contextmanager
 
 from tests.install.bases import call
 from tests.install.gateway import ACCEPTED, REJECTED, Token
-from tests.install.installation import KIT, Site
+from tests.install.installation import KIT, Site, join_arguments
 from tests.install.machines import DOMAIN, Machine, wait_for
 from tests.install.site.company import Company
 from tests.install.terminal import typed
@@ -66,12 +66,11 @@ def forgotten(company: Company) -> Iterator[None]:
         if min(each["applied_index"] for each in nodes_of(first)) > last + 10:
             break
         first.run(f"for each in 1 2 3 4 5; do watchword user add filler-{last}-{number}-$each; done")
-    first.run("watchword restart")
-    wait_for(site.signs_in_everywhere, "the sign-ins", pause_s=3)
 
     for machine in site.machines:
         checked = machine.attempt("watchword status --check")
-        assert (checked.returncode, "all nodes were reverted" in checked.stdout) == (1, True), checked
+        assert (checked.returncode, "all nodes were reverted" in checked.stdout) == (2, True), checked
+        assert site.gateway.sign_in("anna", site.anna.code, [machine.address]) != ACCEPTED
     assert "recovery point if the machines are lost: no copy is known to survive" in site.status()
     assert not any(map(ALL_CLEAR.search, company.alerts()[earlier:]))
     assert stored(site) == files, "the reverted cluster has changed the folder"
@@ -83,16 +82,12 @@ def is_well(site: Site) -> bool:
     return bool(has_point) and not re.search(r"archive_|second_copy|pruning_|backup_", status)
 
 
-def join_arguments(machine: Machine) -> str:
-    return "{server} {code}".format(**json.loads(machine.run("watchword machine code --json")))
-
-
 def test_a_failover_keeps_the_present_state_and_repeats_the_folders_revocations(company: Company) -> None:
     site, (first, *others) = company.site, company.site.machines
     carol = Token(first, "carol")
     with forgotten(company):
         first.run(f"watchword user disable carol@{DOMAIN}")
-    assert site.gateway.sign_in("carol", carol.code) == ACCEPTED, "the revert has enabled her again"
+    assert site.gateway.sign_in("carol", carol.code) != ACCEPTED, "the revert has enabled her again"
     first.run("watchword user add since-the-revert")
 
     screen = typed(first, "watchword failover", {"Fail over?": "y", "Repeat 1 of them": "y"})
