@@ -213,7 +213,7 @@ def actor_of(event: AuditEvent) -> str:
 
 def details(event: AuditEvent) -> str:
     """Describe a change that has no old and new values."""
-    if event.changes:
+    if event.changes and event.kind != "drill_finished":
         return ""
     if event.kind in ("rules_changed", "rules_waiting", "site_changed") and event.subject.isdecimal():
         return translated(_REVISION) % {"number": event.subject}

@@ -9,8 +9,8 @@ from pathlib import Path
 
 import pytest
 
+from datastore.backups.files import BackupFiles
 from datastore.backups.names import backup_name, parse_backup_name
-from datastore.files import RealFiles
 from datastore.header import header_of
 from tests.support.end_to_end.running import COMMAND, Cluster, wait_for
 from tests.support.locations.commands import command, run
@@ -103,7 +103,7 @@ def test_an_auditor_lists_a_past_drill_and_a_damaged_backup_is_reported(cluster,
 def test_a_plain_prune_keeps_24_monthly_backups(cluster, share):
     (newest,) = share.glob("*.backup")
     name = parse_backup_name(newest.name)
-    identity = header_of(RealFiles(), str(newest)).identity
+    identity = header_of(BackupFiles(), str(newest)).identity
     for month in range(1, 25):
         older = share / backup_name(identity, name.index, name.created_ms - 31 * month * DAY_MS)
         shutil.copy(newest, older)

@@ -576,6 +576,8 @@ def event_row(document: dict[str, Any]) -> tuple[str, ...]:
     client = "the user" if document["by_user"] else (document["client"] or "").removeprefix("client/")
     rule = f'rule "{document["rule"]}" (revision {document["revision"]})' if document["rule"] else ""
     changes = "; ".join(map(change_text, document["changes"]))
+    if document["kind"] == "drill_finished":  # its values replace nothing, and `report drills` shows them
+        changes = ""
     # The changes of a rule or a setting include what its subject says.
     subject = document["subject"] if not changes or document["kind"].startswith("application_") else ""
     count = f"({document['count']:,} times)" if (document["count"] or 0) > 1 else ""

@@ -286,7 +286,9 @@ def _problems(node: cluster.NodeStatus) -> list[dict[str, Any]]:
 def _archive(archive: cluster.ArchiveStatus) -> dict[str, Any]:
     known = {field.name: value for field, value in archive.ListFields()}
     known["restorable"] = (period := period_of(archive.restorable)) and asdict(period)
-    return {field.name: known.get(field.name) for field in archive.DESCRIPTOR.fields}
+    # These are for other commands, or are shown as problems.
+    left_out = {"directory", "retention", "damaged_backups", "lacks_recovery_key"}
+    return {field.name: known.get(field.name) for field in archive.DESCRIPTOR.fields if field.name not in left_out}
 
 
 def hashed_digest(node: cluster.NodeStatus) -> bytes:
