@@ -87,7 +87,7 @@ def build_drill_document(steps: Steps, findings: DrillFindings) -> dict[str, Any
 
 
 def build_drill_message(failure: DrillFailure | None, findings: DrillFindings) -> site_pb2.Drill:
-    evidence = site_pb2.DrillEvidence(source=findings.source, recovery_point_ms=findings.recovery_point_ms)
+    evidence = site_pb2.DrillEvidence(source=findings.source, recovery_point_ms=findings.recovery_point_ms or 0)
     if tested := findings.tested:
         evidence.MergeFrom(
             site_pb2.DrillEvidence(
@@ -95,7 +95,9 @@ def build_drill_message(failure: DrillFailure | None, findings: DrillFindings) -
                 incarnation=tested.incarnation,
                 backup=_fit(tested.backup),
                 index=tested.index,
-                **tested.counts,
+                users=tested.counts["users"],
+                tokens=tested.counts["tokens"],
+                applications=tested.counts["applications"],
             )
         )
     failed_step = ""

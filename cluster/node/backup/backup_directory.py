@@ -362,7 +362,7 @@ class BackupDirectory:
             scheduled=True,
             requested=is_requested,
             takeovers=tuple(takeovers[-TAKEOVERS_MAX:]),
-            keep=keep and astuple(keep),
+            keep=None if keep is None else astuple(keep),
         )
         # This syncs the directory last. If that fails, the schedule still finds the backup, and doesn't repeat it.
         write_record(self._files, path, record, f"{self.member_id}-{self._random(UNIQUE_BYTES).hex()}")

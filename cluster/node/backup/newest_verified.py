@@ -52,7 +52,7 @@ def find_newest_verified(configuration: LoadedConfiguration, keys: KeyUnwrapper)
     thread = threading.Thread(target=search, name="backup-search", daemon=True)
     thread.start()
     thread.join(SEARCH_S)
-    options = ("--name", configuration.options.name)
+    options: tuple[str, ...] = ("--name", configuration.options.name)
     if configuration.kek.startswith("file:"):
         options += ("--kek", os.path.abspath(configuration.kek.removeprefix("file:")))
     return FolderBackup(folder, found[0] if found else None, options)
