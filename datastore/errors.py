@@ -34,10 +34,6 @@ _REMEDIES: dict[int | None, str] = {
 }
 
 
-NOT_REGULAR = "it is not a regular file"
-A_STREAM = f"{NOT_REGULAR}, but a pipe or a device"
-
-
 class AdvisedError(Exception):
     """An error whose message is the problem, a semicolon, and the advice. Only this class takes the two apart."""
 
@@ -129,6 +125,7 @@ class InsecurePermissions(DatastoreError):
         super().__init__(f"{path} has mode {mode:04o}, wider than {wanted:04o}; run: chmod {wanted:04o} {path}")
 
 
+NO_REGULAR_FILE = "it is not a regular file"
 NO_FILE_OF_OURS = "it does not begin like a Watchword file"
 
 

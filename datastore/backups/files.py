@@ -12,15 +12,7 @@ from functools import partial
 from pathlib import Path
 
 from datastore.backups.reading_again import note_stale, retry_if_removed
-from datastore.errors import (
-    A_STREAM,
-    NOT_REGULAR,
-    Damaged,
-    DatastoreError,
-    InsecurePermissions,
-    NotFound,
-    StorageFailed,
-)
+from datastore.errors import NO_REGULAR_FILE, Damaged, DatastoreError, InsecurePermissions, NotFound, StorageFailed
 from datastore.files import FILE_MODE, FileVersion, RealFile, RealFiles, file_version_of
 from datastore.folder_owner import call_as_folder_owner, call_in_folder
 
@@ -82,14 +74,13 @@ class BackupFiles(RealFiles):
             raise make_folder_error(path, "open", error) from error
         file = RealFile(path, descriptor, make_folder_error)
         try:
-            mode = file.read_status().st_mode
+            if stat.S_ISREG(file.read_status().st_mode):
+                return file
         except StorageFailed:
             file.close()
             raise
-        if stat.S_ISREG(mode):
-            return file
         file.close()
-        raise Damaged(path, 0, NOT_REGULAR if stat.S_ISDIR(mode) else A_STREAM)
+        raise Damaged(path, 0, NO_REGULAR_FILE)
 
     def _is_named(self, path: str) -> bool:
         return self._named is not None and Path(path) == self._named

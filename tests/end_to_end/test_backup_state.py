@@ -140,4 +140,4 @@ def test_a_backup_from_a_pipe_gets_advice_that_can_be_followed(cluster, tmp_path
         for source in (pipe, "/dev/stdin"):
             done = command(cluster, *words, source)
             said = " ".join((done.stdout + done.stderr).split())
-            assert (done.returncode, "save the backup to a file first" in said) == (1, True), said
+            assert (done.returncode, "save the backup to a file" in said) == (1, True), said

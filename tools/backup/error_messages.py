@@ -2,7 +2,7 @@
 
 import os
 
-from datastore.errors import A_STREAM, Damaged, DatastoreError, ForeignFile, WrongKey
+from datastore.errors import NO_REGULAR_FILE, Damaged, DatastoreError, ForeignFile, WrongKey
 from tools.output import reason_of
 
 
@@ -11,8 +11,8 @@ def format_with_advice(error: Exception, key_advice: str = "name the right key w
     match error:
         case Damaged() if os.path.isdir(error.path):
             return f"{error.path} is a directory; name one of its files"
-        case Damaged() if error.what == A_STREAM:
-            return f"{error.path} is a pipe or a device; save the backup to a file first, and name that file"
+        case Damaged() if error.what == NO_REGULAR_FILE:
+            return f"{error.path} is a pipe or a device, not a regular file; save the backup to a file, and name that"
         case Damaged() if error.begins_like_none:
             return f"{error.path} is not a Watchword file; name a backup, or a copy of mfa.data"
         case Damaged():

@@ -25,7 +25,7 @@ def choose_retention(
     kept_by_site, is_known = _find_site_retention(session, listed)
     if not is_known:
         raise FailedPrecondition(
-            "the site's retention is not known, since no node answers and these backups don't record it",
+            "the site's retention is not known, since no node tells it and these backups don't record it",
             reason="RETENTION_UNKNOWN",
             advice="name the site's profile with --profile, or add the --keep options and --yes",
         )

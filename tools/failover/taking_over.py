@@ -17,8 +17,8 @@ from cluster.node.fence_rules import plan_takeover
 from cluster.node.restore.plan import RestorePlan
 from cluster.node.restore.restored_node import restore
 from cluster.node.restore.state_copy import RecoveredState
+from cluster.state.members import failovers
 from cluster.state.members import reads as member_reads
-from cluster.state.members.failovers import is_from_restore
 from cluster.state.members.foreign_entries import foreign_entry
 from cluster.state.members.records import FAILOVER
 from cluster.state.restored_state import Options
@@ -175,7 +175,7 @@ def _describe_consequences(
             f"If {', '.join(replaced)} can still reach a majority, both sides accept sign-ins until the link is back."
             " The old side then stops."
         )
-    elif fence is None and recovered.state.count(FAILOVER) and not is_from_restore(recovered.state):
+    elif fence is None and recovered.state.count(FAILOVER) and not failovers.is_from_restore(recovered.state):
         yield f"warning: {name} has already failed over, and is the only node. Another failover is not needed."
     if working := [status.node.id for status in others if status.quorum]:
         yield f"warning: {', '.join(working)} can be reached and can sign users in. A failover stops that cluster."

@@ -70,8 +70,8 @@ class HistoryEnd:
     undone: list[UndoneChange]
     folder: Path | None
     addresses: list[str]
+    peer_addresses: list[str]
     is_rekeyed: bool
-    peer_addresses: tuple[str, ...] = ()
 
 
 @dataclass(slots=True)
@@ -307,8 +307,8 @@ class _LaterHistoryScan:
             undone=self._list_undone(parts, fork, last),
             folder=backup_folder_of(last),
             addresses=[member.client_address for member in member_reads.members(last).values()],
+            peer_addresses=[member.peer_address for member in member_reads.members(last).values()],
             is_rekeyed=self._is_rekeyed(parts, last),
-            peer_addresses=tuple(member.peer_address for member in member_reads.members(last).values()),
         )
         self._findings.ends.append(end)
         self.named_folders += [*former_folders(last), *reported_folders(last)]
