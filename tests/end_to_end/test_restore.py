@@ -188,11 +188,9 @@ async def test_a_cluster_is_restored_from_one_nodes_directory(start: Start) -> N
     # The old node starts again beside the new one, with its old addresses.
     left_over.rename(cluster.node(2))
     cluster.restart(2)
-    wait_for(lambda: "must join again" in cluster.log(1), "the restored node to refuse it by name")
+    wait_for((cluster.node(2) / "fenced").exists, "the restored node to fence it")
     async with cluster.client() as client:
         assert await people[0].sign_in(client)
-        statuses = await client.get_statuses()
-        assert "OLDER_INCARNATION" in {getattr(each, "reason", "") for each in statuses.values()}
 
 
 @pytest.mark.long

@@ -1,0 +1,66 @@
+"""Mutants for the fence after a restore, the hold after a revert, and the state of backups."""
+
+from cluster.node import fence_rules
+from cluster.node.backup.backup_directory import BackupDirectory
+from cluster.node.backup.period_watch import PeriodWatch
+from cluster.node.pause_watch import PauseWatch
+from tests.mutants.credentials import editing
+from tests.mutants.mutant import Mutant, Test
+
+NO_COPY = "no second copy stops a running site"
+HELD = "a reverted cluster signs nobody in"
+TRUE = "a backup's state is the truth"
+_PAUSES = "node/test_pauses.py::test_"
+_STATE = "recovery/test_backup_state.py::test_"
+
+_ROWS = (
+    (
+        "restore_fences_a_serving_node",
+        NO_COPY,
+        fence_rules.fence_for,
+        "notice.is_restore and not was_paused",
+        "False",
+        f"{_PAUSES}a_restore_fences_only_a_node_that_had_paused",
+        "is None",
+    ),
+    (
+        "clone_counts_as_a_revert",
+        NO_COPY,
+        PauseWatch._confirm_revert,
+        " and self.pauses.includes(foreign.ended_ms)",
+        "",
+        f"{_PAUSES}a_clone_or_a_forged_date_stops_nothing_even_if_the_site_restarts",
+        "holds",
+    ),
+    (
+        "revert_holds_nothing",
+        HELD,
+        PauseWatch.holds_sign_ins,
+        "self.is_reverted or ",
+        "",
+        f"{_PAUSES}after_a_revert_all_nodes_hold_sign_ins_also_after_a_restart",
+        "holds",
+    ),
+    (
+        "backup_without_the_checks_of_a_restore",
+        TRUE,
+        BackupDirectory.write_backup,
+        "check_snapshot(snapshot, self._pause)",
+        "pass",
+        f"{_STATE}data_that_a_restore_would_refuse_gives_no_backup_and_is_a_problem",
+        "before",
+    ),
+    (
+        "backups_are_never_read_again",
+        TRUE,
+        PeriodWatch.tick,
+        "check_files(lineage, again)",
+        "check_files(lineage)",
+        f"{_STATE}a_silently_damaged_backup_is_one_problem_until_it_is_gone",
+        "damaged",
+    ),
+)
+MUTANTS = tuple(
+    Mutant(name, promise, editing(*edit), Test(f"tests/{test}"), complaint)
+    for name, promise, *edit, test, complaint in _ROWS
+)
