@@ -37,6 +37,7 @@ from tests.mutants import (
     histories,
     joining,
     later_data,
+    later_revocations,
     ldap_proxy,
     locations,
     logons,
@@ -137,6 +138,7 @@ MUTANTS: tuple[Mutant, ...] = (
     *backup_histories.MUTANTS,
     *pauses.MUTANTS,
     *later_data.MUTANTS,
+    *later_revocations.MUTANTS,
     *backup_periods.MUTANTS,
     *console_truth.MUTANTS,
 )
