@@ -136,11 +136,12 @@ async def test_practice_copies_stop_no_node_of_a_running_site(start, tmp_path):
     assert await is_accepted(cluster, cluster.profile.endpoints[0], "alice", code(0))
 
 
-async def test_reverted_nodes_sign_nobody_in_until_a_failover(start, tmp_path):
+async def test_reverted_nodes_sign_nobody_in_until_a_failover_goes_on_with_the_later_data(start, tmp_path):
     cluster = start()
     use_folder(cluster, share := tmp_path / "share")
     async with cluster.client() as client:
         await enrol(client, "alice")
+        await client.add_user("leaver")
     await until_archived(cluster, share)
 
     def copy_all(source, target):
@@ -155,6 +156,7 @@ async def test_reverted_nodes_sign_nobody_in_until_a_failover(start, tmp_path):
     copy_all(cluster.directory, tmp_path / "snapshots")
     await cluster.until_serving(*ALL)
     assert await is_accepted(cluster, cluster.profile.endpoints[0], "alice", code(0))
+    run(cluster, "user", "add", "only-later")
     await until_archived(cluster, share)
 
     copy_all(tmp_path / "snapshots", cluster.directory)
@@ -168,16 +170,22 @@ async def test_reverted_nodes_sign_nobody_in_until_a_failover(start, tmp_path):
     async with cluster.client(timeout_s=2) as client:
         with pytest.raises(Unavailable, match="reverted"):
             await client.verify("alice", code(1))
-    run(cluster, "user", "add", "administration-works")
+    run(cluster, "user", "disable", "leaver")  # administration works, and its revocations stay
     assert command(cluster, "status", "--check").returncode == 2
     assert "--only-this-source" in problems_of(cluster)["archive_ahead"]["text"]
     cluster.kill(1)
+    share.rename(tmp_path / "unmounted")
+    refused = command(cluster, "failover", "--dir", cluster.node(1), "--yes")
+    assert (refused.returncode, "--only-this-source" in refused.stderr) == (1, True), refused.stderr
+    (tmp_path / "unmounted").rename(share)
     run(cluster, "failover", "--dir", cluster.node(1), "--yes")
     cluster.restart(1)
     until(cluster, "serving", 1)
     until(cluster, "fenced", 2, 3)
     endpoint = cluster.profile.endpoints[0]
     assert [await is_accepted(cluster, endpoint, "alice", code(each)) for each in (0, 21)] == [False, True]
+    states = {each["user_id"]: each["state"] for each in run(cluster, "user", "list")["users"]}
+    assert (states.get("only-later"), states["leaver"]) == ("enabled", "disabled")
 
 
 @pytest.mark.timed

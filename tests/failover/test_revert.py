@@ -50,7 +50,7 @@ def test_a_failover_closes_the_folders_codes_and_keeps_its_revocations(new_host,
     assert host.run("acknowledge", "archive_ahead").code != 0
     assert host.run("drill", "--stored", "--kek", host.etc / "kek.key").code == 1
 
-    done = host.run("failover", typed=["y"])
+    done = host.run("failover", "--only-this-source", typed=["y"])
 
     assert re.search(r"Lost: the changes from .* that only the backup folder has", done.stderr), done.stderr
     assert "1 user deleted, 1 user disabled" in done.stdout

@@ -71,8 +71,8 @@ async def failover(
     services. Codes that may have been used stay closed, as after a restore. The old nodes are fenced as soon as they
     can be reached: they stop serving until `watchword rejoin`. A failover on a fenced node undoes a mistaken one.
 
-    It first continues with the later entries in the backup folder. If all nodes were reverted to snapshots, it keeps
-    their present state instead. In both cases, the revocations that the folder shows stay in force.
+    It first continues with the later entries in the backup folder. That also holds after all nodes were reverted to
+    snapshots, unless --only-this-source keeps their present state. In any case, the later revocations stay in force.
 
     Exit codes: 1 if you did not confirm, or if many revocations need an answer; 2 if the node in NODE_DIR is running.
 

@@ -22,6 +22,7 @@ from cluster.state.members.records import FAILOVER
 from cluster.state.restored_state import Options
 from datastore.files import RealFiles
 from datastore.recipients import OpeningKeys
+from tools.failover import after_revert
 from tools.failover.folder_history import describe_later_data
 from tools.failover.local_node import LocalNode
 from tools.output import ExitCode, Output, command_line
@@ -103,7 +104,8 @@ def _prepare(place: LocalNode, options: FailoverOptions, output: Output) -> tupl
         is_only_source=options.only_this_source,
         answer=options.answer,
     )
-    prepared = prepare_failover(request, place.read_state(), output, system_wall_ms())
+    request, recovered = after_revert.choose_source(request, place.read_state(), output)
+    prepared = prepare_failover(request, recovered, output, system_wall_ms())
     if place.host is not None:
         return prepared, options
     operator, warnings = choose_operator(options.operator, prepared)

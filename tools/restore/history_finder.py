@@ -59,6 +59,8 @@ class HistoryFinder:
         if self._request.node_directory is not None:
             for directory in renamed_directories(self._request.node_directory):
                 self._search(directory, partial(self._list_node, directory))
+            if self._request.node_folder == self._source.path:  # a failover that leaves the node's reverted history
+                self._search(self._request.node_directory, partial(self._list_node, self._request.node_directory))
         state = self._recovered.state
         site_folder = backup_folder_of(state)
         self.search_folders(filter(None, [site_folder, self._request.node_folder]), must_exist=True)

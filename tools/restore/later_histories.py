@@ -353,7 +353,7 @@ class _LaterHistoryScan:
             self._proven_use.exposed |= mark_secrets(last)
         number = parts[0].history.counter
         has_proof = is_proven or self._has_same_proof(last)
-        parted_ms = self._find_parted_ms(parts, fork)
+        parted_ms = self._find_parted_ms(parts, fork, last)
         revocations = ledger.conclude(last, fork and fork.state, parted_ms)
         end = HistoryEnd(
             incarnation=number,
@@ -388,13 +388,15 @@ class _LaterHistoryScan:
             return False
         return any(part.place == self._source.path and self._is_later([part]) for part in parts)
 
-    def _find_parted_ms(self, parts: HistoryParts, fork: StateCopy | None) -> int:
+    def _find_parted_ms(self, parts: HistoryParts, fork: StateCopy | None, last: State) -> int:
         """The last moment that a history is known to share with the restored one."""
         parted_ms = self._recovery_point.stamp_ms
         if fork is not None:
             return parted_ms
         if self._foreign_entry is not None and any(map(self._has_foreign_entry, parts)):
             return min(parted_ms, self._foreign_entry.parted_ms)
+        if parts[0].history.incarnation == self._own.name and (reported := foreign_entry(last)) is not None:
+            return min(parted_ms, reported.parted_ms)  # it is the history of the reverted nodes
         origin = _origin_of(parts)
         return parted_ms if origin is None else min(parted_ms, origin.last_ms)
 

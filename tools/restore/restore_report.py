@@ -16,7 +16,9 @@ from tools.restore.report_form import Report, Task
 from tools.restore.statements import MANUAL, Document
 
 DETAILS_FILE: Final = "restore-report.txt"
-KEEP_FORMER_NODES_OFF: Final = Task("Make sure that the former nodes are off, since a restore doesn't stop them.")
+KEEP_FORMER_NODES_OFF: Final = Task(
+    "Stop any former node that is still running. Those that are off are fenced when they return."
+)
 SEE_MANUAL: Final = Task(f"Run `watchword status`, and see {MANUAL}.")
 
 

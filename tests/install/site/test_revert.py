@@ -90,7 +90,7 @@ def test_a_failover_keeps_the_present_state_and_the_folders_revocations(company:
     assert site.gateway.sign_in("carol", carol.code) != ACCEPTED, "the revert has enabled her again"
     first.run("watchword user add since-the-revert")
 
-    screen = typed(first, "watchword failover", {"Fail over?": "y"})
+    screen = typed(first, "watchword failover --only-this-source", {"Fail over?": "y"})
 
     assert "1 user disabled" in screen
     for machine in others:
