@@ -81,6 +81,7 @@ from cluster.services.core.health import Health
 from cluster.services.core.slices import run_at_once
 from cluster.services.core.state_gateway import StateGateway
 from cluster.services.core.streams import Streams
+from cluster.services.core.versions import explain_unserved_version, refuse_unserved
 from cluster.services.members.cluster import ClusterService
 from cluster.services.members.membership import Hosting
 from cluster.services.members.redemption import Redemption
@@ -338,6 +339,7 @@ class Node:
             api_keys=ApiKeysService(self._gateway, self._clock.wall_ms),
             is_current=self._views.is_ready,
             hold=self._pausing.find_hold,
+            check_version=lambda method, metadata: refuse_unserved(self._consensus.state, method, metadata),
             incarnation=f"{self._opened.identity.incarnation_counter}-{self._opened.identity.incarnation_id}",
             log=self._log,
             on_call=measures.record_call,
@@ -548,6 +550,7 @@ class Node:
             self._pausing.watch.tick()
             self._views.hold = self._pausing.find_hold()
             self._set_serving(serving=self._views.is_ready() and self._views.hold is None)
+            self._consensus.observation.problems.set("version_too_old", explain_unserved_version(self._consensus.state))
             if self._views.serving:
                 services.update(self._consensus.state, self._clock.monotonic())
             self._views.awaits_services = not services.is_over

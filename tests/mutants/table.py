@@ -64,6 +64,7 @@ from tests.mutants import (
     speed,
     transport,
     trial,
+    upgrades,
     web_applications,
     web_tokens,
 )
@@ -121,6 +122,7 @@ MUTANTS: tuple[Mutant, ...] = (
     *alerts.MUTANTS,
     *directory.MUTANTS,
     *groups.MUTANTS,
+    *upgrades.MUTANTS,
     *permitted.MUTANTS,
     *guessing.MUTANTS,
     *reviews.MUTANTS,

@@ -9,7 +9,6 @@ from collections.abc import Mapping
 from dataclasses import asdict, dataclass
 from typing import Any
 
-from cluster.state.core.digest import hash_to_show
 from tools.cluster.key_view import key_document
 from watchword.client import name_of
 from watchword.errors import WatchwordError
@@ -270,7 +269,7 @@ def _document(node: cluster.NodeStatus, role: str) -> dict[str, Any]:
         "role": role,
         "voter": node.voter if node.member_id else None,
         "version": node.version or None,
-        "digest": hashed_digest(node).hex() if node.HasField("digest") else None,
+        "digest": node.digest.hex() if node.digest_is_hashed else None,
         "archive": _archive(node.archive) if node.HasField("archive") else None,
         "problems": _problems(node),
     }
@@ -289,8 +288,3 @@ def _archive(archive: cluster.ArchiveStatus) -> dict[str, Any]:
     # These are for other commands, or are shown as problems.
     left_out = {"directory", "retention", "damaged_backups", "lacks_recovery_key"}
     return {field.name: known.get(field.name) for field in archive.DESCRIPTOR.fields if field.name not in left_out}
-
-
-def hashed_digest(node: cluster.NodeStatus) -> bytes:
-    """Return the hash of a node's digest. Nodes of release 0.7.0 or earlier send the digest itself."""
-    return node.digest if node.digest_is_hashed else hash_to_show(node.digest)
