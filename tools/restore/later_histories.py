@@ -354,7 +354,7 @@ class _LaterHistoryScan:
         number = parts[0].history.counter
         has_proof = is_proven or self._has_same_proof(last)
         parted_ms = self._find_parted_ms(parts, fork, last)
-        revocations = ledger.conclude(last, fork and fork.state, parted_ms)
+        revocations = ledger.conclude(last, None if fork is None else fork.state, parted_ms)
         end = HistoryEnd(
             incarnation=number,
             stamp_ms=stamp_ms,
