@@ -12,6 +12,7 @@ from __future__ import annotations
 import asyncio
 import os
 import time
+from collections.abc import Callable
 from contextlib import closing, suppress
 from dataclasses import dataclass, field
 from pathlib import Path
@@ -81,7 +82,7 @@ class DevelopmentCompany(DevelopmentProgram):
     async def prepare(self, client: Client) -> dict[str, Any]:
         """Complete the site. Returns further options for the agent."""
         present = await client.get_site()
-        tables = self.add_missing_tables(reading.parse_site_file(present.file))
+        tables = self.add_missing_tables(reading.parse_site_file(present.file), self._load_recipient)
         for sample in SAMPLES if self.is_demo else ():
             logout = f"http://{self.place.layout.demo}{sample.logout}"
             own = tables["applications"][sample.key]
@@ -99,7 +100,7 @@ class DevelopmentCompany(DevelopmentProgram):
         node = next(iter(self.place.configurations().values()))
         return {"node": str(node), "backup_folders": [str(self.directory), *MachineOptions().backup_folders]}
 
-    def add_missing_tables(self, present: reading.Tables) -> reading.Tables:
+    def add_missing_tables(self, present: reading.Tables, load_recipient: Callable[[], str]) -> reading.Tables:
         """The site's tables, with those of the demo that are missing."""
         tables = dict(present)
         backups = {"directory": str(self.directory / BACKUPS)}
@@ -109,7 +110,7 @@ class DevelopmentCompany(DevelopmentProgram):
             return tables
         tables.setdefault("backups", backups)
         if tables["backups"].get("directory") == backups["directory"] and not tables["backups"].get("recipients"):
-            tables["backups"] = tables["backups"] | {"recipients": [self._load_recipient()]}
+            tables["backups"] = tables["backups"] | {"recipients": [load_recipient()]}
         tables.setdefault("alerts", {"to": [mail_of("operator")]})
         if not (tables.get("directory") or tables.get("directories")):
             tables["directory"] = site.table_for(self.place.layout.directory_server, synchronized=not self.had_users)

@@ -1,6 +1,7 @@
 """The demo's LDAP server, and the tables that the demo adds to a site."""
 
 import asyncio
+import os
 from contextlib import closing
 from pathlib import Path
 
@@ -11,6 +12,7 @@ from connectors.directory.connection import Connection
 from connectors.directory.options import Options
 from connectors.directory.reading import reader_of
 from connectors.ldap import Code, LdapError, Scope, connect_to_directory
+from datastore.recipients import new_recovery_key, recipient_text
 from demo.company import DevelopmentCompany
 from demo.directory.entries import BASE, PASSWORD, SERVICE_ACCOUNT, entries_of
 from demo.directory.server import LdapServer
@@ -48,7 +50,7 @@ def completed(tables, *, is_demo=True, had_users=False):
     place = DevelopmentDirectory(Path("/demo"), Layout(3, 7400))
     return DevelopmentCompany(
         place.path / "company", place=place, is_demo=is_demo, had_users=had_users
-    ).add_missing_tables(tables)
+    ).add_missing_tables(tables, lambda: recipient_text(new_recovery_key(os.urandom).recipient))
 
 
 @pytest.mark.parametrize(
