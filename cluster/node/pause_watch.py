@@ -28,6 +28,7 @@ from cluster.state.apply import State
 from cluster.state.core.commands import Command
 from cluster.state.members.commands import ConfirmRevert
 from cluster.state.members.foreign_entries import ForeignEntry, foreign_entry
+from cluster.state.members.origins import origins_of
 
 WAIT_S: Final = 10.0
 # After a longer pause, the site may have been restored elsewhere. Its notice comes every few seconds, and must arrive
@@ -82,7 +83,9 @@ class PauseWatch:
         self._served_ms = self._ticked_ms
         self._confirmed_at = -math.inf
         self.pauses = stored
-        self._set_pauses(stored.with_start(last_entry_ms))
+        # The last entry of a restored node is that of its backup, but the node has existed only since the restore.
+        origin = origins_of(node.state).get(node.state.identity.incarnation_counter)
+        self._set_pauses(stored.with_start(last_entry_ms if origin is None else max(last_entry_ms, origin.at_ms)))
         is_long = self.pauses.is_in_open_pause(self._ticked_ms - LONG_PAUSE_MS)
         self.election_delay_s = ELECTION_DELAY_S if is_long else 0.0
         self._check: _Check | None = _Check(node.monotonic(), self.election_delay_s)

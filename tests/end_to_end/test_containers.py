@@ -223,7 +223,7 @@ def test_a_container_makes_backups_drills_at_night_and_restores_without_an_optio
     home = containers.directory / "volume-1/watchword"
     os.utime(home / "agent/last-drill", (0, 0))
     containers.processes[1].says("drill_ended")
-    assert '"ok": true, "recovery_point' in containers.processes[1].output
+    assert '{"ok": true, "at"' in containers.processes[1].output
     containers.leave()
     containers.processes[1].says("has left its cluster")
     assert (containers.probe(1, "/healthz"), containers.probe(1, "/readyz")) == (200, 503)

@@ -156,6 +156,12 @@ def begin(state, at_ms, **options):
     return reincarnate(state, successor, Options(**options))[0]
 
 
+def test_the_age_of_its_backup_is_no_pause_of_a_restored_node(site):
+    site.state = begin(site.state, site.wall_ms - 1_000)
+    watch = site.start(0, paused_ms=HOUR_MS).watch
+    assert (watch.election_delay_s, watch.is_in_pause(site.wall_ms - 2_000)) == (0, False)
+
+
 def test_a_restore_fences_only_a_node_that_had_paused(site):
     assert notice_of(begin(site.state, site.wall_ms), site.wall_ms) is None, "a drill sends a notice"
     restored = begin(site.state, site.wall_ms, sends_notice=True, further_peers=("later.example:7401",))

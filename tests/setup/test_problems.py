@@ -79,7 +79,7 @@ def test_every_machine_shows_the_same_problems(new_host, tmp_path):
     good = newest.read_bytes()
     newest.write_bytes(good[:-40] + bytes(40))
     assert (drill(first, "--stored").code, drill(first, "--live").code) == (1, 0)
-    assert until_failing(second, "drill_failed", f"backup_damaged:{newest.name}") == 1
+    assert until_failing(second, "drill_failed", f"backup_damaged:{newest.name}", "backups_lost") == 1
     newest.write_bytes(good)
     repeated = drill(first, "--stored")
     assert repeated.code == 0, repeated.stdout
