@@ -5,7 +5,6 @@ from __future__ import annotations
 import os
 import threading
 from contextlib import suppress
-from dataclasses import dataclass
 from pathlib import Path
 from typing import Final
 
@@ -13,6 +12,7 @@ from cluster.node.backup.inventory import Inventory
 from cluster.node.certificates.checks import UNREADABLE
 from cluster.node.certificates.x509 import identity_of
 from cluster.node.configuration.options import LoadedConfiguration
+from cluster.node.storage.last_known_good import FolderBackup
 from datastore.backups.files import BackupFiles
 from datastore.backups.listing import list_directory
 from datastore.backups.verification_record import read_record
@@ -20,20 +20,6 @@ from datastore.errors import DatastoreError
 from datastore.wrapping import KeyUnwrapper
 
 SEARCH_S: Final = 10.0  # the share may hang
-
-
-@dataclass(frozen=True, slots=True)
-class FolderBackup:
-    """A node's backup folder. `newest` is None if no verified backup was found there in time."""
-
-    folder: Path
-    newest: Path | None
-    restore_options: tuple[str, ...] = ()  # with which `restore --dir` makes a node like this one
-
-    def describe(self) -> str:
-        if self.newest is None:
-            return f"no verified backup was found in {self.folder}"
-        return f"the newest verified backup is {self.newest}"
 
 
 def find_newest_verified(configuration: LoadedConfiguration, keys: KeyUnwrapper) -> FolderBackup | None:

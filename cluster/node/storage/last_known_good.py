@@ -13,7 +13,6 @@ from datetime import UTC, datetime
 from functools import partial
 from pathlib import Path
 
-from cluster.node.backup.newest_verified import FolderBackup
 from cluster.node.container import is_in_container
 from cluster.node.directory import DATA_FILE, RECOVERING, aside_suffix, journal_directory, received_path
 from cluster.node.errors import DataRefusedError
@@ -27,6 +26,20 @@ from datastore.files import Files
 from datastore.header import Identity
 from datastore.journal_recovery import RecoveredLog, read_log
 from datastore.wrapping import KeyUnwrapper
+
+
+@dataclass(frozen=True, slots=True)
+class FolderBackup:
+    """A node's backup folder. `newest` is None if no verified backup was found there in time."""
+
+    folder: Path
+    newest: Path | None
+    restore_options: tuple[str, ...] = ()  # with which `restore --dir` makes a node like this one
+
+    def describe(self) -> str:
+        if self.newest is None:
+            return f"no verified backup was found in {self.folder}"
+        return f"the newest verified backup is {self.newest}"
 
 
 @dataclass(frozen=True, slots=True)
