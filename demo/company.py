@@ -2,6 +2,7 @@
 
 DIR/company/log       the log of the LDAP server and of the drills
 DIR/company/backups   the backup folder of all nodes
+DIR/company/recovery.key   the recovery key, which opens the backups too; in production, keep it offline
 
 The site keeps these tables, so once DIR/company exists, `watchword up` runs this program with any options.
 """
@@ -9,7 +10,9 @@ The site keeps these tables, so once DIR/company exists, `watchword up` runs thi
 from __future__ import annotations
 
 import asyncio
+import os
 import time
+from collections.abc import Callable
 from contextlib import closing, suppress
 from dataclasses import dataclass, field
 from pathlib import Path
@@ -22,6 +25,8 @@ from cluster.node.bootstrap import CA_FILE
 from cluster.node.clock import system_wall_ms
 from cluster.node.configuration.options import SITE_BACKUPS
 from cluster.node.signals import handling_signals
+from datastore.private_files import replace_file
+from datastore.recipients import new_recovery_key, parse_recovery_key, recipient_text, recovery_text
 from demo.calls import has_calls
 from demo.directory import entries, site
 from demo.directory.server import LdapServer
@@ -40,6 +45,7 @@ from watchword.errors import FailedPrecondition, WatchwordError
 from watchword.profile import load_profile
 
 BACKUPS: Final = "backups"
+RECOVERY_KEY: Final = "recovery.key"
 SETTLE_S: Final = 10.0  # for the nodes to find each other in the backup folder
 DRILL_EVERY_MS: Final = 86_400_000
 LOOK_S: Final = 5.0  # between checks whether a drill is due
@@ -76,7 +82,7 @@ class DevelopmentCompany(DevelopmentProgram):
     async def prepare(self, client: Client) -> dict[str, Any]:
         """Complete the site. Returns further options for the agent."""
         present = await client.get_site()
-        tables = self.add_missing_tables(reading.parse_site_file(present.file))
+        tables = self.add_missing_tables(reading.parse_site_file(present.file), self._load_recipient)
         for sample in SAMPLES if self.is_demo else ():
             logout = f"http://{self.place.layout.demo}{sample.logout}"
             own = tables["applications"][sample.key]
@@ -94,7 +100,7 @@ class DevelopmentCompany(DevelopmentProgram):
         node = next(iter(self.place.configurations().values()))
         return {"node": str(node), "backup_folders": [str(self.directory), *MachineOptions().backup_folders]}
 
-    def add_missing_tables(self, present: reading.Tables) -> reading.Tables:
+    def add_missing_tables(self, present: reading.Tables, load_recipient: Callable[[], str]) -> reading.Tables:
         """The site's tables, with those of the demo that are missing."""
         tables = dict(present)
         backups = {"directory": str(self.directory / BACKUPS)}
@@ -103,12 +109,21 @@ class DevelopmentCompany(DevelopmentProgram):
         if not self.is_demo:
             return tables
         tables.setdefault("backups", backups)
+        if tables["backups"].get("directory") == backups["directory"] and not tables["backups"].get("recipients"):
+            tables["backups"] = tables["backups"] | {"recipients": [load_recipient()]}
         tables.setdefault("alerts", {"to": [mail_of("operator")]})
         if not (tables.get("directory") or tables.get("directories")):
             tables["directory"] = site.table_for(self.place.layout.directory_server, synchronized=not self.had_users)
             for name in ("portal", "console"):  # users who are added by hand have no account in the directory
                 tables[name] = {"ask_password": False} | tables[name]
         return tables
+
+    def _load_recipient(self) -> str:
+        """Return the public half of the demo's recovery key, which the first call makes."""
+        path = self.directory / RECOVERY_KEY
+        if not path.exists():
+            replace_file(path, recovery_text(new_recovery_key(os.urandom)).encode())
+        return recipient_text(parse_recovery_key(str(path), path.read_bytes()).recipient)
 
     def serve(self) -> int:
         asyncio.run(self._run())

@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+import os
 from collections.abc import Callable, Sequence
+from dataclasses import asdict
 from typing import Final
 
 from cluster.node.backup.automatic_backups import AutomaticBackups
@@ -18,6 +20,7 @@ from cluster.raft.status import EngineStatus, PeerStatus
 from cluster.services.clients.leases import lease_message
 from cluster.services.clients.refusing_clients import RefusingClients
 from cluster.services.core.node_interfaces import UnavailableCause
+from cluster.services.errors import ErrorKind
 from cluster.services.members.keys import keys_message
 from cluster.state.apply import State
 from cluster.state.clients import reads as client_reads
@@ -31,6 +34,7 @@ from cluster.state.members.reads import key_status
 from cluster.state.members.records import BACKUP_REQUEST, LAST_BACKUP, BackupRequest, Member, MemberReport
 from cluster.state.members.versions import is_served
 from cluster.state.settings.declarations import unsafe_settings
+from cluster.state.site.records import KIT
 from cluster.state.staff.records import WAITING_CHANGES
 from datastore.keys import key_text
 from watchword.incarnation import Incarnation
@@ -65,6 +69,7 @@ class ClusterViews:
         )
         self.serving = False
         self.takes_calls = False  # what the health checks answer: it serves, or did so until an election began
+        self.hold: ErrorKind | None = None  # what sign-ins get while they are held; see `pause_watch`
         self.awaits_services = False  # only /readyz follows this; see `services_wait`
 
     def is_ready(self) -> bool:
@@ -239,6 +244,10 @@ def _make_archive_status(
         requested_ms=request.at_ms,
         requested_index=request.index,
         restorable=None if status.restorable is None else _make_period_message(status.restorable),
+        directory=os.path.abspath(archiving.path),
+        retention=cluster_pb2.ArchiveStatus.Retention(**asdict(archiving.keep_numbers)),
+        damaged_backups=status.damaged_backups,
+        lacks_recovery_key=not archiving.options.recipients and state.read(KIT, SINGLE) is None,
     )
 
 

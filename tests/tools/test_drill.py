@@ -17,6 +17,7 @@ from typing import Any, Self
 
 import pytest
 
+from cluster.node.certificates.own_credentials import issue_node_credentials
 from cluster.node.restore.source import recover_source
 from cluster.state.apply import State
 from cluster.state.users.records import USERS
@@ -315,7 +316,7 @@ def test_a_code_works_once(
     answers = Answers(*accepted)
     monkeypatch.setattr(IsolatedNode, "client", lambda *_: answers)
     isolated = IsolatedNode(Path(), isolated_node.make_loopback_node(), Path())
-    operator = canary.issue_node_credentials(node.state_at(2), 1_790_000_000_000)
+    operator = issue_node_credentials(node.state_at(2), 1_790_000_000_000)
     attempt = canary.sign_in(isolated, operator, node.state_at(2))
     if what:
         with pytest.raises(RestoreDiffers, match=what):
@@ -343,7 +344,7 @@ def test_a_signal_during_the_start_leaves_no_process_behind(
     monkeypatch.setattr(subprocess, "Popen", started)
     isolated = IsolatedNode(tmp_path, isolated_node.make_loopback_node(), tmp_path / "words")
     with pytest.raises(KeyboardInterrupt), cleanup.interrupt_on_signals():
-        isolated.start(canary.issue_node_credentials(node.state_at(2), 1_790_000_000_000))
+        isolated.start(issue_node_credentials(node.state_at(2), 1_790_000_000_000))
     isolated.stop()
     assert sleeper.poll() == -signal.SIGTERM
 
@@ -361,7 +362,7 @@ def test_the_node_is_started_by_a_name_that_earlier_releases_have(
     monkeypatch.setattr(subprocess, "Popen", refuse_to_start)
     isolated = IsolatedNode(tmp_path, isolated_node.make_loopback_node(), tmp_path / "words")
     with pytest.raises(BlockingIOError):
-        isolated.start(canary.issue_node_credentials(node.state_at(2), 1_790_000_000_000))
+        isolated.start(issue_node_credentials(node.state_at(2), 1_790_000_000_000))
     arguments = [str(os.getpid()), str(tmp_path / "watchword.toml")]
     assert commands == [[sys.executable, "-P", "-m", "tools.restore.drill_node", *arguments]]
 
@@ -386,17 +387,25 @@ def printed_lines(capsys: pytest.CaptureFixture[str], *arguments: str | Path) ->
 def test_a_failed_drill_ends_with_its_verdict_and_the_remedy(node: Stopped, watchword: Run, tmp_path, capsys) -> None:
     backup = node.backup(tmp_path / "b", 5)
     flip(backup)
-    *rows, _, verdict, measured, remedy = printed_lines(capsys, "--from", backup)
-    assert [row.split("\t")[:2] for row in rows] == [["verify", "FAILED"], ["tear_down", "ok"]]
+    *rows, _, verdict, remedy = printed_lines(capsys, "--from", backup)
+    assert [row.split()[:2] for row in rows] == [["verify", "FAILED"], ["tear_down", "ok"]]
     assert verdict.startswith(f"Drill failed at the step verify: {backup} is damaged")
-    assert measured == "Recovery point: not known. Recovery time: not measured."
     assert remedy == "What to do: use another copy"
 
 
-def test_a_passed_drill_shows_each_step_once(node: Stopped, watchword: Run, tmp_path: Path, capsys) -> None:
-    *rows, _, verdict, measured = printed_lines(capsys, "--from", node.backup(tmp_path / "b", 5))
-    assert [row.split("\t")[:2] for row in rows] == [
-        [name, "ok"] for name in ("verify", "restore", "compare", "start", "sign_in", "tear_down")
-    ]
+def test_a_passed_drill_names_what_it_has_tested(node: Stopped, watchword: Run, tmp_path: Path, capsys) -> None:
+    backup = node.backup(tmp_path / "b", 5)
+    verdict, tested, cluster, restored, point, took = printed_lines(capsys, "--from", backup)
     assert verdict.startswith("Drill passed")
-    assert re.fullmatch(r"Recovery point: \d+ d ago\. Recovery time: [\d.]+ s\.", measured)
+    assert tested == f"Tested: the given backup {backup}"
+    assert cluster == f"Cluster {node.identity.cluster_id}, incarnation 1."
+    assert re.fullmatch(r"Restored: \d+ users?, \d+ tokens?, 0 applications, up to entry 5\.", restored)
+    assert re.fullmatch(r"Recovery point: \S+ ?\S*, \d+ d ago\.", point)
+    assert re.fullmatch(r"Recovery time: [\d.]+ s, from reading the backup to the first sign-in\.", took)
+
+
+def test_a_folder_without_a_good_backup_gets_advice_for_a_drill(node: Stopped, watchword: Run, tmp_path, capsys):
+    (share := tmp_path / "share").mkdir()
+    flip(node.backup(share / "1.backup", 5))
+    *_, remedy = printed_lines(capsys, "--from", share)
+    assert ("run `watchword backup create`" in remedy, "--" in remedy) == (True, False)

@@ -17,11 +17,13 @@ from cluster.node.restore.restored_node import PROFILE_FILE, restore
 from cluster.node.restore.revocations.choice import Answer
 from cluster.node.restore.revocations.model import Kind, Target
 from cluster.node.restore.state_copy import RecoveredState
+from cluster.state.members import failovers
 from cluster.state.members import reads as member_reads
 from cluster.state.members.records import FAILOVER
 from cluster.state.restored_state import Options
 from datastore.files import RealFiles
 from datastore.recipients import OpeningKeys
+from tools.failover import after_revert
 from tools.failover.folder_history import describe_later_data
 from tools.failover.local_node import LocalNode
 from tools.output import ExitCode, Output, command_line
@@ -103,7 +105,8 @@ def _prepare(place: LocalNode, options: FailoverOptions, output: Output) -> tupl
         is_only_source=options.only_this_source,
         answer=options.answer,
     )
-    prepared = prepare_failover(request, place.read_state(), output, system_wall_ms())
+    request, recovered = after_revert.choose_source(request, place.read_state(), output)
+    prepared = prepare_failover(request, recovered, output, system_wall_ms())
     if place.host is not None:
         # The agent here goes on with its certificate, even if the replaced cluster has removed this machine.
         own_removal = Target(Kind.MACHINE_REMOVED, place.node.options.name)
@@ -166,7 +169,7 @@ def _describe_consequences(
             f"If {', '.join(replaced)} can still reach a majority, both sides accept sign-ins until the link is back."
             " The old side then stops."
         )
-    elif fence is None and recovered.state.count(FAILOVER):
+    elif fence is None and recovered.state.count(FAILOVER) and not failovers.is_from_restore(recovered.state):
         yield f"warning: {name} has already failed over, and is the only node. Another failover is not needed."
     if working := [status.node.id for status in others if status.quorum]:
         yield f"warning: {', '.join(working)} can be reached and can sign users in. A failover stops that cluster."

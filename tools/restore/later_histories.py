@@ -77,6 +77,7 @@ class HistoryEnd:
     undone: list[UndoneChange]
     folder: Path | None
     addresses: list[str]
+    peer_addresses: list[str]
     is_rekeyed: bool
     revocations: list[Revocation] = field(default_factory=list)
 
@@ -347,7 +348,7 @@ class _LaterHistoryScan:
         # This date can stop the restore, so it counts only if the source itself has later data.
         if any(part.place == self._source.path and self._is_later([part]) for part in replay.parts):
             use.stamp_ms = max(use.stamp_ms, stamp_ms)
-        parted_ms = self._find_parted_ms(replay.parts, baseline)
+        parted_ms = self._find_parted_ms(replay.parts, baseline, last.state)
         revocations = ledger.conclude(last.state, baseline.state if baseline else None, parted_ms)
         self._note_end(replay.parts, fork, last.state, stamp_ms, revocations, is_proven=is_proven)
 
@@ -375,11 +376,12 @@ class _LaterHistoryScan:
             undone=[],
             folder=backup_folder_of(last),
             addresses=[member.client_address for member in member_reads.members(last).values()],
+            peer_addresses=[member.peer_address for member in member_reads.members(last).values()],
             is_rekeyed=self._is_rekeyed(parts, last),
             revocations=[replace(each, incarnation=number, is_proven=has_proof) for each in revocations],
         )
         self._findings.ends.append(end)  # first, so that its revocations count even if the list can't be made
-        end.undone.extend(self._list_undone(fork, last, self._find_parted_ms(parts, fork)))
+        end.undone.extend(self._list_undone(fork, last, self._find_parted_ms(parts, fork, last)))
         self.named_folders += [*former_folders(last), *reported_folders(last)]
         if (
             has_proof
@@ -400,13 +402,15 @@ class _LaterHistoryScan:
             return False
         return any(part.place == self._source.path and self._is_later([part]) for part in parts)
 
-    def _find_parted_ms(self, parts: HistoryParts, fork: StateCopy | None) -> int:
+    def _find_parted_ms(self, parts: HistoryParts, fork: StateCopy | None, last: State) -> int:
         """The last moment that a history is known to share with the restored one."""
         parted_ms = self._recovery_point.stamp_ms
         if fork is not None:
             return parted_ms
         if self._foreign_entry is not None and any(map(self._has_foreign_entry, parts)):
             return min(parted_ms, self._foreign_entry.parted_ms)
+        if parts[0].history.incarnation == self._own.name and (reported := foreign_entry(last)) is not None:
+            return min(parted_ms, reported.parted_ms)  # it is the history of the reverted nodes
         origin = _origin_of(parts)
         return parted_ms if origin is None else min(parted_ms, origin.last_ms)
 

@@ -30,7 +30,7 @@ from tools.kek_source import CREDENTIAL, KEK_VARIABLE, required_keys, sources
 from tools.nodes import development_layout
 from tools.nodes.errors import print_node_error
 from tools.nodes.joining import check_kek_place, checked_hosts, checked_location, options_of
-from tools.restore import addresses, in_container, steps
+from tools.restore import addresses, in_container, restore_notice, steps
 from tools.restore.arguments import RestoreArguments, RestoreExit
 from tools.restore.inherited_backups import find_inherited_backups
 from tools.restore.report_form import print_report
@@ -187,6 +187,8 @@ def _restore_into_directory(session: Session, arguments: RestoreArguments) -> in
         tables={} if layout is None else {"log": {"file": development_layout.LOG_FILE}},
         inherited_backups=find_inherited_backups(node, directory, arguments.source, root),
     )
+    if not arguments.dry_run:
+        plan = restore_notice.with_notice(plan, prepared, session.output)
     restoration, document = steps.build_incarnation(prepared, plan, session.output, now_ms)
     document["inherited_backups"] = str(directory / INHERITED_BACKUPS) if plan.inherited_backups else None
     if arguments.dry_run:

@@ -23,6 +23,7 @@ from cluster.node.backup.sharing import FolderKind, SharingWatch
 from cluster.node.configuration.options import BackupOptions
 from cluster.node.consensus.proposer import Unavailable
 from cluster.node.offload import SingleTaskWorker, WorkerThread
+from cluster.node.pause_watch import FolderFinding
 from cluster.raft.entries import stamp_of
 from cluster.state.apply import Snapshot, State
 from cluster.state.clients.commands import HoldNodeLease
@@ -64,6 +65,7 @@ class BackupStatus:
     is_stopped: bool = False  # the folder has another history, and so have its off-site copies
     restorable: RestorableTimes | None = None
     was_shared: bool = False
+    damaged_backups: Sequence[str] = ()
 
 
 class NodeLog:
@@ -158,6 +160,7 @@ class AutomaticBackups:
 
     def __init__(self, consensus: Consensus, options: BackupOptions, path: str, log: FilteringBoundLogger) -> None:
         self.options = options
+        self.path = path
         self._consensus = consensus
         self._node_log = NodeLog(consensus, options.recipients)
         self._wall_ms = consensus.clock.wall_ms
@@ -203,7 +206,7 @@ class AutomaticBackups:
             self._backup_work,
             self._backup_problems,
             every_s=options.schedule_s,
-            keep=self._keep_numbers,
+            keep=self.keep_numbers,
             monotonic=self._monotonic,
             wall_ms=self._wall_ms,
             is_own_since=self._archiver.is_own_since,
@@ -213,7 +216,7 @@ class AutomaticBackups:
         self._period = self._make_period_watch(directory, keys, log)
 
     @property
-    def _keep_numbers(self) -> KeepNumbers:
+    def keep_numbers(self) -> KeepNumbers:
         options = self.options
         return KeepNumbers(options.keep_hourly, options.keep_daily, options.keep_weekly, options.keep_monthly)
 
@@ -233,7 +236,7 @@ class AutomaticBackups:
             self._node_log,
             work,
             member_id=opened.member_id,
-            keep=self._keep_numbers,
+            keep=self.keep_numbers,
             keys=keys,
             monotonic=self._monotonic,
             wall_ms=self._wall_ms,
@@ -245,10 +248,14 @@ class AutomaticBackups:
         """The index after which the archive still needs the journal's entries, as far as memory allows."""
         return self._archiver.needed_index
 
+    def judge_folder_since(self, at: float) -> FolderFinding:
+        return self._archiver.judge_folder_since(at)
+
     async def watch(self) -> None:
         await asyncio.gather(self._keep_ticking(), self._sharing.watch())
 
     async def _keep_ticking(self) -> None:
+        self._archiver.tick()  # after a start, sign-ins wait for the first listing
         while not self._consensus.failed:
             await asyncio.sleep(TICK_S)
             self._tick()
@@ -304,6 +311,7 @@ class AutomaticBackups:
             was_shared=self._sharing.was_shared,
             is_idle=is_own and seen is not None and archived >= node_log.applied_index,
             is_stopped=is_stopped,
+            damaged_backups=() if is_stopped else self._period.damaged_backups,
             restorable=None if is_stopped else self._period.describe_restorable_times(point_ms, archived),
         )
 
