@@ -16,7 +16,6 @@ from tests.support.services.certificates import client_uri
 from tests.support.services.running_server import reason_of
 from watchword import api_keys
 from watchword.v1.administration_pb2 import ROLE_HELPDESK
-from watchword.v1.cluster_pb2 import GetStatusResponse
 
 __all__ = ["_version"]  # fixtures
 
@@ -122,11 +121,6 @@ async def test_only_the_role_api_forwards_a_key(server, node, tmp_path):
     async with serving(server, node, tmp_path, "everything") as scripts:
         outcome = await scripts.outcome(await scripts.key(), USERS)
     assert outcome == (503, "API_ROLE_NEEDED"), "another role forwarded a key"
-
-
-async def test_nothing_is_forwarded_to_nodes_that_would_ignore_the_key(scripts, monkeypatch):
-    monkeypatch.setattr(scripts.node, "cluster_status", lambda: GetStatusResponse(command_version=6))
-    assert await scripts.outcome(await scripts.key(), USERS) == (503, "CLUSTER_VERSION"), "an older node got the call"
 
 
 async def test_each_method_of_the_document_is_served(scripts):

@@ -23,7 +23,6 @@ from tests.support.sign_in.company import NO_PIN, PIN_MODE, PIN_REQUIRED, Compan
 from tests.support.sign_in.fixtures import without_delays
 from watchword.methods import APP, CALL, CODE, TEXT
 from watchword.v1 import people_pb2 as people
-from watchword.v1.administration_pb2 import ROLE_FRONTEND
 from watchword.v1.cluster_pb2 import GetStatusResponse
 from watchword.v1.settings_pb2 import Settings
 
@@ -152,14 +151,3 @@ async def test_the_key_does_nothing_else_and_an_error_admits_nobody(shop):
     await shop.company.org.operator.revoke_api_key("shop")
     admitted, shown = await shop.sign_in(person, CODE)
     assert (admitted, "401" in shown) == (False, True), shown
-
-
-async def test_a_key_asks_what_the_rules_require_only_after_the_upgrade(tmp_path):
-    async with company(tmp_path, version=9) as old, web_server(old.org, tmp_path) as url:
-        old.org.node.cluster_status = lambda: GetStatusResponse(command_version=9)
-        key, _ = await old.org.operator.add_api_key("script", [ROLE_FRONTEND], lifetime_ms=3_600_000)
-        script = Shop(old, url, key)
-        refused = await script.call("Challenges/Assess", {"userId": "anna"})
-        assert (refused.status_code, refused.json()["reason"]) == (503, "CLUSTER_VERSION")
-        await old.raise_version()
-        assert (await script.call("Challenges/Assess", {"userId": "anna"})).status_code == 200

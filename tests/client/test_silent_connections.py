@@ -11,7 +11,7 @@ from tests.support.client.fake_cluster import write_profile
 from tests.support.client.streaming import decided
 from tests.support.services.certificates import client_uri
 from tests.support.services.running_server import Services, run_server
-from watchword import calls, errors
+from watchword import errors, transport
 from watchword.client import Client
 from watchword.profile import load_profile
 from watchword.v1.administration_pb2_grpc import AdministrationServicer
@@ -91,7 +91,7 @@ async def relayed(authority, tmp_path, transport):
 
 
 def test_pings_find_a_silent_connection_within_ten_seconds_and_nodes_allow_them():
-    assert limits.PING_INTERVAL_MS_MIN < calls.PING_AFTER_MS < 10_000 - calls.PING_TIMEOUT_MS
+    assert limits.PING_INTERVAL_MS_MIN < transport.PING_AFTER_MS < 10_000 - transport.PING_TIMEOUT_MS
 
 
 @pytest.mark.parametrize("idle_s", [0, pytest.param(40, marks=pytest.mark.long)])

@@ -3,7 +3,7 @@
 import pytest
 
 from cluster.state.invariants import find_violations
-from cluster.state.settings.declarations import DECLARATIONS, Group
+from cluster.state.settings.declarations import OFFERED, Group
 from cluster.state.site.contents import content_of
 from cluster.state.site.records import LOGO, SECRETS
 from connectors.look import LOGO_BYTES_MAX
@@ -197,9 +197,9 @@ async def test_staff_are_listed_and_cannot_be_deleted(desk):
 
 
 async def test_every_setting_is_explained_on_the_page_of_its_group(desk):
-    assert HINTS.keys() == DECLARATIONS.keys()
+    assert HINTS.keys() == OFFERED.keys()
     pages = {group: text_of(await desk.get(f"/settings?group={group.name.lower()}")) for group in Group}
-    for name, each in DECLARATIONS.items():
+    for name, each in OFFERED.items():
         assert [group for group, page in pages.items() if HINTS[name] in page] == [each.group]
 
 

@@ -14,6 +14,7 @@ from tests.support.debian_packages import program
 from tests.support.end_to_end.running import enrol
 from tests.support.ldap_proxy.proxy import running
 from tests.support.radius.freeradius import PASSWORD
+from watchword.v1.challenges_pb2 import OUTCOME_PRESSED
 from watchword.v1.people_pb2 import METHOD_PHONE_CALL, METHOD_TEXT_MESSAGE, Person, PersonChange
 from watchword.v1.phones_pb2 import Country
 
@@ -66,7 +67,10 @@ async def telephone(server, operator, *, texts=False):
     calls = asyncio.Queue()
 
     async def ring(job, report):
-        calls.put_nowait(job if texts else report)
+        def with_digit(outcome, digits, detail):
+            return report(outcome, job.digit * (outcome == OUTCOME_PRESSED) + digits, detail)
+
+        calls.put_nowait(job if texts else with_digit)
         await asyncio.Event().wait()
 
     await operator.set_countries([Country(country="DE", calls=True, texts=texts, home=True)])

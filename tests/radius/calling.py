@@ -28,7 +28,7 @@ from watchword.v1.administration_pb2 import ROLE_CALLER
 from watchword.v1.errands_pb2 import Errand
 from watchword.v1.people_pb2 import METHOD_PHONE_CALL, METHOD_TEXT_MESSAGE, Methods, Person, PersonChange
 from watchword.v1.phones_pb2 import Country
-from watchword.v1.settings_pb2 import Settings
+from watchword.v1.settings_pb2 import CALL_EXPECTS_HASH, Settings
 
 VOICE_FILE = """profile = "client/client.toml"
 address = "{host}"
@@ -107,6 +107,7 @@ async def office(directory: Path) -> AsyncIterator[Office]:
             made.finish(answer.certificate_chain, answer.root_certificate, cluster.profile.endpoints)
         await operator.set_countries([Country(country="DE", calls=True, texts=True, home=True)])
         short_prompts(directory / "prompts")
+        await operator.set_settings(Settings(call_expects=CALL_EXPECTS_HASH))  # these prompts name no digit
         voice = directory / "voice.toml"
         voice.write_text('prompts = "prompts"\n' + VOICE_FILE.format(host=HOST, port=telephones.port))
 

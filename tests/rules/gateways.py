@@ -7,6 +7,7 @@ from tests.support.rules.directory import Connector
 from tests.support.rules.permitting import permit
 from watchword.v1 import disconnects_pb2 as messages
 from watchword.v1 import people_pb2 as people
+from watchword.v1.settings_pb2 import Settings
 
 GATEWAY = bytes([192, 0, 2, 1])
 APPLICATIONS = {
@@ -56,6 +57,8 @@ class Gateways:
 
 @pytest.fixture
 async def gateways(org):
+    """Disconnects are sent at once. test_disconnect_limit.py has the limit, which makes them wait for further ones."""
+    await org.operator.set_settings(Settings(disconnects_max=0))
     made = await Gateways().start(org)
     await org.add("anna", group="VPN")
     await org.add("ben", group="VPN")

@@ -143,7 +143,7 @@ class Case:
         return (await self.org.role("portal").open_session(link=given)).session
 
     async def by_code(self, user, code=""):
-        return (await self.org.role("portal").open_session(user_id=user, passcode=code or self.org.code(user))).session
+        return await self.org.session_by_code(user, code)
 
     async def add_app(self, session):
         """Returns a function that gives the app's next code."""

@@ -104,10 +104,10 @@ async def test_the_site_file_has_only_the_settings_of_the_clusters_version(tmp_p
 def test_rules_that_are_written_inline_stay_rules_in_the_site_file() -> None:
     inline = 'rules = [{name = "One"}]\n'
     again = texts.split_operator_file(
-        texts.format_site_file('[organization]\nname = "x"\n', 1, {"a": 1}, inline, 2).encode()
+        texts.format_site_file('[organization]\nname = "x"\n', 1, {"ring_ms": 1}, inline, 2).encode()
     )
     assert texts.have_same_rules(again.rules, inline)
-    assert (again.settings, again.rules_revision) == ({"a": 1}, 2)
+    assert (again.settings, again.rules_revision) == ({"ring_ms": 1}, 2)
 
 
 async def test_status_and_bypass_warn(org: Organization, capsys: Capture) -> None:

@@ -13,7 +13,6 @@ from tests.support.rules.examples import BY_PHONE, WIKI, rule
 from tests.support.rules.organization import DAY_MS, Organization
 from watchword.browser_calls import SignInDescription
 from watchword.errors import InvalidArgument
-from watchword.v1.settings_pb2 import Settings
 
 OFFICE, HOME = "192.0.2.7", "198.51.100.7"
 IN_OFFICE = 'networks = ["192.0.2.0/24"]'
@@ -94,8 +93,7 @@ async def test_an_overridden_skip_that_only_may_match_still_restricts(org: Organ
 
 
 async def test_each_rule_keeps_its_limits_on_what_users_have_added(org: Organization) -> None:
-    await org.operator.set_settings(Settings(self_code_alone=True))
-    session = (await org.role("portal").open_session("anna", passcode=org.code("anna"))).session
+    session = await org.session_by_code("anna")
     code, *_ = await org.role("portal").issue_own_recovery_codes(session)
     with_codes = adding('methods = ["code", "recovery-code"]')
     await org.apply(with_codes + rule('methods = ["passkey", "recovery-code"]'))

@@ -17,7 +17,6 @@ from tests.support.radius.in_process import client
 from tests.support.rules.examples import BY_PHONE, rule
 from tests.support.rules.front_ends import Plugin, asked, message_of, radius, table
 from tests.support.rules.organization import WRONG, Organization
-from watchword.v1 import settings_pb2
 
 TOLD = {
     "denied": "You don't have access to this application.*",
@@ -97,7 +96,6 @@ async def test_the_options_of_a_radius_client_exempt_only_where_no_rule_matches(
     org: Organization, tmp_path: Path, other_server: freeradius.FreeRadius
 ) -> None:
     await org.add("new", token=False)
-    await org.operator.set_settings(settings_pb2.Settings(frontends_exempt=True))
     await org.manage(radius=["vpn"])
     exempting = ('password = "radius"', "require_token = false", "require_user_match = false")
     async with radius(

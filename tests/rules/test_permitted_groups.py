@@ -20,9 +20,8 @@ from tests.support.radius.in_process import client
 from tests.support.rules.directory import Connector
 from tests.support.rules.examples import BY_PHONE, WIKI, rule
 from tests.support.rules.front_ends import asked, radius, table
-from tests.support.rules.organization import DAY_MS, WRONG, Organization, organization, problems
+from tests.support.rules.organization import DAY_MS, WRONG, Organization, problems
 from tests.support.rules.permitting import permit
-from tests.support.services.site import RecordingNode, reason
 from tests.support.state.fixtures import reloaded
 from tools.site import changes
 from watchword import errors
@@ -32,7 +31,6 @@ from watchword.v1 import authentication_pb2 as authentication
 from watchword.v1 import browsers_pb2 as browsers
 from watchword.v1 import challenges_pb2 as challenges
 from watchword.v1 import errands_pb2 as errands
-from watchword.v1.settings_pb2 import Settings
 
 Capture = pytest.CaptureFixture[str]
 OUTSIDER = "an outsider got in"
@@ -69,7 +67,6 @@ async def test_many_more_lists_of_rules(org: Organization) -> None:
 
 async def try_random_rules(org: Organization, rounds: int) -> None:
     random, connector, seen = Random(rounds), await Connector.of(org), Counter[str]()
-    await org.operator.set_settings(Settings(frontends_exempt=True))
     users = {"anna": "sales", "ben": "admins", "carl": "sales; admins", "dora": ""}
     for name, groups in users.items():
         await org.add(name, token=name != "carl", group=groups)
@@ -107,7 +104,7 @@ async def test_a_phone_that_rings_admits_nobody_who_was_excluded_meanwhile(org: 
     ringing = await org.frontend.begin("anna", bytes(16), access=WIKI)
     await permit(org, {"wiki": ["local:editors"]}, oidc=["wiki"])
     errand = errands.Errand(challenge_id=ringing.challenge_id, attempt=1)
-    await org.role("caller").report(leases["voice"], errand, challenges.OUTCOME_PRESSED)
+    await org.role("caller").report(leases["voice"], errand, challenges.OUTCOME_PRESSED, digits=org.keys_for(errand))
     assert (await org.frontend.await_(ringing.challenge_id, timeout_s=0)).decision == "REJECT", OUTSIDER
     assert org.node.recorded[-1].reason.name == "NOT_PERMITTED"
 
@@ -127,7 +124,6 @@ async def test_the_end_of_a_sign_in_on_a_page_is_decided_again(org: Organization
 async def test_the_exceptions_of_a_radius_server_admit_only_members(org: Organization, tmp_path: Path) -> None:
     await org.add("anna", token=False, group="VPN")
     await org.add("new", token=False)
-    await org.operator.set_settings(Settings(frontends_exempt=True))
     await permit(org, {"vpn": ["VPN"]}, radius=["vpn"])
     (folder := tmp_path / "upstream").mkdir()
     upstream = freeradius.FreeRadius(folder, [9])
@@ -216,20 +212,6 @@ async def test_the_command_and_the_cluster_both_refuse(org: Organization, text: 
         services.validate_site_file(text.encode())
     with pytest.raises(errors.InvalidArgument, match=words):
         await org.manage(text, radius=["vpn"])
-
-
-async def test_a_cluster_that_is_held_refuses_the_option(tmp_path: Path) -> None:
-    async with organization(tmp_path, RecordingNode(command_version=8)) as org:
-        await org.operator.set_secret("vpn", b"the secret of the VPN", 0)
-        await changes.activate(org.operator, SITE, 0)
-        with pytest.raises(errors.FailedPrecondition, match="permitted_groups is new, and the cluster has command"):
-            await changes.activate(org.operator, LIMITED, 1)
-        for call in (
-            org.manage(LIMITED, radius=["vpn"]),
-            org.operator.permit_groups("vpn", ["local:vpn"], 1),
-            org.operator.review_permitted_groups({"vpn": ["local:vpn"]}),
-        ):
-            assert await reason(call) == "CLUSTER_VERSION"
 
 
 async def test_from_application_add_to_the_explanation(org: Organization, tmp_path: Path, capsys: Capture) -> None:

@@ -16,7 +16,7 @@ from msgspec.msgpack import encode
 from cluster.services.problems.services import DAY_MS, find_api_key_problems
 from cluster.state.challenges.commands import BeginChallenge, BeginFacts
 from cluster.state.challenges.records import CHALLENGES, RANDOM_BYTES
-from cluster.state.core import codec, features
+from cluster.state.core import codec
 from cluster.state.core.commands import VERSION
 from cluster.state.core.records import AccessContext as Claimed
 from cluster.state.core.results import Reason
@@ -344,15 +344,11 @@ async def test_a_credential_has_one_existing_program_and_no_other_role(org, role
     assert await reason(org.operator.add_api_key("one", roles, lifetime_ms=DAY_MS, application=application)) == why
 
 
-async def test_programs_are_limited_and_wait_for_the_upgrade(org, tmp_path):
+async def test_programs_are_limited(org):
     many = "".join(f'[applications.{number:064}]\nkind = "program"\n' for number in range(PROGRAMS_MAX))
     await org.manage(many)
     with pytest.raises(errors.InvalidArgument, match=f"at most {PROGRAMS_MAX} applications"):
         await org.manage(many + SHOP)
-    (tmp_path / "held").mkdir()
-    async with organization(tmp_path / "held", RecordingNode(command_version=features.PROGRAMS - 1)) as held:
-        assert await reason(held.manage(SHOP)) == "CLUSTER_VERSION"
-        assert await reason(certificate(held)) == "CLUSTER_VERSION"
 
 
 @pytest.mark.parametrize("after", ["#", '[applications.shop]\nkind = "radius"\n'])

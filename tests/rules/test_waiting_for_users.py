@@ -25,10 +25,7 @@ from tests.support.radius.in_process import Running, client, configured, serving
 from tests.support.rules.front_ends import asked, message_of
 from tests.support.rules.organization import Organization
 from tools.site import changes
-from watchword.errors import FailedPrecondition
 from watchword.v1 import console_pb2 as console
-from watchword.v1.site_pb2 import MachineReport
-from watchword.version import __version__
 
 GUIDE = manual.MOVING.with_name("nps-extension.md")
 USERS = ("anna", "ben", "cleo", "dora")
@@ -225,7 +222,7 @@ async def test_the_guide_moves_one_group_at_a_time(org: Organization, tmp_path: 
     assert first.rings == [anna, ben, ben]
 
 
-async def test_the_option_changes_nobodys_access_and_waits_for_older_agents(
+async def test_the_option_changes_nobodys_access(
     org: Organization, tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     async def exemptions() -> list[list[str]]:
@@ -239,12 +236,6 @@ async def test_the_option_changes_nobodys_access_and_waits_for_older_agents(
     await org.apply(manual.blocks()["forwarding"])
     before = await exemptions()
     assert any("forward" in each for each in before)
-    agent = org.client(await org.machine("dmz"))
-    await agent.report_machine(MachineReport(release="0.5.0"))
-    with pytest.raises(FailedPrecondition, match=r"radius\.forward\.wait_for_user is new, .* runs on dmz"):
-        await changes.activate(org.operator, WAITING_SITE, 1)
-
-    await agent.report_machine(MachineReport(release=__version__))
     (tmp_path / "site.toml").write_text(WAITING_SITE)
     assert await org.command("site", "apply", str(tmp_path / "site.toml"), "--dry-run", "--json") == 0
     assert json.loads(capsys.readouterr().out)["changes"] == []
@@ -253,6 +244,3 @@ async def test_the_option_changes_nobodys_access_and_waits_for_older_agents(
 
     assert await org.command("site", "revert", "1", "--yes") == 0
     assert (await org.operator.get_site()).file.decode() == SITE.format("", "")
-    await agent.report_machine(MachineReport(release="0.5.0"))
-    assert await org.command("site", "revert", "2", "--yes") != 0
-    assert "wait_for_user is new" in capsys.readouterr().err

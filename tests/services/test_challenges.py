@@ -95,7 +95,7 @@ async def test_a_call_from_begin_to_acceptance(phones: RunningServer) -> None:
     begun = await begin(phones)
     assert (begun.decision, begun.method, begun.where) == (authentication.DECISION_PENDING, CALL, "…5001")
     errand = await anext(attending)
-    assert (errand.to, errand.expected, errand.country) == (PHONE, errands.EXPECTED_HASH, "DE")
+    assert (errand.to, errand.expected, errand.country) == (PHONE, errands.EXPECTED_DIGIT, "DE")
     waiting = asyncio.ensure_future(
         ChallengesStub(phones.channel("frontend")).Await(
             challenges.AwaitRequest(challenge_id=begun.challenge_id, attempt=1), timeout=20
@@ -110,7 +110,7 @@ async def test_a_call_from_begin_to_acceptance(phones: RunningServer) -> None:
             challenges.AwaitRequest(challenge_id=begun.challenge_id), timeout=20
         )
     )
-    assert await report(phones, lease, second, "PRESSED") == "NEXT_VERIFIED"
+    assert await report(phones, lease, second, "PRESSED", second.digit) == "NEXT_VERIFIED"
     accepted = await waiting
     assert (accepted.decision, accepted.token_id, accepted.group) == (
         authentication.DECISION_ACCEPT,
@@ -359,5 +359,5 @@ async def test_an_exempted_user_has_all_groups(phones: RunningServer) -> None:
     asked = people_pb2.PutPeopleRequest(request_id=request_id(), changes=[change])
     await PeopleStub(phones.channel("operator")).PutPeople(asked)
     exempt = challenges.ExemptRequest(request_id=request_id(), user_id="anna", network=True)
-    accepted = await ChallengesStub(phones.channel("frontend")).Exempt(exempt)
+    accepted = await ChallengesStub(phones.channel("everything")).Exempt(exempt)
     assert (accepted.token_id, accepted.group, accepted.further_groups) == ("exempt-network", "staff", "admins")

@@ -6,6 +6,7 @@ from typing import Any
 from pyotp import parse_uri
 
 from cluster.state.challenges.records import CHALLENGES
+from cluster.state.genesis import FIRST_SETTINGS
 from factors.otp import Algorithm, Otp
 from tests.services.self_service import People, enrolled, node, people, refused
 from tests.support.services.direct_node import DirectNode
@@ -74,6 +75,7 @@ async def test_an_enrollment_sends_one_notice_and_hides_no_other_change(people: 
     assert await notices() == ["removed"]
     people.pass_time(30)
     other = (await people.open(user_id="anna", passcode=people.code(otp))).session
+    await password(people, other, "right")
     await people.add_app(other)
     await people.add_app(other)
     await people.ask(people.portal.IssueOwnRecoveryCodes, portal.IssueOwnRecoveryCodesRequest, session=other)
@@ -177,10 +179,11 @@ async def password(people: People, session: bytes, end: str) -> bool:
     return bool(begun.allowed)
 
 
-async def test_two_wrong_passwords_are_tried_and_no_third(people: People) -> None:
+async def test_fewer_wrong_passwords_are_tried_than_lock_the_directorys_account(people: People) -> None:
     session, otp = await enrolled(people)
-    ends = ("not asked", "not asked", "wrong", "wrong", "right")
-    assert [await password(people, session, end) for end in ends] == [True, True, True, True, False]
+    assert [await password(people, session, "not asked") for _ in range(5)] == [True] * 5
+    allowed = [await password(people, session, "wrong") for _ in range(FIRST_SETTINGS.directory_lockout_threshold)]
+    assert (allowed[:2], allowed[-1], await password(people, session, "right")) == ([True, True], False, False)
     people.pass_time(3_600)
     session = (await people.open(user_id="anna", passcode=people.code(otp))).session
     assert await password(people, session, "right")

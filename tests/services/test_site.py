@@ -110,10 +110,10 @@ async def test_following_and_an_unchanged_report_cost_no_log_entry(site: Site) -
 
 
 async def test_an_agent_gets_no_secret_of_another_service(site: Site) -> None:
-    leaf = await site.machine("dmz", "portal")
+    leaf = await site.machine("dmz", "portal", "console")
     delivery = await site.client(leaf).deliver_site()
     assert [(each.name, each.value) for each in delivery.secrets] == [("cookie", VALUES["cookie"])], "other secrets"
-    assert (site.node.recorded[-1].kind, site.node.recorded[-1].subject) == ("secrets_delivered", "dmz portal")
+    assert (site.node.recorded[-1].kind, site.node.recorded[-1].subject) == ("secrets_delivered", "dmz console portal")
     for after in (" ", "a", "cookie", "v"):
         page = await site.stub(leaf).Deliver(messages.DeliverRequest(request_id=f"after-{len(after)}", after=after))
         assert {each.name for each in page.secrets} <= {"cookie"}
@@ -122,6 +122,8 @@ async def test_an_agent_gets_no_secret_of_another_service(site: Site) -> None:
 
 
 async def test_an_agent_gets_no_role_of_another_service(site: Site) -> None:
+    without_console = needs_of(radius=["vpn"], portal=["cookie"], directory=["bind"], syslog=[])
+    await site.operator.activate_site(b"# site", without_console, 1)
     leaf = await site.machine("dmz", "portal", "mail")
     others: Sequence[Sequence[str]] = (["radius"], ["portal", "console"], ["mail"])
     for services in others:

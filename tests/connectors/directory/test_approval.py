@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from hypothesis import given
 from hypothesis import strategies as st
-from msgspec import msgpack, structs
+from msgspec import structs
 
 from connectors.directory.approval import Losses, departures_allowed, new_waiting, required_approval
 from connectors.directory.options import DirectoryOptions, ItemOptions, Options
@@ -79,14 +79,6 @@ def test_problems_stay_until_the_next_full_comparison() -> None:
     memory = Memory().with_problems((first,), anew=True).with_problems((second, first), anew=False)
     assert (memory.problems, {each.who for each in memory.told}) == (2, {"anna", "berta"})
     assert memory.with_problems((second,), anew=True).told == (StoredProblem("berta", "no_number", "mobile"),)
-
-
-def test_troubles_that_release_0_3_0_cannot_show_are_stored_apart() -> None:
-    memory = Memory().with_problems(tuple(Problem("anna", each, "") for each in Trouble), anew=True)
-    seen_by_release = {each["trouble"] for each in msgpack.decode(pack_memory(memory))["told"]}
-    later = {"hidden_state", "hidden_members", "missing_group", "unwatched", "well_known"}
-    assert set(memory.troubles) - seen_by_release == later
-    assert set(unpack_memory(pack_memory(memory)).told) == set(memory.told)
 
 
 def test_when_a_full_comparison_is_due() -> None:

@@ -6,7 +6,6 @@ from collections import Counter
 from contextlib import asynccontextmanager, closing
 from functools import partial
 from random import Random
-from unittest.mock import AsyncMock, Mock
 
 import pytest
 
@@ -260,14 +259,6 @@ async def test_a_node_lists_the_groups_of_the_named_accounts_only(tmp_path, monk
         assert await cluster.memberships_among(client, "directory", [""]) == {}
         with pytest.raises(InvalidArgument, match="at most 100"):
             await client.list_memberships("directory", user_ids=map(str, range(101)))
-
-
-async def test_the_list_of_all_groups_from_an_earlier_node_is_asked_for_once(monkeypatch):
-    monkeypatch.setattr(cluster, "ASKED", 2)
-    stored = {f"user{number}": frozenset({"vpn"}) for number in range(9)}
-    client = Mock(list_memberships=AsyncMock(return_value=stored))
-    assert await cluster.memberships_among(client, "directory", [*stored][:6]) == stored
-    assert client.list_memberships.await_count == 1
 
 
 async def test_a_nodes_answers_follow_the_changes(tmp_path, monkeypatch):

@@ -27,12 +27,13 @@ def test_only_new_clusters_read_the_mobile_number_first():
     assert (FIRST_SETTINGS.mobile_first, StoredSettings().mobile_first) == (1, 0)
 
 
-async def test_an_upgraded_cluster_keeps_its_order_until_the_setting_is_changed(tmp_path, capsys):
+async def test_without_mobile_first_the_order_stays_until_the_setting_is_changed(tmp_path, capsys):
     entries = ldif(PEOPLE, "organizationalUnit")
     for name, numbers in NUMBERS.items():
         entries += ldif(f"uid={name},{PEOPLE}", "inetOrgPerson", uid=name, cn=name, sn=name, **numbers)
     with closing(await asyncio.to_thread(openldap.Slapd, tmp_path, entries)) as slapd:
         async with organization(tmp_path) as org:
+            await org.operator.set_settings(Settings(mobile_first=False))
             text = examples.ldap(slapd).partition("[[items]]")[0] + f'[[items]]\nname = "all"\nbase = "{PEOPLE}"\n'
             connector = Connector(org, tmp_path, openldap.READER_PASSWORD, text)
 

@@ -148,6 +148,16 @@ class Organization(Site):
         link = self_service.Link(secret=(await self.operator.show_link(user_id)).secret, browser=bytes(16))
         return (await self.role("portal").open_session(link=link)).session
 
+    async def session_by_code(self, user_id: str, code: str = "") -> bytes:
+        """A portal session that may make changes, because the password has followed the code."""
+        portal = self.role("portal")
+        session = (await portal.open_session(user_id, passcode=code or self.code(user_id))).session
+        if session:
+            request_id = secrets.token_hex(8)
+            await portal.begin_password(request_id=request_id, session=session)
+            await portal.finish_password(request_id, session=session)
+        return session
+
     async def add_passkey(self, session: bytes, *, is_synced: bool = True) -> tuple[Browser, str]:
         """Returns the browser that has the passkey, and the token id."""
         portal, browser = self.role("portal"), Browser(ORIGIN, secrets.token_bytes(16))
