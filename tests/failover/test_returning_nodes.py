@@ -11,6 +11,7 @@ import pytest
 
 from cluster.node.configuration.options import load_configuration
 from cluster.node.pause_watch import LONG_PAUSE_MS, WAIT_S
+from cluster.node.restore.revocations.choice import UNREVIEWED_MAX
 from tests.support.end_to_end.fixtures import start
 from tests.support.end_to_end.running import Process, code, enrol, free_ports, wait_for
 from tests.support.haproxy import proxy
@@ -99,6 +100,28 @@ async def test_two_former_nodes_return_behind_the_load_balancer_and_accept_nothi
     cluster.restart(2)
     await asyncio.to_thread(haproxy.until, node_1="UP", node_2="UP", node_3="DOWN")
     assert not await is_accepted(cluster, cluster.profile.endpoints[1], "leaver", code(20))
+
+
+async def test_a_rejoin_does_not_repeat_the_deletions_that_a_restore_has_undone(start, tmp_path):
+    cluster = start()
+    names = [f"user-{number}" for number in range(UNREVIEWED_MAX + 1)]
+    async with cluster.client() as client:
+        for name in names:
+            await client.add_user(name)
+        run(cluster, "backup", "create", backup := tmp_path / "backup")
+        for name in names:
+            await client.delete_user(name)
+        await client.add_user("marker")  # so that each node knows that the deletions are committed
+    for number in ALL:
+        cluster.kill(number)
+    restore(cluster, backup, tmp_path / "restored", "--name", "node-1", "--only-this-source")
+    serve(cluster, tmp_path / "restored").says('"serving"')
+
+    done = command(cluster, "rejoin", "--dir", cluster.node(2), "--yes", "--json")
+
+    rows = [row for row in json.loads(done.stdout)["revocations"] if row["kind"] == "user_deleted"]
+    assert (len(rows), any(row["repeated"] for row in rows)) == (len(names), False)
+    assert "--yes repeats none" in done.stderr
 
 
 async def test_practice_copies_stop_no_node_of_a_running_site(start, tmp_path):

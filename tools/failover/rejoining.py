@@ -18,6 +18,7 @@ from cluster.node.clock import system_wall_ms
 from cluster.node.errors import NodeError
 from cluster.node.restore.state_copy import RecoveredState
 from cluster.state.apply import State
+from cluster.state.members.origins import origins_of
 from datastore.backups.files import BackupFiles
 from datastore.errors import DatastoreError
 from datastore.keys import key_text, parse_kek
@@ -189,7 +190,9 @@ async def offer_revocations(
             files = [_save_old_file(revocation, kept) for revocation in revocations]
         if not output.as_json:
             output.answer({}, *_list_differences(revocations, files), *_describe_limits(recovered))
-        outcome = await repeating.offer_to_repeat(client, revocations, output, yes=repeat)
+        outcome = await repeating.offer_to_repeat(
+            client, revocations, output, yes=repeat, is_after_restore=_was_restored_since(old, new)
+        )
     rows = [
         {
             "kind": revocation.kind,
@@ -204,6 +207,12 @@ async def offer_revocations(
     changes = changes_document(outcome.review)
     document = {"revocations": rows, "changes": changes, "compared_until": old.position.stamp_ms}
     return document, list(_summarize_repetition(place, rows))
+
+
+def _was_restored_since(old: State, new: State) -> bool:
+    """Whether a restore has led to `new` since the sides parted, even if a failover has followed it."""
+    shared = {origin.at_ms for origin in origins_of(old).values()}
+    return any(not origin.is_failover and origin.at_ms not in shared for origin in origins_of(new).values())
 
 
 def _list_differences(revocations: list[Revocation], files: list[str]) -> Iterator[str]:

@@ -1,9 +1,11 @@
 """Repeats the old side's changes in the new cluster. One by which somebody gains needs a yes of its own."""
 
+from collections import Counter
 from collections.abc import Sequence
 from dataclasses import replace
 from typing import NamedTuple
 
+from cluster.node.restore.revocations.choice import UNREVIEWED_MAX
 from frontends.site import services
 from tools.output import Output
 from tools.prompt import ask_to_confirm, is_interactive
@@ -28,7 +30,7 @@ class RepeatOutcome(NamedTuple):
 
 
 async def offer_to_repeat(
-    client: Client, revocations: Sequence[Revocation], output: Output, *, yes: bool
+    client: Client, revocations: Sequence[Revocation], output: Output, *, yes: bool, is_after_restore: bool
 ) -> RepeatOutcome:
     """Repeat the changes that the operator agrees to. Without `yes` or a terminal, nothing changes."""
     offers = list(revocations)
@@ -46,8 +48,8 @@ async def offer_to_repeat(
             reviews.show(review, output)
             offers[position] = replace(revocation, gains=reviews.gains(review))
     may_ask = is_interactive() and not output.as_json and not yes
-    count = sum(each.repeat is not None and not each.gains for each in offers)
-    agrees = yes or bool(may_ask and count and ask_to_confirm(f"Repeat {count} of them in the new cluster?", yes=False))
+    counts = Counter(each.kind for each in offers if each.repeat is not None and not each.gains)
+    agreed = _agree_on_kinds(counts, output, yes=yes, may_ask=may_ask, is_after_restore=is_after_restore)
     done = []
     for revocation in offers:
         if revocation.repeat is None:
@@ -55,9 +57,25 @@ async def offer_to_repeat(
         elif revocation.gains:
             is_wanted = may_ask and _ask_about_gain(revocation, output)
         else:
-            is_wanted = agrees
+            is_wanted = revocation.kind in agreed
         done.append(is_wanted and await _try_to_repeat(client, revocation, review, output))
     return RepeatOutcome(done, [each.gains for each in offers], review)
+
+
+def _agree_on_kinds(
+    counts: Counter[str], output: Output, *, yes: bool, may_ask: bool, is_after_restore: bool
+) -> set[str]:
+    """The kinds of changes to repeat. Many changes after a restore may be the mistake that it has undone."""
+    total = counts.total()
+    if is_after_restore and total > UNREVIEWED_MAX:
+        output.note(
+            f"warning: the restore may have undone these {total} changes on purpose, so --yes repeats none of them."
+            " Without --yes, a terminal is asked about each kind."
+        )
+        questions = {kind: f"Repeat {count} of the kind {kind}?" for kind, count in counts.items()}
+        return {kind for kind, question in questions.items() if may_ask and ask_to_confirm(question, yes=False)}
+    agrees = yes or (may_ask and total and ask_to_confirm(f"Repeat {total} of them in the new cluster?", yes=False))
+    return set(counts) if agrees else set()
 
 
 def _ask_about_gain(gain: Revocation, output: Output) -> bool:

@@ -28,7 +28,7 @@ from cluster.state.clients.records import ROLES
 from cluster.state.core.errors import DamagedState
 from cluster.state.core.names import client_name
 from cluster.state.members.origins import origins_of
-from cluster.state.users.reads import user_count
+from cluster.state.owned.owners import count_site_users
 from datastore.backups.files import BackupFiles
 from datastore.folder_owner import is_folder
 from datastore.header import incarnation_name
@@ -148,7 +148,7 @@ def _judge_findings(
 
     revocations = merge_histories([revocation for end in later.ends for revocation in end.revocations])
     may_ask = purpose in {Purpose.RESTORE, Purpose.FAILOVER}
-    choice = decide(revocations, request.answer, user_count(recovered.state), output, may_ask=may_ask)
+    choice = decide(revocations, request.answer, count_site_users(recovered.state), output, may_ask=may_ask)
     recovered = replace(recovered, revocations=choice.kept)
     warnings += _warn_of_undone_revocations(choice, list_unmatched_callers(revocations, request.answer))
     if purpose in {Purpose.DRILL, Purpose.REHEARSAL}:

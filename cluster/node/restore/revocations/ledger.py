@@ -51,6 +51,7 @@ _CONFIRMED_BY: Final[Mapping[str, tuple[Kind, ...]]] = {
     "user_left": (Kind.USER_DISABLED,),
     "user_blocked": (Kind.USER_BLOCKED,),
     "user_deleted": (Kind.USER_DELETED,),
+    "owned_user_erased": (Kind.USER_DELETED,),
     "phone_lost": (Kind.PHONE_LOST, Kind.PHONE_CHANGED, Kind.TOKEN_DELETED),
     "token_added": (Kind.USER_ENROLLED,),
     "token_confirmed": (Kind.USER_ENROLLED,),
@@ -69,7 +70,8 @@ _LIFTED_BY: Final[Mapping[str, Kind]] = {
     "token_enabled": Kind.TOKEN_DISABLED,
     "token_restored": Kind.TOKEN_DELETED,
 }
-_WATCHED_EVENTS: Final = frozenset({*_CONFIRMED_BY, *_LIFTED_BY, "user_forgotten"})
+_ERASURES: Final = frozenset({"user_forgotten", "owned_user_erased"})
+_WATCHED_EVENTS: Final = frozenset({*_CONFIRMED_BY, *_LIFTED_BY, *_ERASURES})
 
 
 @dataclass(slots=True)
@@ -132,8 +134,8 @@ class RevocationLedger:
             confirmed.update((kind, subject) for kind in _CONFIRMED_BY.get(event.kind, ()) for subject in subjects)
             if event.kind in _LIFTED_BY:
                 lifted.add(Target(_LIFTED_BY[event.kind], event.token_id or name))
-            if event.kind == "user_forgotten":
-                for forgotten in of_users.list_forgotten(self._matcher, earlier, event.user_id):
+            if event.kind in _ERASURES:
+                for forgotten in of_users.list_forgotten(self._matcher, earlier, transaction, event.user_id):
                     self._add(forgotten, caller)
 
         before = self._compare(earlier, scope)

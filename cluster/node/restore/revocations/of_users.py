@@ -144,14 +144,17 @@ def compare_former_users(restored: State, later: State, keys: Collection[bytes])
             yield _erase_former_user(key.decode())
 
 
-def list_forgotten(matcher: UserMatcher, before: Reads, name: str) -> Iterator[Revocation]:
-    """List what `watchword user forget` erases with this name, in the later state `before` it."""
+def list_forgotten(matcher: UserMatcher, before: Reads, after: Reads, name: str) -> Iterator[Revocation]:
+    """List what `watchword user forget`, or a program that deletes its own user, erases with this name."""
     if matcher.restored.read_packed(FORMER_USERS, name.encode()) or matcher.restored.has(DELETED_USERS, name.encode()):
         yield _erase_former_user(name)
     keys = before.find(DELETED_USERS, name.encode())
     own_names = {matcher.name_of(key[deleted_users.TIME_BYTES :], name) for key in keys}
-    if not keys and matcher.has_user(name) and matcher.match(before, name) is None:
+    match = matcher.match(before, name)
+    if not keys and matcher.has_user(name) and match is None:
         own_names.add(name)
+    if match is not None and match.is_same and after.read_packed(USERS, name.encode()) is None:
+        own_names.add(match.name)
     for own_name in sorted(own_names - {""}):
         yield _revoke_user(Kind.USER_FORGOTTEN, own_name)
 
