@@ -33,7 +33,8 @@ async def test_wrong_passwords_and_the_wait_are_shown_everywhere(desk: Desk, tra
     cluster = desk.cluster
     await (await Connector.of(cluster)).put("ben", "1")
     await cluster.add("ben")
-    await cluster.frontend.reserve_password_try("ben", "1", request_id="1")
+    for number in range(cluster.node.state.settings.directory_lockout_threshold):
+        await cluster.frontend.reserve_password_try("ben", "1", request_id=str(number))
     wrong = RefusedSignIn(cause="wrong_password", user_id="ben", application="wiki", address="192.0.2.7", count=3)
     await cluster.frontend.record_refusals([wrong])
     page, row = await desk.get("/person?user=ben"), "wiki 192.0.2.7 failed incorrect password (attempts: 3)"

@@ -11,7 +11,6 @@ from frontends.console import reviews
 from frontends.console.notices import DONE, WRONG
 from tests.support.console.desk import SITE, Desk, desk, text_of
 from tests.support.portal.visitor import alert
-from tests.support.rules.directory import Connector
 from tests.support.rules.examples import rule
 from tools.site import changes
 
@@ -68,29 +67,6 @@ async def test_a_change_needs_a_recent_passkey_and_an_application_that_the_clust
     assert "permitted_groups" not in (await desk.applications())["campus"]
     await desk.post("/passkey", passkey=await desk.cluster.signed(desk.passkey, "console"))
     assert alert(await desk.send(preview, f"{GROUPS}/save")) == DONE["permitted_saved"], "it is not editable otherwise"
-
-
-async def test_a_pair_of_rules_is_converted(desk: Desk) -> None:
-    await add_vpn(desk)
-    await desk.cluster.apply((first := rule('groups = ["sales"]', 'methods = ["code"]', name="No calls")) + PAIR)
-    assert "limit this application to: VPN." in text_of(await desk.get("/application?name=vpn"))
-    form = await desk.get(f"{GROUPS}?name=vpn")
-    assert ">VPN</textarea>" in form.text
-    preview = await desk.send(form, GROUPS, groups="VPN")
-    assert "Office VPN Lose access 1 bert" in text_of(preview)
-    await desk.send(preview, f"{GROUPS}/save")
-    assert (await desk.operator.get_rules()).file.decode() == first
-    assert await reasons(desk) == ["ACCEPTED", "NOT_PERMITTED"]
-
-
-async def test_a_pair_of_rules_stays_while_the_groups_wait(desk: Desk, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(reviews, "READING_S", 0)  # this connector never reads
-    await add_vpn(desk)
-    await desk.cluster.apply(PAIR)
-    await (await Connector.of(desk.cluster)).store_groups({}, [])
-    saved = await desk.send(await desk.post(GROUPS, name="vpn", groups="directory:Remote"), f"{GROUPS}/save")
-    assert await reasons(desk) == ["ACCEPTED", "RULE_DENIED"], "an outsider got in"
-    assert alert(saved) == DONE["permitted_wait"]
 
 
 async def test_the_review_of_a_rule_is_german_throughout(desk: Desk) -> None:

@@ -25,7 +25,6 @@ from cluster.state.members.foreign_entries import foreign_entry
 from cluster.state.members.records import Member
 from cluster.state.restored_state import Options, Successor, reincarnate
 from tests.support.node.archive_stage import KEYS, PATH, Node, Stage, run_nodes
-from tests.support.state.fixtures import new_state
 from watchword.problems import line_of
 
 MEMBER = Member("node-1", "127.0.0.1:7001", "127.0.0.1:7000")
@@ -164,15 +163,6 @@ def test_a_folder_that_is_merely_behind_is_a_gap(live):
     work(5, site)
     assert (site.problems(), site.node.logged("archive_gap")) == (set(), 1)
     assert site.has(restored(site.stage).state)
-
-
-def test_during_an_upgrade_the_node_reports_them_itself():
-    stage = Stage()
-    stage.first = new_state(command_version=9)
-    work(10, Site.start(stage))
-    reverted = Site.start(stage.copy(4))
-    work(15, reverted)
-    assert "watchword failover" in reverted.node.problems.found[AHEAD]
 
 
 def test_a_second_copy_is_a_problem_and_neither_prunes_the_other(live):

@@ -77,8 +77,7 @@ class Application(Wiki):
 
 
 async def passkey_of(org, user):
-    session = (await org.role("portal").open_session(user, passcode=org.code(user))).session
-    device, token_id = await org.add_passkey(session)
+    device, token_id = await org.add_passkey(await org.session_by_code(user))
     await org.operator.approve_devices(user, [token_id])
     return device
 
@@ -249,7 +248,10 @@ async def test_only_a_passkey_is_phishing_resistant(org, wiki):
         return token["acr"], *token["amr"]
 
     assert await reported(await wiki.sign_in()) == ("possession", "pwd", "otp", "mfa"), TOLD
-    assert await reported(await wiki.sign_in(client_id="earlier"), client_id="earlier") == ("possession", "otp")
+    assert await reported(await wiki.sign_in(client_id="earlier"), client_id="earlier") == (
+        "phrh",
+        "otp",
+    )  # by acr_methods
     signed = await wiki.signed(await passkey_of(org, "alice"))
     await org.apply(rule('applications = ["wiki"]', 'remember = "7d"'))
     org.node.now_ms += 1000

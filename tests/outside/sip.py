@@ -8,9 +8,8 @@ from typing import Literal
 
 from connectors.voice.options import TrunkOptions
 from connectors.voice.trunks import Trunk
-from demo.telephones.telephone import Telephones
 from tests.outside.adapter import TIMEOUT_S, Client, Connection
-from tests.support.voice.calling import Cluster, caller_of, job_to, short_prompts, sip_process
+from tests.support.voice.calling import Cluster, caller_of, job_to, open_telephones, short_prompts, sip_process
 
 WORKING_TIMEOUT_S = 10.0
 
@@ -34,7 +33,7 @@ async def client(transport: Literal["udp", "tcp"], ports: list[int], directory: 
 
 @asynccontextmanager
 async def working(_directory: Path) -> AsyncIterator[int]:
-    async with Telephones.open("127.0.0.1") as telephones:
+    async with open_telephones("127.0.0.1") as telephones:
         yield telephones.port
 
 

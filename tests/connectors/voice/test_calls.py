@@ -17,8 +17,17 @@ from connectors.voice.prompts import Prompts
 from connectors.voice.trunks import trunks_for
 from demo.telephones.behavior import BEHAVIORS, Behavior
 from demo.telephones.sound import HEAD_BYTES, PACKET_SAMPLES, RATE_HZ, Sound, ulaw
-from demo.telephones.telephone import Telephones
-from tests.support.voice.calling import LOUD, Cluster, caller_of, job_to, short_prompts, sip_process, trunk_to, until
+from tests.support.voice.calling import (
+    LOUD,
+    Cluster,
+    caller_of,
+    job_to,
+    open_telephones,
+    short_prompts,
+    sip_process,
+    trunk_to,
+    until,
+)
 from watchword.v1 import errands_pb2 as errands
 
 pytestmark = pytest.mark.asyncio(loop_scope="module")
@@ -63,7 +72,7 @@ async def test_each_behavior_of_a_telephone_is_recognised(process: SipProcess, p
         return [report[0] for report in cluster.reports]
 
     assert set(ENDS) == {ending for ending, each in BEHAVIORS.items() if not each.by_hand}  # the demo tests that one
-    async with Telephones.open("127.0.0.1") as telephones:
+    async with open_telephones("127.0.0.1") as telephones:
         caller = caller_of([trunk_to(telephones)], prompts, process)
         ends = await asyncio.gather(*(end_of(ending, caller) for ending in ENDS))
     assert dict(zip(ENDS, ends, strict=True)) == {ending: [end] for ending, end in ENDS.items()}
@@ -91,7 +100,7 @@ async def test_a_user_hears_the_whole_goodbye(
     monkeypatch.setattr(Sound, "datagram_received", listen)
     monkeypatch.setattr(Conversation, "_say", say)
     prompts = short_prompts(tmp_path, 0.6, loud="verified")
-    async with Telephones.open("127.0.0.1") as telephones:
+    async with open_telephones("127.0.0.1") as telephones:
         await caller_of([trunk_to(telephones)], prompts, process).carry_out(job_to("001"), Cluster().report)
     assert heard.count(loud) == pytest.approx(0.6 * RATE_HZ, abs=PACKET_SAMPLES)
 
@@ -99,7 +108,7 @@ async def test_a_user_hears_the_whole_goodbye(
 async def test_a_wrong_pin_is_asked_for_again(process: SipProcess, prompts: Prompts) -> None:
     types_twice = Behavior("types two PINs", keys="1111#2468#")
     cluster = Cluster(errands.NEXT_AGAIN, errands.NEXT_VERIFIED)
-    async with Telephones.open("127.0.0.1", behaviour=lambda _: types_twice) as telephones:
+    async with open_telephones("127.0.0.1", behaviour=lambda _: types_twice) as telephones:
         caller = caller_of([trunk_to(telephones)], prompts, process)
         await caller.carry_out(job_to("001", pin=True), cluster.report)
     assert [report[:2] for report in cluster.reports] == [("PRESSED", "1111"), ("PRESSED", "2468")]
@@ -109,8 +118,8 @@ async def test_the_next_trunk_calls_if_one_fails(process: SipProcess, prompts: P
     callers: list[str] = []
     cluster = Cluster()
     async with (
-        Telephones.open("127.0.0.1", behaviour=overloaded) as failing,
-        Telephones.open("127.0.0.1", on_call=lambda caller, *_: callers.append(caller)) as telephones,
+        open_telephones("127.0.0.1", behaviour=overloaded) as failing,
+        open_telephones("127.0.0.1", on_call=lambda caller, *_: callers.append(caller)) as telephones,
     ):
         trunks = [trunk_to(failing), trunk_to(telephones, caller_id="+493012345")]
         await caller_of(trunks, prompts, process).carry_out(job_to("001"), cluster.report)
@@ -127,8 +136,8 @@ async def test_a_trunk_that_answers_late_is_the_only_one_that_calls(
     rung: list[str] = []
     cluster = Cluster()
     async with (
-        Telephones.open("127.0.0.1", behaviour=lambda _: ANSWERS_LATE) as late,
-        Telephones.open("127.0.0.1", on_call=lambda *_: rung.append("other")) as other,
+        open_telephones("127.0.0.1", behaviour=lambda _: ANSWERS_LATE) as late,
+        open_telephones("127.0.0.1", on_call=lambda *_: rung.append("other")) as other,
     ):
         trunks = [trunk_to(late), trunk_to(other)]
         calling = asyncio.ensure_future(caller_of(trunks, prompts, process).carry_out(job_to("001"), cluster.report))
@@ -143,7 +152,7 @@ async def test_a_trunk_that_answers_late_is_the_only_one_that_calls(
 async def test_a_phone_does_not_ring_on_if_its_server_answers_after_the_end(
     process: SipProcess, prompts: Prompts
 ) -> None:
-    async with Telephones.open("127.0.0.1", behaviour=lambda _: ANSWERS_LATE) as telephones:
+    async with open_telephones("127.0.0.1", behaviour=lambda _: ANSWERS_LATE) as telephones:
         caller = caller_of([trunk_to(telephones)], prompts, process)
         calling = asyncio.ensure_future(caller.carry_out(job_to("001"), Cluster().report))
         await until(lambda: telephones.active)
@@ -153,7 +162,7 @@ async def test_a_phone_does_not_ring_on_if_its_server_answers_after_the_end(
 
 async def test_without_a_trunk_that_works_there_is_no_line(process: SipProcess, prompts: Prompts) -> None:
     cluster = Cluster()
-    async with Telephones.open("127.0.0.1", behaviour=overloaded) as failing:
+    async with open_telephones("127.0.0.1", behaviour=overloaded) as failing:
         await caller_of([trunk_to(failing)], prompts, process).carry_out(job_to("001"), cluster.report)
         only_france = trunk_to(failing, countries=("FR",))
         await caller_of([only_france], prompts, process).carry_out(job_to("001"), cluster.report)
@@ -168,7 +177,7 @@ async def test_a_full_process_takes_no_further_call(
     monkeypatch.setattr(calls, "CALLS_MAX", 1)
     hangs_up = Behavior("hangs up", hangs_up_s=0.1)
     at_once: list[int] = []
-    async with Telephones.open(
+    async with open_telephones(
         "127.0.0.1", on_call=lambda *_: at_once.append(telephones.active), behaviour=lambda _: hangs_up
     ) as telephones:
         caller, cluster = caller_of([trunk_to(telephones)], prompts, process), Cluster()
@@ -178,7 +187,7 @@ async def test_a_full_process_takes_no_further_call(
 
 
 async def test_a_challenge_that_is_over_ends_the_call(process: SipProcess, prompts: Prompts) -> None:
-    async with Telephones.open("127.0.0.1") as telephones:
+    async with open_telephones("127.0.0.1") as telephones:
         caller = caller_of([trunk_to(telephones)], prompts, process)
         calling = asyncio.ensure_future(caller.carry_out(job_to("008"), Cluster().report))
         await until(lambda: telephones.active)
@@ -187,7 +196,7 @@ async def test_a_challenge_that_is_over_ends_the_call(process: SipProcess, promp
 
 
 async def test_a_killed_sip_process_ends_its_calls_and_starts_again(prompts: Prompts) -> None:
-    async with Telephones.open("127.0.0.1") as telephones, sip_process() as process:
+    async with open_telephones("127.0.0.1") as telephones, sip_process() as process:
         cluster = Cluster()
         caller = caller_of([trunk_to(telephones)], prompts, process)
         calling = asyncio.ensure_future(caller.carry_out(job_to("008"), cluster.report))
@@ -211,7 +220,7 @@ SWITCHBOARD = Behavior("switchboard", sound="switchboard", extension="12*3#", ke
 async def test_an_extension_is_dialled_at_a_switchboard(process: SipProcess, prompts: Prompts) -> None:
     cluster = Cluster()
     extensions = ("@12*3#", ",,12*3#", "@12,*,3#")
-    async with Telephones.open("127.0.0.1", behaviour=lambda _: SWITCHBOARD) as telephones:
+    async with open_telephones("127.0.0.1", behaviour=lambda _: SWITCHBOARD) as telephones:
         caller = caller_of([trunk_to(telephones)], prompts, process)
         dialled = [job_to(f"001x{extension}", after_greeting_ms=20_000) for extension in extensions]
         await asyncio.gather(*(caller.carry_out(errand, cluster.report) for errand in dialled))
@@ -221,7 +230,7 @@ async def test_an_extension_is_dialled_at_a_switchboard(process: SipProcess, pro
 async def test_a_switchboard_that_hangs_up_is_not_a_user_who_refuses(process: SipProcess, prompts: Prompts) -> None:
     cluster = Cluster()
     hangs_up = Behavior("has no such extension", hangs_up_s=0.2)
-    async with Telephones.open("127.0.0.1", behaviour=lambda _: hangs_up) as telephones:
+    async with open_telephones("127.0.0.1", behaviour=lambda _: hangs_up) as telephones:
         caller = caller_of([trunk_to(telephones)], prompts, process)
         await caller.carry_out(job_to("001x12,"), cluster.report)
     assert cluster.reports == [("NO_ANSWER", "", "the extension was not reached")]

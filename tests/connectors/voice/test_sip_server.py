@@ -16,10 +16,18 @@ from connectors.voice.calls import SipProcess
 from connectors.voice.options import TrunkOptions
 from connectors.voice.prompts import Prompts
 from connectors.voice.trunks import Trunk, trunks_for
-from demo.telephones.telephone import Telephones
 from tests.connectors.voice.sip_server import LOGIN, OWN_LOGIN_USER, PASSWORD, USER, SipServer, sip_server
 from tests.support.services.certificates import Authority
-from tests.support.voice.calling import Cluster, caller_of, job_to, registered, short_prompts, sip_process, until
+from tests.support.voice.calling import (
+    Cluster,
+    caller_of,
+    job_to,
+    open_telephones,
+    registered,
+    short_prompts,
+    sip_process,
+    until,
+)
 
 pytestmark = pytest.mark.asyncio(loop_scope="module")
 CALLER_ID = "+493012345"
@@ -55,7 +63,7 @@ async def pbx(tmp_path_factory: pytest.TempPathFactory) -> AsyncIterator[Pbx]:
     (directory / "ca.pem").write_bytes(authority.certificate_pem)
     callers: list[str] = []
     async with (
-        Telephones.open("127.0.0.1", on_call=lambda caller, *_: callers.append(caller)) as telephones,
+        open_telephones("127.0.0.1", on_call=lambda caller, *_: callers.append(caller)) as telephones,
         sip_server(directory, authority, telephones.port) as server,
         sip_process(str(directory / "ca.pem")) as process,
     ):

@@ -23,7 +23,17 @@ from demo.telephones.sound import HEAD_BYTES, Sound, parse_offer
 from demo.telephones.telephone import Request, Telephones
 from factors.challenge import Effect, Outcome, State, event_of, step
 from tests.support.peers import faulty_peer
-from tests.support.voice.calling import LOG, Cluster, caller_of, job_to, short_prompts, sip_process, trunk_to, until
+from tests.support.voice.calling import (
+    LOG,
+    Cluster,
+    caller_of,
+    job_to,
+    open_telephones,
+    short_prompts,
+    sip_process,
+    trunk_to,
+    until,
+)
 from watchword.v1 import errands_pb2 as errands
 
 pytestmark = pytest.mark.asyncio(loop_scope="module")
@@ -42,7 +52,7 @@ class Line:
 
     async def to(self, behavior: Behavior, ending: str = "001", **options: object) -> tuple[str, str]:
         """Call a telephone with this behavior. The trunk must count as working afterwards."""
-        async with Telephones.open("127.0.0.1", behaviour=lambda _: behavior) as telephones:
+        async with open_telephones("127.0.0.1", behaviour=lambda _: behavior) as telephones:
             trunk = trunk_to(telephones, **options)
             end = await self.through(trunk, errand=job_to(ending, ring_ms=10_000, after_greeting_ms=10_000))
         assert not trunk.error
@@ -113,7 +123,7 @@ async def test_the_invitation_has_what_the_network_and_the_server_need(
     """Fixed ports, a name from /etc/hosts, the public address, reliable provisional responses, and session timers."""
     with socket.create_server(("127.0.0.1", 0)) as probe:
         port = probe.getsockname()[1] - 1  # the system gives odd ports to listeners, and TLS takes the odd one
-    async with Telephones.open("127.0.0.1") as telephones:
+    async with open_telephones("127.0.0.1") as telephones:
         (tmp_path / "voice.toml").write_text(
             f'profile = "client.toml"\nport = {port}\nrtp_ports = "20000-20099"\n[[trunk]]\n'
             f'server = "localhost:{telephones.port}"\npublic_address = "203.0.113.7"\nsession_timers = true\n'
@@ -131,7 +141,7 @@ async def test_the_invitation_has_what_the_network_and_the_server_need(
 async def test_calls_wait_if_the_rtp_ports_are_few(line: Line) -> None:
     cluster = Cluster()
     async with (
-        Telephones.open("127.0.0.1", behaviour=lambda _: Behavior("busy", refusal=486, late_s=0.2)) as telephones,
+        open_telephones("127.0.0.1", behaviour=lambda _: Behavior("busy", refusal=486, late_s=0.2)) as telephones,
         sip_process(begin=messages.Begin("127.0.0.1", rtp_ports=(20_100, 20_111))) as process,
     ):
         caller = caller_of([trunk_to(telephones)], line.prompts, process)
@@ -152,7 +162,7 @@ async def test_a_port_that_is_taken_is_named_in_the_log() -> None:
 
 async def test_the_next_trunk_calls_after_the_timeout_of_a_silent_one(line: Line) -> None:
     with faulty_peer("silent", "udp") as silent:
-        async with Telephones.open("127.0.0.1") as telephones:
+        async with open_telephones("127.0.0.1") as telephones:
             first, second = trunk_to(silent, timeout_s=1.0), trunk_to(telephones)  # type: ignore[arg-type]
             async with asyncio.timeout(25):  # SIP itself gives up after 32 s
                 assert await line.through(first, second) == ("BUSY", "")
@@ -173,7 +183,7 @@ async def test_a_server_that_dies_during_a_call_does_not_count_as_working(
             telephones.close()
 
     async def end_after(status: int) -> tuple[str, str]:
-        async with Telephones.open("127.0.0.1", behaviour=lambda _: Behavior("answers")) as telephones:
+        async with open_telephones("127.0.0.1", behaviour=lambda _: Behavior("answers")) as telephones:
             trunk = trunk_to(telephones)
             outcome, _ = await line.through(trunk, errand=job_to(str(status)))
         return outcome, trunk.route.error

@@ -27,4 +27,8 @@ async def connector(org):
 
 
 async def passkey_of(org, user):
-    return (await org.add_passkey(await org.session_by_link(user)))[0]
+    """A synchronized user's passkey is linked to the account, as after its first use with the password."""
+    device, token_id = await org.add_passkey(await org.session_by_link(user))
+    if (await org.operator.get_user(user)).user.source.name:
+        await org.operator.link_passkey(token_id)
+    return device

@@ -9,6 +9,8 @@ from tests.support.rules.organization import Organization, organization
 
 
 @pytest.fixture
-async def org(tmp_path: Path) -> AsyncIterator[Organization]:
-    async with organization(tmp_path) as made:
+async def org(tmp_path: Path, request: pytest.FixtureRequest) -> AsyncIterator[Organization]:
+    """An indirect parameter makes its node."""
+    node = request.param() if hasattr(request, "param") else None
+    async with organization(tmp_path, node) as made:
         yield made

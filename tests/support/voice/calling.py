@@ -1,6 +1,7 @@
 """A voice connector without a cluster: the real SIP process, and simulated telephones at the other end."""
 
 import asyncio
+import dataclasses
 import wave
 from collections.abc import AsyncIterator, Callable
 from contextlib import asynccontextmanager, suppress
@@ -14,13 +15,19 @@ from connectors.voice.calls import SipProcess
 from connectors.voice.options import Options, TrunkOptions
 from connectors.voice.prompts import PARTS, Prompts
 from connectors.voice.trunks import Trunk
-from demo.telephones.behavior import PREFIX
+from demo.telephones.behavior import PREFIX, behavior_of
 from demo.telephones.telephone import Telephones
 from watchword.v1 import errands_pb2 as errands
 from watchword.v1.challenges_pb2 import Outcome
 
 LOG = structlog.get_logger()
 LOUD = b"\0\x20"
+
+
+def open_telephones(host: str, **options):
+    """Phones for calls with `short_prompts`, which have no words to wait for."""
+    options.setdefault("behaviour", lambda number: dataclasses.replace(behavior_of(number), listens=False))
+    return Telephones.open(host, **options)
 
 
 def short_prompts(folder: Path, seconds: float = 0.1, loud: str = "") -> Prompts:
