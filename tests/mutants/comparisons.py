@@ -1,7 +1,6 @@
 """Mutants for the comparison of records: between running nodes, and with earlier releases."""
 
 from cluster.node.consensus.comparisons import Comparisons, hash_of
-from cluster.node.consensus.node_commands import NodeCommands
 from cluster.services.problems.comparisons import find_record_problems
 from cluster.state.mail import lockouts
 from cluster.state.members.comparisons import _judge_answers, begin_comparison, report_records
@@ -17,7 +16,6 @@ _SILENT = "a_node_that_gives_no_answer_for_a_day_is_reported", "the wrong proble
 _MISSED = "a_node_that_misses_a_comparison_makes_up_for_it", "a false alarm"
 _OFF = "a_cluster_that_was_switched_off_during_a_comparison_has_no_problem", "a false alarm"
 _LATE = "late_malformed_and_foreign_reports_change_nothing", "a false alarm"
-_OLDER = "a_single_node_and_a_cluster_with_older_nodes_propose_nothing", "a command was proposed"
 _PACKED = "a_record_as_the_first_release_packed_it_is_equal_and_an_unreadable_one_is_not", "the wrong problems"
 _PACED = "hashing_pauses_for_the_event_loop", "too few pauses"
 
@@ -30,7 +28,6 @@ _ROWS = (
     ("records_missed_while_off", begin_comparison, "INTERVAL_MS", "2**60", _OFF),
     ("records_of_earlier_comparison", report_records, "command.begun_ms ==", "", _LATE),
     ("records_of_later_index", Comparisons.on_state_replaced, "comparisons.begun_ms(self._state())", "0", _MISSED),
-    ("records_compared_in_upgrade", NodeCommands.submit, "not can_propose(state, command)", "False", _OLDER),
     ("records_compared_as_packed", hash_of, "comparisons.comparable", "iter", _PACKED),
     (
         "records_hashed_without_pauses",

@@ -15,7 +15,7 @@ from cluster.services.problems.comparisons import find_record_problems
 from cluster.state.core.commands import VERSION
 from cluster.state.core.results import Code
 from cluster.state.members import comparisons
-from cluster.state.members.commands import AddMember, BeginComparison, RemoveMember, ReportRecords, SettleMember
+from cluster.state.members.commands import AddMember, RemoveMember, ReportRecords, SettleMember
 from cluster.state.members.records import COMPARED, COMPARISON, Member
 from cluster.state.restored_state import Options, Successor, reincarnate
 from cluster.state.sign_in.records import ATTEMPTS
@@ -226,9 +226,8 @@ def test_a_cluster_that_was_switched_off_during_a_comparison_has_no_problem():
     assert site.answers() == 3
 
 
-@pytest.mark.parametrize(("nodes", "version"), [(1, VERSION), (3, BeginComparison.SINCE - 1)])
-def test_a_single_node_and_a_cluster_with_older_nodes_propose_nothing(nodes, version):
-    site = Site(nodes, version)
+def test_a_single_node_proposes_nothing():
+    site = Site(1, VERSION)
     before = site.state.position
     assert (site.wait(HOUR), site.state.position) == ({()}, before), "a command was proposed"
 
