@@ -38,7 +38,7 @@ def test_a_problem_of_all_nodes_is_one_line():
 
 def test_the_problems_that_speak_of_backups_are_those_that_concern_recovery():
     """Otherwise a new problem could leave the page Backups green, because its name lacks a word."""
-    subject = re.compile("backup|archive|drill|recovery kit|off-site", re.IGNORECASE)
+    subject = re.compile("backup|archive|drill|recovery kit|off-site|second copy", re.IGNORECASE)
     health = Health(Verdict.WARNING, [warning(name, "") for name in PROBLEMS], None, ())
     expected = [name for name, each in PROBLEMS.items() if subject.search(each.title + each.text)]
     assert [each.name for each in health.recovery_problems] == expected

@@ -43,6 +43,7 @@ def restore(site):
     """The events come with the first report of the restored node."""
     recovered = type("Recovered", (), {"state": site.state, "identity": site.state.identity, "later": None})
     recovered.highest_incarnation = 1
+    recovered.revocations = ()
     restoration = begin_incarnation(recovered, MEMBER, 0, Options(), os.urandom, site.now_ms)
     site.state = reloaded(restoration.state)
     node = f"{PREFIX}node/{restoration.member_id}"
