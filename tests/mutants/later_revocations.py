@@ -25,6 +25,11 @@ MUTANTS = (
         f"{_TESTS}many_revocations_need_an_answer_and_only_the_named_callers_are_undone",
     ),
     _row(
+        "recovery_keeps_the_name_that_a_program_has_erased",
+        (ledger.RevocationLedger._note_command, "event.kind in _ERASURES", "event.kind == 'user_forgotten'"),
+        "tests/recovery/test_owned_users.py::test_a_user_whom_both_have_deleted_stays_out[op-False]",
+    ),
+    _row(
         "recovery_keeps_what_an_attempt_has_repeated",
         (choice.merge_histories, "not is_named", "True"),
         f"{_TESTS}a_second_attempt_undoes_what_the_first_has_kept",

@@ -123,4 +123,5 @@ def test_a_user_whom_both_have_deleted_stays_out(site, caller, has_traces):
 
     site.go_back("--undo-revocations-by", caller)
 
-    assert (site.has_user(owned("Deleted")), bool(site.list_traces("Deleted"))) == (False, has_traces)
+    assert not site.has_user(owned("Deleted")), "revocations: the user is back"
+    assert bool(site.list_traces("Deleted")) == has_traces, "revocations: the erasure is not the program's"

@@ -106,13 +106,15 @@ async def rejoin(
     yes: Annotated[bool, typer.Option("--yes", help="Repeat the revocations without asking.")] = False,
     compare: Annotated[bool, typer.Option("--compare", help="Only list the revocations, and offer them.")] = False,
 ) -> ExitCode:
-    """Let this machine join the cluster that a failover has made.
+    """Let this machine join the cluster that a failover or a restore has made.
 
     The node's old files are kept. It then lists the revocations that only the old side has seen: disabled and blocked
     users, removed devices and roles, revoked certificates and API keys, and changed secrets, rules and permitted
     groups. It offers to repeat them in the new cluster. A change by which somebody gains is repeated only if you
     confirm it at a terminal, never by --yes. Every other record that differs, such as a PIN or a setting, is listed for
     you to change by hand. With --dir, an operator's profile takes the place of HOST and CODE.
+
+    A restore may have undone revocations on purpose. So after one, --yes repeats none if there are more than 10.
 
     With --json: {"name", "config", "kept", "compared_until", "changes", "revocations": [{"kind", "subject", "text",
     "repeated", "gains", "file"}]}; changes are as in `rules apply`
