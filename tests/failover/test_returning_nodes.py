@@ -121,7 +121,7 @@ async def test_a_rejoin_does_not_repeat_the_deletions_that_a_restore_has_undone(
 
     rows = [row for row in json.loads(done.stdout)["revocations"] if row["kind"] == "user_deleted"]
     assert (len(rows), any(row["repeated"] for row in rows)) == (len(names), False)
-    assert "--yes repeats none" in done.stderr
+    assert "--yes repeats none" in command(cluster, "rejoin", "--dir", cluster.node(2), "--yes", "--compare").stderr
 
 
 async def test_practice_copies_stop_no_node_of_a_running_site(start, tmp_path):
