@@ -37,7 +37,7 @@ def test_it_serves_once_no_member_and_no_hold_keeps_the_version_back(stored, ver
     assert stored.answer("backup", "create", str(tmp_path / "old.backup"))["index"]
 
     stored.answer("settings", "set", "version_rise_held", "on")
-    stored.answer("node", "remove", "node-3", "--yes", "--force")
+    stored.answer("node", "remove", "node-3", "--yes")
     wait_for(lambda: "version_rise_held off" in (said := read_remedy(stored)) and "node-3" not in said, "the hold")
     assert stored.answer("status")["command_version"] == COMMAND_VERSIONS[version]
 
