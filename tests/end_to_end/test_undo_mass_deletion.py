@@ -2,18 +2,36 @@
 
 import asyncio
 import json
+from base64 import b32encode
+from hashlib import sha256
 
+import pyotp
 import pytest
 
 from tests.end_to_end.archives import with_archive
 from tests.end_to_end.restoring import command, run
-from tests.support.end_to_end.running import code, enrol, wait_for
+from tests.support.end_to_end.running import code, wait_for
+from watchword import TOKEN_TYPE_HOTP
 from watchword.client import Client
 from watchword.profile import load_profile
 
 pytestmark = [pytest.mark.long, pytest.mark.timeout(900)]
 USERS = 5_000
 AT_ONCE = 50
+
+
+def secret_of(name):
+    """Each user has another one, as at a real site."""
+    return sha256(name.encode()).digest()[:20]
+
+
+def code_of(name, counter):
+    return pyotp.HOTP(b32encode(secret_of(name)).decode()).at(counter)
+
+
+async def enroll(client, name):
+    await client.add_user(name)
+    await client.add_token(name, TOKEN_TYPE_HOTP, secret=secret_of(name))
 
 
 async def for_each(names, call):
@@ -32,14 +50,14 @@ async def test_one_restore_brings_back_5000_users_and_the_leaver_stays_out(start
     async def sign_in(client, ending):
         nonlocal used
         while not ending.is_set():
-            assert (await client.verify("busy", code(used))).accepted
+            assert (await client.verify("busy", code_of("busy", used))).accepted
             used += 1
 
     async with (
         cluster.client(timeout_s=30) as client,
         Client(load_profile(tmp_path / "script/client.toml"), timeout_s=30) as script,
     ):
-        await for_each(["busy", *names], lambda name: enrol(client, name))
+        await for_each(["busy", *names], lambda name: enroll(client, name))
         point = (await client.get_status()).node.applied_index
         ending = asyncio.Event()
         load = asyncio.create_task(sign_in(client, ending))
@@ -71,7 +89,7 @@ async def test_one_restore_brings_back_5000_users_and_the_leaver_stays_out(start
     async with cluster.client(timeout_s=30) as client:
 
         async def try_code(name):
-            if (await client.verify(name, code(report["counter_jump"]))).accepted:
+            if (await client.verify(name, code_of(name, report["counter_jump"]))).accepted:
                 accepted.add(name)
 
         await for_each(names, try_code)
