@@ -10,7 +10,7 @@ import pytest
 
 from tests.end_to_end.archives import with_archive
 from tests.end_to_end.restoring import command, run
-from tests.support.end_to_end.running import code, wait_for
+from tests.support.end_to_end.running import wait_for
 from watchword import TOKEN_TYPE_HOTP
 from watchword.client import Client
 from watchword.profile import load_profile
@@ -93,6 +93,6 @@ async def test_one_restore_brings_back_5000_users_and_the_leaver_stays_out(start
                 accepted.add(name)
 
         await for_each(names, try_code)
-        assert not (await client.verify("busy", code(used - 1))).accepted
+        assert not (await client.verify("busy", code_of("busy", used - 1))).accepted
     assert set(names) - accepted == {leaver}
     await asyncio.to_thread(wait_for, lambda: any(share.glob("2-*.archive")), "the inherited backups")

@@ -14,6 +14,7 @@ from cluster.state.api_keys.records import API_KEYS
 from cluster.state.clients.commands import AddClient, RevokeClient
 from cluster.state.clients.reads import operators
 from cluster.state.core.records import Role
+from cluster.state.invariants import find_violations
 from cluster.state.rules import enforcement, known_groups
 from cluster.state.rules import revisions as rule_revisions
 from cluster.state.rules.commands import ReplaceRules
@@ -120,6 +121,25 @@ class RevokingSite(RestoredSite):
 
     def membership(self, name, group, source="local"):
         return known_groups.membership(self.state, SourcedGroup(source, group), name, self.now_ms)
+
+    def mark(self):
+        """Make the present the recovery point."""
+        self.work()
+        self.point = self.state.position.index
+        self.first_life = self.life
+        self.point_file = self.back_up(self.new_path("file"))
+
+    def go_back(self, *words):
+        """Restore the recovery point. Returns the report, or None if the command refuses."""
+        self.work()
+        self.leave()
+        history = ("--from-incarnation", self.first_life.identity.name)
+        report = self.restore(self.share, "--index", self.point, *history, *words)
+        assert not list(find_violations(self.state))
+        return report
+
+    def has_user(self, name):
+        return self.state.read_packed(USERS, name.encode()) is not None
 
     # The model
 

@@ -20,10 +20,10 @@ from cluster.state.users.commands import AddUser, BlockUser, DeleteUser, Disable
 from cluster.state.users.records import DELETED_USERS, FORMER_USERS, USERS
 from factors.otp import code_at
 from tests.recovery.aging_site import DAY
-from tests.recovery.revoking_site import OPERATOR, YEAR_S
-from tests.recovery.test_revocations import KEEP, Site, callers_of
+from tests.recovery.revoking_site import OPERATOR, YEAR_S, RevokingSite
 from tools.restore import later_histories
 
+KEEP = "--keep-revocations"
 SHOP = "client/shop"
 NAMES = ("Erased", "erased", "Again", "Deleted", "Disabled", "Blocked", "Lost", "Replaced")
 
@@ -32,7 +32,7 @@ def owned(name):
     return f"APP:shop:{name}"
 
 
-class SiteWithShop(Site):
+class SiteWithShop(RevokingSite):
     def open_shop(self):
         file = f'[backups]\ndirectory = "{self.share}"\n[applications.shop]\nkind = "program"\nown_users = true\n'
         needs = {"roles": {}, "secrets": {}, "uses": {}, "application_keys": {}}
@@ -94,7 +94,7 @@ def test_the_revocations_stay_and_an_erased_user_leaves_nothing(site, monkeypatc
         site.take_new_machine()
         site.restore(site.point_file, "--only-this-source", KEEP)
     else:
-        kept = callers_of(site.go_back(KEEP)["kept_revocations"])
+        kept = {(row["caller"], row["kind"], row["subject"]) for row in site.go_back(KEEP)["kept_revocations"]}
         assert {("shop", "user_forgotten", owned("Erased")), ("op", "user_deleted", owned("Deleted"))} <= kept
 
     assert site.list_admitted() == {"erased"}

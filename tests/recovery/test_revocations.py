@@ -61,25 +61,6 @@ KEEP = "--keep-revocations"
 
 
 class Site(RevokingSite):
-    def mark(self):
-        """Make the present the recovery point."""
-        self.work()
-        self.point = self.state.position.index
-        self.first_life = self.life
-        self.point_file = self.back_up(self.new_path("file"))
-
-    def go_back(self, *words):
-        """Restore the recovery point. Returns the report, or None if the command refuses."""
-        self.work()
-        self.leave()
-        history = ("--from-incarnation", self.first_life.identity.name)
-        report = self.restore(self.share, "--index", self.point, *history, *words)
-        assert not list(find_violations(self.state))
-        return report
-
-    def has_user(self, name):
-        return self.state.read_packed(USERS, name.encode()) is not None
-
     def add_many(self, count=30):
         names = [f"many-{number}" for number in range(count)]
         for name in names:
