@@ -11,9 +11,10 @@ from tests.support.client.fake_cluster import write_profile
 from tests.support.client.streaming import decided
 from tests.support.services.certificates import client_uri
 from tests.support.services.running_server import Services, run_server
-from watchword import errors, transport
+from watchword import errors
 from watchword.client import Client
 from watchword.profile import load_profile
+from watchword.transport import interface
 from watchword.v1.administration_pb2_grpc import AdministrationServicer
 from watchword.v1.authentication_pb2 import VerifyResponse, VerifyResults
 from watchword.v1.authentication_pb2_grpc import AuthenticationServicer
@@ -91,7 +92,7 @@ async def relayed(authority, tmp_path, transport):
 
 
 def test_pings_find_a_silent_connection_within_ten_seconds_and_nodes_allow_them():
-    assert limits.PING_INTERVAL_MS_MIN < transport.PING_AFTER_MS < 10_000 - transport.PING_TIMEOUT_MS
+    assert limits.PING_INTERVAL_MS_MIN < interface.PING_AFTER_MS < 10_000 - interface.PING_TIMEOUT_MS
 
 
 @pytest.mark.parametrize("idle_s", [0, pytest.param(40, marks=pytest.mark.long)])

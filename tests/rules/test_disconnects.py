@@ -315,6 +315,7 @@ async def test_a_run_disconnects_up_to_departures_max_and_a_deleted_group_nobody
         connector = hidden.Connector(org, tmp_path, openldap.READER_PASSWORD, text)
         connector.departures_max, gateways = 2, await Gateways().start(org)
         await connector.sync()
+        await org.operator.set_settings(Settings(disconnects_max=0))  # then departures_max applies
         await gateways.permit("directory:Remote")
         await connector.sync()
         await gateways.connect(*USERS)

@@ -71,7 +71,7 @@ async def paths(org: Organization, tmp_path: Path) -> AsyncIterator[Paths]:
 
 
 @pytest.mark.timeout(900)
-@pytest.mark.parametrize("lists", [12, pytest.param(150, marks=pytest.mark.long)])
+@pytest.mark.parametrize("lists", [20, pytest.param(150, marks=pytest.mark.long)])
 async def test_explain_agrees_with_every_front_end(org: Organization, paths: Paths, lists: int) -> None:
     random, seen = Random(lists), Counter[str]()
     for number in range(lists):

@@ -209,7 +209,7 @@ class Calls:
 
     async def confirm_token(self) -> Target:
         (token, otp), call = await self._new_token(pending=True), self._org.role("helpdesk").confirm_token
-        return Target(code_at(otp, 0), lambda text, id_: call(token, text, request_id=id_), lambda e: e is None)
+        return Target(code_at(otp, 0), lambda text, id_: call(token, text, request_id=id_), lambda e: e == "")
 
     async def resync_token(self) -> Target:
         (token, otp), call = await self._new_token(pending=False), self._org.role("helpdesk").resync_token

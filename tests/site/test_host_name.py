@@ -120,7 +120,7 @@ async def test_a_script_needs_yes_for_a_new_host_name(desk, run, moving):
         assert (await run(*words, "--yes"))[0] == 0
         assert b"https://login.example.com" in (await desk.operator.get_site()).file
         assert await entity_id(run) == ENTITY_ID
-        code, reverted = await run("site", "revert", "2", "--json")
+        code, reverted = await run("site", "revert", "2", "--json", "--yes")
         assert (code, reverted["changed"], bool(reverted["interruptions"])) == (0, True, True)
     assert (await run("site", "apply", texts.with_option(FILE, "idp_entity_id", {"gate": "urn:new"})))[0] == 1, APPLIED
 

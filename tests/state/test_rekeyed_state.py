@@ -209,7 +209,7 @@ def test_users_keep_their_permanent_ids_and_devices():
 
 
 def test_the_report_lists_every_secret_that_stays(site):
-    site.add_machine("dmz-1", "portal", "console")
+    site.add_machine("dmz-1", "radius")
     site.set_secret("spare", b"x")
     report = break_in_report.report_of(
         site.state, break_in.clean_site_file(addresses.site_file_of(site.state)), site.now_ms
@@ -229,7 +229,7 @@ def test_the_report_lists_every_secret_that_stays(site):
         "rotate watchword.entra-key",
         "prepare-key gate",
         "secret remove spare",
-        "dmz-1 (only console portal)",
+        "dmz-1 (only radius)",
         "Removed backup recipients: 1",
         "[backups.offsite] https://s3.example/bucket",
         "frontend (frontend)",

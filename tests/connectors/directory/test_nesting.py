@@ -189,7 +189,7 @@ async def test_authenticated_users_count_as_nobody_and_status_names_the_group(do
         assert await connector.members() == {"anna"}
         assert 'the group "outer": a member such as Authenticated Users counts as nobody' in connector.status()
 
-        await org.apply(rule('groups = ["directory:VPN"]', 'action = "deny"'))
+        await org.apply(rule('groups = ["local:vpn"]', 'action = "deny"'))
         connector.text = examples.grouped(connector.text, outer, INNER)
         await connector.sync()
         assert f'add Domain Users to "{everyone}"' in connector.status()
