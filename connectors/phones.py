@@ -196,7 +196,7 @@ def _number(text: str, country: str) -> PhoneNumber:
     if digits.startswith("00") and (abroad := _valid(f"+{digits[2:]}", "")):
         return abroad
     if not country:
-        raise CountryUnknown(worded("its country is not known: %(how)s, or name the country with --country", how=HOW))
+        raise CountryUnknown(worded("its country is not known: %(how)s; or name the country with --country", how=HOW))
     code = phonenumbers.country_code_for_region(country)
     if not code:
         raise NoPhoneNumber(

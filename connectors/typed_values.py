@@ -96,7 +96,7 @@ def typed_search(text: str) -> str:
             return typed_mail(text).value
         if "(0)" in text:
             return typed_phone(text).value
-    return without_label(text)
+    return without_label(text).replace(", ", " ")  # as in "Rossi, Maria"
 
 
 READERS: Final[Mapping[str, Callable[[str], Typed]]] = {

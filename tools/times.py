@@ -1,15 +1,11 @@
 """Parses and formats times and durations for the command line."""
 
-import re
 import time
 from collections.abc import Callable
 from datetime import UTC, datetime
-from typing import Final
 
+from connectors.durations import MILLISECONDS, milliseconds_in
 from watchword.errors import InvalidArgument
-
-MILLISECONDS: Final = {"ms": 1, "s": 1_000, "m": 60_000, "min": 60_000, "h": 3_600_000, "d": 86_400_000}
-_DURATION: Final = re.compile(r"([0-9]{1,18}(?:\.[0-9]{1,9})?) ?(ms|s|min|m|h|d|)", re.ASCII)
 
 
 def now_ms() -> int:
@@ -32,15 +28,6 @@ def duration(milliseconds: int | None) -> str:
         if seconds >= 2 * size:
             return f"{seconds // size} {unit}"
     return f"{seconds} s"
-
-
-def milliseconds_in(text: str, unit: str = "ms") -> int | float:
-    """Parse a duration such as `15m` or `1.5 s`. A bare number is in `unit`. Raises ValueError."""
-    match = _DURATION.fullmatch(text.strip())
-    if match is None:
-        raise ValueError("not a duration")
-    number = float(match[1]) if "." in match[1] else int(match[1])
-    return number * MILLISECONDS[match[2] or unit]
 
 
 def seconds_option(option: str, least: float, most: float, *, whole: bool = True) -> Callable[[object], float]:

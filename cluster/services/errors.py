@@ -889,6 +889,7 @@ class CallError(Exception):
         text = fill_placeholders(row.text, values)
         advice = advice or fill_placeholders(row.advice, values)
         super().__init__(f"{text}; {advice}")
+        self.kind = kind
         self.code = row.status
         self.reason = kind.reason
         self.text = text

@@ -35,6 +35,7 @@ from frontends.console import reviews
 from frontends.console.application_activity import activity_of
 from frontends.console.application_names import id_for, labels_of, names_of
 from frontends.console.group_checks import unusable
+from frontends.console.merging import Merged, fingerprint, merge
 from frontends.console.pages import Console, Staff, address, number_in, requires_session, with_passkey
 from frontends.errors import ConfigurationError
 from frontends.saml import importing
@@ -48,8 +49,15 @@ from frontends.web.forms import form_of
 from frontends.web.languages import said, translated
 from frontends.web_applications import check_groups
 from watchword import errors
+from watchword.machines import is_pending
 from watchword.rule_calls import ProposedChange, has_gains
-from watchword.v1.site_pb2 import ApplicationDetails, EditableApplication, GetSiteResponse, SamlChoices
+from watchword.v1.site_pb2 import (
+    ApplicationDetails,
+    EditableApplication,
+    GetSiteResponse,
+    ListMachinesResponse,
+    SamlChoices,
+)
 
 APPLICATIONS: Final = "/console/applications"
 APPLICATION: Final = "/console/application"
@@ -176,6 +184,7 @@ class Entered(NamedTuple):
     metadata: str = ""  # as it was pasted, so that a corrected form still has it
     single_sign_on: bool = False
     had_single_sign_on: bool = False  # when the form was opened, so that sending it twice makes the same request
+    before: str = ""  # the fingerprint of the values when the form was opened
 
 
 @lru_cache(maxsize=1)  # a large site takes long to parse
@@ -212,7 +221,13 @@ class ApplicationPages:
         ]
         held = await staff.client.get_connector(TURN)  # the disconnects that wait, and that no directory has caused
         return self.console.page(
-            "applications", staff, rows=rows, kinds=KINDS, has_site=bool(site.revision), connector=held
+            "applications",
+            staff,
+            rows=rows,
+            kinds=KINDS,
+            has_site=bool(site.revision),
+            connector=held,
+            pending=_list_pending(await staff.client.list_machines()),
         )
 
     @requires_session
@@ -274,6 +289,7 @@ class ApplicationPages:
             unmet=unmet,
             has_secret="secret" in options,
             is_starting=is_starting,
+            pending=_list_pending(machines),
             disconnect_option=DISCONNECTING.get(options["kind"], ""),
             is_without_sessions=name in site.without_sessions,
             is_editable=name in site.editable,
@@ -290,14 +306,8 @@ class ApplicationPages:
         site, tables = await site_of(staff)
         name = request.query_params.get("name", "")
         kind = request.query_params.get("kind", "")
-        if name in site.editable and (found := editable.application_of(name, tables["applications"][name])):
-            shown = (await names_of(staff)).get(name, name)
-            details = editable.details_of(tables["applications"][name])
-            is_shared = bool(tables["applications"][name].get("single_sign_on"))
-            entered = Entered(name, found, False, site.revision, shown, details)
-            return self._form(
-                staff, site, tables, entered._replace(single_sign_on=is_shared, had_single_sign_on=is_shared)
-            )
+        if present := await _load_form_values(staff, site, tables, name):
+            return self._form(staff, site, tables, present)
         if name or kind not in site.addable:
             return self.console.go(APPLICATIONS, staff.visit.but(next="", notice="application_fixed"))
         new = Application(kind, (), checks_passwords=kind in {"radius", *WEB_KINDS} and site.has_directory)
@@ -327,6 +337,32 @@ class ApplicationPages:
             return self.console.back(staff.visit, "application_fixed")
         site, tables = await site_of(staff)
         entered = await asyncio.to_thread(parse_application_form, form, tables)
+        if not entered.is_new and entered.revision != site.revision:
+            return await self._save_outdated(request, form, staff, entered)
+        return await self._save(request, form, staff, entered, site, tables)
+
+    async def _save_outdated(self, request: Request, form: Mapping[str, str], staff: Staff, typed: Entered) -> Response:
+        site, tables = await site_of(staff)
+        if (present := await _load_form_values(staff, site, tables, typed.name)) is None:
+            return self.console.go(APPLICATIONS, staff.visit.but(next="", notice="changed_meanwhile"))
+        merged, conflicts = _merge_form(form, typed, present)
+        entered = await asyncio.to_thread(parse_application_form, merged, tables)
+        if conflicts:
+            return self._form(staff, site, tables, entered, **conflicts)
+        if _fields_of(entered) == _fields_of(present):
+            page = address(APPLICATION, name=entered.name)
+            return self.console.go(page, staff.visit.but(next="", notice="already_saved"))
+        return await self._save(request, merged, staff, entered, site, tables)
+
+    async def _save(
+        self,
+        request: Request,
+        form: Mapping[str, str],
+        staff: Staff,
+        entered: Entered,
+        site: GetSiteResponse,
+        tables: Tables,
+    ) -> Response:
         # With another revision, the cluster either refuses the change or recognizes the form as sent twice.
         if entered.revision == site.revision and (
             objections := await asyncio.to_thread(objections_to, entered, tables)
@@ -334,7 +370,7 @@ class ApplicationPages:
             return self._form(staff, site, tables, entered, **objections)
         if wrong := await unusable(staff, entered.details.groups if entered.details else ()):
             return self._form(staff, site, tables, entered, groups=wrong)
-        if entered.revision == site.revision and (review := await self._review(request, staff, tables, entered)):
+        if entered.revision == site.revision and (review := await self._review(request, form, staff, tables, entered)):
             return review
         message = _message_of(entered.application, entered.details)
         if (saml := entered.saml) and (saml.name_id, saml.acs_indexes, saml.attributes) != ("name", None, {}):
@@ -352,9 +388,8 @@ class ApplicationPages:
             done = await staff.client.change_application(entered.name, message, entered.revision, request_id=request_id)
         except (errors.FailedPrecondition, errors.InvalidArgument) as error:
             if error.reason == "SITE_CHANGED":
-                return self._form(
-                    staff.with_notice("changed_meanwhile"), site, tables, entered._replace(revision=site.revision)
-                )
+                again = entered._replace(revision=site.revision) if entered.is_new else entered
+                return self._form(staff.with_notice("changed_meanwhile"), site, tables, again)
             if error.reason in {"PASSKEY_NEEDED", "SESSION_OVER"}:
                 raise
             return self._form(staff, site, tables, entered, **_objection_in(error))
@@ -365,9 +400,10 @@ class ApplicationPages:
             address(APPLICATION, name=entered.name), staff.visit.but(next="", notice="application_saved")
         )
 
-    async def _review(self, request: Request, staff: Staff, tables: Tables, entered: Entered) -> Response | None:
+    async def _review(
+        self, request: Request, form: Mapping[str, str], staff: Staff, tables: Tables, entered: Entered
+    ) -> Response | None:
         """The page that asks first, if a change to an application lets users in more easily; or that page's lists."""
-        form = await form_of(request)
         name = entered.name
         stored = tables.get("applications", {}).get(entered.name)
         is_download = "download" in request.query_params
@@ -397,7 +433,9 @@ class ApplicationPages:
             return self.console.go(APPLICATIONS, staff.visit.but(next="", notice="application_fixed"))
         is_removal = request.query_params.get("do") == "remove"
         values = {"name": name, "display_name": (await names_of(staff)).get(name, name), "revision": site.revision}
-        return self.console.page("application-confirm", staff, is_removal=is_removal, **values)
+        kind = (await site_of(staff))[1]["applications"][name]["kind"]
+        keeps_id = kind in KINDS_WITH_FIXED_PEERS
+        return self.console.page("application-confirm", staff, is_removal=is_removal, keeps_id=keeps_id, **values)
 
     @requires_session
     async def console_application_done(self, request: Request, staff: Staff) -> Response:
@@ -412,8 +450,59 @@ class ApplicationPages:
         if (kept := editable.application_of(name, tables.get("applications", {}).get(name, {}))) is None:
             return self.console.back(staff.visit, "application_fixed")
         message = _message_of(kept, editable.details_of(tables["applications"][name]))
-        done = await staff.client.change_application(name, message, revision, new_secret=True, request_id=request_id)
+        try:
+            done = await staff.client.change_application(
+                name, message, revision, new_secret=True, request_id=request_id
+            )
+        except errors.FailedPrecondition as error:
+            if error.reason != "SITE_CHANGED":
+                raise
+            return self.console.go(address(APPLICATION, name=name), staff.visit.but(next="", notice="secret_kept"))
         return await self._details(staff.with_notice("secret_replaced"), name, done.secret)
+
+
+def _list_pending(machines: ListMachinesResponse) -> list[str]:
+    return [each.name for each in machines.machines if is_pending(each, machines)]
+
+
+async def _load_form_values(staff: Staff, site: GetSiteResponse, tables: Tables, name: str) -> Entered | None:
+    """What the form for this application begins with. None if the console can't change it."""
+    options = tables.get("applications", {}).get(name, {})
+    if name not in site.editable or (found := editable.application_of(name, options)) is None:
+        return None
+    shown = (await names_of(staff)).get(name, name)
+    is_shared = bool(options.get("single_sign_on"))
+    entered = Entered(name, found, False, site.revision, shown, editable.details_of(options))
+    entered = entered._replace(single_sign_on=is_shared, had_single_sign_on=is_shared)
+    return entered._replace(before=fingerprint(_fields_of(entered)))
+
+
+def _fields_of(entered: Entered) -> dict[str, str]:
+    """The form's fields that can be edited. An empty one is a check box that is not ticked."""
+    details = entered.details or Details()
+    checks_passwords = entered.application.checks_passwords
+    fields = {
+        "name": entered.display_name,
+        "peers": "\n".join(entered.application.peers),
+        "entity_ids": "\n".join(details.entity_ids),
+        "application_id": details.application_id,
+        "service_accounts": "\n".join(details.service_accounts),
+        "groups": "\n".join(details.groups),
+        "single_sign_on": "1" * entered.single_sign_on,
+    }
+    if entered.application.kind in WEB_KINDS:
+        return fields | {"first_factor": "directory" if checks_passwords else "application"}
+    return fields | {"password": "ldap" if checks_passwords else "passcode"}
+
+
+def _merge_form(form: Mapping[str, str], entered: Entered, present: Entered) -> Merged[str]:
+    """Turn a form of an earlier revision into one of the present revision, with the changes of both authors."""
+    values, conflicts = merge(entered.before, _fields_of(entered), _fields_of(present))
+    values |= {"revision": str(present.revision), "before": present.before}
+    values["had_single_sign_on"] = "1" * present.single_sign_on
+    if "name" in conflicts:
+        conflicts["display_name"] = conflicts.pop("name")
+    return Merged({name: value for name, value in {**form, **values}.items() if value}, conflicts)
 
 
 def _message_of(application: Application, details: Details | None) -> EditableApplication:
@@ -472,6 +561,7 @@ def parse_application_form(form: Mapping[str, str], tables: Tables) -> Entered:
         form.get("metadata", ""),
         is_web and "single_sign_on" in form,
         is_web and "had_single_sign_on" in form,
+        form.get("before", ""),
     )
 
 

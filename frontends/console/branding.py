@@ -7,7 +7,7 @@ import base64
 import re
 from collections.abc import Mapping
 from dataclasses import dataclass
-from typing import Final
+from typing import Any, Final
 
 from starlette.requests import Request
 from starlette.responses import Response
@@ -16,7 +16,9 @@ from starlette.routing import Route
 from connectors.errors import ConfigurationError
 from connectors.look import DEFAULT_ACCENT, SVG, Logo, logo_of
 from frontends.console.applications import site_of
+from frontends.console.merging import fingerprint, merge
 from frontends.console.pages import Console, Staff, number_in, requires_session, with_passkey
+from frontends.site.reading import Tables
 from frontends.web.forms import read_multipart_fields
 from frontends.web.languages import said, translated
 from frontends.web.look import style_of
@@ -53,22 +55,27 @@ class BrandingPages:
     @with_passkey
     async def console_branding(self, _: Request, staff: Staff) -> Response:
         site, tables = await site_of(staff)
-        table = tables.get("organization", {})
-        issuer = (await staff.client.get_settings()).issuer
-        options = {each: table.get(each) for each in ("name", "contact", "accent_color", "logo_has_name")}
-        present = ChangeBrandingRequest(replaces=site.revision, **options)
-        present.issuer = issuer_for(present.name) if issuer == PRODUCT else issuer
-        return self._page(staff, present, None, {}, is_editable=site.branding_editable)
+        present = await _load_branding(staff, site.revision, tables)
+        return self._page(
+            staff, present, None, {}, fingerprint(_fields_of(present)), is_editable=site.branding_editable
+        )
 
     @requires_session
     async def console_branding_sent(self, request: Request, staff: Staff) -> Response:
-        site = await staff.client.get_site()  # the cluster checks the session before the file is read
+        site, tables = await site_of(staff)  # the cluster checks the session before the file is read
         parts = await read_multipart_fields(request)
         uploaded = parts.pop("logo", b"")
         form = {name: " ".join(value.decode(errors="replace").split()) for name, value in parts.items()}
         wanted, logo, objections = _parse_branding_form(form, uploaded)
-        if objections or "save" not in form:
-            return self._page(staff, wanted, logo, objections)
+        present = _fields_of(await _load_branding(staff, site.revision, tables))
+        before = fingerprint(present)
+        values, conflicts = merge(form.get("before", before), _fields_of(wanted), present)
+        # With the form's revision, the cluster recognizes a form that is sent twice, and protects another's logo.
+        is_repeat = "save" in form and fingerprint(values) == before
+        replaces = number_in(form, "revision") if is_repeat else site.revision
+        wanted = ChangeBrandingRequest(replaces=replaces, remove_logo=wanted.remove_logo, **values)
+        if objections or conflicts or "save" not in form:
+            return self._page(staff, wanted, logo, objections | conflicts, before)
         image = logo.data if logo else b""
         request_id = self.console.request_id(form, wanted.SerializeToString().hex(), image.hex())
         try:
@@ -76,12 +83,12 @@ class BrandingPages:
         except errors.WatchwordError as error:
             if error.reason == "SITE_CHANGED":
                 wanted.replaces = site.revision
-                return self._page(staff.with_notice("changed_meanwhile"), wanted, logo, {})
+                return self._page(staff.with_notice("changed_meanwhile"), wanted, logo, {}, before)
             if not isinstance(error, errors.InvalidArgument) or error.field not in OBJECTIONS:
                 raise
-            return self._page(staff, wanted, logo, {error.field: OBJECTIONS[error.field]})
+            return self._page(staff, wanted, logo, {error.field: OBJECTIONS[error.field]}, before)
         # There is no redirect, because this program is about to restart, and has the previous logo until then.
-        return self._page(staff.with_notice("branding_saved"), wanted, logo, {})
+        return self._page(staff.with_notice("branding_saved"), wanted, logo, {}, fingerprint(values))
 
     def _page(
         self,
@@ -89,6 +96,7 @@ class BrandingPages:
         wanted: ChangeBrandingRequest,
         logo: Logo | None,
         objections: Mapping[str, str],
+        before: str,
         *,
         is_editable: bool = True,
     ) -> Response:
@@ -100,8 +108,23 @@ class BrandingPages:
             own_issuer="" if wanted.issuer == issuer_for(wanted.name) else wanted.issuer,
             upload=f"data:{logo.media_type};base64,{base64.b64encode(logo.data).decode()}" if logo else "",
             objections=objections,
+            before=before,
             is_editable=is_editable,
         )
+
+
+async def _load_branding(staff: Staff, revision: int, tables: Tables) -> ChangeBrandingRequest:
+    table = tables.get("organization", {})
+    issuer = (await staff.client.get_settings()).issuer
+    options = {each: table.get(each) for each in ("name", "contact", "accent_color", "logo_has_name")}
+    present = ChangeBrandingRequest(replaces=revision, **options)
+    present.issuer = issuer_for(present.name) if issuer == PRODUCT else issuer
+    return present
+
+
+def _fields_of(branding: ChangeBrandingRequest) -> dict[str, Any]:
+    fields = {each: getattr(branding, each) for each in ("name", "contact", "issuer", "logo_has_name")}
+    return fields | {"accent_color": branding.accent_color.lower()}
 
 
 async def console_branding_style(request: Request) -> Response:
@@ -133,7 +156,6 @@ def _parse_branding_form(
     if (uploaded or earlier) and not removes_logo and (logo := _raster_image(uploaded, earlier)) is None:
         objections["logo"] = OBJECTIONS["logo"]
     wanted = ChangeBrandingRequest(
-        replaces=number_in(form, "revision"),
         name=form.get("name", ""),
         contact=form.get("contact", ""),
         accent_color="" if color == DEFAULT_ACCENT else color,

@@ -131,4 +131,6 @@ class GroupPages:
         if not staff.is_operator:
             return self.console.back(staff.visit.but(next=GROUPS), "not_allowed")
         query = request.query_params
-        return self.console.page("group-add", staff, name=query.get("name", ""), user=query.get("user", ""))
+        return self.console.page(
+            "group-add", staff, name=query.get("name", ""), user=query.get("user", ""), leaves=False
+        )

@@ -5,15 +5,17 @@ from typing import Final
 
 from frontends.web.first_factor import PASSWORD_EXPIRED
 from frontends.web.languages import said
+from frontends.web.second_factor import TOO_OFTEN
+from watchword import errors
 
 DONE: Final[Mapping[str, str]] = {
     "signed_out": said("You are signed out."),
-    "unlocked": said("The user was unlocked, and can sign in again."),
-    "enabled": said("The user was enabled, and can sign in again."),
+    "unlocked": said("The user was unlocked."),
+    "enabled": said("The user was enabled."),
     "disabled": said("The user was disabled, and can no longer sign in."),
     "blocked": said("The user was blocked. All sign-ins are denied."),
     "bypass_revoked": said("The bypass code was revoked."),
-    "unblocked": said("The user was unblocked, and can sign in again."),
+    "unblocked": said("The user was unblocked."),
     "phones_released": said("The phone number gets calls and text messages again."),
     "phones_confirmed": said("The phone number change is in effect."),
     "saved_but_delayed": said("Saved. The directory’s phone number change is still not in effect."),
@@ -28,7 +30,7 @@ DONE: Final[Mapping[str, str]] = {
     "device_enabled": said("The device was enabled."),
     "device_disabled": said("The device was disabled."),
     "in_step_but_locked": said("The device was resynchronized, but the user is still locked out. Select Unlock."),
-    "device_in_step": said("The device was resynchronized. Its next code will work."),
+    "device_in_step": said("The device was resynchronized."),
     "device_confirmed": said("The device was confirmed."),
     "device_given": said("The token was assigned to this user."),
     "person_changed": said("Saved."),
@@ -51,9 +53,10 @@ DONE: Final[Mapping[str, str]] = {
     "user_deleted": said("The user was deleted."),
     "branding_saved": said("The branding was saved. The machines apply the change within a minute."),
     "application_added": said("The application was added."),
-    "application_saved": said("The application was saved. The machines apply the change within a minute."),
+    "application_saved": said("The application was saved."),
     "application_removed": said("The application was removed."),
-    "secret_replaced": said("The secret was replaced."),
+    "secret_replaced": said("The new secret was saved."),
+    "already_saved": said("This change has already been saved."),
     "permitted_saved": said("The permitted groups were saved, and are in effect."),
     "permitted_wait": said("The permitted groups were saved. They take effect when their members have been read."),
     "rules_saved": said("The rules were saved, and are in effect."),
@@ -111,13 +114,21 @@ WRONG: Final[Mapping[str, str]] = {
     "phones_still_delayed": said(
         "Nothing was changed. To put the directory’s phone number change into effect now, confirm it."
     ),
-    "out_of_range": said("A value is invalid. Nothing was changed."),
     "certificate_needed": said("This is only possible on the command line, with a certificate."),
     "mail_gone": said("This email is no longer queued."),
     "passkey_needed": said("To make this change, confirm your identity with a passkey."),
     "changed_meanwhile": said(
         "Something was changed in the meantime, so nothing was saved. Review the page and try again."
     ),
+    "review_again": said("Somebody else has saved a change in the meantime. Review yours again."),
+    "rule_gone": said("Somebody else has removed or renamed this rule. You can add your entries as a new rule."),
+    "secret_kept": said(
+        "This page was outdated, so it changed nothing. A secret is shown only once. If you lack it, replace it again."
+    ),
+    "gone": said("This no longer exists, so nothing was changed."),
+    "no_country": said("Enter a country code with two letters, such as DE or US, and choose the file again."),
+    "reason_refused": said("Enter a shorter reason, without tabs or invisible characters."),
+    "too_often": TOO_OFTEN,
     "no_application": said("This application doesn’t exist."),
     "application_fixed": said("This application can only be changed on the command line."),
     "rules_shut_out": said("The rules were not saved, because no operator could sign in to the console with them."),
@@ -168,3 +179,19 @@ REFUSED: Final[Mapping[str, str]] = {
     "APPLICATION_FIXED": "application_fixed",
     "CLUSTER_VERSION": "not_upgraded",
 }
+# The reasons that lead to a sign-in page instead of a notice.
+_NEED_A_PROOF: Final = frozenset({"SESSION_OVER", "PASSWORD_NEEDED", "PASSKEY_NEEDED"})
+# The notice for any other refusal. Only an error of none of these kinds is an outage.
+_BY_KIND: Final = {
+    errors.InvalidArgument: "check_input",
+    errors.NotFound: "gone",
+    errors.AlreadyExists: "changed_meanwhile",
+    errors.FailedPrecondition: "changed_meanwhile",
+}
+
+
+def notice_for(error: errors.WatchwordError) -> str:
+    """Return the notice for a refusal. There is none for an outage, or if the user must sign in again."""
+    if error.reason in _NEED_A_PROOF:
+        return ""
+    return REFUSED.get(error.reason) or next((_BY_KIND[kind] for kind in _BY_KIND if isinstance(error, kind)), "")

@@ -12,11 +12,11 @@ from starlette.responses import Response
 
 from frontends.console import manual
 from frontends.console.clock import Clock
-from frontends.console.notices import DONE, REFUSED, WRONG
+from frontends.console.notices import DONE, WRONG, notice_for
 from frontends.console.visit import ConsoleVisit
 from frontends.console.words import ROLES
 from frontends.sign_in.sessions import Passwords
-from frontends.web.form_pages import FormPages
+from frontends.web.form_pages import FormPages, RefusedForm
 from frontends.web.forms import form_of, is_upload
 from frontends.web.languages import said
 from watchword import errors
@@ -39,6 +39,7 @@ class Staff:
     visit: ConsoleVisit
     client: Client
     clock: Clock
+    refused: RefusedForm | None = None
 
     @property
     def is_operator(self) -> bool:
@@ -51,6 +52,10 @@ class Staff:
     def with_notice(self, notice: str) -> "Staff":
         """Return a copy with a notice, for a page that is shown without a redirect."""
         return replace(self, visit=self.visit.but(notice=notice))
+
+    def with_refusal(self, form: Mapping[str, str], notice: str, field: str = "") -> "Staff":
+        """Return a copy with which a form is shown again, with its entries, and with `field` marked."""
+        return replace(self.with_notice(notice), refused=RefusedForm(form, field))
 
 
 Page = Callable[[Any, Request, Staff], Awaitable[Response]]
@@ -77,10 +82,12 @@ class Console(FormPages[ConsoleVisit]):
                 return self.go(SIGN_IN, ConsoleVisit(user=visit.user, next=visit.next, notice="code_alone"))
             case "PASSKEY_NEEDED":
                 return self.go(SIGN_IN, visit.but(notice="passkey_needed"))
-        if notice := REFUSED.get(error.reason):
-            return self.back(visit, notice)
+        notice = notice_for(error)
+        return self.back(visit, notice) if notice else self.unavailable(error)
+
+    def unavailable(self, error: errors.WatchwordError) -> Response:
         self.site.log.warning("no_decision", why=error.reason)
-        text = said("Reload this page in a minute. If the problem persists, contact an operator.")
+        text = said("Reload this page in a minute. If the problem persists, an operator should run “watchword status”.")
         return self.site.pages.problem(503, said("The nodes are not responding"), text)
 
     def back(self, visit: ConsoleVisit, notice: str) -> Response:
@@ -93,7 +100,15 @@ class Console(FormPages[ConsoleVisit]):
         rights = {"is_operator": staff.is_operator, "reads_all": staff.reads_all, "may_change": may_change}
         rights["lacks_passkey"] = self.lacks_passkey(staff)
         return self.show(
-            page, staff.visit, clock=staff.clock, roles=ROLES, manual=manual, page_name=page, **rights, **values
+            page,
+            staff.visit,
+            clock=staff.clock,
+            roles=ROLES,
+            manual=manual,
+            page_name=page,
+            refused=staff.refused,
+            **rights,
+            **values,
         )
 
     def has_passkey(self, visit: ConsoleVisit) -> bool:
@@ -127,8 +142,11 @@ def requires_session(page: Page) -> Callable[[Any, Request, ConsoleVisit], Await
         try:
             return await page(self, request, console.staff(request, visit))
         except errors.WatchwordError as error:
-            is_dead_end = request.method == "GET" and error.reason in REFUSED  # going back would repeat the refusal
-            return console.refused(error, visit.but(next="") if is_dead_end else visit)
+            if request.method != "GET":
+                return console.refused(error, visit)
+            if request.url.path == START and notice_for(error):  # going there again would be a loop
+                return console.unavailable(error)
+            return console.refused(error, visit.but(next="") if notice_for(error) else visit)
 
     return guarded_page
 

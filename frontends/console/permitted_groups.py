@@ -1,6 +1,6 @@
 """The pages that change an application's permitted groups. Each change is reviewed before it is saved."""
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from typing import Final
 
@@ -13,6 +13,7 @@ from frontends.console import reviews
 from frontends.console.application_names import labels_of, names_of
 from frontends.console.applications import APPLICATION, APPLICATIONS, site_of
 from frontends.console.group_checks import unusable
+from frontends.console.merging import fingerprint, merge
 from frontends.console.pages import Console, Staff, address, requires_session, with_passkey
 from frontends.console.rules import VALID_S
 from frontends.web.forms import form_of
@@ -37,6 +38,7 @@ class Change(msgspec.Struct, frozen=True, array_like=True):
     groups: tuple[str, ...]
     site_revision: int
     rules_revision: int
+    before: str = ""  # the fingerprint of the groups that it has replaced
 
 
 def _build_proposed_change(change: Change) -> ProposedChange:
@@ -62,10 +64,10 @@ class PermittedGroupPages:
         if (options := tables.get("applications", {}).get(name)) is None:
             return self._redirect_for_missing_application(staff)
         groups = options.get("permitted_groups", ())
-        return await self._form(staff, name, groups, is_limited=bool(groups))
+        return await self._form(staff, name, groups, fingerprint({"groups": groups}), is_limited=bool(groups))
 
     async def _form(
-        self, staff: Staff, name: str, groups: Sequence[str], *, is_limited: bool, wrong: str = ""
+        self, staff: Staff, name: str, groups: Sequence[str], before: str, *, is_limited: bool, wrong: str = ""
     ) -> Response:
         return self.console.page(
             "permitted-form",
@@ -73,13 +75,16 @@ class PermittedGroupPages:
             name=name,
             display_name=(await names_of(staff)).get(name, name),
             groups=groups,
+            before=before,
             is_limited=is_limited,
             objections={"groups": wrong} if wrong else {},
         )
 
     @requires_session
     async def console_permitted_previewed(self, request: Request, staff: Staff) -> Response:
-        form = await form_of(request)
+        return await self._review(staff, await form_of(request))
+
+    async def _review(self, staff: Staff, form: Mapping[str, str]) -> Response:
         (site, tables) = await site_of(staff)
         name = form.get("name", "")
         found = await staff.client.get_rules()
@@ -87,12 +92,17 @@ class PermittedGroupPages:
             return self._redirect_for_missing_application(staff)
         is_limited = form.get("who") != "everyone"
         typed = tuple(dict.fromkeys(filter(None, map(str.strip, form.get("groups", "").splitlines()))))
-        change = Change(name, typed * is_limited, site.revision, found.revision)
+        present = {"groups": tuple(options.get("permitted_groups", ()))}
+        before = fingerprint(present)
+        values, conflicts = merge(form.get("before", before), {"groups": typed * is_limited}, present)
+        change = Change(name, values["groups"], site.revision, found.revision, before)
 
         async def show_refusal(wrong: str) -> Response:
-            return await self._form(staff, name, typed, is_limited=is_limited, wrong=wrong)
+            return await self._form(staff, name, typed, before, is_limited=is_limited, wrong=wrong)
 
-        if is_limited and not typed:
+        if conflicts:
+            return await show_refusal(conflicts["groups"])
+        if is_limited and not change.groups:
             return await show_refusal(NO_GROUP)
         if is_limited and (options.get("on_unavailable") == "accept" or options.get("require_user_match") is False):
             return await show_refusal(ESCAPES)
@@ -121,8 +131,16 @@ class PermittedGroupPages:
             return self.console.go(APPLICATIONS, staff.visit.but(next="", notice="changed_meanwhile"))
         page = address(APPLICATION, name=change.name)
         found = await staff.client.get_rules()
-        if (found.revision, (await staff.client.get_site()).revision) != (change.rules_revision, change.site_revision):
-            return self.console.go(page, staff.visit.but(next="", notice="changed_meanwhile"))
+        site, tables = await site_of(staff)
+        if (options := tables.get("applications", {}).get(change.name)) is None:
+            return self._redirect_for_missing_application(staff)
+        if (found.revision, site.revision) != (change.rules_revision, change.site_revision):
+            if tuple(options.get("permitted_groups", ())) == change.groups:
+                return self.console.go(page, staff.visit.but(next="", notice="already_saved"))
+            form = {"name": change.name, "groups": "\n".join(change.groups), "before": change.before}
+            return await self._review(
+                staff.with_notice("review_again"), form | {"who": "" if change.groups else "everyone"}
+            )
         saved = await staff.client.permit_groups(change.name, change.groups, change.site_revision)
         return self.console.go(
             page, staff.visit.but(next="", notice="permitted_wait" if saved.waits else "permitted_saved")

@@ -27,6 +27,9 @@ REPORTS: Final = "/console/reports"
 SHOWN: Final = 100
 PAGE_MAX: Final = 1_000
 DAYS: Final = 30  # the default period of a report
+# A period is cut to these days, which can be written in milliseconds since 1970 in every time zone.
+FIRST_DAY: Final = date(1970, 1, 2)
+LAST_DAY: Final = date(2999, 12, 31)
 KINDS: Final = {
     "factors": (console.REPORT_KIND_FACTORS, said("Registered methods")),
     "without-factor": (console.REPORT_KIND_WITHOUT_FACTOR, said("Users without a method")),
@@ -221,7 +224,7 @@ def period(query: QueryParams, clock: Clock) -> tuple[date, date]:
 
     def day(name: str, otherwise: date) -> date:
         try:
-            return date.fromisoformat(query.get(name, ""))
+            return min(max(date.fromisoformat(query.get(name, "")), FIRST_DAY), LAST_DAY)
         except ValueError:
             return otherwise
 

@@ -3,8 +3,9 @@
 import asyncio
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
-from typing import Final
+from typing import Any, Final
 
+from msgspec.structs import replace
 from starlette.requests import Request
 from starlette.responses import Response
 from starlette.routing import Route
@@ -12,6 +13,7 @@ from starlette.routing import Route
 from frontends.console import reviews, rule_texts
 from frontends.console.application_names import id_of, labels_of
 from frontends.console.group_checks import unusable
+from frontends.console.merging import fingerprint, merge
 from frontends.console.pages import Console, Staff, number_in, requires_session, with_passkey
 from frontends.console.rule_texts import Edit, Rule
 from frontends.web.forms import form_of
@@ -36,6 +38,17 @@ CONDITIONS: Final = {
     "hours": said("Time periods"),
     "time_zone": said("Time zone"),
     "until": said("Last day"),
+}
+# The labels of the form's fields.
+FIELDS: Final = CONDITIONS | {
+    "name": said("Name"),
+    "position": said("Position in the list"),
+    "action": said("Access"),
+    "continue": said("Also apply later rules"),
+    "methods": said("Allowed methods"),
+    "remember": said("Remember browsers"),
+    "unenrolled": said("Users who have not enrolled"),
+    "report_only": said("report only"),
 }
 ACTIONS: Final = {
     "require": said("Require a second factor"),
@@ -79,6 +92,21 @@ async def _present(staff: Staff) -> tuple[GetRulesResponse, list[Rule]]:
 def _index(text: str, count: int) -> int | None:
     """Convert a position that counts from 1 to an index, or to None if there is no such position."""
     return next((index for index in range(count) if text == str(index + 1)), None)
+
+
+def _find(name: str | None, rules: Sequence[Rule]) -> int | None:
+    return next((index for index, rule in enumerate(rules) if rule["name"] == name), None)
+
+
+def _fields_of(rule: Rule, index: int) -> dict[str, Any]:
+    return {**rule, "position": str(index + 1)}
+
+
+def _is_saved(form: Mapping[str, str], rule: Rule, edit: Edit, rules: Sequence[Rule]) -> bool:
+    """Whether the list already is as the form asks, as when a saved review is sent again."""
+    if "remove" in form:
+        return edit.removed is None
+    return rules[edit.position : edit.position + 1] == rule_texts.rules_in(rule_texts.text_of([rule]).encode())
 
 
 @dataclass(frozen=True, slots=True)
@@ -136,50 +164,62 @@ class RulePages:
         edit = Edit(found.revision, index, len(rules) if index is None else index)
         new: Rule = {"groups": request.query_params.getlist("group"), "continue": True}
         rule = new if index is None else rules[index]
-        labels = await labels_of(staff, listed := rule.get("applications", []))
-        return self._form(
-            staff, {**rule, "applications": [labels.get(each, each) for each in listed]}, edit, len(rules)
-        )
+        labels = await labels_of(staff, rule.get("applications", []))
+        return self._form(staff, rule, edit, rules, labels)
 
-    def _form(self, staff: Staff, rule: Rule, edit: Edit, count: int, error: str = "", groups: str = "") -> Response:
-        positions = count + (edit.removed is None)
+    def _form(
+        self, staff: Staff, rule: Rule, edit: Edit, rules: Sequence[Rule], labels: Mapping[str, str], **wrong: Any
+    ) -> Response:
+        """`wrong` may have the cluster's `error`, a message about `wrong_groups`, and `conflicts`."""
+        stored = {} if edit.removed is None else _fields_of(rules[edit.removed], edit.removed)
         return self.console.page(
             "rule-form",
-            staff,
-            rule=rule,
+            staff.with_notice("not_saved") if wrong else staff,
+            rule={**rule, "applications": [labels.get(each, each) for each in rule.get("applications", [])]},
             chosen=rule_texts.choices_of(rule),
             edit=edit,
-            positions=positions,
+            original=stored.get("name", ""),
+            before=fingerprint(stored),
+            positions=len(rules) + (edit.removed is None),
             words=WORDS,
-            error=error,
-            wrong_groups=groups,
+            **{"error": "", "wrong_groups": "", "conflicts": {}} | wrong,
         )
 
     @requires_session
     async def console_rule_previewed(self, request: Request, staff: Staff) -> Response:
-        form = await form_of(request)
-        (found, rules) = await _present(staff)
-        if number_in(form, "revision") != found.revision:
-            return self._redirect_for_outdated_edit(staff)
-        removed = _index(form.get("rule", ""), len(rules))
+        return await self._review_form(staff, await form_of(request))
+
+    async def _review_form(self, staff: Staff, form: Mapping[str, str]) -> Response:
+        """If the list has changed since the form was opened, its rule is found by name, and gets both changes."""
+        found, rules = await _present(staff)
+        is_current = number_in(form, "revision") == found.revision
+        removed = _index(form.get("rule", ""), len(rules)) if is_current else _find(form.get("original"), rules)
         position = _index(form.get("position", ""), len(rules) + 1)
         labels = await labels_of(staff, () if removed is None else rules[removed].get("applications", ()))
-        typed = [each.strip() for each in form.get("applications", "").splitlines()]
-        ids = "\n".join(id_of(each, labels) for each in typed)
-        rule = rule_texts.rule_of(form | {"applications": ids}, tuple(METHODS))
-        added = "" if "remove" in form else rule_texts.text_of([rule])
-        edit = Edit(found.revision, removed, len(rules) if position is None else position, added)
-        if added and (wrong := await unusable(staff, rule["groups"], in_rules=True)):
-            return self._form(
-                staff.with_notice("not_saved"), {**rule, "applications": typed}, edit, len(rules), groups=wrong
-            )
+        ids = "\n".join(id_of(each.strip(), labels) for each in form.get("applications", "").splitlines())
+        rule = rule_texts.rule_of({**form, "applications": ids}, tuple(METHODS))
+        edit = Edit(found.revision, removed, len(rules) if position is None else position)
+        if not is_current and _is_saved(form, rule, edit, rules):
+            return self.console.go(RULES, staff.visit.but(next="", notice="already_saved"))
+        if not is_current and "rule" in form:
+            if removed is None:
+                return self._form(staff.with_notice("rule_gone"), rule, edit, rules, labels)
+            typed = {**rule, "position": form.get("position", "")}
+            rule, conflicts = merge(form.get("before", ""), typed, _fields_of(rules[removed], removed))
+            position = _index(rule.pop("position", ""), len(rules))
+            edit = replace(edit, position=removed if position is None else position)
+            if conflicts and "remove" not in form:
+                named = {FIELDS.get(name, name): text for name, text in conflicts.items()}
+                return self._form(staff, rule, edit, rules, labels, conflicts=named)
+        if "remove" not in form:
+            edit = replace(edit, added=rule_texts.text_of([rule]))
+            if wrong := await unusable(staff, rule.get("groups", ()), in_rules=True):
+                return self._form(staff, rule, edit, rules, labels, wrong_groups=wrong)
         try:
-            return await self._preview(staff, found, rules, edit)
+            return await self._preview(staff, found, rules, edit, form)
         except errors.InvalidArgument as error:
             problem = str(error).removeprefix("file: ")  # the form has no such field
-            return self._form(
-                staff.with_notice("not_saved"), {**rule, "applications": typed}, edit, len(rules), problem
-            )
+            return self._form(staff, rule, edit, rules, labels, error=problem)
 
     @requires_session
     @with_passkey
@@ -188,10 +228,15 @@ class RulePages:
         removed, position = (_index(request.query_params.get(each, ""), len(rules)) for each in ("rule", "to"))
         if removed is None or position is None or number_in(request.query_params, "revision") != found.revision:
             return self._redirect_for_outdated_edit(staff)
-        return await self._preview(staff, found, rules, Edit(found.revision, removed, position, None))
+        return await self._preview(staff, found, rules, Edit(found.revision, removed, position, None), {})
 
-    async def _preview(self, staff: Staff, found: GetRulesResponse, before: Sequence[Rule], edit: Edit) -> Response:
-        """Show the list as it would be. Raises InvalidArgument if the cluster would not accept it."""
+    async def _preview(
+        self, staff: Staff, found: GetRulesResponse, before: Sequence[Rule], edit: Edit, form: Mapping[str, str]
+    ) -> Response:
+        """Show the list as it would be. The `form` travels along, in case the list changes again.
+
+        Raises InvalidArgument if the cluster would not accept it.
+        """
         file = await asyncio.to_thread(rule_texts.apply_edit, found.file, edit)
         checked = await reviews.dry_run_change(staff, ProposedChange(file))
         rules = await asyncio.to_thread(rule_texts.rules_in, file)
@@ -205,6 +250,7 @@ class RulePages:
             removed=before[edit.removed]["name"] if edit.removed is not None and not count else "",
             review=reviews.review_of(checked, labels, staff.clock),
             labels=labels,
+            fields={name: value for name, value in form.items() if name not in {"attempt", "back", "edit"}},
             sealed=self.console.site.forms.seal(SEALED, edit, VALID_S),
             words=WORDS,
         )
@@ -213,6 +259,9 @@ class RulePages:
     async def console_rules_saved(self, request: Request, staff: Staff) -> Response:
         """Save exactly the change that the preview has shown."""
         if (previewed := await self._load_previewed_file(request, staff)) is None:
+            form = await form_of(request)
+            if "name" in form:
+                return await self._review_form(staff.with_notice("review_again"), form)
             return self._redirect_for_outdated_edit(staff)
         saved = await staff.client.replace_rules(*previewed)
         return self.console.go(

@@ -1,6 +1,5 @@
 """The page for the cluster's settings. Changes are previewed before they are applied."""
 
-import re
 from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Any, Final, NamedTuple, cast
@@ -11,6 +10,8 @@ from starlette.responses import Response
 from starlette.routing import Route
 
 from cluster.state.settings.declarations import DECLARATIONS, OFFERED, Group, Needs, Range, remedy_of
+from connectors.durations import milliseconds_in
+from frontends.console.merging import Merged, fingerprint, merge
 from frontends.console.pages import Console, Staff, requires_session
 from frontends.console.setting_hints import HINTS
 from frontends.web.forms import form_of
@@ -20,11 +21,12 @@ from watchword.v1.settings_pb2 import Settings
 
 SETTINGS: Final = "/console/settings"
 UNITS: Final = {"d": 86_400_000, "h": 3_600_000, "min": 60_000, "s": 1_000, "ms": 1}
-DURATION: Final = re.compile(r"([0-9]{1,12}) ?(d|h|min|s|ms)", re.ASCII)
-VALUE_MAX: Final = 1_100
 FIELDS: Final[Mapping[str, FieldDescriptor]] = Settings.DESCRIPTOR.fields_by_name
 # The values that are chosen from a list, marked for translation.
 VALUES: Final = (said("on"), said("off"), said("required"), said("hash"), said("digit"), said("number"))
+WRONG_NUMBER: Final = said("Enter a whole number from %(least)s to %(most)s.")
+WRONG_DURATION: Final = said("Enter a duration from %(least)s to %(most)s, with a unit such as s, min, h or d.")
+WRONG_VALUE: Final = said("This value isn’t allowed. The help describes its format.")
 # What an operator should know before a change, by the setting and its new value.
 WARNINGS: Final[Mapping[tuple[str, str], str]] = {
     ("oath_pin", "required"): said(
@@ -74,36 +76,81 @@ class SettingsPages:
     async def console_settings(self, request: Request, staff: Staff) -> Response:
         found = await staff.client.get_settings()
         group = Group.__members__.get(request.query_params.get("group", "").upper(), Group.LOCKOUT)
+        return self._form(staff, found, group, Merged({}, {}))
+
+    def _form(self, staff: Staff, found: Settings, group: Group, entered: Merged[str]) -> Response:
         lines = [line(found, name) for name, each in OFFERED.items() if each.group is group]
-        return self.console.page("settings", staff, groups=list(Group), group=group, lines=lines)
+        return self.console.page(
+            "settings",
+            staff.with_refusal(entered.values, "not_saved") if entered.conflicts else staff,
+            groups=list(Group),
+            group=group,
+            lines=lines,
+            before=fingerprint({each.name: each.value for each in lines}),
+            objections=entered.conflicts,
+        )
+
+    def _refuse(self, staff: Staff, found: Settings, entered: Merged[str]) -> Response:
+        return self._form(staff, found, OFFERED[next(iter(entered.conflicts))].group, entered)
 
     @requires_session
     async def console_settings_preview(self, request: Request, staff: Staff) -> Response:
         """Preview the changes without applying them."""
-        form = await form_of(request)
         found = await staff.client.get_settings()
-        changes = [
-            Changed(name, DECLARATIONS[name].label, before, after, WARNINGS.get((name, after), ""))
-            for name in FIELDS
-            if name in OFFERED
-            if (after := form.get(name, before := text_of(found, name)).strip()[:VALUE_MAX]) != before
-        ]
-        if not changes:
+        entered = read_changes(await form_of(request), found)
+        if entered.conflicts:
+            return self._refuse(staff, found, entered)
+        if not entered.values:
             return self.console.back(staff.visit, "nothing_changed")
-        return self.console.page("settings-preview", staff, changes=changes)
+        changes = [
+            Changed(name, DECLARATIONS[name].label, text_of(found, name), after, WARNINGS.get((name, after), ""))
+            for name, after in entered.values.items()
+        ]
+        before = fingerprint({each.name: each.before for each in changes})
+        return self.console.page("settings-preview", staff, changes=changes, before=before)
 
     @requires_session
     async def console_settings_done(self, request: Request, staff: Staff) -> Response:
         form = await form_of(request)
-        wanted = Settings()
+        found = await staff.client.get_settings()
+        entered = read_changes(form, found)
+        if entered.conflicts:
+            return self._refuse(staff, found, entered)
+        if not entered.values:
+            return self.console.back(staff.visit, "already_saved")
+        wanted = Settings(**{name: parse_text(name, text) for name, text in entered.values.items()})
+        values = [f"{name}={text}" for name, text in entered.values.items()]
         try:
-            for name in FIELDS.keys() & form.keys():
-                set_text(wanted, name, form[name])
-            values = [f"{name}={form[name]}" for name in sorted(FIELDS.keys() & form.keys())]
             await staff.client.set_settings(wanted, request_id=self.console.request_id(form, *values))
-        except (ValueError, errors.InvalidArgument):
-            return self.console.back(staff.visit, "out_of_range")
+        except errors.InvalidArgument as error:
+            name = error.field if error.field in entered.values else next(iter(entered.values))
+            return self._refuse(staff, found, entered._replace(conflicts={name: translated(WRONG_VALUE)}))
         return self.console.back(staff.visit, "settings_changed")
+
+
+def read_changes(form: Mapping[str, str], found: Settings) -> Merged[str]:
+    """Return the values that the form's author has changed. The `conflicts` include those that are invalid."""
+    present = {name: text_of(found, name) for name in OFFERED if name in form}
+    typed: dict[str, str] = {}
+    invalid = {}
+    for name in present:
+        try:
+            typed[name] = text_of(Settings(**{name: parse_text(name, form[name])}), name)
+        except ValueError:
+            typed[name] = form[name]
+            invalid[name] = _describe_allowed(name)
+    merged = merge(form.get("before", fingerprint(present)), typed, present)
+    changed = {name: text for name, text in merged.values.items() if text != present[name]}
+    return Merged(changed, merged.conflicts | {name: text for name, text in invalid.items() if name in changed})
+
+
+def _describe_allowed(name: str) -> str:
+    allowed = DECLARATIONS[name].allowed
+    if not isinstance(allowed, Range) or choices_of(FIELDS[name]):
+        return translated(WRONG_VALUE)
+    if name.endswith("_ms"):
+        return translated(WRONG_DURATION) % {"least": _duration(allowed.least), "most": _duration(allowed.most)}
+    return translated(WRONG_NUMBER) % {"least": allowed.least, "most": allowed.most}
 
 
 def line(found: Settings, name: str) -> Line:
@@ -159,22 +206,22 @@ def _duration(value_ms: int) -> str:
     return f"{value_ms // UNITS[unit]} {unit}"
 
 
-def set_text(wanted: Settings, name: str, text: str) -> None:
-    """Parse `text` into the setting `name` of `wanted`. Raises ValueError if it is invalid."""
-    field = FIELDS[name]
+def parse_text(name: str, text: str) -> Any:
+    """Return the value of the setting `name` for the API. Raises ValueError unless the setting allows it."""
+    allowed = DECLARATIONS[name].allowed
     text = text.strip()
-    if choices := choices_of(field):
+    if choices := choices_of(FIELDS[name]):
         if text not in choices:
             raise ValueError(name)
-        setattr(wanted, name, choices[text])
-    elif field.type == field.TYPE_STRING:
-        setattr(wanted, name, text)
-    elif name.endswith("_ms"):
-        if (match := DURATION.fullmatch(text)) is None:
+        return choices[text]
+    if not isinstance(allowed, Range):
+        if not allowed.fits(text):
             raise ValueError(name)
-        setattr(wanted, name, int(match[1]) * UNITS[match[2]])
-    else:
-        setattr(wanted, name, int(text[:18]))
+        return text
+    number = int(milliseconds_in(text) if name.endswith("_ms") else text)
+    if not allowed.least <= number <= allowed.most:
+        raise ValueError(name)
+    return number
 
 
 def _choice(field: FieldDescriptor, value: str) -> str:

@@ -2,6 +2,7 @@
 
 import base64
 from dataclasses import dataclass
+from typing import Final
 
 import msgspec
 from starlette.requests import Request
@@ -14,10 +15,13 @@ from frontends.errors import NoDecision
 from frontends.password.results import NO_ACCOUNT
 from frontends.pins import without_separators
 from frontends.web.forms import form_of
+from frontends.web.second_factor import TOO_OFTEN_AFTER
 from frontends.web.site import origin_at, sign_in_address
 from watchword import errors
 from watchword.v1.authentication_pb2 import DECISION_ACCEPT, PROOF_PASSKEY
 from watchword.v1.console_pb2 import StaffSignInResponse
+
+NAME_MAX: Final = 256  # characters, so that it fits into the cookie
 
 
 @dataclass(frozen=True, slots=True)
@@ -61,7 +65,9 @@ class ConsoleSignIn:
                 )
             except errors.InvalidArgument:  # too long, or with control characters
                 return self.console.go(SIGN_IN, visit.but(notice="try_again"))
-        return await self.open(opened, visit, "try_again")
+        rejected = visit.rejected + 1
+        visit = visit.but(rejected=rejected, user=visit.user if visit.session else user[:NAME_MAX])
+        return await self.open(opened, visit, "too_often" if rejected >= TOO_OFTEN_AFTER else "try_again")
 
     async def console_passkey_options(self, _: Request, _visit: ConsoleVisit) -> Response:
         """Serve the WebAuthn request options to the page's script."""

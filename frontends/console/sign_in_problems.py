@@ -287,8 +287,11 @@ WITH_DETAIL: Final[Mapping[str, Plain]] = {
         said("It may be from an earlier text message. Ask the user to try again with the newest one."),
     ),
     "CODE_WRONG serial": Plain(
-        said("The codes don’t come from the token %(device)s."),
-        said("Check the serial number on the token. If it differs, the user has a new token or someone else’s."),
+        said("The codes don’t match the token %(device)s."),
+        said(
+            "Its clock may have drifted, so resync it. If that fails, check its serial number: the user may have "
+            "another token, or its time step was imported wrongly."
+        ),
     ),
     "CODE_WRONG pin": Plain(
         said("The last PIN or code was incorrect."),

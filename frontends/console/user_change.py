@@ -9,10 +9,11 @@ from starlette.responses import Response
 from starlette.routing import Route
 
 from connectors.typed_values import READERS
+from frontends.console.merging import describe_conflict
 from frontends.console.pages import Console, Staff, address, requires_session
 from frontends.console.remedies import USER
 from frontends.web.forms import form_of
-from frontends.web.languages import said
+from frontends.web.languages import said, translated
 from frontends.web.method_labels import METHODS
 from watchword import errors
 from watchword.v1 import administration_pb2 as administration
@@ -60,15 +61,17 @@ class Entry(NamedTuple):
 
 
 def entry_of(name: str, form: Mapping[str, str], stored: str) -> Entry:
-    """Parse and validate the form's field `name`. An unchanged value is not validated."""
+    """Parse and validate the form's field `name`. An unchanged value becomes the `stored` one."""
     before = form.get(f"{name}_before", stored)
     text = form.get(name, before).strip()
     if text == before.strip():
-        return Entry(before, before)
+        return Entry(stored, stored)
     try:
         typed = READERS[name](text)
     except ValueError:
         return Entry(text, before, FIELDS[name].wrong)
+    if stored not in {before, typed.value}:
+        return Entry(typed.value, stored, describe_conflict(stored))
     if not typed.is_doubtful:
         return Entry(typed.value, before)
     was_shown = form.get(f"{name}_questioned") == typed.value
@@ -115,7 +118,9 @@ class UserChange:
                 notice = "similar_user"
             elif not isinstance(refusal, errors.InvalidArgument):
                 raise refusal
-        return self.console.page("change-user", staff.with_notice(notice), found=None, entries=entries, welcome=welcome)
+        is_about_name = not any(each.objection for each in entries.values())
+        staff = staff.with_refusal(form, notice, "user" if is_about_name else "")
+        return self.console.page("change-user", staff, found=None, entries=entries, welcome=welcome)
 
     @requires_session
     async def console_change_person(self, request: Request, staff: Staff) -> Response:
@@ -139,7 +144,11 @@ class UserChange:
             if entry.value != entry.before:
                 setattr(person, name, entry.value)
         method = entries["method"] = Entry(form.get("method", ""), form.get("method_before", str(found.person.method)))
-        if method.value != method.before and method.value in map(str, METHODS):
+        stored_method = str(found.person.method)
+        if len({method.value, method.before, stored_method}) == 3:
+            conflict = describe_conflict(translated(METHODS.get(found.person.method, "")))
+            entries["method"] = Entry(method.value, stored_method, conflict)
+        elif method.value != method.before and method.value in map(str, METHODS):
             person.method = people.Method.ValueType(int(method.value))
         if any(each.objection for each in entries.values()):
             return self._form(staff, found, entries, "not_saved")

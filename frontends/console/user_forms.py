@@ -11,6 +11,7 @@ from starlette.routing import Route
 from connectors.typed_values import typed_serial
 from frontends.console.application_names import names_of
 from frontends.console.devices import device_of
+from frontends.console.notices import REFUSED
 from frontends.console.pages import Console, Staff, address, recently_proved, requires_session
 from frontends.console.remedies import USER
 from frontends.console.user_list import USERS
@@ -102,6 +103,16 @@ FORMS: Final[Mapping[str, Asked]] = {
 }
 # The notice to show if the cluster rejects the input.
 WRONG: Final = {"resync": "codes_differ", "confirm": "code_wrong", "give-token": "no_token"}
+_ABOUT_INPUT: Final = frozenset(
+    {
+        "INVALID_FIELD",
+        "INVALID_ARGUMENT",
+        "CODE_NOT_ACCEPTED",
+        "NO_SUCH_SERIAL_NUMBER",
+        "NO_SUCH_TOKEN",
+        "TOKEN_ASSIGNED",
+    }
+)
 
 
 @dataclass(frozen=True, slots=True)
@@ -118,7 +129,9 @@ class UserForms:
     @requires_session
     @recently_proved
     async def console_bypass(self, request: Request, staff: Staff) -> Response:
-        user = request.query_params.get("user", "")
+        return await self._bypass_form(staff, request.query_params.get("user", ""))
+
+    async def _bypass_form(self, staff: Staff, user: str) -> Response:
         return self.console.page("bypass", staff, user=user, times=BYPASS_S, **await _bypass_use(staff, user))
 
     @requires_session
@@ -129,14 +142,15 @@ class UserForms:
         user = form.get("user", "")
         reason = form.get("reason", "").strip()
         if not reason:
-            return self.console.back(staff.visit, "reason_missing")
+            return await self._bypass_form(staff.with_refusal(form, "reason_missing", "reason"), user)
         use = await _bypass_use(staff, user)
-        given = await staff.client.issue_bypass(
-            user,
-            reason,
-            seconds=parse_duration_s(form, BYPASS_S),
-            request_id=self.console.request_id(form, "bypass", user),
-        )
+        request_id = self.console.request_id(form, "bypass", user)
+        try:
+            given = await staff.client.issue_bypass(
+                user, reason, seconds=parse_duration_s(form, BYPASS_S), request_id=request_id
+            )
+        except errors.InvalidArgument:
+            return await self._bypass_form(staff.with_refusal(form, "reason_refused", "reason"), user)
         code = f"{given.passcode[:4]}-{given.passcode[4:]}"
         return self.console.page(
             "bypass-given", staff, user=user, code=code, until_ms=given.expires_ms, ruled_out=given.refused_at, **use
@@ -144,7 +158,10 @@ class UserForms:
 
     @requires_session
     async def console_block(self, request: Request, staff: Staff) -> Response:
-        return self.console.page("block", staff, user=request.query_params.get("user", ""), times=BLOCK_S)
+        return self._block_form(staff, request.query_params.get("user", ""))
+
+    def _block_form(self, staff: Staff, user: str) -> Response:
+        return self.console.page("block", staff, user=user, times=BLOCK_S)
 
     @requires_session
     async def console_block_sent(self, request: Request, staff: Staff) -> Response:
@@ -152,13 +169,12 @@ class UserForms:
         user = form.get("user", "")
         reason = form.get("reason", "").strip()
         if not reason:
-            return self.console.back(staff.visit, "reason_missing")
-        await staff.client.block_user(
-            user,
-            reason,
-            seconds=parse_duration_s(form, BLOCK_S),
-            request_id=self.console.request_id(form, "block", user),
-        )
+            return self._block_form(staff.with_refusal(form, "reason_missing", "reason"), user)
+        request_id = self.console.request_id(form, "block", user)
+        try:
+            await staff.client.block_user(user, reason, seconds=parse_duration_s(form, BLOCK_S), request_id=request_id)
+        except errors.InvalidArgument:
+            return self._block_form(staff.with_refusal(form, "reason_refused", "reason"), user)
         return self.to_user(staff, user, "blocked")
 
     @requires_session
@@ -167,8 +183,9 @@ class UserForms:
         query = request.query_params
         if name not in FORMS:
             return self.console.back(staff.visit.but(next=""), "")
-        user = query.get("user", "")
-        token = query.get("token", "")
+        return await self._ask(staff, name, query.get("user", ""), query.get("token", ""))
+
+    async def _ask(self, staff: Staff, name: str, user: str, token: str) -> Response:
         tokens = (await staff.client.get_user(user)).tokens if token else ()
         device = next((device_of(each) for each in tokens if each.token_id == token), None)
         if token and device is None:
@@ -197,26 +214,27 @@ class UserForms:
                 case "confirm":
                     await client.confirm_token(token, typed["code"], request_id=request_id)
                 case "give-token":
-                    await client.assign_token(typed_serial(form["serial"]), user, request_id=request_id)
+                    await client.assign_token(typed_serial(form.get("serial", "")), user, request_id=request_id)
                 case "disable":
                     await client.disable_user(user, request_id=request_id)
                 case "remove-device":
                     await client.delete_token(token, final=True, request_id=request_id)
                 case "delete" if normalised_name(form.get("confirmation", "").strip()) != normalised_name(user):
-                    return self.console.back(staff.visit, "other_name")
+                    return await self._ask(staff.with_refusal(form, "other_name", "confirmation"), name, user, token)
                 case "delete":
                     await client.delete_user(user, request_id=request_id)
                     return self.console.go(USERS, staff.visit.but(next="", notice=FORMS[name].done))
                 case "take-token":
                     await client.unassign_token(form.get("serial", ""), request_id=request_id)
-        except (errors.InvalidArgument, errors.FailedPrecondition) as error:
+        except (errors.InvalidArgument, errors.FailedPrecondition, errors.NotFound, errors.AlreadyExists) as error:
             if error.reason == "CODES_LOCKED":
                 return self.to_user(staff, user, "codes_locked")
-            if error.reason not in {"INVALID_FIELD", "INVALID_ARGUMENT", "CODE_NOT_ACCEPTED"}:
-                raise
             if CLOCK_WAS_AHEAD in error.message:
                 return self.to_user(staff, user, "clock_was_ahead")
-            return self.console.back(staff.visit, WRONG.get(name, "not_saved"))
+            if error.reason not in _ABOUT_INPUT or name not in WRONG:
+                raise
+            notice = REFUSED.get(error.reason, WRONG[name])
+            return await self._ask(staff.with_refusal(form, notice, FORMS[name].fields[0].name), name, user, token)
         return self.to_user(staff, user, FORMS[name].done)
 
     def to_user(self, staff: Staff, user: str, notice: str) -> Response:

@@ -12,7 +12,7 @@ from functools import partial
 from hashlib import sha256
 from pathlib import Path
 from tempfile import TemporaryDirectory
-from typing import Any, Final, TypeVar
+from typing import Any, Final, NamedTuple, TypeVar
 
 from starlette.requests import Request
 from starlette.responses import Response
@@ -20,7 +20,7 @@ from starlette.routing import Route
 
 from connectors.countries import country_code
 from connectors.imports.errors import FileRefused, MailWaits, Problem
-from connectors.imports.plan import Plan
+from connectors.imports.plan import UNCHANGED, Plan
 from connectors.imports.proposals import Answers, Proposal, Unconfirmed
 from connectors.imports.tables.source import SourceFile
 from connectors.imports.users.checkpoint import Checkpoint
@@ -32,6 +32,10 @@ from frontends.console.reports import heading
 from frontends.console.user_list import USERS
 from frontends.web.forms import read_multipart_fields
 from frontends.web.languages import said, translated
+from frontends.web.method_labels import METHODS
+from watchword.names import normalised_name
+from watchword.people_calls import PlannedChange
+from watchword.v1.people_pb2 import Person
 
 T = TypeVar("T")
 
@@ -47,6 +51,7 @@ EFFECTS: Final = {
     "disconnected": said("disconnected, if still connected"),
     "enabled again": said("enabled again"),
 }
+_OF_NEW: Final = ("display_name", "mail", "phone", "group")  # the values that the preview shows of a new user
 FIELD_CHANGED: Final = said("%(field)s changed")
 
 
@@ -58,13 +63,23 @@ class TooLarge(Exception):
 class Findings:
     """The valid rows with their effects, and the problems of the others."""
 
-    rows: list[tuple[UserRow, str]] = field(default_factory=list)
+    rows: list[tuple[UserRow, PlannedChange]] = field(default_factory=list)
     problems: list[Problem] = field(default_factory=list)
 
-    def add(self, row: UserRow, effect: str) -> None:
-        self.rows.append((row, effect))
+    def add(self, row: UserRow, planned: PlannedChange) -> None:
+        self.rows.append((row, planned))
         if len(self.rows) > USERS_MAX:
             raise TooLarge
+
+    @property
+    def changing(self) -> list[tuple[UserRow, PlannedChange]]:
+        return [(row, planned) for row, planned in self.rows if planned.effect != UNCHANGED]
+
+
+class FieldChange(NamedTuple):
+    label: str
+    old: str
+    new: str
 
 
 @dataclass(frozen=True, slots=True)
@@ -89,6 +104,7 @@ class ImportPages:
         parts = await read_multipart_fields(request)
         uploaded = parts.pop("file", b"")
         form = {name: value.decode(errors="replace") for name, value in parts.items()}
+        staff = staff.with_refusal(form, "")
         try:
             data = uploaded or base64.b64decode(form.get("contents", ""))
             if len(data) > FILE_BYTES_MAX:
@@ -109,7 +125,10 @@ class ImportPages:
 
     async def _import(self, staff: Staff, path: Path, form: Mapping[str, str]) -> Response:
         """Show the plan, or carry it out if the form confirms exactly this plan."""
-        country = country_code(form.get("country", "").strip()) or ""
+        typed_country = form.get("country", "").strip()
+        country = country_code(typed_country) or ""
+        if typed_country and not country:
+            return self._page(staff.with_refusal(form, "no_country", "country"))
         kept = {
             name: value
             for name, value in form.items()
@@ -125,16 +144,53 @@ class ImportPages:
             found = Findings()
             work = UserImport(source, table, found.problems.append)
             await work.check(staff.client, show=found.add)
-            plan = sha256(
-                repr((work.plan.summary, [(row.line, effect) for row, effect in found.rows])).encode()
-            ).hexdigest()
+            changes = [(row.line, planned.effect, planned.changed_fields) for row, planned in found.rows]
+            old_values = [str(planned.old_values) for _, planned in found.changing]
+            plan = sha256(repr((work.plan.summary, changes, old_values)).encode()).hexdigest()
             if form.get("plan") != plan:
-                staff = staff.with_notice("changed_meanwhile") if "plan" in form else staff
-                values = {"found": found, "plan": work.plan, "counts": _counts(work.plan), "effects": EFFECTS}
-                return self._page(staff, "import-preview", kept=kept | {"plan": plan}, shown=SHOWN, **values)
+                if "plan" in form:
+                    staff = staff.with_notice("review_again" if work.plan.has_changes else "already_saved")
+                return await self._preview(staff, found, work.plan, kept | {"plan": plan})
             found.problems.clear()
             outcome = await work.change(staff.client, Checkpoint.load_or_create(path, plan), None)
         return self._page(staff, "import-done", outcome=outcome, problems=found.problems[:SHOWN])
+
+    async def _preview(self, staff: Staff, found: Findings, plan: Plan, kept: Mapping[str, str]) -> Response:
+        deleted = {each.user_id for each in await staff.client.list_deleted_users()}
+        added = (row.change.user_id for row, planned in found.rows if planned.effect == "added")
+        return self._page(
+            staff,
+            "import-preview",
+            kept=kept,
+            shown=SHOWN,
+            found=found,
+            plan=plan,
+            counts=_counts(plan),
+            effects=EFFECTS,
+            changes_of=_list_field_changes,
+            namesakes=[name for name in added if normalised_name(name) in deleted],
+        )
+
+
+def _list_field_changes(row: UserRow, planned: PlannedChange) -> list[FieldChange]:
+    """The old and the new value of each field that a row changes, or all values of a new user."""
+    person = row.change.person
+    if planned.effect == "added":
+        return [FieldChange(heading(name), "", getattr(person, name)) for name in _OF_NEW if getattr(person, name)]
+    old = planned.old_values or Person()
+    return [
+        FieldChange(heading(name), _value_of(old, name), _value_of(person, name)) for name in planned.changed_fields
+    ]
+
+
+def _value_of(person: Person, name: str) -> str:
+    value = getattr(person, name)
+    if isinstance(value, bool):
+        return translated(said("yes") if value else said("no"))
+    if isinstance(value, str):
+        return value
+    methods = [value] if isinstance(value, int) else value.methods
+    return ", ".join(translated(METHODS[each]) for each in methods if each in METHODS)
 
 
 def field_of(proposal: Proposal) -> str:

@@ -142,7 +142,7 @@ class UserListPages:
         if action in OF_GROUPS and (
             not 0 < len(group.encode()) <= GROUP_BYTES_MAX or ";" in group or not is_visible(group)
         ):
-            return self.console.back(staff.visit, "group_name")
+            return self._refuse_selection(staff, form, "group_name", "target")
         if "all" in form:
             users, total = await self._list_matching_users(staff, form)
         else:
@@ -151,11 +151,21 @@ class UserListPages:
             total = len(users)
             users = _limit_to_one_form(users)
         if not users:
-            return self.console.back(staff.visit, "nobody_chosen")
+            return self._refuse_selection(staff, form, "nobody_chosen", "users")
         label, question = TOGETHER[action]
         sealed = self.console.site.forms.seal("console people", Chosen(action, tuple(users), group), VALID_S)
         return self.console.page(
             "several", staff, users=users, total=total, label=label, question=question, chosen=sealed, group=group
+        )
+
+    def _refuse_selection(self, staff: Staff, form: dict[str, str], notice: str, field: str) -> Response:
+        """A selection for a group, whether ticked or typed, comes back in the form for its members."""
+        if form["do"] not in OF_GROUPS or ("all" in form and field == "target"):
+            return self.console.back(staff.visit, notice)
+        ticked = [name.removeprefix(TICK) for name in form if name.startswith(TICK)]
+        users = form.get("users", "\n".join(ticked))
+        return self.console.page(
+            "group-add", staff.with_refusal(form, notice, field), name="", user=users, leaves=form["do"] == "leave"
         )
 
     async def _list_matching_users(self, staff: Staff, form: dict[str, str]) -> tuple[list[str], int]:

@@ -13,6 +13,7 @@ class ConsoleVisit(msgspec.Struct, frozen=True, array_like=True):
     - `proved_s`: when the user last authenticated, and `by_passkey`: whether that was with a passkey.
     - `access_needs_passkey` and `is_limited`: as the cluster said at the sign-in, so that pages can say so beforehand.
     - `next`: the page to open after authentication. `notice`: the message for the next page.
+    - `rejected`: the wrong codes that this browser has sent. It says nothing about any account.
     """
 
     session: bytes = b""
@@ -25,6 +26,7 @@ class ConsoleVisit(msgspec.Struct, frozen=True, array_like=True):
     by_passkey: bool = False
     access_needs_passkey: bool = False
     is_limited: bool = False
+    rejected: int = 0
 
     def __repr__(self) -> str:
         return "ConsoleVisit()"  # without names and secrets

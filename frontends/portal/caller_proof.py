@@ -1,5 +1,6 @@
 """The page on which a helpdesk's caller uses a code or a passkey, and gets a word to read out. It opens no session."""
 
+from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Final
 
@@ -11,6 +12,7 @@ from frontends.password.results import NO_ACCOUNT
 from frontends.pins import without_separators
 from frontends.portal.pages import APPLICATION, Portal
 from frontends.portal.visit import PortalVisit
+from frontends.web.form_pages import RefusedForm
 from frontends.web.forms import form_of
 from frontends.web.site import origin_at
 from watchword import errors
@@ -31,10 +33,14 @@ class CallerProof:
         )
 
     async def portal_verify(self, _: Request, visit: PortalVisit) -> Response:
-        return self.portal.show("verify", visit, has_passkeys=await self.portal.passkey_domain.is_set())
+        return await self._form(visit, {})
+
+    async def _form(self, visit: PortalVisit, entries: Mapping[str, str]) -> Response:
+        has_passkeys = await self.portal.passkey_domain.is_set()
+        return self.portal.show("verify", visit, has_passkeys=has_passkeys, refused=RefusedForm(entries))
 
     async def portal_verify_options(self, request: Request, visit: PortalVisit) -> Response:
-        """Serve the WebAuthn request options to the page's script. A link to another language returns to the page."""
+        """Serve the WebAuthn request options to the page's script. Any other request leads to the page."""
         if request.headers.get("accept") != "application/json":
             return self.portal.go(VERIFY, visit)
         return Response(await self.portal.cluster.begin_passkey(), media_type="application/json")
@@ -45,8 +51,8 @@ class CallerProof:
         code = without_separators(form.get("code", ""))
         passkey = form.get("passkey", "")
         if not passkey and not (user and code):
-            return self.portal.go(VERIFY, visit.but(notice="no_code" if user else "no_user"))
-        rejected = visit.but(notice="passkey_failed" if passkey else "try_again")
+            return await self._form(visit.but(notice="no_code" if user else "no_user"), form)
+        rejected = visit.but(notice="passkey_failed") if passkey else visit.after_wrong_code("try_again")
         account = NO_ACCOUNT
         if self.portal.passwords and not passkey:
             async with self.portal.site.wait_for_admission(request, APPLICATION, user):
@@ -62,9 +68,9 @@ class CallerProof:
                 request_id=self.portal.request_id(form, VERIFY, user, code, passkey),
             )
         except errors.InvalidArgument:
-            return self.portal.go(VERIFY, rejected)
+            return await self._form(rejected, form)
         if not proved.accepted:
-            return self.portal.go(VERIFY, rejected)
+            return await self._form(rejected, form)
         if proved.word:
             return self.portal.show("verify-word", visit, word=proved.word)
-        return self.portal.go(VERIFY, visit.but(notice="no_caller_check"))
+        return await self._form(visit.but(notice="no_caller_check"), form)

@@ -6,6 +6,7 @@ from typing import Final
 from frontends.web import new_password
 from frontends.web.first_factor import PASSWORD_EXPIRED
 from frontends.web.languages import said
+from frontends.web.second_factor import TOO_OFTEN
 from watchword.v1 import self_service_pb2 as self_service
 
 Pin = self_service.SetOwnPinResponse
@@ -18,6 +19,7 @@ DONE: Final[Mapping[str, str]] = {
     "passkey_added": said("Passkey added."),
     "phone_app_added": said("Watchword app added. You can now approve sign-ins on your phone."),
     "phone_added": said("Phone number added."),
+    "phone_replaced": said("Phone number changed."),
     "renamed": said("The device was renamed."),
     "removed": said("The sign-in method was removed."),
     "browser_forgotten": said("The browser is no longer remembered."),
@@ -36,6 +38,9 @@ DONE: Final[Mapping[str, str]] = {
 }
 WRONG: Final[Mapping[str, str]] = {
     "try_again": said("That code didn’t work. Wait for a new code and try again."),
+    "too_often": TOO_OFTEN,
+    "gone": said("This no longer exists, so nothing was changed."),
+    "text_over": said("This code is no longer valid. Ask for a new one."),
     "passkey_failed": said("We couldn’t verify your passkey. Try again, or use another method."),
     "no_caller_check": said("Your helpdesk isn’t waiting for a word. Ask them to start the verification again."),
     "no_code": said("Enter your code."),
@@ -58,7 +63,7 @@ WRONG: Final[Mapping[str, str]] = {
     ),
     "code_used": said("This code has already been used. Wait up to 30 seconds for a new code."),
     "passkey_not_added": said("We couldn’t add the passkey. Try again."),
-    "name_refused": said("This name is too long. Choose a shorter one."),
+    "name_refused": said("Enter a shorter name, without invisible characters."),
     "number_refused": said("We can’t use this phone number. Check it, and include the country code, such as +49."),
     "number_barred": said("This number was reported lost. Ask your helpdesk to release it, or use a different number."),
     "method_closed": said("This method isn’t available now. Try another one, or contact your helpdesk."),

@@ -12,7 +12,7 @@ from frontends.portal.notices import PIN_NOTICES
 from frontends.portal.pages import Portal, requires_session
 from frontends.portal.visit import PortalVisit
 from frontends.web import languages, method_labels
-from frontends.web.form_pages import language_set
+from frontends.web.form_pages import RefusedForm, language_set
 from frontends.web.forms import form_of
 from frontends.web.languages import said
 from watchword import errors
@@ -38,7 +38,7 @@ class OwnPage:
             *self.portal.route("/remove", self.portal_remove),
             self.portal.form("/settings", self.portal_settings),
             self.portal.form("/browser", self.portal_forget_browser),
-            self.portal.form("/not-me", self.portal_not_me),
+            *self.portal.route("/not-me", self.portal_ask_not_me, self.portal_not_me),
         )
 
     @requires_session
@@ -51,6 +51,7 @@ class OwnPage:
             "me",
             visit,
             own=own,
+            stored_language=known or "",
             advice=self.portal.advice(own, visit),
             needs_first_pin=self.portal.needs_first_pin(own, visit),
             codes_low=0 < own.recovery_codes <= CODES_LOW,
@@ -92,21 +93,26 @@ class OwnPage:
                 visit.session, token_id, name, request_id=self.portal.request_id(form, token_id, name)
             )
         except errors.InvalidArgument:
-            return self.portal.go("/me", visit.but(notice="name_refused"))
+            own = await self.portal.cluster.get_self(visit.session)
+            if (device := next((each for each in own.devices if each.token_id == token_id), None)) is None:
+                raise
+            refused = RefusedForm(form, "name")
+            return self.portal.show("rename", visit.but(notice="name_refused"), device=device, refused=refused)
         return self.portal.go("/me", visit.but(notice="renamed"))
 
     @requires_session
     async def portal_settings(self, request: Request, visit: PortalVisit) -> Response:
         """Changes the language or the preferred method, or removes a phone."""
         form = await form_of(request)
-        language = languages.first_supported_language([form.get("language", "")])
-        method = form.get("method", "")
+        changed = {name: value for name, value in form.items() if value != form.get(f"{name}_before")}
+        language = languages.first_supported_language([changed.get("language", "")])
+        method = changed.get("method", "")
         without = PLACES.get(form.get("without_phone", ""), self_service.PHONE_PLACE_UNSPECIFIED)
         await self.portal.cluster.set_own_person(
             visit.session,
             language=language or None,
             method=people.Method.Name(int(method)).removeprefix("METHOD_")  # type: ignore[arg-type]
-            if method.isdecimal() and int(method[:3]) in METHODS
+            if method in map(str, METHODS)
             else "",
             without_phone=without,
             request_id=self.portal.request_id(form, language, method, str(without)),
@@ -125,6 +131,14 @@ class OwnPage:
         except errors.InvalidArgument:
             return self.portal.go("/me", visit)
         return self.portal.go("/me", visit.but(notice="session_ended" if "is_session" in form else "browser_forgotten"))
+
+    @requires_session
+    async def portal_ask_not_me(self, request: Request, visit: PortalVisit) -> Response:
+        own = await self.portal.cluster.get_self(visit.session)
+        sign_in = next((each for each in own.sign_ins if str(each.at_ms) == request.query_params.get("at_ms")), None)
+        if sign_in is None:
+            return self.portal.go("/me", visit.but(notice="gone"))
+        return self.portal.show("not-me", visit, sign_in=sign_in)
 
     @requires_session
     async def portal_not_me(self, request: Request, visit: PortalVisit) -> Response:

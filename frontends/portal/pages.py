@@ -70,6 +70,8 @@ class Portal(FormPages[PortalVisit]):
                 return self.go("/me", visit)
             case "NOT_BY_ONESELF" | "LAST_WAY" | "NO_FACTOR" | "LIMIT_REACHED":
                 return self.go("/me", visit.but(notice=error.reason.lower()))
+        if visit.session and isinstance(error, errors.NotFound | errors.InvalidArgument):
+            return self.go("/me", visit.but(notice="gone"))  # such as a device that another tab has removed
         raise error
 
 

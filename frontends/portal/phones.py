@@ -11,11 +11,13 @@ from frontends.portal.enrollment import Enrollment
 from frontends.portal.pages import Portal, requires_session
 from frontends.portal.visit import PortalVisit
 from frontends.web import languages
+from frontends.web.form_pages import RefusedForm
 from frontends.web.forms import form_of
 from watchword import errors
 from watchword.v1 import people_pb2 as people
 
 AWAITED_S = 8.0  # below the 15 s timeout of load balancers
+LOOK_S = 0.1  # to learn whether a challenge is still open
 
 
 @dataclass(frozen=True, slots=True)
@@ -31,14 +33,24 @@ class Phones:
 
     @requires_session
     async def portal_phone(self, request: Request, visit: PortalVisit) -> Response:
+        return await self._form(visit, is_backup=request.query_params.get("place") == "backup")
+
+    async def _form(self, visit: PortalVisit, *, is_backup: bool, refused: RefusedForm | None = None) -> Response:
         own = await self.portal.cluster.get_self(visit.session)
-        is_backup = request.query_params.get("place") == "backup"
         ways = [
             way
             for way in (people.METHOD_PHONE_CALL, people.METHOD_TEXT_MESSAGE)
             if way in own.phone_methods and not (is_backup and way == people.METHOD_TEXT_MESSAGE)
         ]
-        return self.portal.show("phone", visit, own=own, is_backup=is_backup, ways=ways)
+        return self.portal.show(
+            "phone",
+            visit,
+            own=own,
+            is_backup=is_backup,
+            ways=ways,
+            replaced=own.backup_phone if is_backup else own.phone,
+            refused=refused,
+        )
 
     @requires_session
     async def portal_phone_sent(self, request: Request, visit: PortalVisit) -> Response:
@@ -46,7 +58,7 @@ class Phones:
         number = form.get("number", "").strip()
         is_backup = form.get("place") == "backup"
         by_text = "text" in form
-        back = "/add/phone?place=backup" if is_backup else "/add/phone"
+        refused = RefusedForm(form, "number")
         try:
             begun = await self.portal.cluster.begin_phone(
                 visit.session,
@@ -57,11 +69,12 @@ class Phones:
                 request_id=self.portal.request_id(form, number, str(by_text)),
             )
         except errors.InvalidArgument:
-            return self.portal.go(back, visit.but(notice="number_refused"))
+            return await self._form(visit.but(notice="number_refused"), is_backup=is_backup, refused=refused)
         if not begun.is_open:
-            return self.portal.go(back, visit.but(notice=await self._explain_refusal(visit, begun.reason, by_text)))
+            notice = await self._explain_refusal(visit, begun.reason, by_text)
+            return await self._form(visit.but(notice=notice), is_backup=is_backup, refused=refused)
         tested = visit.but(call=begun.challenge_id, by_text=by_text, where=begun.where, number=begun.number)
-        return self.portal.go("/add/phone/test", tested)
+        return self.portal.go("/add/phone/test", tested.but(is_backup=is_backup, replaces_phone="replaces" in form))
 
     async def _explain_refusal(self, visit: PortalVisit, reason: str, by_text: bool) -> str:
         """Return the notice for a number that was not tried. The cluster refuses a lost one like a closed method."""
@@ -77,7 +90,7 @@ class Phones:
     async def portal_phone_test(self, _: Request, visit: PortalVisit) -> Response:
         if not visit.call:
             return self.portal.go("/add/phone", visit)
-        return self.portal.show("phone-test", visit, action="/add/phone/test", back="/add/phone")
+        return self.portal.show("phone-test", visit, action="/add/phone/test", back=_form_of_number(visit))
 
     @requires_session
     async def portal_phone_tested(self, request: Request, visit: PortalVisit) -> Response:
@@ -94,7 +107,15 @@ class Phones:
         if not await self.portal.cluster.confirm_phone(
             visit.session, visit.call, code=code, request_id=self.portal.request_id(form, visit.call, code)
         ):
-            if visit.by_text:
+            if not visit.by_text:
+                return self.portal.go(_form_of_number(visit), ended.but(notice="no_answer"))
+            if (await self.portal.site.sign_ins.cluster.await_(visit.call, timeout_s=LOOK_S)).is_open:
                 return self.portal.go("/add/phone/test", visit.but(notice="text_wrong"))
-            return self.portal.go("/add/phone", ended.but(notice="no_answer"))
-        return await self.enrolment.redirect_after_device(ended, "phone_added")
+            return self.portal.go(_form_of_number(visit), ended.but(notice="text_over"))
+        return await self.enrolment.redirect_after_device(
+            ended, "phone_replaced" if visit.replaces_phone else "phone_added"
+        )
+
+
+def _form_of_number(visit: PortalVisit) -> str:
+    return "/add/phone?place=backup" if visit.is_backup else "/add/phone"

@@ -11,7 +11,7 @@ from frontends.errors import NoDecision
 from frontends.password.results import NO_ACCOUNT
 from frontends.pins import without_separators
 from frontends.portal.pages import APPLICATION, Portal
-from frontends.portal.visit import PortalVisit
+from frontends.portal.visit import NAME_MAX, PortalVisit
 from frontends.web import new_password
 from frontends.web.forms import form_of
 from frontends.web.site import origin_at, sign_in_address
@@ -43,10 +43,10 @@ class PortalSignIn:
             return self.portal.go("/password" if visit.password_due else next_page(visit), visit)
         return self.portal.show("sign-in", visit, has_passkeys=await self.portal.passkey_domain.is_set())
 
-    async def portal_name(self, request: Request, _: PortalVisit) -> Response:
-        user = (await form_of(request)).get("user", "").strip()[:256]
+    async def portal_name(self, request: Request, visit: PortalVisit) -> Response:
+        user = (await form_of(request)).get("user", "").strip()[:NAME_MAX]
         return (
-            self.portal.go("/code", PortalVisit(user=user))
+            self.portal.go("/code", PortalVisit(user=user, rejected=visit.rejected))
             if user
             else self.portal.go("/", PortalVisit(notice="no_user"))
         )
@@ -76,9 +76,8 @@ class PortalSignIn:
                 return self.portal.go("/code", visit.but(notice="try_again"))
         again = "/phone/answer" if visit.by_text else "/code"
         notice = "text_wrong" if visit.by_text else "not_confirmed" if visit.by_fallback else "try_again"
-        return await self.open(opened, has_password=visit.has_password, expired=visit.expired) or self.portal.go(
-            again, visit.but(notice=notice)
-        )
+        following = await self.open(opened, has_password=visit.has_password, expired=visit.expired)
+        return following or self.portal.go(again, visit.after_wrong_code(notice))
 
     async def portal_passkey_options(self, _: Request, _visit: PortalVisit) -> Response:
         """Serve the WebAuthn request options to the page's script."""

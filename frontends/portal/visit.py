@@ -7,9 +7,11 @@ import msgspec
 from starlette.requests import Request
 from starlette.responses import Response
 
+from frontends.web.second_factor import TOO_OFTEN_AFTER
 from frontends.web.visits import put
 
 VISIT_S = 3600  # the session in it ends after 15 minutes
+NAME_MAX = 256  # characters of a typed name, so that it fits into the cookie
 BROWSER_COOKIE = "__Host-browser"
 BROWSER_S = 30 * 86_400  # the maximum lifetime of a link
 
@@ -31,6 +33,8 @@ class PortalVisit(msgspec.Struct, frozen=True, array_like=True):
       it accepts.
     - `is_local`: the session's user has no directory password.
     - `expired`: the permanent ID of the account whose password was correct, but must be changed.
+    - `rejected`: the wrong codes that this browser has sent. It says nothing about any account.
+    - `is_backup`, `replaces_phone`: the number that is being verified is the backup phone's, or replaces another.
     - `notice`: the message for the next page; see `notices.py`.
     """
 
@@ -56,12 +60,19 @@ class PortalVisit(msgspec.Struct, frozen=True, array_like=True):
     is_local: bool = False
     expired: str = ""
     opened_by: str = ""
+    rejected: int = 0
+    is_backup: bool = False
+    replaces_phone: bool = False
 
     def __repr__(self) -> str:
         return "PortalVisit()"  # without names and secrets
 
     def but(self, **changes: object) -> "PortalVisit":
         return msgspec.structs.replace(self, **changes)
+
+    def after_wrong_code(self, notice: str) -> "PortalVisit":
+        rejected = self.rejected + 1
+        return self.but(rejected=rejected, notice="too_often" if rejected >= TOO_OFTEN_AFTER else notice)
 
 
 def browser_of(request: Request) -> str:

@@ -26,6 +26,7 @@ from frontends.web.sign_in_steps import (
     FetchCookies,
     NextStep,
     OfferToRemember,
+    PromptStep,
     RulesStep,
     ShowStep,
     StartFactor,
@@ -75,6 +76,9 @@ async def take(context: PageContext, step: RulesStep, button: str) -> NextStep |
         return await _remember(context, step, wanted=button == "remember")
     if button == "back":
         return SignInResult(False, step.question, context.now_s())
+    if button == "report" and isinstance(step, TellObstacle) and step.obstacle == "DISOWNED":
+        is_reported = await context.sign_in(step.question).report_fraud()
+        return _tell(step, "REPORTED" if is_reported else "NOT_REPORTED")
     if button in {"email", "enroll"} and not (step.question.has_expired_password or step.question.has_session_first):
         return await _set_up(context, step, by_email=button == "email")
     return CheckRules(step.question, step.until_s, step.secret)
@@ -113,17 +117,20 @@ async def after_failure(context: PageContext, failed: FactorFailed) -> ShowStep:
     sign_in = await _make_sign_in_with_offers(context, question)
     if isinstance(told := await sign_in.assess_requirement(after_failure=True), steps.Tell):
         return _tell(start(context, question), told.obstacle.name, told.locked_until_ms)
+    step = failed.again.step
+    assert isinstance(step, PromptStep), "only a prompt takes a second factor"
+    if isinstance(told, steps.Choose) and told.requirement.locked_until_ms > step.prompt.locked_until_ms:
+        return second_factor.narrow_to_unlocked(step, told)
     return failed.again
 
 
-async def report(context: PageContext, step: FactorDisowned) -> NextStep:
+def disown(context: PageContext, step: FactorDisowned) -> NextStep:
     question = step.question
     application = question.key or question.application
     context.site.log.warning("sign_in_denied", application=application, address=address_of(context.request))
     if question.without_password:  # otherwise anyone could report anyone
         return SignInResult(False, question, context.now_s())
-    is_reported = await context.sign_in(question).report_fraud()
-    return _tell(start(context, question), "REPORTED" if is_reported else "NOT_REPORTED")
+    return _tell(start(context, question), "DISOWNED")  # it asks before anything is reported
 
 
 async def after_acceptance(context: PageContext, accepted: FactorAccepted) -> NextStep | Response:

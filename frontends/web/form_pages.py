@@ -1,15 +1,18 @@
 """The base class for services in which a user moves through several pages with forms.
 
 Each form posts to the URL of its page, and the response is a redirect (303), so reloading a page repeats nothing.
+A form that is refused comes back at once, with its entries.
 """
 
 import functools
 import secrets
 from abc import ABC, abstractmethod
 from collections.abc import Awaitable, Callable, Mapping
+from contextvars import ContextVar
 from dataclasses import dataclass
 from datetime import UTC, datetime
-from typing import Any, ClassVar, Final, Generic
+from typing import Any, ClassVar, Final, Generic, NamedTuple
+from urllib.parse import urlencode
 
 from starlette.requests import Request
 from starlette.responses import RedirectResponse, Response
@@ -23,8 +26,19 @@ from watchword import errors
 LANGUAGE_S: Final = 365 * 86_400
 ATTEMPT_MAX: Final = 64
 
+# The query of the page that is being served, for the links that switch the language. None for the answer to a form,
+# which a link can't bring back.
+_query: Final[ContextVar[tuple[tuple[str, str], ...] | None]] = ContextVar("query", default=None)
+
 Answer = Callable[[Request, AVisit], Awaitable[Response]]
 Endpoint = Callable[[Request], Awaitable[Response]]
+
+
+class RefusedForm(NamedTuple):
+    """What was typed, and the field that the notice is about. Templates put back no password, PIN, code or secret."""
+
+    entries: Mapping[str, str]
+    field: str = ""
 
 
 @dataclass(frozen=True, slots=True)
@@ -58,10 +72,12 @@ class FormPages(ABC, Generic[AVisit]):
         async def endpoint(request: Request) -> Response:
             if (elsewhere := to_base(request, self.site.base)) is not None:
                 return elsewhere
-            if (
-                tag := languages.first_supported_language([request.query_params.get("language", "")])
-            ) and request.method == "GET":
-                return language_set(RedirectResponse(request.scope["path"], 303), tag)
+            query = tuple(each for each in request.query_params.multi_items() if each[0] != "language")
+            tag = languages.first_supported_language([request.query_params.get("language", "")])
+            if tag and request.method == "GET":
+                same_page = request.scope["path"] + (f"?{urlencode(query)}" if query else "")
+                return language_set(RedirectResponse(same_page, 303), tag)
+            _query.set(query if request.method == "GET" else None)
             visit = self.visits.read_visit(request)
             try:
                 return await page(request, visit)
@@ -76,7 +92,7 @@ class FormPages(ABC, Generic[AVisit]):
         self.visits.store_in_cookie(answer, visit)
         return answer
 
-    def show(self, page: str, visit: AVisit, **values: Any) -> Response:
+    def show(self, page: str, visit: AVisit, *, refused: RefusedForm | None = None, **values: Any) -> Response:
         """Render a page. The visit's notice is shown once, and then cleared."""
         answer = self.site.pages.answer(
             f"{self.service}/pages/{page}.html",
@@ -85,6 +101,8 @@ class FormPages(ABC, Generic[AVisit]):
             problem=self.wrong.get(visit.notice, ""),
             done=self.done.get(visit.notice, ""),
             languages={tag: languages.NAMES.get(tag, tag) for tag in languages.tags()},
+            language_links=_link_languages(),
+            refused=refused or RefusedForm({}),
             **values,
         )
         if visit.notice:
@@ -94,6 +112,12 @@ class FormPages(ABC, Generic[AVisit]):
     def request_id(self, form: Mapping[str, str], *parts: str) -> str:
         """Derive a request id that is the same if a form is submitted twice, so that the cluster applies it once."""
         return self.site.forms.request_id(self.service, form.get("attempt", "")[:ATTEMPT_MAX], *parts)
+
+
+def _link_languages() -> dict[str, str]:
+    """The URL that shows the present page in each language."""
+    query = _query.get()
+    return {} if query is None else {tag: f"?{urlencode([*query, ('language', tag)])}" for tag in languages.tags()}
 
 
 def language_set(answer: Response, tag: str) -> Response:

@@ -93,6 +93,7 @@ NOT_BY_PASSKEY = said("We couldn’t verify your passkey. Try again, or use anot
 NOT_CONFIRMED = said("The call wasn’t confirmed. Try again, or use another method.")
 NOT_APPROVED = said("The sign-in wasn’t approved. Try again, or use another method.")
 NOT_REACHED = said("We can’t reach your phone right now. Use another method.")
+JUST_TEXTED = said("We sent your code less than a minute ago. If it hasn’t arrived after that, ask for it again.")
 NOT_ALLOWED = said("This application does not accept this method. Use another one, or contact your helpdesk.")
 PINS_DIFFER = said("The PINs don’t match.")
 PIN_REFUSED = said("This PIN isn’t allowed, or you’ve used it before. Choose a different PIN.")
@@ -128,10 +129,13 @@ async def start(context: PageContext, step: StartFactor) -> NextStep:
         ways=tuple(each for each in OPTIONS if each in offered & BY_PHONE),
         view=LIST if first in BY_PHONE else first,
         remember_s=required.remember_ms // 1000,
+        locked_until_ms=required.locked_until_ms,
     )
     asking = AskFactor(step.question, prompt)
     # The cluster knows the default method, but not which ones this application accepts.
     by_default = first != last and step.question.phones and required.methods & BY_PHONE <= offered
+    if required.locked_until_ms and offered.isdisjoint(BY_PHONE):
+        return ShowStep(asking, notice=step.notice)
     # With a session, any link could open this page. So there, a phone rings only after a click.
     if (by_default or first in BY_PHONE) and not step.question.has_session_first:
         try:
@@ -139,6 +143,13 @@ async def start(context: PageContext, step: StartFactor) -> NextStep:
         except errors.WatchwordError as error:
             context.site.log.warning("no_decision", why=error.reason)  # a code may still work
     return ShowStep(asking, notice=step.notice)
+
+
+def narrow_to_unlocked(step: PromptStep, choice: steps.Choose) -> ShowStep:
+    """Show the methods that a new lock has left."""
+    view = PASSKEY if choice.methods == {PASSKEY} else LIST
+    offered = tuple(sorted(choice.methods))
+    return ShowStep(step.without_phone(offered=offered, view=view, locked_until_ms=choice.requirement.locked_until_ms))
 
 
 async def answer_script(context: PageContext, step: PageStep | None) -> NextStep | Response:
@@ -260,6 +271,13 @@ async def _reach(context: PageContext, step: PromptStep, method: str, pin: str =
     sign_in = _sign_in(context, step, session=bytes.fromhex(session)[:SESSION_BYTES])
     outcome = await sign_in.submit_step(steps.BeginByPhone(method, pin))
     challenge = outcome.challenge
+    if (
+        isinstance(step, AwaitPhone)
+        and method == TEXT
+        and challenge.is_open
+        and challenge.challenge_id == step.challenge_id
+    ):
+        return ShowStep(step, JUST_TEXTED)
     if challenge.is_open and challenge.method not in BY_PHONE:  # the default method needs no phone
         view = PASSKEY if challenge.method == PASSKEY else step.prompt.view
         return ShowStep(step.without_phone(ways=_select_phone_methods(*challenge.others), view=view), notice=notice)

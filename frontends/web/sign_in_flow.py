@@ -139,7 +139,7 @@ class PageExchange:
                 case FactorFailed():
                     step = await around_factor.after_failure(context, step)
                 case FactorDisowned():
-                    step = await around_factor.report(context, step)
+                    step = around_factor.disown(context, step)
                 case FactorAccepted():
                     step = await around_factor.after_acceptance(context, step)
                 case SignInResult(accepted=True) if step.question.has_expired_password:

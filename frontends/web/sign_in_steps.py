@@ -103,6 +103,7 @@ class FactorPrompt(Struct, frozen=True, array_like=True):
     - `offered`: the methods that the user has and may use here, as far as the page may know.
     - `ways`: the methods by phone that are possible now. `view` is shown while none of them is in use.
     - `turn`: increases when a challenge ends without acceptance, so that the next one gets a new session.
+    - `locked_until_ms`: the end of a lock that has left only the `offered` methods.
     """
 
     until_s: int
@@ -114,6 +115,7 @@ class FactorPrompt(Struct, frozen=True, array_like=True):
     remember_s: int
     turn: int = 0
     rejected: int = 0
+    locked_until_ms: int = 0
 
 
 class PromptStep(_BrowserStep, frozen=True):

@@ -103,11 +103,16 @@ async def _first_factor(context: PageContext, step: FirstFactorStep, show: ShowS
 def _rules(context: PageContext, step: RulesStep) -> tuple[str, dict[str, Any]]:
     values = {"step": _seal_step(context, "step", step, max(1, step.until_s - context.now_s()))}
     if isinstance(step, TellObstacle):
-        until = shown_time(step.locked_until_ms + 59_999)  # rounded up to the minute
+        until = _round_up(step.locked_until_ms)
         return "obstacle", {**values, "obstacle": step.obstacle, "until": until}
     if isinstance(step, OfferToRemember):
         return "remember", {**values, "until": shown_time((context.now_s() + step.remember_s) * 1000)}
     return "onward", {"fields": values}
+
+
+def _round_up(at_ms: int) -> Mapping[str, str]:
+    """The end of a lock, to the minute."""
+    return shown_time(at_ms + 59_999)
 
 
 def _prompt(context: PageContext, step: PromptStep, show: ShowStep) -> tuple[str, dict[str, Any]]:
@@ -136,4 +141,5 @@ def _prompt(context: PageContext, step: PromptStep, show: ShowStep) -> tuple[str
         "is_chosen": show.is_chosen,
         "options": [each for each in options_of(step) if each != view or each == TEXT],
         "notice": show.notice,
+        "locked_until": _round_up(step.prompt.locked_until_ms) if step.prompt.locked_until_ms else None,
     }

@@ -83,7 +83,7 @@ async def test_rules_are_edited_moved_and_explained_and_keep_their_comments(desk
     assert (await desk.operator.get_rules()).revision == 1
     saved = await desk.send(preview, "/rules/save")
     assert alert(saved) == DONE["rules_saved"]
-    assert alert(await desk.send(preview, "/rules/save")) == WRONG["changed_meanwhile"]
+    assert alert(await desk.send(preview, "/rules/save")) == DONE["already_saved"]
     assert "Access is denied." in text_of(await desk.get("/rules/explain?user=anna&application=campus"))
     await desk.send(await desk.get("/rules/move?revision=2&rule=3&to=2"), "/rules/save")
     explained = await desk.get("/rules/explain?user=anna&application=campus")
@@ -120,7 +120,7 @@ async def test_an_import_changes_only_what_its_preview_has_shown(desk: Desk) -> 
         assert each in text_of(preview)
     await desk.cluster.add("bert", mail="b@example.org")
     again = await desk.upload(**fields_in(preview, "/people/import"))
-    assert alert(again) == WRONG["changed_meanwhile"]
+    assert alert(again) == WRONG["review_again"]
     assert (await desk.operator.get_user("anna")).user.person.mail == "anna@example.org"
     assert "Rows imported: 2 of 3" in (await desk.upload(**fields_in(again, "/people/import"))).text
     assert "bert" in title(await desk.get("/people?text=mueller"))

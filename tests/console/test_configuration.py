@@ -194,7 +194,7 @@ async def test_tokens_are_imported_after_a_preview_that_has_no_secret(desk):
     assert "Rows imported: 2 of 3" in (await upload(desk, path, preview)).text
     assert (await desk.cluster.frontend.verify("anna", "755224")).accepted
     of_staff = f"serial,secret,user\nB1,{SEED},olga\n".encode()
-    assert alert(await upload(desk, path, file=of_staff)) == WRONG["certificate_needed"]
+    assert "staff member" in text_of(await upload(desk, path, file=of_staff)), "it is that row's error"
     assert alert(await upload(desk, path, file=b"%PDF-1.7")) == WRONG["tokens_refused"]
     desk.cluster.node.now_ms += 11 * 60_000
     assert alert(await upload(desk, path, preview)) == WRONG["passkey_needed"]

@@ -42,7 +42,7 @@ async def test_groups_are_reviewed_saved_kept_by_other_changes_and_reverted(desk
     assert await reasons(desk) == ["ACCEPTED"] * 2
     saved = await desk.send(preview, f"{GROUPS}/save")
     assert (alert(saved), "can sign in: VPN" in text_of(saved)) == (DONE["permitted_saved"], True)
-    assert alert(await desk.send(preview, f"{GROUPS}/save")) == WRONG["changed_meanwhile"]
+    assert alert(await desk.send(preview, f"{GROUPS}/save")) == DONE["already_saved"]
     await desk.send(await desk.get("/application/edit?name=vpn"), "/application/edit", name="VPN", peers="192.0.2.2")
     assert (await desk.applications())["vpn"]["permitted_groups"] == ["VPN"]
     assert await reasons(desk) == ["ACCEPTED", "NOT_PERMITTED"]

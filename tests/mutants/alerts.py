@@ -2,7 +2,6 @@
 
 from cluster.state.clients import leases
 from cluster.state.mail import lockouts, outbox
-from cluster.state.sign_in import failures
 from connectors.alerts import messages
 from connectors.alerts.collecting import Collector
 from connectors.alerts.running import Alerter
@@ -34,7 +33,6 @@ MUTANTS = tuple(
         ("markup", messages._inert, " + _FULL_WIDTH", "", _TEXT, "markup"),
         ("lease", leases._check_role, "(name == ALERTS) is not (Role.ALERTS in context.roles)", "False",
          f"{_MAIL}only_the_alerts_connector_gets_its_lease_and_it_gets_no_other", "a wrong lease"),
-        ("stranger", failures.count_failure, "if is_long or", "if True or", _NOTICE, "a stranger sent email"),
         ("daily", lockouts.notify_of_lock, " + PAUSE_MS", "", _NOTICE, "told twice in a day"),
         ("order", outbox.next_in_line, "(*_URGENT, MAILS)", "(MAILS,)",
          f"{_MAIL}codes_and_then_notices_go_before_a_rollout", "urgent email waited"),

@@ -45,6 +45,6 @@ MUTANTS = tuple(
         ("cookie-as-passkey", OidcPages._finish, "question.first and answered.remembered_s", "False", _ACR),
         ("app-as-pop", claims.amr_of, "method == APP", "False", _AMR),
         ("barred-without-password", assessing.assess_sign_in, "access.password and (user", "(user", _BARRED),
-        ("stranger-reports", around_factor.report, "if question.without_password", "if False", _FRAUD),
+        ("stranger-reports", around_factor.disown, "if question.without_password", "if False", _FRAUD),
     )
 )

@@ -304,8 +304,10 @@ async def test_fraud_is_reported_only_after_a_password_and_cancel_reports_nothin
     for answer in (await wiki.send(page, cancel="1"), await wiki.send(unproved, not_me="1")):
         assert not org.node.state.count(FRAUD_REPORTS), "fraud was reported"
         assert flow.answer_in(answer)["error"] == "access_denied"
-    assert says(confirmed := await wiki.send(page, not_me="1"), "We reported this sign-in")
+    assert says(
+        confirmed := await wiki.send(await wiki.send(page, not_me="1"), do="report"), "We reported this sign-in"
+    )
     assert org.node.state.read(FRAUD_REPORTS, b"alice").application == "Wiki"
     assert not is_in(await wiki.send(confirmed, do="back"))
     monkeypatch.setattr(Client, "report_fraud", AsyncMock(side_effect=Unavailable("no quorum")))
-    assert says(await wiki.send(page, not_me="1"), "We couldn’t report")
+    assert says(await wiki.send(await wiki.send(page, not_me="1"), do="report"), "We couldn’t report")

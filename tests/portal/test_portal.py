@@ -309,6 +309,9 @@ def test_a_phone_counts_after_a_call_or_a_text(site: Web, cluster: FakePortalClu
     assert alert(visitor.post("/add/phone/test")) == WRONG["no_answer"]
     cluster.phone_answers = True
     assert title(visitor.post("/add/phone", number="+493012345", text="1")) == "Enter your code"
+    assert alert(visitor.post("/add/phone/test", code="1")) == WRONG["text_over"]
+    cluster.is_texting = True
+    visitor.post("/add/phone", number="+493012345", text="1")
     assert alert(visitor.post("/add/phone/test", code="1")) == WRONG["text_wrong"]
     cluster.codes.add("123456")
     assert alert(visitor.post("/add/phone/test", code="123 456")) == DONE["phone_added"]

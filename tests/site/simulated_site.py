@@ -33,6 +33,7 @@ from connectors.alerts.channels import Result
 from connectors.directory import daemon, run
 from connectors.directory.configuration import Access, Configuration
 from connectors.directory.options import DirectoryOptions, ItemOptions, Options
+from connectors.durations import MILLISECONDS
 from connectors.lease import always_under_lease
 from connectors.outgoing import Failover
 from datastore.segment import JournalEntry
@@ -41,7 +42,6 @@ from tests.support.node.archive_stage import IDENTITY, KEYS, PATH, Worker
 from tests.support.services.direct_node import MEMBER_ID, DirectNode
 from tests.support.state.fixtures import OPERATOR, START_MS
 from tests.support.state.site import PREFIX, Site, needs_of
-from tools.times import MILLISECONDS
 from watchword.client import Client
 from watchword.incarnation import IncarnationMemory
 from watchword.v1 import site_pb2

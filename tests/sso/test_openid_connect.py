@@ -111,6 +111,7 @@ def test_form_post_and_the_exits_of_the_prompt(organization, tmp_path):
         page.get_by_text("access_denied").wait_for()
         begin()
         press(page, "This wasn’t me")
+        press(page, "Report sign-in")
         sees(page, "Sign-in canceled")
         examine(page, "prompt-reported")
         press(page, "Back to posted")

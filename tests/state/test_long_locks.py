@@ -139,14 +139,16 @@ def test_that_gives_the_passwords_thief_only_five_more_guesses(site):
     assert site.enter(site.code("anna")) is Reason.LOCKED
 
 
-def test_a_long_lock_without_a_password_leaves_the_daily_warning(site):
+def test_a_lock_without_a_password_is_told_once_a_day_and_leaves_the_daily_warning(site):
     def sent():
         mails = (site.state.read(MAILS, key) for key in site.state.keys(MAILS))
         return [each.changed for each in mails if each.kind is MailKind.LOCKED_OUT]
 
-    site.guess(14, VerifyWithoutPassword)
+    site.guess(4, VerifyWithoutPassword)
     assert sent() == []
-    site.guess(6, VerifyWithoutPassword)
+    site.guess(1, VerifyWithoutPassword)
+    assert sent() == [("without_password",)]
+    site.guess(15, VerifyWithoutPassword)
     site.guess(5)
     assert sent() == [("without_password",), ()]
 

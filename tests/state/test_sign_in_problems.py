@@ -342,7 +342,11 @@ def test_codes_of_a_colleagues_token_lead_to_the_number_on_it(driver: Driver) ->
     assert driver.run(token, generated=bytes(10)).code is Code.OK
     driver.fail("ben", 2)
     other, *_ = found(driver, "ben").problems
-    assert (other.kind, other.detail, other.remedies[0]) == (Kind.CODE_WRONG, "serial", Remedy.ASSIGN_TOKEN)
+    assert (other.kind, other.detail, other.remedies[:2]) == (
+        Kind.CODE_WRONG,
+        "serial",
+        (Remedy.RESYNC_TOKEN, Remedy.ASSIGN_TOKEN),
+    )
 
 
 def test_a_link_ends_when_its_mail_went_to_a_wrong_address() -> None:

@@ -97,12 +97,12 @@ def test_urgent_emails_are_deleted_with_their_user():
 def test_a_lockout_after_a_correct_password_is_told_once_a_day():
     cluster = Accounts()
     cluster.user("anna", mail=MAIL)
-    assert lock_out(cluster, password=False) == 0, "a stranger sent email"
-    assert lock_out(cluster) == 1
-    cluster.pass_time(23 * 3600)
-    assert lock_out(cluster) == 1, "told twice in a day"
-    cluster.pass_time(3600)
+    assert [lock_out(cluster, password=False) for _ in range(2)] == [1, 1], "a stranger sent email again"
     assert lock_out(cluster) == 2
+    cluster.pass_time(22 * 3600)
+    assert lock_out(cluster) == 2, "told twice in a day"
+    cluster.pass_time(2 * 3600)
+    assert lock_out(cluster) == 3
 
 
 def test_a_full_outbox_does_not_prevent_a_lockout(monkeypatch):

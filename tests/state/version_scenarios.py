@@ -416,6 +416,17 @@ def staff_resynchronize_with_wrong_codes(site):
     site.run(ResyncToken(site.user("anna"), "000000", "000001"))
 
 
+def a_stranger_locks_a_user(site):
+    site.user("anna", mail="anna@example.org")
+    for number in range(5):
+        site.verify("anna", f"{number:06}")
+
+
+def a_token_is_resynchronized(site):
+    site.add_user("anna")
+    site.ok(ResyncToken(site.add_hotp("anna"), hotp(50), hotp(51)))
+
+
 def users_leave_the_permitted_groups(site):
     for user in ("anna", "ben"):
         site.user(user)
@@ -615,6 +626,8 @@ SCENARIOS = {  # by the version of the cluster in which they run
         a_passkey_with_the_id_of_a_kept_one_is_erased,
         an_activation_code_is_issued_twice,
         a_lost_phone_is_imported_again,
+        a_stranger_locks_a_user,
+        a_token_is_resynchronized,
         a_site_file_has_an_owner,
     ),
 }

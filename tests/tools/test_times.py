@@ -4,7 +4,8 @@ import time
 
 import pytest
 
-from tools.times import as_written, duration, milliseconds_in, moment_ms, seconds_option
+from connectors.durations import milliseconds_in
+from tools.times import as_written, duration, moment_ms, seconds_option
 from watchword.errors import InvalidArgument
 
 

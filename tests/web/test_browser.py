@@ -142,6 +142,7 @@ def test_every_other_page(place: Place) -> None:
         place.microsoft.stand_in.client = client
         place.code_page(page)
         page.get_by_role("button", name="This wasn’t me").click()
+        page.get_by_role("button", name="Report sign-in").click()
         page.get_by_role("heading", name="canceled").wait_for()
         page.get_by_role("button", name="Back to Microsoft").click()
         page.get_by_role("heading", name="Not signed in").wait_for()

@@ -220,6 +220,8 @@ def test_a_recovery_code_has_a_field_of_its_own(tmp_path: Path) -> None:
 def test_it_was_not_me(tmp_path: Path) -> None:
     site = entra(tmp_path)
     answer = site.answer(site.page(), not_me="1", code="")
+    assert site.web.cluster.reported == [], "it asks first"
+    answer = site.web.post("/entra/answer", form_in(answer.text)[1] | {"do": "report"})
     back = site.web.post("/entra/answer", form_in(answer.text)[1] | {"do": "back"})
     assert form_in(back.text) == (REDIRECT, {"error": "access_denied", "state": site.asked["state"]})
     assert "data-submit" not in answer.text, "the person must be able to read the advice"

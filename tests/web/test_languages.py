@@ -97,3 +97,11 @@ def test_a_translators_file(tmp_path: Path) -> None:
     file.write_text('msgid_plural "x"\n')
     with pytest.raises(ValueError, match="only msgid and msgstr are understood"):
         messages_of(file)
+
+
+def test_a_page_names_no_option_of_an_import_command() -> None:
+    for tag, texts in catalogues().items():
+        for original in (each for each in texts if " --" in each and "“watchword" not in each):
+            for text in (original, texts[original]):
+                shown = re.sub("`[^`]*`", "", languages._without_options(text))
+                assert not re.search(r"(^|\s)--", shown), f"{tag}: {shown}"

@@ -4,11 +4,12 @@ from typing import TYPE_CHECKING, Annotated, TypeVar
 
 import typer
 
+from connectors.durations import milliseconds_in
 from tools.completion import setting_names
 from tools.output import ExitCode, is_terminal
 from tools.scopes import warn_of_groups
 from tools.session import Session, command, group
-from tools.times import as_written, milliseconds_in
+from tools.times import as_written
 from watchword.errors import InvalidArgument
 
 if TYPE_CHECKING:

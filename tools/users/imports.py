@@ -177,7 +177,7 @@ async def import_users(
             replaced = ReplacedValues(dialog, is_dry_run=dry_run)
             work = UserImport(source, found, dialog.report, dialog.progress, revive=revive, on_old_values=replaced.add)
             if dry_run:
-                outcome = await work.check(client, show=preview.add)
+                outcome = await work.check(client, show=lambda row, planned: preview.add(row, planned.effect))
                 preview.flush()
                 replaced.print()
                 work.plan.notes += preview.notes

@@ -1,6 +1,7 @@
 """`watchword token …`: the authenticators of users."""
 
 import re
+from contextlib import suppress
 from enum import StrEnum
 from typing import TYPE_CHECKING, Annotated, Any
 
@@ -309,13 +310,16 @@ async def resync(
 ) -> ExitCode:
     """Resynchronize a token whose codes are rejected.
 
-    Use this when the token's clock or counter has drifted. It needs two consecutive codes.
+    Use this when the token's clock or counter has drifted. It needs two consecutive codes. The serial number can
+    replace the ID.
 
     With --json: {"token_id", "resynchronised"}
     """
     first = secret_argument(code1, "first code")
     second = secret_argument(code2, "second code")
     async with session.client() as client:
+        with suppress(NotFound, InvalidArgument):  # then it is no serial number
+            token_id = (await client.find_token(serial_of(token_id))).token_id
         locked_until_ms = await client.resync_token(token_id, first, second)
     session.output.answer({"token_id": token_id, "resynchronised": True}, f"resynchronised {token_id}")
     if locked_until_ms:

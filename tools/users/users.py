@@ -247,7 +247,7 @@ async def _problem_lines(client: "Client", user: str) -> list[str]:
     from frontends.console.clock import Clock
     from frontends.console.sign_in_problems import text_of, title_of
     from frontends.console.words import disconnect_text
-    from watchword.v1.console_pb2 import REMEDY_CONFIRM_PHONES, REMEDY_UNBLOCK, REMEDY_UNLOCK
+    from watchword.v1.console_pb2 import REMEDY_CONFIRM_PHONES, REMEDY_RESYNC_TOKEN, REMEDY_UNBLOCK, REMEDY_UNLOCK
 
     try:
         explained = await client.explain_person(user)
@@ -257,12 +257,17 @@ async def _problem_lines(client: "Client", user: str) -> list[str]:
     now = datetime.now(UTC).astimezone()
     clock = Clock(now.tzinfo or UTC, now)
     commands = {REMEDY_UNLOCK: "unlock", REMEDY_UNBLOCK: "unblock"}
+    devices = {token.token_id: token.name or token.serial for token in explained.tokens}
     lines = [] if problems else ["No sign-in problems found."]
     for problem in problems:
-        title, text = (say(problem, clock, "a device").striptags() for say in (title_of, text_of))
+        title, text = (
+            say(problem, clock, devices.get(problem.token_id) or "a device").striptags() for say in (title_of, text_of)
+        )
         verbs = [commands[remedy] for remedy in problem.remedies if remedy in commands]
         lines += [title[:1].upper() + title[1:], *(f"  {line}" for line in textwrap.wrap(text, 78))]
         lines += [f"  To end this now, run: watchword user {verb} {shlex.quote(user)}" for verb in verbs]
+        if REMEDY_RESYNC_TOKEN in problem.remedies and problem.token_id:
+            lines.append(f"  To resync it, run: watchword token resync {problem.token_id} CODE1 CODE2")
         if REMEDY_CONFIRM_PHONES in problem.remedies:
             lines.append("  To confirm the change now, run:")
             lines.append(f"    watchword {shlex.join(confirming_words(explained.user))}")

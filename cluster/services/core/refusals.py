@@ -94,12 +94,14 @@ def raise_if_refused(result: Result, about: str = "") -> None:
 
 # Errors of a single element of a batch. Any other error, such as UNAVAILABLE, concerns the whole call.
 _OF_ONE: Final = frozenset({"INVALID_ARGUMENT", "NOT_FOUND", "ALREADY_EXISTS", "FAILED_PRECONDITION"})
+_ABOUT_STAFF: Final = frozenset({ErrorKind.STAFF_MEMBER, ErrorKind.HELPDESK_LIMIT})  # a list of users includes them
 _OF_ALL: Final = frozenset({ErrorKind.LEASE_LOST.reason, ErrorKind.CLUSTER_VERSION.reason})
 
 
 def status_of_element(refused: CallError) -> Status:
     """The error of one element of a batch. An error that concerns the whole batch is raised instead."""
-    if refused.code.name not in _OF_ONE or refused.reason in _OF_ALL:
+    is_of_one = refused.code.name in _OF_ONE or refused.kind in _ABOUT_STAFF
+    if not is_of_one or refused.reason in _OF_ALL:
         raise refused
     return refused.status()
 

@@ -215,7 +215,7 @@ def signed_in_ms(state: State, key: bytes) -> int:
 
 
 def fold(text: str) -> str:
-    return text.lower() if text.isascii() else normalize("NFC", text).casefold()
+    return text.lower() if text.isascii() else normalize("NFC", text).casefold().replace("’", "'")
 
 
 def _spellings(name: str) -> str:

@@ -144,4 +144,6 @@ REVOKED_USERS: Final = 15  # an import doesn't undo the disabling or the deletio
 LOST_APPS: Final = 15  # a reported loss also ends apps with a serial number, and reaches deleted users by their name
 RANDOM_NONCES: Final = 15  # new journal segments give each record a random nonce
 RETIRED_SETTINGS: Final = 15  # a retired setting can no longer get its unsafe value
+RESYNC_TIMES: Final = 15  # a token records when it was resynchronized
+ALL_LOCK_NOTICES: Final = 15  # the user is also told of an ordinary lock without a password
 OWNED_USERS: Final = 15  # a program can have users of its own

@@ -38,7 +38,8 @@ def count_failure(
     )
     if not (is_long or is_ordinary or after.locked_until_ms > before.locked_until_ms):
         return ()
-    if is_long or (is_ordinary and guess.after_password):  # anyone can cause an ordinary lock without a password
+    is_told = guess.after_password or context.command_version >= features.ALL_LOCK_NOTICES
+    if is_long or (is_ordinary and is_told):
         notices.notify_of_lock(transaction, user_id, context, after_password=guess.after_password)
     return (context.event("owned_user_locked" if is_owned(user_id) else "user_locked", user_id),)
 

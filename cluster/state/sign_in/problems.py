@@ -256,7 +256,8 @@ def explain(
     problems = tuple(dict.fromkeys(in_order))
     texted_ms = case.last_text.at_ms if case.last_text else 0
     refused_times = (refusal.latest.at_ms for refusal in refusals.list_for_user(state, key))
-    seen_ms = max([tried_ms, texted_ms, *refused_times])
+    used_times = (token.last_used_ms for _, token in case.tokens)  # a restored user has no attempts
+    seen_ms = max([tried_ms, texted_ms, *refused_times, *used_times])
     if not problems and seen_ms < now_ms - QUIET_MS:
         problems = (Problem(Kind.NOT_SEEN, (Remedy.TRY_AGAIN,), seen_ms),)
     problems += tuple(_find_break_in_problems(case))
@@ -555,10 +556,11 @@ def _find_recent_problems(case: _UserFacts) -> Iterator[Problem]:
     if case.rules.pin_required and pin is not None and is_pin_due(pin, case.now_ms, case.rules.pin_max_age_ms):
         yield Problem(Kind.PIN_DUE, (Remedy.SEND_LINK, Remedy.SET_PIN), pin.changed_ms)
     yield from _find_unused_text(case)
-    ahead = tuple(_find_clocks_ahead(case))
+    is_mended = _is_mended(case)
+    ahead = () if is_mended else tuple(_find_clocks_ahead(case))
     yield from ahead
     is_explained = ahead and case.failed[0].reason in {Reason.WRONG, Reason.TOO_OLD}
-    if case.failed and not is_explained:
+    if case.failed and not is_explained and not is_mended:
         if not attempts.locked_until_ms(case.state, case.key, case.now_ms):
             yield from _explain_latest_attempt(case, case.failed)
         yield from _find_cause_of_long_lock(case)
@@ -568,6 +570,14 @@ def _find_recent_problems(case: _UserFacts) -> Iterator[Problem]:
         yield Problem(Kind.REPORTED, remedies, reported[0].at_ms, times=len(reported), at=reported[0])
     if case.tries and (ended := _find_ended_client(case, case.tries[0].client)):
         yield ended
+
+
+def _is_mended(case: _UserFacts) -> bool:
+    """Whether a device was added or resynchronized since the latest attempt, which was a wrong code."""
+    if not case.failed or case.failed[0].reason not in _GUESSES:
+        return False
+    devices = (token for _, token in case.tokens if token.status is TokenStatus.ACTIVE)
+    return any(max(each.created_ms, each.resynchronized_ms) > case.failed[0].at_ms for each in devices)
 
 
 def _find_unused_text(case: _UserFacts) -> Iterator[Problem]:
@@ -645,7 +655,7 @@ def _explain_latest_attempt(case: _UserFacts, failed: tuple[Attempt, ...]) -> It
                 remedies = (Remedy.RESYNC_TOKEN, Remedy.BYPASS)
                 detail = "again"
             elif token.is_hardware is not False:
-                remedies = (Remedy.ASSIGN_TOKEN, Remedy.BYPASS)
+                remedies = (Remedy.RESYNC_TOKEN, Remedy.ASSIGN_TOKEN, Remedy.BYPASS)
                 detail = "serial"
             else:
                 remedies = (Remedy.BYPASS, Remedy.DELETE_TOKEN)

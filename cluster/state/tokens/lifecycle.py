@@ -188,6 +188,8 @@ def resync_token(transaction: Transaction, command: ResyncToken, context: Contex
     if resynchronized is None:
         return _reject_guess(transaction, token, "first_code", context)
     _accept_guess(transaction, token, context)
+    if context.command_version >= features.RESYNC_TIMES:
+        resynchronized = replace(resynchronized, resynchronized_ms=context.now_ms)
     transaction.write(TOKENS, command.token_id.encode(), resynchronized)
     used_codes.note_resynchronized(transaction, token, resynchronized, context)
     return context.user_result("token_resynchronised", token.user_id, command.token_id)

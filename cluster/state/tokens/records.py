@@ -88,6 +88,7 @@ class Token(Record, frozen=True):
     claimed: int = 0
     # Whether a token with a serial number is hardware or an app; None if nobody has said so. Since command version 15.
     hardware: bool | None = None
+    resynchronized_ms: int = 0  # wrong codes from before it say nothing about the token
 
     @property
     def is_hardware(self) -> bool | None:
@@ -108,7 +109,7 @@ class UsedCodes(Record, frozen=True):
     accepted_ms: int = 0  # when the latest of these codes was accepted, since command version 14
 
 
-TOKENS: Final = Table("tokens", Token, later_fields=15)  # by token id
+TOKENS: Final = Table("tokens", Token, later_fields=16)  # by token id
 SERIAL_NUMBERS: Final = Table("serial_numbers", str, in_order=True)  # token ids, by `names.serial_key`
 # By a hash of the secret: see `deleted_tokens`.
 DELETED_TOKENS: Final[Table[bool | int]] = Table("deleted_tokens", cast("type[bool | int]", bool | int))

@@ -198,7 +198,7 @@ class SourceFile:
             raise EncodingUnclear(
                 worded("%(name)s is not UTF-8, and could be in several other encodings", name=self.path.name),
                 advice=worded(
-                    "save it as UTF-8, or name its encoding with --encoding, such as %(examples)s", examples=examples
+                    "save it as UTF-8; or name its encoding with --encoding, such as %(examples)s", examples=examples
                 ),
             )
         return found

@@ -23,7 +23,7 @@ from connectors.imports.users.review import Review, Users
 from connectors.imports.users.rows import UserRow, UserRows
 from connectors.messages import worded
 from watchword.errors import WatchwordError
-from watchword.people_calls import CHANGES_MAX, Effect, PlannedChange
+from watchword.people_calls import CHANGES_MAX, PlannedChange
 from watchword.v1.people_pb2 import HeldLease, Person, PersonChange
 
 # Storing the progress writes to a disk that may also hold a node's journal. After a crash, the batches since the last
@@ -33,7 +33,7 @@ KEY_BYTES: Final = 16
 PROBLEMS_MAX: Final = 10_000
 OUTBOX_FULL: Final = "LIMIT_REACHED"  # the only limit that a change of a user can reach
 
-Show = Callable[[UserRow, Effect], None]
+Show = Callable[[UserRow, PlannedChange], None]
 
 
 class Cluster(Users, Protocol):
@@ -130,7 +130,7 @@ class UserImport:
         self,
         cluster: Cluster | None = None,
         lease: HeldLease | None = None,
-        show: Show = lambda _row, _effect: None,
+        show: Show = lambda _row, _planned: None,
         *,
         report_refusals: bool = True,
     ) -> Outcome:
@@ -185,7 +185,7 @@ class UserImport:
                 refused.append(_refusal(row, planned.error))
             else:
                 review.count(row, planned)
-                show(row, planned.effect)
+                show(row, planned)
                 if planned.old_values is not None:
                     self._on_old_values(row, planned.old_values)
         return refused
@@ -272,4 +272,6 @@ class UserImport:
 def _refusal(row: UserRow, error: WatchwordError) -> Problem:
     if error.reason == "PASSKEY_NEEDED":
         return Problem(row.line, worded("this row changes a user’s groups or rules, which needs a passkey"))
+    if error.reason == "CERTIFICATE_NEEDED":
+        return Problem(row.line, worded("this row changes a staff member, which is only possible on the command line"))
     return Problem(row.line, worded("the cluster refuses it: %(error)s", error=error))

@@ -37,6 +37,7 @@ STAYS_DELAYED: Final = worded(
 EMPTY_STATUS: Final = worded(
     "an empty status changes nothing, so new users are enabled; for no, use --value enabled:=no"
 )
+LOST_LETTERS: Final = worded("a question mark in the name may stand for a lost letter; save the file as UTF-8")
 NEW_CONTACTS_MAX: Final = 10_000  # compared with existing users; a file with more is a first import
 COMPARED_USERS_MIN: Final = 10_000  # for a large file, twice as many as it has rows
 PAGE_SIZE: Final = 200  # sign-ins wait while a node builds a page
@@ -83,6 +84,8 @@ class Review:
             self._lines.add(row.line, worded("disabled by %(disabled_by)s", disabled_by=row.disabled_by))
         elif row.source.cells.get("enabled") == "":
             self.plan.warn(row.line, EMPTY_STATUS)
+        if "?" in row.change.person.display_name:
+            self.plan.warn(row.line, LOST_LETTERS)
         earlier = [self._contacts.line_before(contact, row.line) for contact in _contacts(row.change.person)]
         if any(earlier):
             self.plan.warn(row.line, SHARED)

@@ -7,7 +7,8 @@ if (zone) document.cookie = `__Host-zone=${zone}; Path=/; Max-Age=31536000; Secu
 // A press of "/" leads to the search, as in many programs.
 document.addEventListener("keydown", event => {
   const find = document.querySelector("input[type=search]");
-  if (event.key !== "/" || !find || event.target.closest("input, select, textarea")) return;
+  const isTyping = event.target === find ? find.value : event.target.closest("input, select, textarea");
+  if (event.key !== "/" || !find || isTyping) return;
   event.preventDefault();
   find.select();
 });

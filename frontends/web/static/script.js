@@ -110,6 +110,27 @@ for (const time of document.querySelectorAll("time:not([data-local])")) {
   time.textContent = new Date(time.dateTime).toLocaleString(language, {dateStyle, timeStyle: "short"});
 }
 
+// Switching the language keeps what was typed, except for passwords and codes.
+const keptFields = () => [...document.querySelectorAll(
+  "main :is(input:not([type=hidden], [type=password], [type=file], .code), textarea, select)[name]")];
+const stateOf = field => ["checkbox", "radio"].includes(field.type) ? "checked" : "value";
+const keyOf = field => `${field.name} ${field.type === "radio" ? field.value : ""}`;
+const isEdited = field => field.options ? field.selectedIndex !== Math.max(0, [...field.options].findIndex(it => it.defaultSelected))
+  : field.checked !== field.defaultChecked || field.value !== field.defaultValue && stateOf(field) === "value";
+for (const link of document.querySelectorAll("nav.languages a")) {
+  link.addEventListener("click", () => {
+    const edited = keptFields().filter(isEdited).map(field => [keyOf(field), field[stateOf(field)]]);
+    sessionStorage.entries = JSON.stringify({page: location.pathname, edited});
+  });
+}
+try {
+  const {page, edited} = JSON.parse(sessionStorage.entries ?? "{}"), values = new Map(page === location.pathname ? edited : []);
+  sessionStorage.removeItem("entries");
+  for (const field of keptFields()) if (values.has(keyOf(field))) field[stateOf(field)] = values.get(keyOf(field));
+} catch {
+  // this window has no storage
+}
+
 // A page that waits for a call goes on by itself.
 document.querySelector("form[data-waits]")?.submit();
 

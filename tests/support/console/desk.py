@@ -4,6 +4,7 @@ import html
 import re
 import secrets
 from collections.abc import AsyncIterator
+from contextlib import asynccontextmanager
 from pathlib import Path
 
 import httpx
@@ -16,10 +17,12 @@ from tests.support.portal.visitor import title
 from tests.support.rules.organization import PHONE, Organization, organization
 from tests.support.services.direct_node import CLIENT_ROLES
 from tests.support.services.site import RecordingNode
-from tests.support.web.in_process import BASE, OWN, web
+from tests.support.web.in_process import BASE, OWN, Web, web
 from tools.site import changes
 from watchword.v1 import administration_pb2 as administration
+from watchword.v1 import people_pb2 as people
 
+PHONE_OF_PAULA = "+493023125077"
 SITE = """[web]
 address = "https://mfa.example.org"
 
@@ -48,6 +51,7 @@ class Desk:
     """Olga, an operator, has signed in with her passkey."""
 
     passkey: Browser
+    site: Web
 
     def __init__(self, cluster: Organization, browser: httpx.AsyncClient) -> None:
         self.cluster, self.operator, self.browser = cluster, cluster.operator, browser
@@ -83,9 +87,23 @@ def text_of(page: httpx.Response) -> str:
     return " ".join(html.unescape(re.sub("<[^>]+>", " ", page.text)).split())
 
 
-@pytest.fixture
-async def desk(tmp_path: Path) -> AsyncIterator[Desk]:
-    async with organization(tmp_path, RecordingNode(roles=CLIENT_ROLES)) as cluster:
+def browser_for(site: Web) -> httpx.AsyncClient:
+    transport = httpx.ASGITransport(site.client.app, client=("192.0.2.1", 1))
+    return httpx.AsyncClient(transport=transport, base_url=BASE, headers=OWN, follow_redirects=True)
+
+
+@asynccontextmanager
+async def signed_in(cluster: Organization, site: Web, passkey: Browser) -> AsyncIterator[Desk]:
+    async with browser_for(site) as browser:
+        desk = Desk(cluster, browser)
+        desk.site, desk.passkey = site, passkey
+        assert title(await desk.post("/passkey", passkey=await cluster.signed(passkey, "console"))) == "Dashboard"
+        yield desk
+
+
+@asynccontextmanager
+async def running_desk(folder: Path) -> AsyncIterator[Desk]:
+    async with organization(folder, RecordingNode(roles=CLIENT_ROLES)) as cluster:
         await cluster.add("olga", token=False)
         passkey, _ = await cluster.add_passkey(await cluster.session_by_link("olga"))
         await cluster.add("anna", mail="anna@example.org", phone=PHONE, group="vpn", display_name=f"Anna {MARKUP}")
@@ -95,10 +113,27 @@ async def desk(tmp_path: Path) -> AsyncIterator[Desk]:
         )
         await cluster.operator.set_secret("campus", b"the secret of the campus", 0)
         await changes.activate(cluster.operator, SITE, 0)
-        site = web(tmp_path, "posts_per_second = 10000\n[console]\n", cluster.role("console"))
-        transport = httpx.ASGITransport(site.client.app, client=("192.0.2.1", 1))
-        async with httpx.AsyncClient(transport=transport, base_url=BASE, headers=OWN, follow_redirects=True) as browser:
-            desk = Desk(cluster, browser)
-            desk.passkey = passkey
-            assert title(await desk.post("/passkey", passkey=await cluster.signed(passkey, "console"))) == "Dashboard"
+        site = web(folder, "posts_per_second = 10000\n[console]\n", cluster.role("console"))
+        async with signed_in(cluster, site, passkey) as desk:
             yield desk
+
+
+@asynccontextmanager
+async def running_portal(cluster: Organization, folder: Path) -> AsyncIterator[tuple[Web, httpx.AsyncClient]]:
+    """The portal, and the browser of Paula, who has a phone, and has signed in with her passkey."""
+    await cluster.open_phones()
+    await cluster.add("paula", token=False, mail="paula@example.org")
+    passkey, _ = await cluster.add_passkey(await cluster.session_by_link("paula"))
+    number = people.PersonChange(user_id="paula", person=people.Person(phone=PHONE_OF_PAULA))
+    assert await cluster.operator.put_people([number]) == [None]
+    site = web(folder, "posts_per_second = 10000\n[portal]\n", cluster.role("portal"))
+    async with browser_for(site) as browser:
+        page = await browser.post("/passkey", data={"passkey": await cluster.signed(passkey, "portal")})
+        assert title(page) == "Security info"
+        yield site, browser
+
+
+@pytest.fixture
+async def desk(tmp_path: Path) -> AsyncIterator[Desk]:
+    async with running_desk(tmp_path) as made:
+        yield made

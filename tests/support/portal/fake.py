@@ -46,6 +46,7 @@ class FakePortalCluster(FakeCluster, SelfServiceCalls):
     fails_once: Exception | None = None
     pin_outcome: int = portal.SetOwnPinResponse.OUTCOME_SET
     phone_answers: bool = True
+    is_texting: bool = False  # the code for a new number is still valid
     password_allowed: bool = True
 
     def _opened(self, method: int, accepted: bool, user: str = "") -> portal.OpenSessionResponse:
@@ -193,6 +194,8 @@ class FakePortalCluster(FakeCluster, SelfServiceCalls):
     async def await_(self, challenge_id: str, *, timeout_s: float = 0, **_: Any) -> Challenge:
         if self.begun:  # to sign in, and not to test a new phone
             return self.challenge
+        if self.is_texting:
+            return Challenge(accepted=False, decision="CHALLENGE")
         return Challenge(accepted=self.phone_answers, decision="ACCEPT" if self.phone_answers else "REJECT")
 
     async def confirm_phone(self, session: bytes, challenge_id: str, *, code: str = "", **_: Any) -> bool:  # type: ignore[override]

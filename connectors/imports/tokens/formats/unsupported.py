@@ -16,7 +16,7 @@ _KINDS: Final = (
         worded("a .dat file of SafeNet's eToken PASS"),
         worded("ask the vendor for PSKC, or for its XML file"),
     ),
-    ("(?i)-----begin pgp", worded("encrypted with PGP"), worded("decrypt it first with gpg --decrypt")),
+    ("(?i)-----begin pgp", worded("encrypted with PGP"), worded("decrypt it first with `gpg --decrypt`")),
     (
         r"[\[{]\s*(?:$|[\[{\"])",
         "JSON",
