@@ -67,7 +67,8 @@ class _Memory(msgspec.Struct):
     waiting: _Run | None = None
     error: str = ""
     troubles: tuple[str, ...] = ()
-    hidden: tuple[_Problem, ...] = ()
+    told: tuple[_Problem, ...] = ()
+    hidden: tuple[_Problem, ...] = ()  # Stored by 0.10.0: a part of `told`
     begun_ms: int = 0
     pause_s: int | None = None
     own_user: str = ""
@@ -183,7 +184,7 @@ def _find_directory_problems(state: State) -> Iterator[SiteProblem]:
             text = f"{directory} can't be synchronized: {memory.error}"
             level = critical if ACCOUNT_REFUSED in memory.error else warning
             yield level("run_failed", text, subject=name, since_ms=memory.begun_ms, cause=memory.error)
-        if having := [f'"{each.who}"' for each in memory.hidden if each.trouble == "well_known"]:
+        if having := [f'"{each.who}"' for each in (*memory.hidden, *memory.told) if each.trouble == "well_known"]:
             text = (
                 f"{directory} selects users by a group with a member such as Authenticated Users, which counts as "
                 f"nobody: add Domain Users to {', '.join(having)} instead"
