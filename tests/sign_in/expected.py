@@ -6,6 +6,7 @@ Only the sets at the top name paths. A new path that is in none of them must beh
 from collections import Counter
 from typing import NamedTuple
 
+from cluster.state.core import features
 from cluster.state.core.commands import VERSION
 from cluster.state.core.features import LINKED_PASSKEYS
 from tests.support.sign_in.company import NO_PIN, PIN_MODE, PIN_REQUIRED
@@ -190,4 +191,5 @@ def _locked(row: Row) -> Outcome:
     events = _wrong_texts(FAILURES_MAX) if row.method == TEXT else ["verify WRONG"] * FAILURES_MAX
     events += [*_asked_for_pin(row) * FAILURES_MAX, "user_locked"]
     events += ["challenge_refused LOCKED" if row.method == TEXT and not has_password else "verify LOCKED"]
-    return Outcome(False, Counter(events), ("LOCKED_OUT",) * has_password)
+    is_told = has_password or row.version >= features.ALL_LOCK_NOTICES
+    return Outcome(False, Counter(events), ("LOCKED_OUT",) * is_told)

@@ -115,9 +115,11 @@ async def test_at_a_terminal_each_command_lists_what_is_affected_and_asks(desk, 
 async def test_a_script_needs_yes_for_a_new_host_name(desk, run, moving):
     for words in moving:
         code, said = await run(*words)
-        assert (code, lists_all(said), "--yes" in said) == (1, True, True), APPLIED
+        is_setup = words[0] == "setup"
+        assert (code != 0, lists_all(said), ("apply_anyway" if is_setup else "--yes") in said) == (True,) * 3, APPLIED
         assert b"https://login.example.com" not in (await desk.operator.get_site()).file, APPLIED
-        assert (await run(*words, "--yes"))[0] == 0
+        confirmed = (*words[:-1], f"{ANSWERS}\napply_anyway = true") if is_setup else (*words, "--yes")
+        assert (await run(*confirmed))[0] == 0
         assert b"https://login.example.com" in (await desk.operator.get_site()).file
         assert await entity_id(run) == ENTITY_ID
         code, reverted = await run("site", "revert", "2", "--json", "--yes")
