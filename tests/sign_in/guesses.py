@@ -209,7 +209,11 @@ class Calls:
 
     async def confirm_token(self) -> Target:
         (token, otp), call = await self._new_token(pending=True), self._org.role("helpdesk").confirm_token
-        return Target(code_at(otp, 0), lambda text, id_: call(token, text, request_id=id_), lambda e: e == "")
+
+        async def send(text: str, id_: str) -> None:
+            await call(token, text, request_id=id_)  # its empty receipt would look like the reason of an error
+
+        return Target(code_at(otp, 0), send, lambda answer: answer is None)
 
     async def resync_token(self) -> Target:
         (token, otp), call = await self._new_token(pending=False), self._org.role("helpdesk").resync_token

@@ -192,7 +192,8 @@ async def test_no_command_with_a_secret_is_left_out(tmp_path, org):
     known = {
         each.command for each in CURRENT.rows.values() if issubclass(each.command, (Verify, retries.WITH_FINDINGS))
     }
-    assert {each.__name__ for each in known if each.KIND not in used} == {"BeginByLink"}  # it takes no PIN
+    # The first takes no PIN. The second needs a program's own user, whose lockout tests/owned checks.
+    assert {each.__name__ for each in known if each.KIND not in used} == {"BeginByLink", "VerifyOwned"}
 
 
 def has_secret(message, outer=()):
