@@ -8,7 +8,7 @@ from starlette.responses import Response
 from starlette.routing import Route
 
 from connectors.typed_values import typed_serial
-from frontends.console.notices import REFUSED
+from frontends.console.notices import REFUSED, notice_for
 from frontends.console.pages import Console, Staff, address, requires_session
 from frontends.console.remedies import USER
 from frontends.web.forms import form_of
@@ -57,7 +57,9 @@ class TokenStock:
         user = form.get("user", "").strip()
         try:
             await staff.client.assign_token(serial, user, request_id=self.console.request_id(form, serial, user))
-        except (errors.InvalidArgument, errors.NotFound) as error:
+        except errors.WatchwordError as error:
+            if not notice_for(error):
+                raise
             refused = staff.with_refusal(form, REFUSED.get(error.reason, "no_user"), "user")
             return self.console.page("assign-token", refused, serial=serial)
         return self.console.go(address(USER, user=user), staff.visit.but(next="", notice="device_given"))
