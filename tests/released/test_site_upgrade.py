@@ -221,9 +221,10 @@ def compare_commands(site, release):
 
 
 def problems(site):
-    """The names of the problems that fail a check, except that the test's certificate is valid for only a day."""
+    """The names of the problems that fail a check, except that the site has a one-day certificate, and no kit."""
     found = json.loads(site.command("status", "--check", "--json").stdout)["problems"]
-    return {each["name"] for each in found if each["severity"] != "notice"} - {"web_certificate_expiring"}
+    expected = {"web_certificate_expiring", "backups_without_key"}
+    return {each["name"] for each in found if each["severity"] != "notice"} - expected
 
 
 def apply_what_is_shown(site):
