@@ -238,7 +238,7 @@ def restore(site, backup):
     (machine,) = site.machines = site.machines[:1]
     machine.directory.mkdir(parents=True)
     options = ("--dir", machine.node_directory, "--kek", site.kek, "--name", machine.name, "--operator", "operator")
-    site.profile = site.run("restore", backup, *options, "--address", machine.address)["profile"]
+    site.profile = site.run("restore", "--only-this-source", backup, *options, "--address", machine.address)["profile"]
     machine.start_node()
     machine.start_agent()
     site.until_running(SERVICES)
