@@ -323,7 +323,7 @@ async def _wait_for_digit(sound: Sound) -> str:
     """The digit that the call asks for; empty if it asks for none."""
     with suppress(TimeoutError):
         async with asyncio.timeout(HEARS_S):
-            while sound.ear.digit is None:  # noqa: ASYNC110 - as above
+            while sound.ear.digit is None:  # noqa: ASYNC110 - the ear sets no event
                 await asyncio.sleep(PACKET_S)
     return sound.ear.digit or ""
 

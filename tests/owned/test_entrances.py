@@ -53,7 +53,8 @@ async def test_no_entrance_takes_an_owned_users_code(tmp_path, rule):
                 firm.directory.publish()
             for path, name, method in product(PATHS, names, (CODE, RECOVERY_CODE)):
                 if await sign_in(path, Attempt(firm, person, method, name)):
-                    assert rule != "none" and path not in ("portal", "console"), (path, name)  # noqa: PT018
+                    assert rule != "none", (path, name)
+                    assert path not in ("portal", "console"), (path, name)
                     assert await sign_in(path, Attempt(firm, person, method, name, wrong="factor")), (path, name)
         assert owned_records(org) == before
         assert [each for each in org.node.recorded if each.kind == "verify" and each.reason in ACCEPTANCES] == []

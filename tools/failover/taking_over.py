@@ -95,7 +95,7 @@ async def fail_over(place: LocalNode, session: Session, options: FailoverOptions
 
 
 def _prepare(place: LocalNode, options: FailoverOptions, output: Output) -> tuple[PreparedRestore, FailoverOptions]:
-    """Read the node's state, and go on from it as a restore would. The returned options name who gets a profile."""
+    """Read the node's state, and continue from it like a restore. The returned options name who gets a profile."""
     directory = place.node.directory
     request = RestoreRequest(
         directory,

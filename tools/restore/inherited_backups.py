@@ -1,4 +1,4 @@
-"""Finds the table [backups] of the node that a restored one replaces, so that its backups go on."""
+"""Finds the table [backups] of the node that a restored one replaces, so that backups continue."""
 
 import os
 from collections.abc import Iterator

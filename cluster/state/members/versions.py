@@ -121,7 +121,7 @@ def can_propose(reads: Reads, command: Command) -> bool:
 
 
 def is_served(reads: Reads) -> bool:
-    """Whether this program signs users in at the cluster's version. It has no code that adapts to earlier ones."""
+    """Whether this program signs users in at the cluster's version. That is the previous release's, or later."""
     return command_version_of(reads) >= VERSION_SERVED_MIN
 
 
