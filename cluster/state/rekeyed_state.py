@@ -2,14 +2,14 @@
 
 The intruder had root on every machine, so they know every record, and may have changed any of them before the backup.
 Keys that applications, gateways or users' devices depend on stay, and the operator must replace them.
-`break_in.fates` says for each table which of the two it is.
+Each table declares which of the two it is (`core.fates`).
 """
 
 from collections.abc import Callable
 from dataclasses import dataclass
 from hashlib import sha256
 from itertools import chain
-from typing import Any, Final
+from typing import Any
 
 from msgspec.structs import replace
 
@@ -17,12 +17,12 @@ from cluster.state.api_keys.records import API_KEYS
 from cluster.state.app.records import APP_DEVICES, AppDevice
 from cluster.state.apply import State
 from cluster.state.break_in import cleaning, site_secrets
-from cluster.state.break_in.fates import TABLES_BY_FATE, Fate
-from cluster.state.break_in.records import BREAK_IN, EXPOSED_VALUES, RECOVERIES, BreakIn
+from cluster.state.break_in.records import BREAK_IN, EXPOSED_VALUES, RECOVERIES, BreakIn, tables_of
 from cluster.state.challenges.records import LEASE_OF
 from cluster.state.clients.records import CONNECTORS, ISSUING_KEY, ROLES, IssuingKey
 from cluster.state.codes_used_later import LaterTokenUse
 from cluster.state.core.commands import VERSION
+from cluster.state.core.fates import Fate
 from cluster.state.core.records import RequestKey
 from cluster.state.core.request_memory import CLIENTS, REQUESTS
 from cluster.state.core.store import REQUEST_KEY, SINGLE, TABLES, Table, Transaction
@@ -44,8 +44,6 @@ from cluster.state.tokens.records import DELETED_TOKENS, TOKENS, Token
 from cluster.state.users import deleted_users, identities
 from cluster.state.users.fields import Method
 from cluster.state.users.records import DELETED_USERS, PERMANENT_IDS, USERS
-
-EMPTIED: Final = tuple(TABLES[name] for name in TABLES_BY_FATE[Fate.EMPTIED].split())
 
 
 @dataclass(frozen=True, slots=True)
@@ -70,7 +68,7 @@ def rekey(state: State, new: NewKeys, later: LaterTokenUse | None = None) -> Sta
     now_ms = state.position.stamp_ms
     (member_id,) = state.keys(MEMBERS)
     by = f"node/{member_id.decode()}"
-    cleaning.empty_tables(draft, *EMPTIED)
+    cleaning.empty_tables(draft, *tables_of(Fate.EMPTIED))
     draft.write(ISSUING_KEY, SINGLE, new.issuing)
     _revoke_clients_and_keys(state, draft, now_ms, by)
     _replace_secrets(state, draft, new, by)

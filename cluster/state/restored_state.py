@@ -16,37 +16,26 @@ from msgspec.structs import replace
 
 from cluster.state import migrations
 from cluster.state.apply import Position, Record, State
-from cluster.state.break_in.cleaning import LINKS_AND_SESSIONS
-from cluster.state.challenges.records import CHALLENGES, REACHED, USER_CHALLENGES
 from cluster.state.clients.leases import epoch_floor
 from cluster.state.clients.records import CERTIFICATES_KEPT, LEASES, REPLACEMENT, ROLES, IssuedCertificate, Step
 from cluster.state.codes_used_later import SKIPPED_CODES_MAX, LaterTokenUse, TokenAdvancer, merge_later_records
 from cluster.state.core import digest, features
 from cluster.state.core.commands import VERSION
+from cluster.state.core.fates import Restore
 from cluster.state.core.request_memory import CLIENTS, GENERATION_MS, REQUESTS
 from cluster.state.core.store import IDENTITY, SINGLE, TABLES, Table
-from cluster.state.disconnects.records import DISCONNECTS, SWEEPS
-from cluster.state.first_factor.records import TRIES
-from cluster.state.mail.records import LOCKOUT_NOTICES, LONG_LOCK_NOTICES
 from cluster.state.members import origins
 from cluster.state.members.commands import RaiseWithMigration
 from cluster.state.members.failovers import new_failover
 from cluster.state.members.membership import members_of
 from cluster.state.members.records import (
     BACKUP_FOLDERS,
-    BACKUP_REQUEST,
-    COMPARED,
-    COMPARISON,
     FAILOVER,
     FORMER_MEMBERS,
     FORMER_MEMBERS_KEPT,
     INVITATIONS,
-    JOIN_CODES,
-    KEY_ROTATIONS,
-    MEMBER_REPORTS,
     MEMBERS,
     ORIGINS,
-    TRANSFERS,
     TRIAL,
     FormerMember,
     Member,
@@ -55,12 +44,9 @@ from cluster.state.members.records import (
 )
 from cluster.state.rules import group_uses
 from cluster.state.rules.records import BOUND_NAMES
-from cluster.state.sessions.records import SPENT
 from cluster.state.sign_in.records import (
     BYPASSES,
     CLOSED_CODES,
-    CONTINUATIONS,
-    FAILURE_BUDGETS,
     LOCKOUTS,
     PINS,
     RECOVERY_CODES,
@@ -68,12 +54,11 @@ from cluster.state.sign_in.records import (
     Failures,
     RecoveryCodes,
 )
-from cluster.state.site.acknowledgments import ACKNOWLEDGMENTS
-from cluster.state.site.records import MACHINE_REPORTS, MACHINES
+from cluster.state.site.records import MACHINES
 from cluster.state.tokens.records import COUNTER_MAX, DELETED_TOKENS, TOKENS, USED_CODES, Token, TokenStatus, TokenType
 from cluster.state.tokens.used_codes import UNPROVEN_CODES_MAX, UNPROVEN_STEPS_MAX, merge_records
 from cluster.state.users import deleted_users
-from cluster.state.users.records import DELETED_USERS, RESTORABLE_TOKENS
+from cluster.state.users.records import DELETED_USERS
 from factors.otp import step_at
 
 COUNTER_JUMP: Final = 20
@@ -242,7 +227,7 @@ class _StateConverter:
         self.tables = self._choose_conversions()
 
     def _choose_conversions(self) -> dict[str, _Conversion]:
-        """Return the conversion of each table that changes, by the table's name."""
+        """Return the conversion of each table that changes, by the table's name. Each declares its `restore`."""
         conversions: dict[str, _Conversion] = {
             BACKUP_FOLDERS.name: self._convert_backup_folder,
             BYPASSES.name: self._convert_bypass,
@@ -262,39 +247,16 @@ class _StateConverter:
             ROLES.name: self._convert_client,
             TOKENS.name: self._convert_token,
             USED_CODES.name: self._convert_used_codes_record,
-            # These only gain a record.
-            **{
-                table.name: partial(_keep_record, table.name) for table in (BOUND_NAMES, DELETED_TOKENS, ORIGINS, TRIAL)
-            },
-            # The only member is a new one. It starts with a new data key, under the key that the restore was given.
-            MEMBER_REPORTS.name: _drop_record,
-            KEY_ROTATIONS.name: _drop_record,
-            COMPARISON.name: _drop_record,
-            COMPARED.name: _drop_record,
-            TRANSFERS.name: _drop_record,
-            BACKUP_REQUEST.name: _drop_record,
-            FAILOVER.name: _drop_record,  # a drill or a trial restore must not fence the cluster that it was made from
-            JOIN_CODES.name: _drop_record,  # they may have been used
-            CONTINUATIONS.name: _drop_record,  # these sign-ins must start again
-            CHALLENGES.name: _drop_record,  # so must these, because their codes may have been used
-            USER_CHALLENGES.name: _drop_record,
-            RESTORABLE_TOKENS.name: _drop_record,  # these devices may have been reported lost since
-            REACHED.name: _drop_record,
-            FAILURE_BUDGETS.name: _drop_record,
-            **{table.name: _drop_record for table in LINKS_AND_SESSIONS},
-            SPENT.name: _drop_record,  # challenges belong to an incarnation
-            DISCONNECTS.name: _drop_record,  # their users may have regained access since
-            SWEEPS.name: _drop_record,  # holds stay, or the next sweep would disconnect their users without an approval
-            MACHINE_REPORTS.name: _drop_record,  # agents report again
-            REQUESTS: self._convert_request,
-            CLIENTS: self._convert_request_client,
         }
+        declared = {*_list_tables(Restore.CONVERTED), *_list_tables(Restore.CLOSED)}
+        assert conversions.keys() == declared, "a table has a function if it declares a conversion, and only then"
+        conversions |= {name: partial(_keep_record, name) for name in _list_tables(Restore.EXTENDED)}
+        conversions |= dict.fromkeys(_list_tables(Restore.EMPTIED), _drop_record)
+        conversions |= {REQUESTS: self._convert_request, CLIENTS: self._convert_request_client}
         if self._options.trial is not None:
             conversions[MACHINES.name] = _drop_record
-        if self._is_clock_earlier:  # these would silence warnings, or refuse passwords, until the clock has caught up
-            conversions |= {
-                table.name: _drop_record for table in (ACKNOWLEDGMENTS, LOCKOUT_NOTICES, LONG_LOCK_NOTICES, TRIES)
-            }
+        if self._is_clock_earlier:
+            conversions |= dict.fromkeys(_list_tables(Restore.EMPTIED_IF_CLOCK_IS_EARLIER), _drop_record)
         return conversions
 
     def records(self) -> Iterator[Record]:
@@ -547,6 +509,11 @@ def _convert_replacement(key: bytes, packed: bytes) -> Iterator[Record]:
     if replacement.is_under_way:
         replacement = replace(replacement, step=Step.TRUST)
     yield REPLACEMENT.name, key, _encode(replacement)
+
+
+def _list_tables(restore: Restore) -> list[str]:
+    """The names of the tables that declare this treatment."""
+    return sorted(name for name, table in TABLES.items() if table.restore is restore)
 
 
 def _keep_record(table: str, key: bytes, packed: bytes) -> Iterator[Record]:

@@ -5,6 +5,7 @@ from msgspec.structs import replace
 
 from cluster.state.apply import State
 from cluster.state.clients.commands import RevokeClient
+from cluster.state.core.fates import Listed
 from cluster.state.core.store import TABLES
 from cluster.state.restored_state import Options
 from cluster.state.settings.commands import SetSettings
@@ -25,7 +26,7 @@ from tests.support.state.accounts import Accounts
 from tests.support.state.fixtures import FRONTEND
 from tests.support.state.phones import PHONE
 from tests.support.state.restored import restore
-from tools.restore.differences import DROPPED_TABLES, IRRELEVANT_FIELDS, IRRELEVANT_TABLES, list_differences
+from tools.restore.differences import list_differences
 
 
 class Sides:
@@ -99,10 +100,10 @@ def test_a_field_counts_without_being_named_and_its_value_is_not_shown(sides):
     assert sides.listed() == [f"device {sides.token_id} of anna: different on the old side (secret, phishable)"]
 
 
-def test_the_declarations_name_tables_and_fields_that_exist():
-    assert TABLES.keys() >= IRRELEVANT_TABLES | DROPPED_TABLES
-    for name, fields in IRRELEVANT_FIELDS.items():
-        assert set(fields.split()) <= set(TABLES[name].decode.__self__.type.__struct_fields__), name
+def test_the_ignored_fields_exist():
+    for name, table in TABLES.items():
+        if isinstance(table.differences, Listed) and table.differences.ignored:
+            assert set(table.differences.ignored) <= set(table.decode.__self__.type.__struct_fields__), name
 
 
 @pytest.mark.parametrize("on_old_side", ["nothing", "deleted", "disabled", "lost"])

@@ -85,8 +85,8 @@ MUTANTS = (
     _browser(
         "outlasts_a_restore",
         restored_state._StateConverter._choose_conversions,
-        "in LINKS_AND_SESSIONS",
-        "in LINKS_AND_SESSIONS if table.name != 'browsers'",
+        "_list_tables(Restore.EMPTIED),",
+        "{*_list_tables(Restore.EMPTIED)} - {'browsers'},",
         "a_restore_ends_browsers",
         "it was restored",
     ),

@@ -118,7 +118,11 @@ MUTANTS = (
     ),
     _row(
         "keep_deleted_tokens_in_a_restore",
-        editing(restored_state._StateConverter._choose_conversions, "RESTORABLE_TOKENS.name: _drop_record,", ""),
+        editing(
+            restored_state._StateConverter._choose_conversions,
+            "_list_tables(Restore.EMPTIED),",
+            "{*_list_tables(Restore.EMPTIED)} - {'restorable_tokens'},",
+        ),
         "a_restore_of_the_cluster_or_a_failover_erases_deleted_tokens",
         WAS_KEPT,
     ),

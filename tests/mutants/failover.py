@@ -74,8 +74,8 @@ MUTANTS = (
         ONLY,
         (
             restored_state._StateConverter._choose_conversions,
-            "FAILOVER.name: _drop_record",
-            "FAILOVER.name * self._options.failover: _drop_record",
+            "_list_tables(Restore.EMPTIED),",
+            "{*_list_tables(Restore.EMPTIED)} - (set() if self._options.failover else {'failover'}),",
         ),
         _BY_TRIAL,
     ),

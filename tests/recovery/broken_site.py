@@ -23,12 +23,12 @@ from cluster.state.apply import State
 from cluster.state.break_in import commands as break_in
 from cluster.state.break_in import exposure, reviews
 from cluster.state.break_in.commands import Also, ChangeBreakIn, ReplaceExposed
-from cluster.state.break_in.records import Kind
 from cluster.state.clients.commands import ReportHolder, StepAuthority
 from cluster.state.clients.reads import issuing_key
 from cluster.state.clients.records import ROLES, Roles, Step
 from cluster.state.core.codec import pack, pack_group
 from cluster.state.core.commands import VERSION
+from cluster.state.core.fates import Kind
 from cluster.state.core.records import Role
 from cluster.state.core.results import Code, Decision
 from cluster.state.invariants import find_violations

@@ -14,11 +14,11 @@ from cluster.state.api_keys.records import API_KEYS
 from cluster.state.app.records import APP_DEVICES
 from cluster.state.apply import State
 from cluster.state.break_in.exposure import open_break_in
-from cluster.state.break_in.fates import TABLES_BY_FATE, WORK
-from cluster.state.break_in.records import RECOVERIES, Kind, Recovery
+from cluster.state.break_in.records import RECOVERIES, Recovery, tables_of
 from cluster.state.break_in.site_secrets import PUBLIC_OPTIONS
 from cluster.state.clients.commands import StepAuthority
 from cluster.state.clients.records import CONNECTORS, ISSUING_KEY, Connector, IssuingKey, Step
+from cluster.state.core.fates import Fate, Kind, Restore, Unlisted
 from cluster.state.core.results import Code
 from cluster.state.core.store import REQUEST_KEY, SINGLE, TABLES
 from cluster.state.invariants import find_violations
@@ -101,9 +101,14 @@ def site():
     return site
 
 
-def test_every_table_is_classified():
-    assert sorted(" ".join(TABLES_BY_FATE.values()).split()) == sorted(TABLES)
-    assert [*WORK] == [*Kind] == [*NOUNS]
+def test_a_table_that_relies_on_a_restore_to_empty_it_is_emptied():
+    relying = [*tables_of(Fate.ENDED), *tables_of(Fate.SIGNED_OUT)]
+    relying += [table for table in TABLES.values() if table.differences is Unlisted.ENDED]
+    assert [table.name for table in relying if table.restore not in (Restore.EMPTIED, Restore.CLOSED)] == []
+
+
+def test_every_kind_of_work_and_every_file_is_classified():
+    assert [kind for kind in Kind if tables_of(kind)] == [*Kind] == [*NOUNS]
     assert (schema.FILES - {"key"}) | schema.FOLDERS == PUBLIC_OPTIONS
 
 

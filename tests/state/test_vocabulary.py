@@ -10,6 +10,7 @@ from cluster.state.apply import State
 from cluster.state.core.codec import pack, pack_group
 from cluster.state.core.commands import VERSION
 from cluster.state.core.errors import NewerCommand, NewerState
+from cluster.state.core.fates import Fate, Restore
 from cluster.state.core.records import SCHEMA_VERSION
 from cluster.state.core.results import Code
 from cluster.state.core.store import Table
@@ -72,7 +73,8 @@ def test_the_next_vocabulary_is_one_version_more_and_leaves_this_one_as_it_is() 
 def test_a_later_field_is_stored_only_once_it_is_set(monkeypatch: pytest.MonkeyPatch) -> None:
     """Until then an older node can read the record."""
     monkeypatch.setattr("cluster.state.core.store.TABLES", {})
-    table = Table("settings", Settings, later_fields=2)  # as if two settings had come after the first release
+    # As if two settings had come after the first release.
+    table = Table("settings", Settings, later_fields=2, restore=Restore.KEPT, break_in=Fate.HARMLESS)
     fields = len(Settings.__struct_fields__)
     *_, last_but_one, last = Settings.__struct_fields__
     other = {name: type(getattr(Settings(), name))(7) for name in (last_but_one, last)}  # numbers or texts

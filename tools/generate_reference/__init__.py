@@ -14,6 +14,7 @@ from tools.generate_reference.openapi import method_table, openapi_document
 from tools.generate_reference.settings import settings_reference
 from tools.generate_reference.site import site_reference
 from tools.generate_reference.start_errors import start_error_reference
+from tools.generate_reference.tables import table_overview
 
 DOCS: Final = Path(__file__).resolve().parents[2] / "docs"
 COMMANDS_PAGE: Final = "command-line.md"
@@ -39,6 +40,7 @@ PAGES: Final[dict[str, Callable[[], str]]] = {
     "log-events.md": log_event_reference,
     COMMANDS_PAGE: partial(_generate_below_marker, COMMANDS_PAGE, command_reference),
     "api.md": partial(_generate_below_marker, "api.md", method_table),
+    "../development/tables.md": table_overview,
     "../frontends/api/openapi.json": openapi_document,
     "../languages/pages.pot": template,
 }

@@ -1,6 +1,6 @@
 """Lists every record in which a replaced cluster differs from the one that has replaced it. It is pure.
 
-A table or a field counts unless it is declared irrelevant here, so a new one is listed by default.
+A table or a field counts unless the table declares otherwise (`differences`), so a new one is listed by default.
 Only the values of settings are shown: others may be secrets or phone numbers.
 """
 
@@ -15,6 +15,7 @@ from cluster.node.restore.revocations import model
 from cluster.state.app.records import APP_DEVICES
 from cluster.state.apply import State
 from cluster.state.clients.records import ROLES
+from cluster.state.core.fates import Listed, Restore
 from cluster.state.core.names import client_name
 from cluster.state.core.store import TABLES, Table
 from cluster.state.rules.records import RULE_LISTS
@@ -26,50 +27,9 @@ from cluster.state.users.records import DELETED_USERS, FORMER_ACCOUNTS, USERS
 from tools.restore.old_names import align_user_names
 from tools.restore.revocations import Revocation, find_revocations, last_shared_ms
 
-_IRRELEVANT_BECAUSE: Final = {
-    "they count or record sign-ins": """attempts bound_codes closed_codes console_failures deletions
-        failed_confirmations failure_budgets
-        failures failures_apart finished_sign_ins forwarded logon_names logon_tries without_sessions
-        page_factors password_tries reached recent_addresses streak_epoch streaks long_lock_notices
-        refusal_events refusals released_disconnects revoked_sign_ins signed_in spraying tallies wrong_passwords""",
-    "a restore ends them all": """activations browsers challenges continuations invitations join_codes links own_access
-        disconnect_sweeps disconnects receipts restorable_tokens sessions spent user_challenges web_sessions""",
-    "without them, a break-in only leaves more to review": "break_in_users",
-    "they follow from the record of a break-in": "break_in_values",
-    "they track email": "awaited_mails invited lockout_notices mails mails_failed notice_mails unwelcomed user_mails",
-    "each incarnation has its own nodes": """compared comparison failover foreign_entries former_members identity
-        barred_nodes locations member_reports members origins transfers""",
-    "programs report them again": """authority_holders connectors directory_reports disconnect_holds group_lists
-        group_names last_backup last_drill last_offsite_drill leases lockout_policies machine_reports reviewed_groups
-        backup_folders backup_request watched_accounts""",
-    "they follow from users, devices and rules": """bound_names bound_users deleted_tokens passkeys revoked_secrets
-        rule_entries
-        serial_numbers used_codes""",
-    "`revocations.py` compares the site file itself, and who may enter": """access_changed application_index
-        permitted_groups revision_bindings site_head site_kept_secrets site_parts site_programs site_revisions
-        site_uploads owners""",
-}
-IRRELEVANT_TABLES: Final = frozenset(" ".join(_IRRELEVANT_BECAUSE.values()).split())
-# Counters, timestamps and authors, and lists of records that are compared themselves.
-IRRELEVANT_FIELDS: Final[Mapping[str, str]] = {
-    "api_keys": "revoked_by",
-    "app_devices": "visit seen_ms signatures push_address push_p256dh push_auth",
-    "blocks": "since_ms until_ms by",  # `revocations.py` finds a block that lasts longer
-    "deleted_users": "records lost",  # they change only by a restore, or together with the devices
-    "former_accounts": "deleted_ms",
-    "former_users": "deleted_ms by",
-    "machines": "is_restored",
-    "people": "phones_changed_ms phones_removed phones_removed_ms awaits_source",
-    "pins": "changed_ms earlier imported",
-    "roles": "revoked_by certificates",
-    "rule_lists": "revision at_ms by together",
-    "site_secrets": "version set_ms set_by previous is_fresh",
-    "staff": "since_ms by",
-    "tokens": "counter last_step drift_steps last_used_ms closed claimed hidden",
-    "users": "token_ids",
-}
-# A restore drops these itself. So the lack of one matters only if it was made after the sides parted.
-DROPPED_TABLES: Final = frozenset({"recovery_codes", "bypasses", "key_rotations"})
+_LISTED: Final = {name: table.differences for name, table in TABLES.items() if isinstance(table.differences, Listed)}
+# A restore drops these itself. So the lack of a record matters only if it was made after the sides parted.
+_DROPPED: Final = frozenset(name for name in _LISTED if TABLES[name].restore in (Restore.EMPTIED, Restore.CLOSED))
 _FLAGS: Final = frozenset({"revoked_ms", "left_ms"})  # only whether they are set counts
 # The fields that say when a record was written as a whole.
 _WRITTEN_AT_FIELDS: Final = (
@@ -130,25 +90,6 @@ _KINDS_OF_USERS: Final = frozenset(
     }
 )
 _KINDS_OF_TOKENS: Final = frozenset({"token_deleted", "token_disabled", "token_unassigned"})
-_LABELS: Final = {
-    "api_keys": "API key",
-    "blocks": "block of",
-    "deleted_users": "restorable user",
-    "former_accounts": "restrictions of the deleted user",
-    "former_ties": "former groups of",
-    "former_users": "name of the deleted user",
-    "local_users": "local mark of",
-    "memberships": "directory groups of",
-    "people": "details of",
-    "pins": "PIN of",
-    "recovery_codes": "recovery codes of",
-    "roles": "certificate",
-    "rule_lists": "access",
-    "site_secrets": "secret",
-    "staff": "console role of",
-    "tokens": "device",
-    "users": "user",
-}
 
 
 class _RecordPair(NamedTuple):
@@ -271,7 +212,7 @@ def _describe_record(pair: _RecordPair, subject: str, fields: list[str]) -> Revo
 
 def _find_unequal_records(stored_old: State, old: State, new: State) -> Iterator[_RecordPair]:
     """`old` is a preview of `stored_old`, with the new side's names."""
-    for name in sorted(TABLES.keys() - IRRELEVANT_TABLES):
+    for name in sorted(_LISTED):
         table = TABLES[name]
         for key in sorted(stored_old.list_changed_keys(new, table) | old.previewed_keys(table)):
             if old.read_packed(table, key) != new.read_packed(table, key):
@@ -284,7 +225,7 @@ def _is_expected(pair: _RecordPair, parted: int) -> bool:
         return True
     if _written_ms(pair, pair.old) > parted:
         return False  # the old side has written it after the two sides parted
-    is_dropped_by_restore = pair.new is None and pair.table.name in DROPPED_TABLES
+    is_dropped_by_restore = pair.new is None and pair.table.name in _DROPPED
     return is_dropped_by_restore or _written_ms(pair, pair.new) > parted
 
 
@@ -316,7 +257,7 @@ def _read_relevant_fields(table: Table[Any], record: Any) -> dict[str, object]:
     if not isinstance(record, Struct):
         return {_VALUE: record}
     values = asdict(record)
-    ignored = IRRELEVANT_FIELDS.get(table.name, "").split()
+    ignored = _LISTED[table.name].ignored
     if table is DELETED_USERS:
         values["devices"] = [each.token_id for each in values["devices"]]
     return {name: bool(value) if name in _FLAGS else value for name, value in values.items() if name not in ignored}
@@ -334,7 +275,7 @@ def _subject_of(pair: _RecordPair) -> str:
 
 
 def _describe_difference(pair: _RecordPair, subject: str, fields: list[str]) -> str:
-    label = _LABELS.get(pair.table.name, pair.table.name.replace("_", " "))
+    label = _LISTED[pair.table.name].label or pair.table.name.replace("_", " ")
     what = f"{label} {subject}".strip()
     if pair.table is TOKENS and pair.either.user_id:
         what += f" of {pair.either.user_id}"

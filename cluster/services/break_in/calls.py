@@ -18,7 +18,8 @@ from cluster.services.site.file_facts import applications_in
 from cluster.services.site.site import Context, SiteService
 from cluster.state.break_in import exposure, replacing, reviews
 from cluster.state.break_in.commands import Also, ChangeBreakIn, Outcome, ReplaceExposed, Step
-from cluster.state.break_in.records import REVIEWED_AS_A_WHOLE, Kind
+from cluster.state.break_in.records import REVIEWED_AS_A_WHOLE
+from cluster.state.core.fates import Kind
 from cluster.state.core.results import Result
 from cluster.state.rules import known_groups
 from cluster.state.rules.known_groups import Membership

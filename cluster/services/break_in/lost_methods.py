@@ -8,8 +8,8 @@ from cluster.services.break_in import remaining
 from cluster.services.rules.applications import Application, Offer, Options, application_of, methods_for
 from cluster.state.apply import State
 from cluster.state.break_in.exposure import Item
-from cluster.state.break_in.records import Kind
 from cluster.state.challenges.records import PROOF_OF
+from cluster.state.core.fates import Kind
 from cluster.state.core.records import AccessContext
 from cluster.state.rules import enforcement, permitted, requirements
 from cluster.state.rules.deciding import Verdict

@@ -14,8 +14,8 @@ from cluster.state.app.records import APP_DEVICES, STORE_APP_KEY
 from cluster.state.apply import State
 from cluster.state.break_in import exposure, site_secrets
 from cluster.state.break_in.exposure import Item
-from cluster.state.break_in.fates import WORK, tables_of
-from cluster.state.break_in.records import ADDRESSES, BreakIn, Kind
+from cluster.state.break_in.records import ADDRESSES, BreakIn, tables_of
+from cluster.state.core.fates import Kind
 from cluster.state.core.store import SINGLE, Table
 from cluster.state.rekeyed_state import list_signing_key_names
 from cluster.state.site import revisions, saml_keys
@@ -133,7 +133,7 @@ def _staff(state: State, _break_in: BreakIn, kind: Kind) -> Iterator[BreakInItem
 
 
 def _site(_state: State, _break_in: BreakIn, kind: Kind) -> Iterator[BreakInItem]:
-    for what, command in sorted(_SHOWN_BY[table] for table in tables_of(kind)):
+    for what, command in sorted(_SHOWN_BY[table.name] for table in tables_of(kind)):
         yield BreakInItem(kind=kind, name=what, detail=command)
     yield BreakInItem(kind=kind, name="users", detail="watchword user list")
 
@@ -172,7 +172,7 @@ _OF_SITE: Final[Mapping[Kind, Callable[[State, BreakIn, Kind], Iterator[BreakInI
 def list_site_items(state: State, break_in: BreakIn) -> Generator[None, None, list[BreakInItem]]:
     """The items that have no owner."""
     found = []
-    for kind in WORK:
+    for kind in Kind:
         if kind in _OF_SITE and kind not in break_in.confirmed:
             for item in _OF_SITE[kind](state, break_in, kind):
                 found.append(item)

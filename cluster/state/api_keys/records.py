@@ -3,6 +3,7 @@
 import re
 from typing import Final
 
+from cluster.state.core.fates import Kind, Listed, Restore
 from cluster.state.core.names import KEY
 from cluster.state.core.records import Record, Role
 from cluster.state.core.store import Table
@@ -44,4 +45,11 @@ def path_of(name: str, key: ApiKey) -> str:
     return f"{KEY}{name}" if key.generation == 1 else f"{KEY}{name}/{key.generation}"
 
 
-API_KEYS: Final = Table("api_keys", ApiKey, later_fields=2)
+API_KEYS: Final = Table(
+    "api_keys",
+    ApiKey,
+    later_fields=2,
+    restore=Restore.KEPT,
+    break_in=(Kind.STAFF,),
+    differences=Listed("API key", ignored=("revoked_by",)),
+)

@@ -4,6 +4,7 @@ import re
 from enum import IntEnum
 from typing import Final
 
+from cluster.state.core.fates import Fate, Kind, Listed, Restore, Unlisted
 from cluster.state.core.records import Record
 from cluster.state.core.store import Table
 from cluster.state.sessions.records import Proofs
@@ -71,8 +72,23 @@ def is_listed(address: str, services: str) -> bool:
     return any(found[1] == host or found[1].endswith(f".{host}") for host in services.split())
 
 
-APP_DEVICES: Final = Table("app_devices", AppDevice)  # by token id
-STORE_APP_KEY: Final = Table("store_app_key", bytes)  # at most one, under SINGLE: see `store_app`
+# By token id.
+APP_DEVICES: Final = Table(
+    "app_devices",
+    AppDevice,
+    restore=Restore.KEPT,
+    break_in=Fate.REKEYED,
+    differences=Listed(ignored=("visit", "seen_ms", "signatures", "push_address", "push_p256dh", "push_auth")),
+)
+# At most one, under SINGLE: see `store_app`.
+STORE_APP_KEY: Final = Table("store_app_key", bytes, restore=Restore.KEPT, break_in=(Kind.STORE_APPS,))
+# By expiry minute and `app_devices.digest_of`.
 ACTIVATIONS: Final = Table(
-    "activations", Activation, later_fields=3, in_order=True
-)  # by expiry minute and `app_devices.digest_of`
+    "activations",
+    Activation,
+    later_fields=3,
+    in_order=True,
+    restore=Restore.EMPTIED,
+    break_in=Fate.SIGNED_OUT,
+    differences=Unlisted.ENDED,
+)

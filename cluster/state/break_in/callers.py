@@ -7,12 +7,12 @@ from typing import Final
 
 from cluster.state.app.commands import IssueActivation
 from cluster.state.break_in import exposure
-from cluster.state.break_in.records import Kind
 from cluster.state.browsers.commands import ForgetOwnBrowser
 from cluster.state.challenges.commands import CancelChallenge
 from cluster.state.core import features
 from cluster.state.core.commands import Command, Effect
 from cluster.state.core.context import Context, Reads
+from cluster.state.core.fates import Kind
 from cluster.state.core.results import Code, Refused
 from cluster.state.core.store import Transaction
 from cluster.state.rules.commands import ReadGroups

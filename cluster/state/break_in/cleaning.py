@@ -1,29 +1,14 @@
 """Removes what an intruder may have planted. A restore and the recovery of a running cluster share this code."""
 
 from collections.abc import Mapping
-from typing import Any, Final
+from typing import Any
 
 from msgspec.structs import replace
 
-from cluster.state.app.records import ACTIVATIONS
-from cluster.state.browsers.records import BROWSERS, WEB_SESSIONS
 from cluster.state.core.store import SINGLE, Table, Transaction
-from cluster.state.owned.records import RECEIPTS
-from cluster.state.sessions.records import LINKS, OWN_ACCESS, SESSIONS
 from cluster.state.site import contents
 from cluster.state.site.declarations import CONFIRMABLE
 from cluster.state.site.records import APPLICATION_INDEX, KIT, NEEDS, PARTS, REVISIONS, UPLOADS, Parts
-
-# Every restore empties these tables too, since their records may have been used or revoked after the backup.
-LINKS_AND_SESSIONS: Final[tuple[Table[Any], ...]] = (
-    ACTIVATIONS,
-    BROWSERS,
-    LINKS,
-    OWN_ACCESS,
-    RECEIPTS,
-    SESSIONS,
-    WEB_SESSIONS,
-)
 
 
 def empty_tables(transaction: Transaction, *tables: Table[Any]) -> None:

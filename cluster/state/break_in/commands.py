@@ -2,10 +2,10 @@
 
 from enum import StrEnum
 
-from cluster.state.break_in.records import Kind
 from cluster.state.clients.commands import StepAuthority
 from cluster.state.core.answers import AnswerType
 from cluster.state.core.commands import Command, Effect, allow
+from cluster.state.core.fates import Kind
 from cluster.state.core.records import Role
 from cluster.state.site.records import Parts
 

@@ -9,8 +9,9 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
-from cluster.state.break_in.records import BREAK_IN, RECOVERIES, BreakIn, Kind, Recovery
+from cluster.state.break_in.records import BREAK_IN, RECOVERIES, BreakIn, Recovery
 from cluster.state.core.context import Reads
+from cluster.state.core.fates import Kind
 from cluster.state.core.results import BYPASS, PHONE_CALL, RECOVERY_CODE, TEXT_MESSAGE
 from cluster.state.core.store import SINGLE, Transaction
 from cluster.state.sessions.records import Link, Session

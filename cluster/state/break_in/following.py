@@ -8,10 +8,11 @@ from typing import Any
 from msgspec.structs import replace
 
 from cluster.state.break_in import callers, exposure, new_keys, replacing
-from cluster.state.break_in.records import ADDRESSES, BREAK_IN, RECOVERIES, Kind
+from cluster.state.break_in.records import ADDRESSES, BREAK_IN, RECOVERIES
 from cluster.state.core import expiring
 from cluster.state.core.commands import Command
 from cluster.state.core.context import Context, Reads
+from cluster.state.core.fates import Kind
 from cluster.state.core.results import Event, Result
 from cluster.state.core.store import SINGLE, Table, Transaction
 from cluster.state.mail.commands import FinishMail, Outcome

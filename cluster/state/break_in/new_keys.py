@@ -13,7 +13,7 @@ from msgspec.structs import replace
 from cluster.state.app.records import ACTIVATIONS
 from cluster.state.break_in import cleaning, exposure, reviews, site_secrets
 from cluster.state.break_in.commands import FinishNewKeys, ReportNoRecipients
-from cluster.state.break_in.records import BREAK_IN, BreakIn
+from cluster.state.break_in.records import BREAK_IN, BreakIn, tables_of
 from cluster.state.challenges.records import USER_CHALLENGES
 from cluster.state.clients import authority
 from cluster.state.clients.records import HOLDERS, ISSUING_KEY, Step
@@ -21,6 +21,7 @@ from cluster.state.core import features
 from cluster.state.core.command_registry import handles
 from cluster.state.core.commands import Command
 from cluster.state.core.context import Context, Reads, command_version_of
+from cluster.state.core.fates import Fate
 from cluster.state.core.results import RESULT_OK, Code, Refused, Result
 from cluster.state.core.store import SINGLE, Transaction
 from cluster.state.members import key_rotation
@@ -78,7 +79,7 @@ def finish_new_keys(transaction: Transaction, command: FinishNewKeys, context: C
     needs_kit = break_in.needs_kit or transaction.read_packed(KIT, SINGLE) is not None
     cleaning.clean_site(transaction, {revisions.key_of(number): parts for number, parts in command.files})
     revisions.note_change(transaction, context)
-    cleaning.empty_tables(transaction, *cleaning.LINKS_AND_SESSIONS)
+    cleaning.empty_tables(transaction, *tables_of(Fate.SIGNED_OUT))
     for key in transaction.keys(USER_CHALLENGES):
         if (own := transaction.read(USER_CHALLENGES, key)) and own.accepted_ms:  # it may exempt the next sign-in
             transaction.write(USER_CHALLENGES, key, replace(own, accepted_ms=0, accepted_at=b""))

@@ -1,30 +1,10 @@
 """The records and tables of a break-in. The rules in `core.records` apply."""
 
-from enum import StrEnum
-from typing import Final
+from typing import Any, Final
 
+from cluster.state.core.fates import Fate, Kind, Restore, Unlisted
 from cluster.state.core.records import Record
-from cluster.state.core.store import KEPT, RESTORED, Table
-
-
-class Kind(StrEnum):
-    """What can be left to do, in the order of the work. The gRPC API and the command line have the same words."""
-
-    KEK = "key-encryption-key"
-    AUTHORITY = "authority"
-    STAFF = "staff"
-    SITE = "site"
-    SIGNING_KEYS = "signing-keys"
-    SECRETS = "secrets"
-    EMAILS = "emails"
-    PHONES = "phones"
-    PASSKEYS = "passkeys"
-    APPS = "apps"
-    RECOVERY_CODES = "recovery-codes"
-    HARDWARE = "hardware"
-    PINS = "pins"
-    STORE_APPS = "privacyidea"
-
+from cluster.state.core.store import KEPT, RESTORED, TABLES, Table
 
 REVIEWED_AS_A_WHOLE: Final = (Kind.STAFF, Kind.SITE)
 REVIEWED_BY_USER: Final = (Kind.EMAILS, Kind.PHONES, Kind.PASSKEYS)
@@ -59,6 +39,31 @@ class Recovery(Record, frozen=True):
     retiring: tuple[str, ...] = ()  # the tokens and the PIN that are deleted once the setup link has been sent
 
 
-BREAK_IN: Final = Table("break_in", BreakIn, later_fields=2)  # at most one record, under the key SINGLE
-RECOVERIES: Final = Table("break_in_users", Recovery, of_user=RESTORED, revoked=KEPT)
-EXPOSED_VALUES: Final = Table("break_in_values", bool)  # by the digests of the site's secrets from before the new keys
+# At most one record, under the key SINGLE.
+BREAK_IN: Final = Table("break_in", BreakIn, later_fields=2, restore=Restore.KEPT, break_in=Fate.REKEYED)
+RECOVERIES: Final = Table(
+    "break_in_users",
+    Recovery,
+    of_user=RESTORED,
+    revoked=KEPT,
+    restore=Restore.KEPT,
+    break_in=Fate.EMPTIED,
+    differences=Unlisted.REVIEWS,
+)
+# By the digests of the site's secrets from before the new keys.
+EXPOSED_VALUES: Final = Table(
+    "break_in_values", bool, restore=Restore.KEPT, break_in=Fate.HARMLESS, differences=Unlisted.OF_BREAK_IN
+)
+
+
+def tables_of(fate: Fate | Kind) -> list[Table[Any]]:
+    """The tables that have this fate after a break-in, or that leave this kind of work.
+
+    They are sorted by name, because a digest of their records is part of a command.
+    """
+    tables = []
+    for _, table in sorted(TABLES.items()):
+        declared = table.break_in if isinstance(table.break_in, tuple) else (table.break_in,)
+        if fate in declared:
+            tables.append(table)
+    return tables

@@ -7,9 +7,10 @@ from msgspec.structs import replace
 from cluster.state.break_in import exposure, reviews, site_secrets
 from cluster.state.break_in.commands import Also, Outcome, ReplaceExposed
 from cluster.state.break_in.exposure import Item
-from cluster.state.break_in.records import RECOVERIES, REVIEWED_AS_A_WHOLE, BreakIn, Kind
+from cluster.state.break_in.records import RECOVERIES, REVIEWED_AS_A_WHOLE, BreakIn
 from cluster.state.core.command_registry import handles
 from cluster.state.core.context import Context, Reads
+from cluster.state.core.fates import Kind
 from cluster.state.core.results import RECOVERY_CODE, Code, Event, Refused, Result
 from cluster.state.core.store import Table, Transaction
 from cluster.state.mail import outbox

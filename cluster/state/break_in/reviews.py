@@ -1,21 +1,21 @@
 """Records a break-in, and the operator's reviews of what the intruder may have changed."""
 
 from hashlib import sha256
-from typing import Any, Final
+from typing import Final
 
 import msgspec
 from msgspec.structs import replace
 
 from cluster.state.break_in import cleaning, exposure
 from cluster.state.break_in.commands import ChangeBreakIn, Step
-from cluster.state.break_in.fates import tables_of
-from cluster.state.break_in.records import BREAK_IN, REVIEWED_AS_A_WHOLE, REVIEWED_BY_USER, BreakIn, Kind
+from cluster.state.break_in.records import BREAK_IN, REVIEWED_AS_A_WHOLE, REVIEWED_BY_USER, BreakIn, tables_of
 from cluster.state.clients import connectors
 from cluster.state.core import features
 from cluster.state.core.command_registry import handles
 from cluster.state.core.context import Context, Reads
+from cluster.state.core.fates import Kind
 from cluster.state.core.results import Code, Refused, Result
-from cluster.state.core.store import SINGLE, TABLES, Table, Transaction
+from cluster.state.core.store import SINGLE, Transaction
 from cluster.state.rules.records import DIRECTORY_REPORTS
 from cluster.state.sessions import links, sessions
 from cluster.state.sessions.records import LINKS, SESSIONS
@@ -82,8 +82,7 @@ def with_new_keys(reads: Reads) -> BreakIn:
 
 def version_of(reads: Reads, kind: Kind) -> str:
     """A digest of a list that is reviewed as a whole."""
-    tables: list[Table[Any]] = [TABLES[name] for name in tables_of(kind)]
-    records = [[(key, reads.read_packed(table, key)) for key in reads.keys(table)] for table in tables]
+    records = [[(key, reads.read_packed(table, key)) for key in reads.keys(table)] for table in tables_of(kind)]
     return sha256(msgspec.msgpack.encode(records)).hexdigest()
 
 

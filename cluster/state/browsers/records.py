@@ -6,6 +6,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from cluster.state.core import features
+from cluster.state.core.fates import Fate, Restore, Unlisted
 from cluster.state.core.records import Record
 from cluster.state.core.store import DISCARDED, ENDED, KEPT, RESTORED, Table
 from cluster.state.sessions.records import Proof
@@ -131,11 +132,46 @@ class WebSessions(Record, frozen=True):
 
 
 WEB_SESSIONS: Final = Table(
-    "web_sessions", WebSessions, later_fields=2, later_inner_fields=1, of_user=DISCARDED, revoked=ENDED
+    "web_sessions",
+    WebSessions,
+    later_fields=2,
+    later_inner_fields=1,
+    of_user=DISCARDED,
+    revoked=ENDED,
+    restore=Restore.EMPTIED,
+    break_in=Fate.SIGNED_OUT,
+    differences=Unlisted.ENDED,
 )
 # By application: when a sign-in last got no session, because the directory shows no time of the password change.
-WITHOUT_SESSIONS: Final = Table("without_sessions", int)
-BROWSERS: Final = Table("browsers", Browsers, of_user=DISCARDED, revoked=ENDED)
-REVOKED: Final = Table("revoked_sign_ins", int, of_user=DISCARDED, revoked=ENDED)  # no earlier sign-in may be completed
+WITHOUT_SESSIONS: Final = Table(
+    "without_sessions", int, restore=Restore.KEPT, break_in=Fate.HARMLESS, differences=Unlisted.COUNTS
+)
+BROWSERS: Final = Table(
+    "browsers",
+    Browsers,
+    of_user=DISCARDED,
+    revoked=ENDED,
+    restore=Restore.EMPTIED,
+    break_in=Fate.SIGNED_OUT,
+    differences=Unlisted.ENDED,
+)
+# No earlier sign-in may be completed.
+REVOKED: Final = Table(
+    "revoked_sign_ins",
+    int,
+    of_user=DISCARDED,
+    revoked=ENDED,
+    restore=Restore.KEPT,
+    break_in=Fate.HARMLESS,
+    differences=Unlisted.COUNTS,
+)
 # The latest sign-ins' ids.
-FINISHED: Final = Table("finished_sign_ins", tuple[bytes, ...], of_user=RESTORED, revoked=KEPT)
+FINISHED: Final = Table(
+    "finished_sign_ins",
+    tuple[bytes, ...],
+    of_user=RESTORED,
+    revoked=KEPT,
+    restore=Restore.KEPT,
+    break_in=Fate.HARMLESS,
+    differences=Unlisted.COUNTS,
+)

@@ -4,6 +4,7 @@ from enum import IntEnum
 from hashlib import blake2b
 from typing import Final
 
+from cluster.state.core.fates import Fate, Restore, Unlisted
 from cluster.state.core.records import NO_ACCESS, AccessContext, Record
 from cluster.state.core.results import PHONE_CALL, TEXT_MESSAGE
 from cluster.state.core.store import DISCARDED, ENDED, Table
@@ -166,7 +167,27 @@ def _client(_key: bytes, packed: bytes) -> tuple[bytes]:
     return (CHALLENGES.decode(packed).client.encode(),)
 
 
-CHALLENGES: Final[Table[Challenge]] = Table("challenges", Challenge, later_fields=3, terms=_client)  # by id
-USER_CHALLENGES: Final = Table("user_challenges", UserChallenges, later_fields=1, of_user=DISCARDED, revoked=ENDED)
-REACHED: Final = Table("reached", Reached)  # by hour and user, number or country
-COUNTRIES: Final = Table("countries", Country)  # the countries that were opened, by code
+# By id. After a restore, these sign-ins must start again, because their codes may have been used.
+CHALLENGES: Final[Table[Challenge]] = Table(
+    "challenges",
+    Challenge,
+    later_fields=3,
+    terms=_client,
+    restore=Restore.EMPTIED,
+    break_in=Fate.ENDED,
+    differences=Unlisted.ENDED,
+)
+USER_CHALLENGES: Final = Table(
+    "user_challenges",
+    UserChallenges,
+    later_fields=1,
+    of_user=DISCARDED,
+    revoked=ENDED,
+    restore=Restore.EMPTIED,
+    break_in=Fate.ENDED,
+    differences=Unlisted.ENDED,
+)
+# By hour and user, number or country.
+REACHED: Final = Table("reached", Reached, restore=Restore.EMPTIED, break_in=Fate.ENDED, differences=Unlisted.COUNTS)
+# The countries that were opened, by code.
+COUNTRIES: Final = Table("countries", Country, restore=Restore.KEPT, break_in=Fate.HARMLESS)

@@ -3,6 +3,7 @@
 from enum import IntEnum
 from typing import Final
 
+from cluster.state.core.fates import Fate, Kind, Listed, Restore, Unlisted
 from cluster.state.core.records import Record, Role
 from cluster.state.core.store import Table
 
@@ -123,9 +124,30 @@ class Connector(Record, frozen=True):
     requested_ms: int = 0  # when an operator last asked for a run
 
 
-CONNECTORS: Final = Table("connectors", Connector, later_fields=1)  # by the name of the connector's lease
-ROLES: Final = Table("roles", Roles, unpacked=True, later_fields=2)  # the clients, by identity
-LEASES: Final = Table("leases", Lease)  # by the lease's name
-REPLACEMENT: Final = Table("authority_replacement", Replacement)  # at most one, under SINGLE
-HOLDERS: Final = Table("authority_holders", Holder, later_fields=1)
-ISSUING_KEY: Final = Table("issuing_key", IssuingKey, single=True)
+# By the name of the connector's lease.
+CONNECTORS: Final = Table(
+    "connectors", Connector, later_fields=1, restore=Restore.KEPT, break_in=Fate.REKEYED, differences=Unlisted.REPORTED
+)
+# The clients, by identity.
+ROLES: Final = Table(
+    "roles",
+    Roles,
+    unpacked=True,
+    later_fields=2,
+    restore=Restore.CONVERTED,
+    break_in=(Kind.AUTHORITY,),
+    differences=Listed("certificate", ignored=("revoked_by", "certificates")),
+)
+# By the lease's name.
+LEASES: Final = Table("leases", Lease, restore=Restore.CONVERTED, break_in=Fate.HARMLESS, differences=Unlisted.REPORTED)
+# At most one, under SINGLE. After a break-in, nodes must not trust the root of an unfinished replacement.
+REPLACEMENT: Final = Table("authority_replacement", Replacement, restore=Restore.CONVERTED, break_in=Fate.EMPTIED)
+HOLDERS: Final = Table(
+    "authority_holders",
+    Holder,
+    later_fields=1,
+    restore=Restore.KEPT,
+    break_in=Fate.EMPTIED,
+    differences=Unlisted.REPORTED,
+)
+ISSUING_KEY: Final = Table("issuing_key", IssuingKey, single=True, restore=Restore.KEPT, break_in=(Kind.AUTHORITY,))

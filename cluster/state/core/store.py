@@ -13,6 +13,7 @@ import msgspec
 from msgspec.structs import astuple
 
 from cluster.state.core.copy_on_write import CopyOnWriteDict, FrozenPieces
+from cluster.state.core.fates import LISTED, Fate, Kind, Listed, Restore, Unlisted
 from cluster.state.core.records import ClusterIdentity, RequestKey
 from cluster.state.core.secondary_index import SecondaryIndex, Terms
 from cluster.state.core.sorted_keys import SortedKeys
@@ -55,15 +56,18 @@ ENDED: Final = AfterRevocation.ENDED
 
 
 class Table(Generic[R]):
-    """A table's name and the type of its records."""
+    """Everything that is known about one table. development/tables.md is generated from these declarations."""
 
     __slots__ = (
         "_later_defaults",
         "_later_inner_fields",
+        "break_in",
         "decode",
+        "differences",
         "later_fields",
         "name",
         "of_user",
+        "restore",
         "revoked",
         "single",
         "terms",
@@ -75,6 +79,9 @@ class Table(Generic[R]):
         name: str,
         record: type[R],
         *,
+        restore: Restore,
+        break_in: Fate | tuple[Kind, ...],
+        differences: Listed | Unlisted = LISTED,
         single: bool = False,
         unpacked: bool = False,
         later_fields: int = 0,
@@ -86,6 +93,9 @@ class Table(Generic[R]):
     ) -> None:
         """Declare a table, and add it to every store.
 
+        `restore`: what a restore or a failover does with its records.
+        `break_in`: what becomes of them after a break-in, or the kinds of work that they leave to the operator.
+        `differences`: how `rejoin` and `restore` list a record that differs, or why they don't.
         `single`: it has exactly one record, under the key SINGLE. `unpacked`: the state also keeps the records decoded.
         `later_fields`: how many fields at the end of the record the first release with this table does not have.
         `later_inner_fields`: the same for the records that the record's first field lists.
@@ -103,6 +113,9 @@ class Table(Generic[R]):
             LARGE_ORDERED_TABLES.append(self)
         self.name = name
         self.decode = msgspec.msgpack.Decoder(record).decode
+        self.restore = restore
+        self.break_in = break_in
+        self.differences = differences
         self.of_user = of_user
         self.revoked = revoked
         self.single = single
@@ -140,8 +153,16 @@ def _strip_defaults(record: msgspec.Struct, defaults: tuple[Any, ...]) -> tuple[
     return fields[: len(fields) - len(defaults)]
 
 
-IDENTITY: Final = Table("identity", ClusterIdentity, single=True, unpacked=True)
-REQUEST_KEY: Final = Table("request_key", RequestKey, single=True)
+IDENTITY: Final = Table(
+    "identity",
+    ClusterIdentity,
+    single=True,
+    unpacked=True,
+    restore=Restore.CONVERTED,
+    break_in=Fate.HARMLESS,
+    differences=Unlisted.OF_NODES,
+)
+REQUEST_KEY: Final = Table("request_key", RequestKey, single=True, restore=Restore.KEPT, break_in=Fate.REKEYED)
 
 
 class Store:

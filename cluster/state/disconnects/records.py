@@ -3,6 +3,7 @@
 from enum import IntEnum
 from typing import Final
 
+from cluster.state.core.fates import Fate, Restore, Unlisted
 from cluster.state.core.records import Record
 from cluster.state.core.store import DISCARDED, KEPT, Table
 from cluster.state.site.records import TURN
@@ -167,11 +168,35 @@ SIGNED_IN: Final[Table[UserSignedIn]] = Table(
     revoked=KEPT,
     in_order=True,
     terms=_terms_of_user,
+    restore=Restore.KEPT,
+    break_in=Fate.HARMLESS,
+    differences=Unlisted.COUNTS,
 )
+# After a restore, their users may have regained access.
 DISCONNECTS: Final[Table[Disconnect]] = Table(
-    "disconnects", Disconnect, later_fields=4, in_order=True, terms=_terms_of_message
+    "disconnects",
+    Disconnect,
+    later_fields=4,
+    in_order=True,
+    terms=_terms_of_message,
+    restore=Restore.EMPTIED,
+    break_in=Fate.ENDED,
+    differences=Unlisted.ENDED,
 )
-HOLDS: Final = Table("disconnect_holds", DisconnectHold, later_fields=2)
+# A restore keeps them, or the next sweep would disconnect their users without an approval.
+HOLDS: Final = Table(
+    "disconnect_holds",
+    DisconnectHold,
+    later_fields=2,
+    restore=Restore.KEPT,
+    break_in=Fate.HARMLESS,
+    differences=Unlisted.REPORTED,
+)
 # By application: when the present period of `disconnects_max` began, and how many users it has let through.
-RELEASED: Final = Table("released_disconnects", tuple[int, int])
-SWEEPS: Final = Table("disconnect_sweeps", bytes)  # by application: the next user to compare with its permitted groups
+RELEASED: Final = Table(
+    "released_disconnects", tuple[int, int], restore=Restore.KEPT, break_in=Fate.HARMLESS, differences=Unlisted.COUNTS
+)
+# By application: the next user to compare with its permitted groups.
+SWEEPS: Final = Table(
+    "disconnect_sweeps", bytes, restore=Restore.EMPTIED, break_in=Fate.ENDED, differences=Unlisted.ENDED
+)

@@ -3,6 +3,7 @@
 from enum import IntEnum
 from typing import Final
 
+from cluster.state.core.fates import Fate, Restore, Unlisted
 from cluster.state.core.records import Record
 from cluster.state.core.store import KEPT, RESTORED, Table
 
@@ -78,8 +79,31 @@ class LockoutPolicy(Record, frozen=True):
     exceptions: tuple[str, ...]
 
 
-LOCKOUT_POLICIES: Final = Table("lockout_policies", LockoutPolicy)  # by the connector's lease
+# By the connector's lease.
+LOCKOUT_POLICIES: Final = Table(
+    "lockout_policies", LockoutPolicy, restore=Restore.KEPT, break_in=Fate.HARMLESS, differences=Unlisted.REPORTED
+)
 # By `allowance.holder_of`, oldest first.
-TRIES: Final = Table("password_tries", tuple[PasswordTry, ...], of_user=RESTORED, revoked=KEPT)
-LOGON_TRIES: Final = Table("logon_tries", tuple[PasswordTry, ...], of_user=RESTORED, revoked=KEPT)  # likewise
-PASSWORD_CHANGES: Final = Table("password_changes", PasswordChanges, of_user=RESTORED, revoked=KEPT)  # by user id
+TRIES: Final = Table(
+    "password_tries",
+    tuple[PasswordTry, ...],
+    of_user=RESTORED,
+    revoked=KEPT,
+    restore=Restore.EMPTIED_IF_CLOCK_IS_EARLIER,
+    break_in=Fate.HARMLESS,
+    differences=Unlisted.COUNTS,
+)
+# Likewise.
+LOGON_TRIES: Final = Table(
+    "logon_tries",
+    tuple[PasswordTry, ...],
+    of_user=RESTORED,
+    revoked=KEPT,
+    restore=Restore.KEPT,
+    break_in=Fate.HARMLESS,
+    differences=Unlisted.COUNTS,
+)
+# By user id.
+PASSWORD_CHANGES: Final = Table(
+    "password_changes", PasswordChanges, of_user=RESTORED, revoked=KEPT, restore=Restore.KEPT, break_in=Fate.HARMLESS
+)

@@ -3,6 +3,7 @@
 from enum import IntEnum
 from typing import Final
 
+from cluster.state.core.fates import Fate, Restore, Unlisted
 from cluster.state.core.records import Record
 from cluster.state.core.store import DISCARDED, ENDED, KEPT, RESTORED, Table
 
@@ -46,16 +47,75 @@ class Mail(Record, frozen=True):
     device: tuple[str, ...] = ()  # since command version 7: what happened to a device, its kind, and its name
 
 
-MAILS: Final = Table("mails", Mail, later_fields=2, in_order=True)  # waiting emails, by id
-MAILS_FAILED: Final = Table("mails_failed", Mail, later_fields=2, in_order=True)  # permanently failed emails, by id
+# Waiting emails, by id.
+MAILS: Final = Table(
+    "mails", Mail, later_fields=2, in_order=True, restore=Restore.KEPT, break_in=Fate.HELD, differences=Unlisted.EMAIL
+)
+# Permanently failed emails, by id.
+MAILS_FAILED: Final = Table(
+    "mails_failed",
+    Mail,
+    later_fields=2,
+    in_order=True,
+    restore=Restore.KEPT,
+    break_in=Fate.HELD,
+    differences=Unlisted.EMAIL,
+)
+# The ids of a user's emails in both tables, by user id.
 USER_MAILS: Final = Table(
-    "user_mails", tuple[bytes, ...], of_user=DISCARDED, revoked=ENDED
-)  # the ids of a user's emails in both tables, by user id
+    "user_mails",
+    tuple[bytes, ...],
+    of_user=DISCARDED,
+    revoked=ENDED,
+    restore=Restore.KEPT,
+    break_in=Fate.HARMLESS,
+    differences=Unlisted.EMAIL,
+)
 # Users who still await their welcome email.
-UNWELCOMED: Final = Table("unwelcomed", bool, of_user=RESTORED, revoked=KEPT)
-INVITED: Final = Table("invited", bool, of_user=RESTORED, revoked=KEPT)  # users who were sent a link to enroll
-# Waiting emails that go before the others: a user is waiting for the first kind, and the second are security notices.
-AWAITED_MAILS: Final = Table("awaited_mails", bool, in_order=True)  # by id
-NOTICE_MAILS: Final = Table("notice_mails", bool, in_order=True)  # by id
-LOCKOUT_NOTICES: Final = Table("lockout_notices", int, of_user=DISCARDED, revoked=KEPT)  # when the last one was written
-LONG_LOCK_NOTICES: Final = Table("long_lock_notices", int, of_user=DISCARDED, revoked=KEPT)  # without a password
+UNWELCOMED: Final = Table(
+    "unwelcomed",
+    bool,
+    of_user=RESTORED,
+    revoked=KEPT,
+    restore=Restore.KEPT,
+    break_in=Fate.HARMLESS,
+    differences=Unlisted.EMAIL,
+)
+# Users who were sent a link to enroll.
+INVITED: Final = Table(
+    "invited",
+    bool,
+    of_user=RESTORED,
+    revoked=KEPT,
+    restore=Restore.KEPT,
+    break_in=Fate.HARMLESS,
+    differences=Unlisted.EMAIL,
+)
+# The ids of waiting emails that go before the others, because a user is waiting for them.
+AWAITED_MAILS: Final = Table(
+    "awaited_mails", bool, in_order=True, restore=Restore.KEPT, break_in=Fate.HARMLESS, differences=Unlisted.EMAIL
+)
+# Likewise, those of security notices.
+NOTICE_MAILS: Final = Table(
+    "notice_mails", bool, in_order=True, restore=Restore.KEPT, break_in=Fate.HARMLESS, differences=Unlisted.EMAIL
+)
+# When the last notice of a lockout was written.
+LOCKOUT_NOTICES: Final = Table(
+    "lockout_notices",
+    int,
+    of_user=DISCARDED,
+    revoked=KEPT,
+    restore=Restore.EMPTIED_IF_CLOCK_IS_EARLIER,
+    break_in=Fate.HARMLESS,
+    differences=Unlisted.EMAIL,
+)
+# Likewise, for a lock without a password.
+LONG_LOCK_NOTICES: Final = Table(
+    "long_lock_notices",
+    int,
+    of_user=DISCARDED,
+    revoked=KEPT,
+    restore=Restore.EMPTIED_IF_CLOCK_IS_EARLIER,
+    break_in=Fate.HARMLESS,
+    differences=Unlisted.COUNTS,
+)

@@ -15,6 +15,7 @@ from msgspec.structs import replace
 from cluster.state.core.command_registry import handles
 from cluster.state.core.context import Context, Reads
 from cluster.state.core.digest import DIGEST_BYTES
+from cluster.state.core.fates import Fate, Restore, Unlisted
 from cluster.state.core.records import Record
 from cluster.state.core.results import RESULT_OK, Code, Refused, Result
 from cluster.state.core.store import IDENTITY, SINGLE, Table, Transaction
@@ -38,7 +39,14 @@ class ForeignEntry(Record, frozen=True):
     is_revert: bool = False  # they are a majority
 
 
-FOREIGN_ENTRIES: Final = Table("foreign_entries", ForeignEntry, later_fields=3)
+FOREIGN_ENTRIES: Final = Table(
+    "foreign_entries",
+    ForeignEntry,
+    later_fields=3,
+    restore=Restore.KEPT,
+    break_in=Fate.HARMLESS,
+    differences=Unlisted.OF_NODES,
+)
 
 
 def foreign_entry(reads: Reads) -> ForeignEntry | None:

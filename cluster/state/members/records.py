@@ -2,6 +2,7 @@
 
 from typing import Final
 
+from cluster.state.core.fates import Fate, Kind, Restore, Unlisted
 from cluster.state.core.records import Record
 from cluster.state.core.store import Table
 
@@ -207,19 +208,62 @@ class Compared(Record, frozen=True):
     missed_ms: int = 0  # for how long it has left comparisons unanswered
 
 
-MEMBERS: Final = Table("members", Member)  # by member id
-MEMBER_REPORTS: Final = Table("member_reports", MemberReport)  # by member id
-LOCATIONS: Final = Table("locations", Location)
-FORMER_MEMBERS: Final = Table("former_members", FormerMember)  # by member id
-INVITATIONS: Final = Table("invitations", Invitation, later_fields=2)  # by id
-JOIN_CODES: Final = Table("join_codes", JoinCode)
-ORIGINS: Final = Table("origins", Origin, later_fields=1)
-FAILOVER: Final = Table("failover", Failover)  # at most one, under SINGLE
-TRIAL: Final = Table("trial", Trial)  # at most one, under SINGLE
-LAST_BACKUP: Final = Table("last_backup", LastBackup)  # at most one, under SINGLE
-BACKUP_REQUEST: Final = Table("backup_request", BackupRequest)  # at most one, under SINGLE
-BACKUP_FOLDERS: Final = Table("backup_folders", BackupFolder)  # by member id
-TRANSFERS: Final = Table("transfers", Transfer)  # at most one, under SINGLE
-KEY_ROTATIONS: Final = Table("key_rotations", KeyRotation)  # at most one, under SINGLE
-COMPARISON: Final = Table("comparison", int)  # when the latest one began, under SINGLE
-COMPARED: Final = Table("compared", Compared)  # by member id
+# By member id.
+MEMBERS: Final = Table(
+    "members", Member, restore=Restore.CONVERTED, break_in=Fate.HARMLESS, differences=Unlisted.OF_NODES
+)
+# By member id.
+MEMBER_REPORTS: Final = Table(
+    "member_reports", MemberReport, restore=Restore.EMPTIED, break_in=Fate.ENDED, differences=Unlisted.OF_NODES
+)
+LOCATIONS: Final = Table(
+    "locations", Location, restore=Restore.KEPT, break_in=Fate.HARMLESS, differences=Unlisted.OF_NODES
+)
+# By member id.
+FORMER_MEMBERS: Final = Table(
+    "former_members", FormerMember, restore=Restore.CONVERTED, break_in=Fate.HARMLESS, differences=Unlisted.OF_NODES
+)
+# By id.
+INVITATIONS: Final = Table(
+    "invitations", Invitation, later_fields=2, restore=Restore.CLOSED, break_in=Fate.ENDED, differences=Unlisted.ENDED
+)
+# A restore drops them, since they may have been used.
+JOIN_CODES: Final = Table(
+    "join_codes", JoinCode, restore=Restore.EMPTIED, break_in=Fate.ENDED, differences=Unlisted.ENDED
+)
+ORIGINS: Final = Table(
+    "origins", Origin, later_fields=1, restore=Restore.EXTENDED, break_in=Fate.HARMLESS, differences=Unlisted.OF_NODES
+)
+# At most one, under SINGLE. A drill or a trial restore must not fence the cluster that it was made from.
+FAILOVER: Final = Table(
+    "failover", Failover, restore=Restore.EMPTIED, break_in=Fate.ENDED, differences=Unlisted.OF_NODES
+)
+# At most one, under SINGLE.
+TRIAL: Final = Table("trial", Trial, restore=Restore.EXTENDED, break_in=Fate.HARMLESS)
+# At most one, under SINGLE.
+LAST_BACKUP: Final = Table(
+    "last_backup", LastBackup, restore=Restore.KEPT, break_in=Fate.HARMLESS, differences=Unlisted.REPORTED
+)
+# At most one, under SINGLE.
+BACKUP_REQUEST: Final = Table(
+    "backup_request", BackupRequest, restore=Restore.EMPTIED, break_in=Fate.ENDED, differences=Unlisted.REPORTED
+)
+# By member id.
+BACKUP_FOLDERS: Final = Table(
+    "backup_folders", BackupFolder, restore=Restore.CONVERTED, break_in=Fate.HARMLESS, differences=Unlisted.REPORTED
+)
+# At most one, under SINGLE.
+TRANSFERS: Final = Table(
+    "transfers", Transfer, restore=Restore.EMPTIED, break_in=Fate.ENDED, differences=Unlisted.OF_NODES
+)
+# At most one, under SINGLE. A restored cluster's only member starts with a new data key, under the key that the restore
+# was given.
+KEY_ROTATIONS: Final = Table("key_rotations", KeyRotation, restore=Restore.EMPTIED, break_in=(Kind.KEK,))
+# When the latest one began, under SINGLE.
+COMPARISON: Final = Table(
+    "comparison", int, restore=Restore.EMPTIED, break_in=Fate.ENDED, differences=Unlisted.OF_NODES
+)
+# By member id.
+COMPARED: Final = Table(
+    "compared", Compared, restore=Restore.EMPTIED, break_in=Fate.ENDED, differences=Unlisted.OF_NODES
+)

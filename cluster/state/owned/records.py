@@ -2,6 +2,7 @@
 
 from typing import Final
 
+from cluster.state.core.fates import Fate, Restore, Unlisted
 from cluster.state.core.records import Record
 from cluster.state.core.store import DISCARDED, ERASED, Table
 
@@ -22,5 +23,13 @@ class Receipt(Record, frozen=True):
     at_ms: int
 
 
-OWNERS: Final = Table("owners", Owner)
-RECEIPTS: Final = Table("receipts", Receipt, of_user=DISCARDED, revoked=ERASED)
+OWNERS: Final = Table("owners", Owner, restore=Restore.KEPT, break_in=Fate.WITH_SITE, differences=Unlisted.OF_SITE_FILE)
+RECEIPTS: Final = Table(
+    "receipts",
+    Receipt,
+    of_user=DISCARDED,
+    revoked=ERASED,
+    restore=Restore.EMPTIED,
+    break_in=Fate.SIGNED_OUT,
+    differences=Unlisted.ENDED,
+)

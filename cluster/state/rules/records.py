@@ -3,6 +3,7 @@
 from enum import IntEnum
 from typing import Final
 
+from cluster.state.core.fates import Fate, Kind, Listed, Restore, Unlisted
 from cluster.state.core.records import Record
 from cluster.state.core.store import Table
 from cluster.state.rules.schedules import Schedule
@@ -223,17 +224,65 @@ class Forwarded(Record, frozen=True):
     application: str
 
 
-RULE_LISTS: Final = Table("rule_lists", RuleList, unpacked=True, later_fields=1)
-RULE_ENTRIES: Final = Table("rule_entries", Entries)
-DIRECTORY_REPORTS: Final = Table("directory_reports", DirectoryReport)
-BOUND_NAMES: Final = Table("bound_names", tuple[BoundName, ...])  # at most one record, under the key SINGLE
-BOUND_GROUPS: Final = Table("bound_groups", tuple[BoundGroup, ...])  # by the directory's lease
-REVISION_BINDINGS: Final = Table("revision_bindings", Bindings)  # by the key of a revision of the site file
-ACCESS_CHANGED: Final = Table("access_changed", int)  # a time, under the key SINGLE: see `bindings.note_change`
-REVIEWED_GROUPS: Final = Table("reviewed_groups", tuple[ReviewedGroup, ...])  # at most one record, under SINGLE
-GROUP_LISTS: Final = Table("group_lists", bool)  # by lease: whether GROUP_NAMES has all groups of the directory
-GROUP_NAMES: Final = Table("group_names", str)  # see `group_lists`
+RULE_LISTS: Final = Table(
+    "rule_lists",
+    RuleList,
+    unpacked=True,
+    later_fields=1,
+    restore=Restore.KEPT,
+    break_in=(Kind.SITE,),
+    differences=Listed("access", ignored=("revision", "at_ms", "by", "together")),
+)
+RULE_ENTRIES: Final = Table(
+    "rule_entries", Entries, restore=Restore.KEPT, break_in=Fate.WITH_SITE, differences=Unlisted.DERIVED
+)
+DIRECTORY_REPORTS: Final = Table(
+    "directory_reports", DirectoryReport, restore=Restore.KEPT, break_in=Fate.HARMLESS, differences=Unlisted.REPORTED
+)
+# At most one record, under the key SINGLE.
+BOUND_NAMES: Final = Table(
+    "bound_names",
+    tuple[BoundName, ...],
+    restore=Restore.EXTENDED,
+    break_in=Fate.WITH_SITE,
+    differences=Unlisted.DERIVED,
+)
+# By the directory's lease.
+BOUND_GROUPS: Final = Table("bound_groups", tuple[BoundGroup, ...], restore=Restore.KEPT, break_in=Fate.WITH_SITE)
+# By the key of a revision of the site file.
+REVISION_BINDINGS: Final = Table(
+    "revision_bindings", Bindings, restore=Restore.KEPT, break_in=Fate.WITH_SITE, differences=Unlisted.OF_SITE_FILE
+)
+# A time, under the key SINGLE: see `bindings.note_change`.
+ACCESS_CHANGED: Final = Table(
+    "access_changed", int, restore=Restore.KEPT, break_in=Fate.HARMLESS, differences=Unlisted.OF_SITE_FILE
+)
+# At most one record, under SINGLE.
+REVIEWED_GROUPS: Final = Table(
+    "reviewed_groups",
+    tuple[ReviewedGroup, ...],
+    restore=Restore.KEPT,
+    break_in=Fate.HARMLESS,
+    differences=Unlisted.REPORTED,
+)
+# By lease: whether GROUP_NAMES has all groups of the directory.
+GROUP_LISTS: Final = Table(
+    "group_lists", bool, restore=Restore.KEPT, break_in=Fate.HARMLESS, differences=Unlisted.REPORTED
+)
+# See `group_lists`.
+GROUP_NAMES: Final = Table(
+    "group_names", str, restore=Restore.KEPT, break_in=Fate.HARMLESS, differences=Unlisted.REPORTED
+)
 # These two are keyed by name, and also hold directory accounts that are no users of the cluster. A membership
 # is a pair of a connector's lease and the account's groups in that directory.
-MEMBERSHIPS: Final = Table("memberships", tuple[tuple[str, tuple[str, ...]], ...], in_order=True)
-FORWARDED: Final = Table("forwarded", Forwarded, in_order=True)
+MEMBERSHIPS: Final = Table(
+    "memberships",
+    tuple[tuple[str, tuple[str, ...]], ...],
+    in_order=True,
+    restore=Restore.KEPT,
+    break_in=Fate.WITH_SITE,
+    differences=Listed("directory groups of"),
+)
+FORWARDED: Final = Table(
+    "forwarded", Forwarded, in_order=True, restore=Restore.KEPT, break_in=Fate.HARMLESS, differences=Unlisted.COUNTS
+)

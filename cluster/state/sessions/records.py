@@ -3,6 +3,7 @@
 from enum import IntEnum
 from typing import Final, cast
 
+from cluster.state.core.fates import Fate, Restore, Unlisted
 from cluster.state.core.records import Record
 from cluster.state.core.store import DISCARDED, ENDED, KEPT, RESTORED, Table
 
@@ -112,11 +113,48 @@ def _terms_of_spent_challenge(_key: bytes, packed: bytes) -> tuple[bytes, ...]:
 
 
 # In portals and the console, by `expiring.key_of`.
-SESSIONS: Final[Table[Session]] = Table("sessions", Session, later_fields=10, in_order=True, terms=_terms_of_session)
-LINKS: Final = Table("links", Link, later_fields=2, in_order=True)  # to the portal, by `expiring.key_of`
-# The challenges that were answered, by `expiring.key_of`. Each has its client, or True before features.SHARED_TABLES.
-SPENT: Final[Table[bool | str]] = Table(
-    "spent", cast("type[bool | str]", bool | str), in_order=True, terms=_terms_of_spent_challenge
+SESSIONS: Final[Table[Session]] = Table(
+    "sessions",
+    Session,
+    later_fields=10,
+    in_order=True,
+    terms=_terms_of_session,
+    restore=Restore.EMPTIED,
+    break_in=Fate.SIGNED_OUT,
+    differences=Unlisted.ENDED,
 )
-SELF_ENROLLED: Final = Table("self_enrolled", bool, of_user=RESTORED, revoked=KEPT)  # see `self_enrollment`
-OWN_ACCESS: Final = Table("own_access", OwnAccess, later_fields=2, of_user=DISCARDED, revoked=ENDED)
+# To the portal, by `expiring.key_of`.
+LINKS: Final = Table(
+    "links",
+    Link,
+    later_fields=2,
+    in_order=True,
+    restore=Restore.EMPTIED,
+    break_in=Fate.SIGNED_OUT,
+    differences=Unlisted.ENDED,
+)
+# The challenges that were answered, by `expiring.key_of`. Each has its client, or True before features.SHARED_TABLES.
+# A restore drops them, since challenges belong to an incarnation.
+SPENT: Final[Table[bool | str]] = Table(
+    "spent",
+    cast("type[bool | str]", bool | str),
+    in_order=True,
+    terms=_terms_of_spent_challenge,
+    restore=Restore.EMPTIED,
+    break_in=Fate.ENDED,
+    differences=Unlisted.ENDED,
+)
+# See `self_enrollment`.
+SELF_ENROLLED: Final = Table(
+    "self_enrolled", bool, of_user=RESTORED, revoked=KEPT, restore=Restore.KEPT, break_in=Fate.HARMLESS
+)
+OWN_ACCESS: Final = Table(
+    "own_access",
+    OwnAccess,
+    later_fields=2,
+    of_user=DISCARDED,
+    revoked=ENDED,
+    restore=Restore.EMPTIED,
+    break_in=Fate.SIGNED_OUT,
+    differences=Unlisted.ENDED,
+)

@@ -3,6 +3,7 @@
 from enum import IntEnum
 from typing import Final, NamedTuple
 
+from cluster.state.core.fates import Kind, Restore
 from cluster.state.core.records import COMMAND_VERSION_FIRST
 from cluster.state.core.store import Table
 from cluster.state.settings.declarations import DECLARATIONS
@@ -11,7 +12,15 @@ from factors.lockout import LockoutPolicy
 from factors.otp import HotpWindow, TotpWindow
 
 _LATER_FIELDS: Final = sum(each.since > COMMAND_VERSION_FIRST for each in DECLARATIONS.values())
-SETTINGS: Final = Table("settings", Settings, single=True, unpacked=True, later_fields=_LATER_FIELDS)
+SETTINGS: Final = Table(
+    "settings",
+    Settings,
+    single=True,
+    unpacked=True,
+    later_fields=_LATER_FIELDS,
+    restore=Restore.KEPT,
+    break_in=(Kind.SITE,),
+)
 
 
 class OathPin(IntEnum):

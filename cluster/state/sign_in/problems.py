@@ -13,7 +13,6 @@ from msgspec import structs
 
 from cluster.state.apply import State
 from cluster.state.break_in import exposure
-from cluster.state.break_in.records import Kind as Work
 from cluster.state.challenges import rate_limits
 from cluster.state.challenges.first_method import Screen, first_method
 from cluster.state.challenges.records import (
@@ -26,6 +25,7 @@ from cluster.state.challenges.records import (
     UserChallenges,
 )
 from cluster.state.clients.records import LEASES, ROLES
+from cluster.state.core.fates import Kind as Work
 from cluster.state.core.owned_names import is_owned_key
 from cluster.state.core.records import AccessContext
 from cluster.state.core.results import ACCEPTANCES, BYPASS, RECOVERY_CODE, TEXT_MESSAGE, Reason

@@ -4,6 +4,7 @@ import re
 from collections.abc import Iterable
 from typing import Final, cast
 
+from cluster.state.core.fates import Fate, Kind, Listed, Restore, Unlisted
 from cluster.state.core.owned_names import is_owned_key
 from cluster.state.core.records import Record
 from cluster.state.core.store import DISCARDED, ERASED, ERASED_IF_LOST, KEPT, RESTORED, Table
@@ -152,42 +153,192 @@ def _terms_of_streaks(key: bytes, packed: bytes) -> list[bytes]:
 
 
 # The lockouts of docs/lockouts.md.
-MAIN_FAILURES: Final = Table("failures", Failures, later_fields=3, of_user=RESTORED, revoked=KEPT, in_order=True)
+MAIN_FAILURES: Final = Table(
+    "failures",
+    Failures,
+    later_fields=3,
+    of_user=RESTORED,
+    revoked=KEPT,
+    in_order=True,
+    restore=Restore.CONVERTED,
+    break_in=Fate.HARMLESS,
+    differences=Unlisted.COUNTS,
+)
 FAILURES_WITHOUT_PASSWORD: Final = Table(
-    "failures_apart", Failures, later_fields=3, of_user=RESTORED, revoked=KEPT, in_order=True
+    "failures_apart",
+    Failures,
+    later_fields=3,
+    of_user=RESTORED,
+    revoked=KEPT,
+    in_order=True,
+    restore=Restore.CONVERTED,
+    break_in=Fate.HARMLESS,
+    differences=Unlisted.COUNTS,
 )
 SECOND_PROOF_FAILURES: Final = Table(
-    "failed_confirmations", Failures, later_fields=2, of_user=RESTORED, revoked=KEPT, in_order=True
+    "failed_confirmations",
+    Failures,
+    later_fields=2,
+    of_user=RESTORED,
+    revoked=KEPT,
+    in_order=True,
+    restore=Restore.CONVERTED,
+    break_in=Fate.HARMLESS,
+    differences=Unlisted.COUNTS,
 )
-CONSOLE_FAILURES: Final = Table("console_failures", Failures, of_user=RESTORED, revoked=KEPT, in_order=True)
+CONSOLE_FAILURES: Final = Table(
+    "console_failures",
+    Failures,
+    of_user=RESTORED,
+    revoked=KEPT,
+    in_order=True,
+    restore=Restore.CONVERTED,
+    break_in=Fate.HARMLESS,
+    differences=Unlisted.COUNTS,
+)
 OTHER_LOCKOUTS: Final = (FAILURES_WITHOUT_PASSWORD, SECOND_PROOF_FAILURES, CONSOLE_FAILURES)
 LOCKOUTS: Final = (MAIN_FAILURES, *OTHER_LOCKOUTS)
 WAS_LOCKED: Final = b"locked"
 # See `long_locks`.
 STREAKS: Final[Table[Streaks]] = Table(
-    "streaks", Streaks, of_user=RESTORED, revoked=ERASED_IF_LOST, terms=_terms_of_streaks, in_order=True
+    "streaks",
+    Streaks,
+    of_user=RESTORED,
+    revoked=ERASED_IF_LOST,
+    terms=_terms_of_streaks,
+    in_order=True,
+    restore=Restore.CONVERTED,
+    break_in=Fate.HARMLESS,
+    differences=Unlisted.COUNTS,
 )
-STREAK_EPOCH: Final = Table("streak_epoch", int)  # at most one record: how often `long_locks` was turned off
-FAILURE_BUDGETS: Final = Table("failure_budgets", int)  # failures without a password, by hour and application
+# At most one record: how often `long_locks` was turned off.
+STREAK_EPOCH: Final = Table(
+    "streak_epoch", int, restore=Restore.KEPT, break_in=Fate.HARMLESS, differences=Unlisted.COUNTS
+)
+# Failures without a password, by hour and application.
+FAILURE_BUDGETS: Final = Table(
+    "failure_budgets", int, restore=Restore.EMPTIED, break_in=Fate.ENDED, differences=Unlisted.COUNTS
+)
 # See `failure_budget`.
-RECENT_ADDRESSES: Final = Table("recent_addresses", tuple[bytes, ...], of_user=RESTORED, revoked=ERASED)
-BOUND_CODES: Final = Table("bound_codes", tuple[bytes, ...], of_user=RESTORED, revoked=KEPT)  # see `bound_codes`
+RECENT_ADDRESSES: Final = Table(
+    "recent_addresses",
+    tuple[bytes, ...],
+    of_user=RESTORED,
+    revoked=ERASED,
+    restore=Restore.KEPT,
+    break_in=Fate.HARMLESS,
+    differences=Unlisted.COUNTS,
+)
+# See `bound_codes`.
+BOUND_CODES: Final = Table(
+    "bound_codes",
+    tuple[bytes, ...],
+    of_user=RESTORED,
+    revoked=KEPT,
+    restore=Restore.KEPT,
+    break_in=Fate.HARMLESS,
+    differences=Unlisted.COUNTS,
+)
 # By user id: see `logon_names`.
 LOGON_NAMES: Final[Table[tuple[str, ...]]] = Table(
-    "logon_names", tuple[str, ...], of_user=DISCARDED, revoked=KEPT, terms=_logon_names
+    "logon_names",
+    tuple[str, ...],
+    of_user=DISCARDED,
+    revoked=KEPT,
+    terms=_logon_names,
+    restore=Restore.KEPT,
+    break_in=Fate.HARMLESS,
+    differences=Unlisted.COUNTS,
 )
-ATTEMPTS: Final = Table("attempts", list[Attempt], of_user=DISCARDED, revoked=KEPT)  # oldest first
+# Oldest first.
+ATTEMPTS: Final = Table(
+    "attempts",
+    list[Attempt],
+    of_user=DISCARDED,
+    revoked=KEPT,
+    restore=Restore.KEPT,
+    break_in=Fate.HARMLESS,
+    differences=Unlisted.COUNTS,
+)
 # The time, the token id and the application's key of the latest factors that sign-in pages have had accepted. An
 # Attempt has only the application's display name, which several applications can share.
-PAGE_FACTORS: Final = Table("page_factors", tuple[tuple[int, str, str], ...], of_user=DISCARDED, revoked=KEPT)
-REFUSALS: Final = Table("refusals", UserRefusals, of_user=DISCARDED, revoked=KEPT)
-REFUSAL_EVENTS: Final = Table("refusal_events", tuple[int, int])  # by reason: an hour, and the events left in it
-WRONG_PASSWORDS: Final = Table("wrong_passwords", int, of_user=DISCARDED, revoked=KEPT)  # a minute; see `spraying`
-SPRAYING: Final = Table("spraying", Spraying)  # at most one record
-PINS: Final = Table("pins", Pin, later_fields=1, of_user=RESTORED, revoked=KEPT)
-RECOVERY_CODES: Final = Table("recovery_codes", RecoveryCodes, of_user=RESTORED, revoked=ERASED_IF_LOST)
+PAGE_FACTORS: Final = Table(
+    "page_factors",
+    tuple[tuple[int, str, str], ...],
+    of_user=DISCARDED,
+    revoked=KEPT,
+    restore=Restore.KEPT,
+    break_in=Fate.HARMLESS,
+    differences=Unlisted.COUNTS,
+)
+REFUSALS: Final = Table(
+    "refusals",
+    UserRefusals,
+    of_user=DISCARDED,
+    revoked=KEPT,
+    restore=Restore.KEPT,
+    break_in=Fate.HARMLESS,
+    differences=Unlisted.COUNTS,
+)
+# By reason: an hour, and the events left in it.
+REFUSAL_EVENTS: Final = Table(
+    "refusal_events", tuple[int, int], restore=Restore.KEPT, break_in=Fate.HARMLESS, differences=Unlisted.COUNTS
+)
+# A minute; see `spraying`.
+WRONG_PASSWORDS: Final = Table(
+    "wrong_passwords",
+    int,
+    of_user=DISCARDED,
+    revoked=KEPT,
+    restore=Restore.KEPT,
+    break_in=Fate.HARMLESS,
+    differences=Unlisted.COUNTS,
+)
+# At most one record.
+SPRAYING: Final = Table("spraying", Spraying, restore=Restore.KEPT, break_in=Fate.HARMLESS, differences=Unlisted.COUNTS)
+PINS: Final = Table(
+    "pins",
+    Pin,
+    later_fields=1,
+    of_user=RESTORED,
+    revoked=KEPT,
+    restore=Restore.CONVERTED,
+    break_in=(Kind.PINS,),
+    differences=Listed("PIN of", ignored=("changed_ms", "earlier", "imported")),
+)
+RECOVERY_CODES: Final = Table(
+    "recovery_codes",
+    RecoveryCodes,
+    of_user=RESTORED,
+    revoked=ERASED_IF_LOST,
+    restore=Restore.CLOSED,
+    break_in=(Kind.RECOVERY_CODES,),
+    differences=Listed("recovery codes of"),
+)
 # Recovery codes and bypasses that a restore closed, by user id.
-CLOSED_CODES: Final = Table("closed_codes", tuple[RecoveryCodes, ...], of_user=RESTORED, revoked=KEPT)
-BYPASSES: Final = Table("bypasses", Bypass, later_fields=1, of_user=DISCARDED, revoked=ERASED_IF_LOST)
-CONTINUATIONS: Final = Table("continuations", bytes)  # data that front ends have encrypted, by id
-TALLIES: Final = Table("tallies", int, in_order=True)  # of sign-ins, by hour: see `tallies`
+CLOSED_CODES: Final = Table(
+    "closed_codes",
+    tuple[RecoveryCodes, ...],
+    of_user=RESTORED,
+    revoked=KEPT,
+    restore=Restore.CONVERTED,
+    break_in=Fate.HARMLESS,
+    differences=Unlisted.COUNTS,
+)
+BYPASSES: Final = Table(
+    "bypasses",
+    Bypass,
+    later_fields=1,
+    of_user=DISCARDED,
+    revoked=ERASED_IF_LOST,
+    restore=Restore.CLOSED,
+    break_in=Fate.ENDED,
+)
+# Data that front ends have encrypted, by id. After a restore, these sign-ins must start again.
+CONTINUATIONS: Final = Table(
+    "continuations", bytes, restore=Restore.EMPTIED, break_in=Fate.ENDED, differences=Unlisted.ENDED
+)
+# Of sign-ins, by hour: see `tallies`.
+TALLIES: Final = Table(
+    "tallies", int, in_order=True, restore=Restore.KEPT, break_in=Fate.HARMLESS, differences=Unlisted.COUNTS
+)

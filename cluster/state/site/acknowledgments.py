@@ -5,6 +5,7 @@ from typing import Final
 
 from cluster.state.core.command_registry import handles
 from cluster.state.core.context import Context, Reads
+from cluster.state.core.fates import Fate, Restore
 from cluster.state.core.records import Record
 from cluster.state.core.results import Code, Refused, Result
 from cluster.state.core.store import Table, Transaction
@@ -22,7 +23,10 @@ class Acknowledgment(Record, frozen=True):
     until_ms: int
 
 
-ACKNOWLEDGMENTS: Final = Table("acknowledgments", Acknowledgment)
+# After a break-in, they could hide warnings about the intruder's changes.
+ACKNOWLEDGMENTS: Final = Table(
+    "acknowledgments", Acknowledgment, restore=Restore.EMPTIED_IF_CLOCK_IS_EARLIER, break_in=Fate.EMPTIED
+)
 
 
 @handles(AcknowledgeProblem)

@@ -11,6 +11,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
+from cluster.state.core.fates import Fate, Kind, Listed, Restore, Unlisted
 from cluster.state.core.records import Record, Role
 from cluster.state.core.store import Table
 from cluster.state.site.declarations import KINDS, SERVICE_OF, SERVICES, services_at
@@ -375,24 +376,87 @@ class Kit(Record, frozen=True):
     offsite_url: str = ""
 
 
-KIT: Final = Table("recovery_kit", Kit)  # at most one record, under the key SINGLE
-HEAD: Final = Table("site_head", Head)  # at most one record, under the key SINGLE
-PARTS: Final = Table("site_parts", bytes)  # by their SHA-256
-UPLOADS: Final = Table("site_uploads", int)  # until when an unused part is kept, by its SHA-256
-REVISIONS: Final = Table("site_revisions", Revision)
-NEEDS: Final = Table("site_needs", Need, unpacked=True)
-PROGRAMS: Final = Table("site_programs", Program, unpacked=True)
-SECRETS: Final = Table("site_secrets", Secret)
-KEPT_SECRETS: Final = Table("site_kept_secrets", Secret)  # see the module `kept`
-CONSOLE_URL: Final = Table("console_url", str)  # at most one record, under the key SINGLE
-APPLICATION_GROUPS: Final = Table("application_groups", tuple[str, ...])  # at most one record, under the key SINGLE
-PERMISSIONS: Final = Table("permitted_groups", dict[str, Permission])  # at most one record, under the key SINGLE
-PLUGIN_ORIGINS: Final = Table("plugin_origins", PluginOrigins)  # by application, only for those that take passkeys
-APPLICATION_INDEX: Final = Table("application_index", ApplicationIndex, later_fields=1)  # at most one, under SINGLE
-LAST_DRILL: Final = Table("last_drill", Drill)  # at most one record, under the key SINGLE
-LAST_OFFSITE_DRILL: Final = Table("last_offsite_drill", OffsiteDrill)  # at most one record, under the key SINGLE
-MACHINES: Final = Table("machines", Machine, unpacked=True)
-BARRED: Final = Table(
-    "barred_nodes", str
-)  # by member ID, the name of the removed machine that it must not enroll again
-MACHINE_REPORTS: Final = Table("machine_reports", MachineReport)
+# At most one record, under the key SINGLE.
+KIT: Final = Table("recovery_kit", Kit, restore=Restore.KEPT, break_in=Fate.CLEANED)
+# At most one record, under the key SINGLE.
+HEAD: Final = Table("site_head", Head, restore=Restore.KEPT, break_in=Fate.HARMLESS, differences=Unlisted.OF_SITE_FILE)
+# By their SHA-256.
+PARTS: Final = Table(
+    "site_parts",
+    bytes,
+    restore=Restore.KEPT,
+    break_in=(Kind.SIGNING_KEYS, Kind.SECRETS),
+    differences=Unlisted.OF_SITE_FILE,
+)
+# Until when an unused part is kept, by its SHA-256.
+UPLOADS: Final = Table(
+    "site_uploads", int, restore=Restore.KEPT, break_in=Fate.CLEANED, differences=Unlisted.OF_SITE_FILE
+)
+REVISIONS: Final = Table(
+    "site_revisions", Revision, restore=Restore.KEPT, break_in=(Kind.SITE,), differences=Unlisted.OF_SITE_FILE
+)
+NEEDS: Final = Table("site_needs", Need, unpacked=True, restore=Restore.KEPT, break_in=Fate.REKEYED)
+PROGRAMS: Final = Table(
+    "site_programs",
+    Program,
+    unpacked=True,
+    restore=Restore.KEPT,
+    break_in=Fate.WITH_SITE,
+    differences=Unlisted.OF_SITE_FILE,
+)
+SECRETS: Final = Table(
+    "site_secrets",
+    Secret,
+    restore=Restore.KEPT,
+    break_in=(Kind.SIGNING_KEYS, Kind.SECRETS),
+    differences=Listed("secret", ignored=("version", "set_ms", "set_by", "previous", "is_fresh")),
+)
+# See the module `kept`. After a break-in, they must not return.
+KEPT_SECRETS: Final = Table(
+    "site_kept_secrets", Secret, restore=Restore.KEPT, break_in=Fate.EMPTIED, differences=Unlisted.OF_SITE_FILE
+)
+# At most one record, under the key SINGLE.
+CONSOLE_URL: Final = Table("console_url", str, restore=Restore.KEPT, break_in=Fate.WITH_SITE)
+# At most one record, under the key SINGLE.
+APPLICATION_GROUPS: Final = Table("application_groups", tuple[str, ...], restore=Restore.KEPT, break_in=Fate.HARMLESS)
+# At most one record, under the key SINGLE.
+PERMISSIONS: Final = Table(
+    "permitted_groups",
+    dict[str, Permission],
+    restore=Restore.KEPT,
+    break_in=Fate.WITH_SITE,
+    differences=Unlisted.OF_SITE_FILE,
+)
+# By application, only for those that take passkeys.
+PLUGIN_ORIGINS: Final = Table("plugin_origins", PluginOrigins, restore=Restore.KEPT, break_in=Fate.WITH_SITE)
+# At most one, under SINGLE.
+APPLICATION_INDEX: Final = Table(
+    "application_index",
+    ApplicationIndex,
+    later_fields=1,
+    restore=Restore.KEPT,
+    break_in=Fate.CLEANED,
+    differences=Unlisted.OF_SITE_FILE,
+)
+# At most one record, under the key SINGLE.
+LAST_DRILL: Final = Table(
+    "last_drill", Drill, restore=Restore.KEPT, break_in=Fate.HARMLESS, differences=Unlisted.REPORTED
+)
+# At most one record, under the key SINGLE.
+LAST_OFFSITE_DRILL: Final = Table(
+    "last_offsite_drill", OffsiteDrill, restore=Restore.KEPT, break_in=Fate.HARMLESS, differences=Unlisted.REPORTED
+)
+MACHINES: Final = Table(
+    "machines",
+    Machine,
+    unpacked=True,
+    restore=Restore.CONVERTED,
+    break_in=Fate.EMPTIED,
+    differences=Listed(ignored=("is_restored",)),
+)
+# By member ID, the name of the removed machine that it must not enroll again.
+BARRED: Final = Table("barred_nodes", str, restore=Restore.KEPT, break_in=Fate.EMPTIED, differences=Unlisted.OF_NODES)
+# After a restore, agents report again.
+MACHINE_REPORTS: Final = Table(
+    "machine_reports", MachineReport, restore=Restore.EMPTIED, break_in=Fate.ENDED, differences=Unlisted.REPORTED
+)

@@ -2,6 +2,7 @@
 
 from typing import Final
 
+from cluster.state.core.fates import Fate, Kind, Listed, Restore
 from cluster.state.core.records import Record, Role
 from cluster.state.core.store import DISCARDED, KEPT, RESTORED, Table
 
@@ -34,5 +35,17 @@ class WaitingChange(Record, frozen=True):
     renamed: bool = False
 
 
-STAFF: Final = Table("staff", StaffRole, later_fields=2, of_user=DISCARDED, revoked=KEPT, in_order=True)
-WAITING_CHANGES: Final = Table("waiting_changes", WaitingChange, of_user=RESTORED, revoked=KEPT)
+STAFF: Final = Table(
+    "staff",
+    StaffRole,
+    later_fields=2,
+    of_user=DISCARDED,
+    revoked=KEPT,
+    in_order=True,
+    restore=Restore.KEPT,
+    break_in=(Kind.STAFF,),
+    differences=Listed("console role of", ignored=("since_ms", "by")),
+)
+WAITING_CHANGES: Final = Table(
+    "waiting_changes", WaitingChange, of_user=RESTORED, revoked=KEPT, restore=Restore.KEPT, break_in=Fate.HARMLESS
+)

@@ -3,6 +3,7 @@
 from enum import IntEnum
 from typing import Final, cast
 
+from cluster.state.core.fates import Fate, Kind, Listed, Restore, Unlisted
 from cluster.state.core.records import Record
 from cluster.state.core.store import KEPT, RESTORED, Table
 from cluster.state.sessions.records import Proofs
@@ -109,12 +110,50 @@ class UsedCodes(Record, frozen=True):
     accepted_ms: int = 0  # when the latest of these codes was accepted, since command version 14
 
 
-TOKENS: Final = Table("tokens", Token, later_fields=16)  # by token id
-SERIAL_NUMBERS: Final = Table("serial_numbers", str, in_order=True)  # token ids, by `names.serial_key`
+# By token id.
+TOKENS: Final = Table(
+    "tokens",
+    Token,
+    later_fields=16,
+    restore=Restore.CONVERTED,
+    break_in=(Kind.PASSKEYS, Kind.APPS, Kind.HARDWARE),
+    differences=Listed(
+        "device", ignored=("counter", "last_step", "drift_steps", "last_used_ms", "closed", "claimed", "hidden")
+    ),
+)
+# Token ids, by `names.serial_key`.
+SERIAL_NUMBERS: Final = Table(
+    "serial_numbers", str, in_order=True, restore=Restore.KEPT, break_in=Fate.HARMLESS, differences=Unlisted.DERIVED
+)
 # By a hash of the secret: see `deleted_tokens`.
-DELETED_TOKENS: Final[Table[bool | int]] = Table("deleted_tokens", cast("type[bool | int]", bool | int))
-REVOKED_SECRETS: Final = Table("revoked_secrets", bool)  # by the same hash: see `revoked_secrets`
-USED_CODES: Final = Table("used_codes", UsedCodes, later_fields=2)  # by a hash of the secret and the period
-PASSKEYS: Final = Table("passkeys", bool)  # the token ids of all passkeys
+DELETED_TOKENS: Final[Table[bool | int]] = Table(
+    "deleted_tokens",
+    cast("type[bool | int]", bool | int),
+    restore=Restore.EXTENDED,
+    break_in=Fate.HARMLESS,
+    differences=Unlisted.DERIVED,
+)
+# By the same hash: see `revoked_secrets`.
+REVOKED_SECRETS: Final = Table(
+    "revoked_secrets", bool, restore=Restore.KEPT, break_in=Fate.HARMLESS, differences=Unlisted.DERIVED
+)
+# By a hash of the secret and the period.
+USED_CODES: Final = Table(
+    "used_codes",
+    UsedCodes,
+    later_fields=2,
+    restore=Restore.CONVERTED,
+    break_in=Fate.HARMLESS,
+    differences=Unlisted.DERIVED,
+)
+# The token ids of all passkeys.
+PASSKEYS: Final = Table("passkeys", bool, restore=Restore.KEPT, break_in=Fate.HARMLESS, differences=Unlisted.DERIVED)
 # See `provenance.read_proofs`.
-ADDED_WITH: Final = Table("added_with", tuple[tuple[str, Proofs], ...], of_user=RESTORED, revoked=KEPT)
+ADDED_WITH: Final = Table(
+    "added_with",
+    tuple[tuple[str, Proofs], ...],
+    of_user=RESTORED,
+    revoked=KEPT,
+    restore=Restore.KEPT,
+    break_in=Fate.WITH_SITE,
+)

@@ -10,6 +10,7 @@ from msgspec.structs import astuple, replace
 
 from cluster.state.app.records import AppDevice
 from cluster.state.core import owned_names
+from cluster.state.core.fates import Fate, Kind, Listed, Restore, Unlisted
 from cluster.state.core.records import Record
 from cluster.state.core.results import Code, Refused
 from cluster.state.core.store import KEPT, RESTORED, Table, Transaction
@@ -384,7 +385,19 @@ def _unheld(_key: bytes, packed: bytes) -> list[bytes]:
 UNHELD: Final = b"unheld"  # the index term of the users with a disabled account that has not disabled them
 _USER_FIELDS_AT_FIRST: Final = 12  # in release 0.1.0
 
-USERS: Final = Table("users", User, later_fields=4, of_user=RESTORED, revoked=KEPT, in_order=True, terms=_terms_of_user)
+USERS: Final = Table(
+    "users",
+    User,
+    later_fields=4,
+    of_user=RESTORED,
+    revoked=KEPT,
+    in_order=True,
+    terms=_terms_of_user,
+    restore=Restore.KEPT,
+    break_in=Fate.WITH_SITE,
+    differences=Listed("user", ignored=("token_ids",)),
+)
+# By user id.
 USER_DETAILS: Final = Table(
     "people",
     UserDetails,
@@ -392,29 +405,130 @@ USER_DETAILS: Final = Table(
     of_user=RESTORED,
     revoked=KEPT,
     terms=_terms_of_details,
-)  # by user id
-GROUP_METHODS: Final = Table("group_methods", tuple[Method, ...])  # by the group's name
-BLOCKS: Final = Table("blocks", Block, of_user=RESTORED, revoked=KEPT, in_order=True)
-FRAUD_REPORTS: Final = Table("fraud_reports", FraudReport, of_user=RESTORED, revoked=KEPT, in_order=True)
-FORMER_USERS: Final = Table("former_users", FormerUser, terms=_short_name)  # by user id
-FORMER_ACCOUNTS: Final = Table("former_accounts", FormerAccount, later_fields=4, terms=_name_of_former)
-FORMER_TIES: Final = Table("former_ties", FormerTies, of_user=RESTORED, revoked=KEPT)
-DELETED_USERS: Final = _DeletedUsersTable("deleted_users", DeletedUser, in_order=True, terms=_terms_of_deleted)
+    restore=Restore.KEPT,
+    break_in=(Kind.EMAILS, Kind.PHONES),
+    differences=Listed(
+        "details of", ignored=("phones_changed_ms", "phones_removed", "phones_removed_ms", "awaits_source")
+    ),
+)
+# By the group's name.
+GROUP_METHODS: Final = Table("group_methods", tuple[Method, ...], restore=Restore.KEPT, break_in=(Kind.SITE,))
+# `tools/restore/revocations.py` finds a block that lasts longer.
+BLOCKS: Final = Table(
+    "blocks",
+    Block,
+    of_user=RESTORED,
+    revoked=KEPT,
+    in_order=True,
+    restore=Restore.KEPT,
+    break_in=Fate.HARMLESS,
+    differences=Listed("block of", ignored=("since_ms", "until_ms", "by")),
+)
+FRAUD_REPORTS: Final = Table(
+    "fraud_reports",
+    FraudReport,
+    of_user=RESTORED,
+    revoked=KEPT,
+    in_order=True,
+    restore=Restore.KEPT,
+    break_in=Fate.HARMLESS,
+)
+# By user id.
+FORMER_USERS: Final = Table(
+    "former_users",
+    FormerUser,
+    terms=_short_name,
+    restore=Restore.KEPT,
+    break_in=Fate.HARMLESS,
+    differences=Listed("name of the deleted user", ignored=("deleted_ms", "by")),
+)
+FORMER_ACCOUNTS: Final = Table(
+    "former_accounts",
+    FormerAccount,
+    later_fields=4,
+    terms=_name_of_former,
+    restore=Restore.KEPT,
+    break_in=Fate.HARMLESS,
+    differences=Listed("restrictions of the deleted user", ignored=("deleted_ms",)),
+)
+FORMER_TIES: Final = Table(
+    "former_ties",
+    FormerTies,
+    of_user=RESTORED,
+    revoked=KEPT,
+    restore=Restore.KEPT,
+    break_in=Fate.HARMLESS,
+    differences=Listed("former groups of"),
+)
+# `records` and `lost` change only by a restore, or together with the devices.
+DELETED_USERS: Final = _DeletedUsersTable(
+    "deleted_users",
+    DeletedUser,
+    in_order=True,
+    terms=_terms_of_deleted,
+    restore=Restore.CONVERTED,
+    break_in=(Kind.APPS, Kind.RECOVERY_CODES, Kind.HARDWARE, Kind.PINS),
+    differences=Listed("restorable user", ignored=("records", "lost")),
+)
+# A restore can't know whether these devices were reported lost after its backup.
 RESTORABLE_TOKENS: Final = _RestorableTokensTable(
-    "restorable_tokens", RestorableToken, in_order=True, terms=_terms_of_restorable
+    "restorable_tokens",
+    RestorableToken,
+    in_order=True,
+    terms=_terms_of_restorable,
+    restore=Restore.EMPTIED,
+    break_in=Fate.ENDED,
+    differences=Unlisted.ENDED,
 )
-DELETIONS: Final = Table("deletions", Deletions)  # one record for users, and one for tokens
-FORMER_NAMES: Final = Table("former_names", tuple[str, ...], of_user=RESTORED, revoked=KEPT, terms=_former_short_names)
+# One record for users, and one for tokens.
+DELETIONS: Final = Table(
+    "deletions", Deletions, restore=Restore.KEPT, break_in=Fate.HARMLESS, differences=Unlisted.COUNTS
+)
+FORMER_NAMES: Final = Table(
+    "former_names",
+    tuple[str, ...],
+    of_user=RESTORED,
+    revoked=KEPT,
+    terms=_former_short_names,
+    restore=Restore.KEPT,
+    break_in=Fate.HARMLESS,
+)
+# Of users who were renamed, by user id: see `identities`.
 PERMANENT_IDS: Final = Table(
-    "permanent_ids", bytes, of_user=RESTORED, revoked=KEPT
-)  # of users who were renamed, by user id: see `identities`
-LOCAL_USERS: Final = Table("local_users", bool, of_user=RESTORED, revoked=KEPT)  # see `standing`
-ADOPTED: Final = Table("adopted_users", bool, of_user=RESTORED, revoked=KEPT)  # existed before a directory had the user
-WATCHED_ACCOUNTS: Final = Table(
-    "watched_accounts", WatchedAccounts, later_fields=1, of_user=RESTORED, revoked=KEPT, terms=_unheld
+    "permanent_ids", bytes, of_user=RESTORED, revoked=KEPT, restore=Restore.KEPT, break_in=Fate.REKEYED
 )
-BINDINGS: Final = Table("bindings", Binding, of_user=RESTORED, revoked=KEPT)
-BOUND_USERS: Final = Table("bound_users", str)  # the user ids of all bindings, by account
+# See `standing`.
+LOCAL_USERS: Final = Table(
+    "local_users",
+    bool,
+    of_user=RESTORED,
+    revoked=KEPT,
+    restore=Restore.KEPT,
+    break_in=Fate.WITH_SITE,
+    differences=Listed("local mark of"),
+)
+# Existed before a directory had the user.
+ADOPTED: Final = Table(
+    "adopted_users", bool, of_user=RESTORED, revoked=KEPT, restore=Restore.KEPT, break_in=Fate.WITH_SITE
+)
+WATCHED_ACCOUNTS: Final = Table(
+    "watched_accounts",
+    WatchedAccounts,
+    later_fields=1,
+    of_user=RESTORED,
+    revoked=KEPT,
+    terms=_unheld,
+    restore=Restore.KEPT,
+    break_in=Fate.HARMLESS,
+    differences=Unlisted.REPORTED,
+)
+BINDINGS: Final = Table(
+    "bindings", Binding, of_user=RESTORED, revoked=KEPT, restore=Restore.KEPT, break_in=Fate.WITH_SITE
+)
+# The user ids of all bindings, by account.
+BOUND_USERS: Final = Table(
+    "bound_users", str, restore=Restore.KEPT, break_in=Fate.WITH_SITE, differences=Unlisted.DERIVED
+)
 
 
 def existing_user(transaction: Transaction, user_id: str) -> User:
