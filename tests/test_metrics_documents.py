@@ -33,9 +33,8 @@ def promtool(*arguments: str, stdin: bytes = b"") -> tuple[int, str]:
 
 
 def test_the_manual_lists_exactly_the_exported_metrics() -> None:
-    rows = "\n".join(line for line in DOCUMENT.splitlines() if line.startswith(("| `watchword_", "| `process_")))
-    assert set(NAME.findall(rows)) - exported() == set()
-    assert exported() - set(NAME.findall(rows)) == set()
+    assert set(NAME.findall(DOCUMENT)) - exported() == set()
+    assert exported() - set(NAME.findall(DOCUMENT)) == set()
 
 
 def test_the_alert_rules_use_exported_metrics() -> None:

@@ -1,9 +1,12 @@
 """Generates `watchword/v1/*_pb2*.py` and their type stubs from `proto/`. Run it as `make proto`.
 
+It first writes the fields of the message `Settings` into `proto/`, from the declarations of the settings.
+
 Generated code refuses libraries that are older than its generator. So that the client fits into existing applications,
 an old generator is installed in a folder of its own. It has builds for Python 3.11 to 3.13.
 """
 
+import re
 import shutil
 import subprocess
 import sys
@@ -13,9 +16,18 @@ from pathlib import Path
 
 from google.protobuf.descriptor_pb2 import FileDescriptorSet
 
+from cluster.state.settings.declarations import DECLARATIONS, SWITCH, TextForm, is_choice
+
 ROOT = Path(__file__).resolve().parent.parent
 PACKAGE = Path("watchword/v1")
 REQUIREMENTS = ROOT / "proto/requirements.txt"
+SETTINGS_PROTO = ROOT / "proto" / PACKAGE / "settings.proto"
+_SETTINGS_MESSAGE = re.compile(r"^message Settings \{\n.*?^\}\n", re.DOTALL | re.MULTILINE)
+_GENERATED = "  // `make proto` writes these fields from cluster/state/settings/declarations.py.\n\n"
+_RETIRED = """
+  // Retired: these can only be set to the value that a new cluster has. They keep another one only while an upgraded
+  // cluster holds its command version.
+"""
 
 
 class GenerationError(Exception):
@@ -46,6 +58,34 @@ def descriptors() -> FileDescriptorSet:
         return FileDescriptorSet.FromString(file.read_bytes())
 
 
+def with_declared_settings(proto: str) -> str:
+    """Return the text of settings.proto with one field for each declared setting.
+
+    Fields keep their order, in which `watchword settings show` lists them, and new ones come last.
+    """
+    (message,) = _SETTINGS_MESSAGE.findall(proto)
+    present = re.findall(r"(\w+) = \d+;", message)
+    names = [name for name in dict.fromkeys((*present, *DECLARATIONS)) if name in DECLARATIONS]
+    offered = "".join(_format_field(name) for name in names if not DECLARATIONS[name].is_retired)
+    retired = "".join(_format_field(name) for name in names if DECLARATIONS[name].is_retired)
+    return proto.replace(message, f"message Settings {{\n{_GENERATED}{offered}{_RETIRED}{retired}}}\n")
+
+
+def _format_field(name: str) -> str:
+    declaration = DECLARATIONS[name]
+    if is_choice(name):
+        field_type = name.title().replace("_", "")  # an enumeration, written by hand above the message
+    elif isinstance(declaration.allowed, TextForm):
+        field_type = "string"
+    elif declaration.allowed == SWITCH:
+        field_type = "bool"
+    elif name.endswith("_ms"):
+        field_type = "uint64"
+    else:
+        field_type = "uint32"
+    return f"  optional {field_type} {name} = {declaration.number};\n"
+
+
 def _install_generator() -> Path:
     folder = Path(sys.prefix, f"generator-{sha256(REQUIREMENTS.read_bytes()).hexdigest()[:8]}")
     if not (folder / "grpc_tools").exists():
@@ -63,6 +103,7 @@ def _compile(*outputs: str, generator: Path = ROOT) -> None:
 
 
 def main() -> None:
+    SETTINGS_PROTO.write_text(with_declared_settings(SETTINGS_PROTO.read_text(encoding="utf-8")), encoding="utf-8")
     with tempfile.TemporaryDirectory() as directory:
         files = generate(Path(directory))
         for stale in (ROOT / PACKAGE).glob("*_pb2*"):

@@ -13,7 +13,6 @@ from cluster.state.settings.declarations import DECLARATIONS, OFFERED, Group, Ne
 from connectors.durations import milliseconds_in
 from frontends.console.merging import Merged, fingerprint, merge
 from frontends.console.pages import Console, Staff, requires_session
-from frontends.console.setting_hints import HINTS
 from frontends.web.forms import form_of
 from frontends.web.languages import said, translated
 from watchword import errors
@@ -163,7 +162,7 @@ def line(found: Settings, name: str) -> Line:
     value = text_of(found, name)
     is_fixed = declared.needs is Needs.CERTIFICATE
     needs_passkey = declared.needs is Needs.PASSKEY
-    return Line(name, declared.label, value, choices, is_fixed, needs_passkey, HINTS[name], limits, is_unsafe)
+    return Line(name, declared.label, value, choices, is_fixed, needs_passkey, declared.hint, limits, is_unsafe)
 
 
 def choices_of(field: FieldDescriptor) -> Mapping[str, int]:

@@ -8,7 +8,6 @@ from cluster.state.site.contents import content_of
 from cluster.state.site.records import LOGO, SECRETS
 from connectors.look import LOGO_BYTES_MAX
 from frontends.console.notices import DONE, WRONG
-from frontends.console.setting_hints import HINTS
 from frontends.site.reading import parse_site_file
 from tests.support.console.desk import SITE, desk, fields_in, text_of
 from tests.support.console.fake import MARKUP
@@ -212,10 +211,9 @@ async def test_staff_are_listed_and_cannot_be_deleted(desk):
 
 
 async def test_every_setting_is_explained_on_the_page_of_its_group(desk):
-    assert HINTS.keys() == OFFERED.keys()
     pages = {group: text_of(await desk.get(f"/settings?group={group.name.lower()}")) for group in Group}
-    for name, each in OFFERED.items():
-        assert [group for group, page in pages.items() if HINTS[name] in page] == [each.group]
+    for each in OFFERED.values():
+        assert [group for group, page in pages.items() if each.hint in page] == [each.group]
 
 
 async def test_rules_show_the_typed_name_and_store_the_id(desk):

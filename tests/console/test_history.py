@@ -150,6 +150,6 @@ def test_days_are_those_of_the_reader(zone: str, hours: set[int]) -> None:
     assert {(until - since) / charts.HOUR_MS for since, until in pairwise(edges)} == hours
 
 
-def test_each_kind_of_change_has_a_label() -> None:
-    assert change_labels.ACTIVITIES.keys() == history.OF_ONE_USER
+def test_each_category_has_a_label_and_no_sign_in_is_a_change() -> None:
+    assert history.SIGN_INS.isdisjoint(history.OF_ONE_USER)
     assert change_labels.KINDS.keys() == change_labels.CATEGORIES.keys()

@@ -2,13 +2,15 @@
 
 Whatever a followed identity creates or supplies is followed from then on, until somebody else replaces it. What is
 known about a user moves with a rename and ends with a deletion, so the next user of that name is not followed.
+Each kind of event declares what it gives to whoever causes it (`Tracing`).
 """
 
 from collections.abc import Mapping
 from dataclasses import dataclass, field
-from typing import Final
+from typing import Final, TypeVar
 
 from cluster.state.app.records import ACTIVATION_MS
+from cluster.state.core.event_kinds import EVENT_KINDS, Tracing
 from cluster.state.core.names import STAFF_USER
 from cluster.state.core.results import BYPASS, PHONE_CALL, RECOVERY_CODE, TEXT_MESSAGE
 from cluster.state.sessions.records import SESSION_MS
@@ -22,31 +24,38 @@ UNSEEN: Final = (
 )
 _COPIED: Final = "token secrets were copied, and sign-ins with them look like the users' own; see docs/stolen-disk.md"
 _JOINED: Final = "a machine may have joined, and is not followed; check `watchword machine list`"
-_BEYOND_THE_TRACE: Final = {
-    "tokens_exported": _COPIED,
-    "backup_created": _COPIED,
-    "join_code_created": _JOINED,
-    "machine_added": _JOINED,
-}
-# The events that create an identity. It consists of this prefix and the first word of the subject.
-_CREATING: Final = {"client_added": "", "api_key_added": "", "node_invited": "join/", "member_added": "node/"}
 _LINK: Final = "link"
 _MAIL: Final = "mail"
 _PHONES: Final = ("phone", "backup_phone")
-# What an event gives to its user, in place of what the user had before.
-_SUPPLYING: Final[Mapping[str, tuple[str, ...]]] = {
-    "user_added": (_MAIL, *_PHONES),
-    "bypass_issued": (BYPASS,),
-    "recovery_codes_issued": (RECOVERY_CODE,),
-    "link_shown": (_LINK,),
-}
-# Whoever causes these events may have the token, such as a lost one that was disabled.
-_ACTIVATING: Final = frozenset(
-    {"token_added", "token_enabled", "token_confirmed", "token_resynchronised", "token_approved", "token_restored"}
+V = TypeVar("V")
+
+
+def _list_kinds(tracing: Tracing) -> frozenset[str]:
+    return frozenset(name for name, kind in EVENT_KINDS.items() if kind.tracing is tracing)
+
+
+def _index_by_kind(values: Mapping[Tracing, V]) -> dict[str, V]:
+    """Give each kind of event the value for the tracing that it declares, if there is one."""
+    return {name: value for tracing, value in values.items() for name in _list_kinds(tracing)}
+
+
+_BEYOND_THE_TRACE: Final = _index_by_kind({Tracing.COPIES_SECRETS: _COPIED, Tracing.ADMITS_MACHINE: _JOINED})
+# The identity that an event creates consists of this prefix and the first word of the subject.
+_CREATING: Final = _index_by_kind(
+    {Tracing.CREATES_CLIENT: "", Tracing.CREATES_INVITATION: "join/", Tracing.CREATES_NODE: "node/"}
 )
-_REPLACING_A_LINK: Final = frozenset({"enrolment_requested", "setup_link_requested"})
-# After these events, a device can be added in the user's own name for so long.
-_SELF_SERVICE_MS: Final = {"session_opened": SESSION_MS, "activation_issued": ACTIVATION_MS}
+_SUPPLYING: Final[Mapping[str, tuple[str, ...]]] = _index_by_kind(
+    {
+        Tracing.SUPPLIES_ADDRESSES: (_MAIL, *_PHONES),
+        Tracing.SUPPLIES_BYPASS: (BYPASS,),
+        Tracing.SUPPLIES_RECOVERY_CODES: (RECOVERY_CODE,),
+        Tracing.SUPPLIES_LINK: (_LINK,),
+    }
+)
+_ACTIVATING: Final = _list_kinds(Tracing.ACTIVATES_TOKEN)
+_REPLACING_A_LINK: Final = _list_kinds(Tracing.REPLACES_LINK)
+# For so long after an event, a device can be added in the user's own name.
+_SELF_SERVICE_MS: Final = _index_by_kind({Tracing.OPENS_PORTAL: SESSION_MS, Tracing.OPENS_APP: ACTIVATION_MS})
 
 
 @dataclass(slots=True)

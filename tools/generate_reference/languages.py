@@ -3,7 +3,8 @@
 from pathlib import Path
 
 ROOT = Path(__file__).resolve().parents[2]
-FOLDERS = ("frontends", "connectors", "cluster/state/settings")  # a setting is declared together with its label
+# Settings and kinds of events are declared together with their labels.
+FOLDERS = ("frontends", "connectors", "cluster/state/settings", "cluster/state/core")
 METHODS = [("**.py", "python"), ("**.html", "jinja2.ext.babel_extract")]
 KEYWORDS = {"said": None, "worded": None, "_": None}
 HEADER = """# Every text of the web pages. For a new language, copy this file to TAG/pages.po, such as it/pages.po, and

@@ -66,7 +66,9 @@ Global___CallExpects: _TypeAlias = CallExpects  # noqa: Y015
 
 @_typing.final
 class Settings(_message.Message):
-    """docs/settings.md describes each setting. Durations are in milliseconds."""
+    """docs/settings.md describes each setting. Durations are in milliseconds.
+    `make proto` writes these fields from cluster/state/settings/declarations.py.
+    """
 
     DESCRIPTOR: _descriptor.Descriptor
 
@@ -196,10 +198,8 @@ class Settings(_message.Message):
     follow_directory_lockout: _builtins.bool
     passwords_by_name: _builtins.bool
     disconnects_max: _builtins.int
-    """How many users who leave an application's permitted groups within ten minutes are disconnected without an approval."""
     long_locks: _builtins.bool
     keep_deleted_tokens: _builtins.bool
-    """Whether deleted tokens can be restored for deleted_users_days."""
     mobile_first: _builtins.bool
     self_code_alone: _builtins.bool
     """Retired: these can only be set to the value that a new cluster has. They keep another one only while an upgraded

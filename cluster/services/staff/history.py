@@ -22,9 +22,8 @@ from watchword.v1 import console_pb2 as messages
 from watchword.v1.events_pb2 import AuditEvent
 
 SIGN_INS: Final = tallies.KINDS | {refusals.KIND}
-CHANGES: Final = frozenset(name for name, kind in EVENT_KINDS.items() if not kind.routine) - SIGN_INS
-# The further ones are too frequent for the list of all users.
-OF_ONE_USER: Final = CHANGES | {"offline_key_renewed", "offline_key_refused", "web_session_ended"}
+OF_ONE_USER: Final = frozenset(name for name, kind in EVENT_KINDS.items() if kind.category)
+CHANGES: Final = frozenset(name for name in OF_ONE_USER if not EVENT_KINDS[name].frequent)
 APPLICATIONS_MAX: Final = 16
 KINDS_MAX: Final = 200
 # The enum values of the names in the audit trail. Names that only newer nodes know are missing.
