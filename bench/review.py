@@ -27,7 +27,7 @@ from cluster.services.rules.policies import Policy, policy_in_effect
 from cluster.services.rules.rule_file import rules_in
 from cluster.services.staff.user_index import UserIndex
 from cluster.state.apply import Record, State
-from cluster.state.rules.deciding import RuleIndex
+from cluster.state.core.rule_index import RuleIndex
 from cluster.state.rules.records import DIRECTORY_REPORTS, MEMBERSHIPS, DirectoryReport, GroupReport
 from watchword.v1.rules_pb2 import AccessReview
 

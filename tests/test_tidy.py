@@ -4,6 +4,7 @@ import ast
 import re
 from collections import defaultdict
 from collections.abc import Iterator
+from configparser import ConfigParser
 from functools import cache
 from graphlib import TopologicalSorter
 from pathlib import Path
@@ -18,6 +19,7 @@ from cluster.state.handlers import CURRENT
 ROOT = Path(__file__).resolve().parent.parent
 PACKAGES = ("factors", "datastore", "cluster", "watchword", "connectors", "frontends", "agent", "demo", "tools")
 FUNCTION_LINES_MAX = 70
+UPWARD_IMPORTS = 15  # the exceptions to the floors of the state, in .importlinter; never raise it
 # Folders of tests/ that implement a method of testing, which other folders may use.
 HARNESSES = ("linearizability", "mutants", "outside", "released", "simulation")
 
@@ -264,6 +266,22 @@ def test_no_files_import_each_other_in_a_cycle() -> None:
     graph = grimp.build_graph(*PACKAGES, cache_dir=None)
     imports = {module: graph.find_modules_directly_imported_by(module) for module in graph.modules}
     assert "tools.main" in TopologicalSorter(imports).static_order()  # a CycleError names the files
+
+
+def test_the_imports_that_point_up_in_the_state_only_get_fewer() -> None:
+    """`make lint` refuses an exception that is no longer needed. Delete it then, and lower the number."""
+    contracts = ConfigParser()
+    contracts.read(ROOT / ".importlinter", encoding="utf-8")
+    ground = ("*.records", "*.commands", "*.declarations", "users.fields")
+    floors = {f"cluster.state.** -> cluster.state.{modules}" for modules in (*ground, "core.*")}
+    floors |= {f"cluster.state.{queries} -> cluster.state.**" for queries in ("*.reads", "sign_in.problems")}
+    floors.add("cluster.state.*.reads -> cluster.state.*.reads")
+    exceptions = []
+    for name in ("state-ground", "state-floors", "state-queries"):
+        ignored = contracts[f"importlinter:contract:{name}"]["ignored_imports"].strip().splitlines()
+        exceptions += [line for line in ignored if line not in floors]
+    assert [line for line in exceptions if "*" in line] == []
+    assert len(exceptions) == UPWARD_IMPORTS
 
 
 def imports_from_tests() -> Iterator[tuple[Path, list[str]]]:

@@ -8,8 +8,8 @@ from cluster.state.browsers.forgetting import list_remembered, web_sessions
 from cluster.state.challenges import reads as challenge_reads
 from cluster.state.clients import reads as client_reads
 from cluster.state.clients.reads import ClientView
+from cluster.state.core.sourced_groups import LOCAL
 from cluster.state.rules import memberships
-from cluster.state.rules.sourced_groups import LOCAL
 from cluster.state.sign_in import working_factors
 from cluster.state.sign_in.reads import AttemptView
 from cluster.state.staff.records import STAFF

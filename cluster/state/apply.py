@@ -49,6 +49,7 @@ from cluster.state.core.results import (
     Refused,
     Result,
 )
+from cluster.state.core.rule_index import NO_RULES
 from cluster.state.core.store import IDENTITY, REQUEST_KEY, Store, Table, Transaction
 from cluster.state.disconnects import triggers as disconnects
 from cluster.state.first_factor.records import LOCKOUT_POLICIES
@@ -61,7 +62,6 @@ from cluster.state.owned import isolation
 from cluster.state.rules import exempt_groups, group_uses
 from cluster.state.rules import revisions as rule_revisions
 from cluster.state.rules.commands import Assess
-from cluster.state.rules.deciding import NO_RULES
 from cluster.state.rules.records import (
     ACTIVE,
     DIRECTORY_REPORTS,

@@ -30,15 +30,7 @@ from cluster.state.members.records import MEMBERS
 from cluster.state.sign_in import working_factors
 from cluster.state.sign_in.records import CLOSED_CODES
 from cluster.state.site import contents, revisions, saml_keys
-from cluster.state.site.records import (
-    GENERATED,
-    PARTS,
-    REVISIONS,
-    SAML_KEY,
-    SECRETS,
-    SIGNING_KEYS,
-    Parts,
-)
+from cluster.state.site.records import GENERATED, PARTS, REVISIONS, SAML_KEY, SECRETS, SIGNING_KEYS, Parts
 from cluster.state.tokens import deleted_tokens
 from cluster.state.tokens.records import DELETED_TOKENS, TOKENS, Token
 from cluster.state.users import deleted_users, identities

@@ -2,10 +2,9 @@
 
 from cluster.state.core.store import KEPT
 from cluster.state.first_factor import policies
-from cluster.state.rules import named_users
 from cluster.state.rules.known_groups import KnownGroups
 from cluster.state.sign_in.records import RECENT_ADDRESSES
-from cluster.state.users import former_ties, watched_accounts
+from cluster.state.users import former_ties, named_users, watched_accounts
 from connectors.directory import run, unmatched
 from frontends.password.directory import Directory
 from frontends.radius.forwarding import Forwarding

@@ -13,7 +13,7 @@ from tests.mutants.credentials import editing
 from tests.mutants.mutant import Mutant, Test
 
 GUARDS = "an intruder keeps no key that only Watchword needs"
-_but = "*(set(EMPTIED) - {{TABLES[{!r}]}})".format
+_but = "*(set(tables_of(Fate.EMPTIED)) - {{TABLES[{!r}]}})".format
 _KEYS = "no_internal_key_stays_anywhere_and_other_secrets_are_unchanged", "key is still stored"
 _SITE = "no_revision_sends_data_to_a_destination_that_is_not_confirmed"
 _ACCESS = "no_machine_client_or_api_key_has_a_role", "it has access"
@@ -25,10 +25,10 @@ MUTANTS = tuple(
            Test(f"tests/state/test_rekeyed_state.py::test_{test}"), complaint)
     for name, function, old, new, test, complaint in (
         ("same-authority", state.rekey, "draft.write(ISSUING_KEY, SINGLE, new.issuing)", "pass", *_KEYS),
-        ("planted-root", state.rekey, "*EMPTIED", _but("authority_replacement"), *_KEYS),
-        ("kept-secrets", state.rekey, "*EMPTIED", _but("site_kept_secrets"), *_KEYS),
+        ("planted-root", state.rekey, "*tables_of(Fate.EMPTIED)", _but("authority_replacement"), *_KEYS),
+        ("kept-secrets", state.rekey, "*tables_of(Fate.EMPTIED)", _but("site_kept_secrets"), *_KEYS),
         ("former-kit", cleaning.clean_site, "transaction.delete(KIT", "(KIT", *_KEYS),
-        ("former-machines", state.rekey, "*EMPTIED", _but("machines"), *_ACCESS),
+        ("former-machines", state.rekey, "*tables_of(Fate.EMPTIED)", _but("machines"), *_ACCESS),
         ("previous-value", state._replace_secrets, "previous=(), ", "", *_KEYS),
         ("prepared-saml-key", state._replace_secrets, "elif name", "elif False and name", *_KEYS),
         ("same-request-key", state._replace_request_key, "draft.write(REQUEST_KEY", "(REQUEST_KEY", *_KEYS),

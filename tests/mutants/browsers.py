@@ -121,7 +121,7 @@ MUTANTS = (
         "link_outlasts_the_mark",
         LINKS,
         self_enrollment.start_afresh,
-        "links.end(transaction, user_id)",
+        "end_link(transaction, user_id)",
         "pass",
         "a_link_from_staff_ends_what_the_password_began",
         "the earlier link works",

@@ -14,7 +14,7 @@ from cluster.state.clients import leases
 from cluster.state.core.store import KEPT
 from cluster.state.mail import outbox
 from cluster.state.sessions import enrollment, links, own_details, own_rights, portal_sign_ins, revocation, second_proof
-from cluster.state.sign_in import failure_budget, working_factors
+from cluster.state.sign_in import barring, failure_budget, working_factors
 from cluster.state.sign_in.records import RECOVERY_CODES
 from cluster.state.staff import approvals as staff_approvals
 from cluster.state.staff import console as staff_console
@@ -144,7 +144,7 @@ CREDENTIALS = (
     _row(
         "show_the_link_of_staff",
         STAFF,
-        editing(enrollment.show_link, "if staff_protection", "if False and staff_protection"),
+        editing(enrollment.show_link, "if protected_users", "if False and protected_users"),
         "second_proof.py::test_the_link_of_staff_is_never_shown",
         "was shown",
     ),
@@ -237,7 +237,7 @@ CREDENTIALS = (
     _row(
         "treat_portals_as_front_ends",
         PORTAL,
-        replacing(challenges, "is_portal", lambda *_: False),
+        editing(barring.is_portal, "return Role.PORTAL", "return False and Role.PORTAL"),
         "portal_limits.py::test_a_portal_cannot_pause_the_vpn",
         "the VPN is paused",
     ),

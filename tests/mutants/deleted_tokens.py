@@ -134,7 +134,7 @@ MUTANTS = (
     ),
     _row(
         "restore_a_token_during_a_break_in",
-        editing(restoring.obstacle_to, "exposure.open_break_in(reads) is not None", "False"),
+        editing(restoring.obstacle_to, "open_break_in(reads) is not None", "False"),
         BREAK_IN,
         "has returned during the break-in",
     ),
@@ -143,7 +143,7 @@ MUTANTS = (
         editing(
             restorable_tokens._may_be_known_from_break_in,
             "reads.read(BREAK_IN, SINGLE)",
-            "exposure.open_break_in(reads)",
+            "(found if (found := reads.read(BREAK_IN, SINGLE)) and not found.is_accepted else None)",
         ),
         BREAK_IN,
         "an exposed token has returned",

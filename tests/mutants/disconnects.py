@@ -42,7 +42,7 @@ MUTANTS = (
          ("logout-of-all-browsers", back_channel._log_out, "disconnect.is_sign_out or ", "", _OPEN)),
     *_of(NOBODY, f"{_QUEUE}nothing_else_disconnects_anybody",
          ("disconnect-after-fraud", triggers._is_out, "isinstance(command, BlockUser)", "True", _KICKED),
-         ("disconnect-possible-member", signed_in.has_left, "is permitted.NO_MEMBER", "is not None", _KICKED)),
+         ("disconnect-possible-member", signed_in.has_left, "is NO_MEMBER", "is not None", _KICKED)),
     *_of(NOBODY, f"{_QUEUE}a_restore_sends_nothing_and_a_trial_never_does",
          ("disconnect-in-trial", queue._put, "trial_of(transaction) is None", "True", _KICKED)),
     *_of(NOBODY, f"{_QUEUE}a_late_message_is_dropped_when_the_name_signs_in_again",

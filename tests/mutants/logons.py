@@ -57,7 +57,7 @@ MUTANTS = (
     *_of(_OFFLINE, f"{_KEYS}a_lasting_cause_deletes_the_copy",
          ("offline_disabled", _causes, " or not user.enabled", "", _ADMITS),
          ("offline_blocked", _causes, "blocks.is_blocked(reads, key, context.now_ms)", "False", _ADMITS),
-         ("offline_unpermitted", _causes, "rule is permitted.NO_MEMBER", "False", _ADMITS),
+         ("offline_unpermitted", _causes, "rule is NO_MEMBER", "False", _ADMITS),
          ("offline_key_disabled", _causes, " or token.status is not TokenStatus.ACTIVE", "", _ADMITS),
          ("offline_option_off", _causes, "not command.is_offered", "False", _ADMITS),
          ("offline_denied", _denied, "return True", "return False", _ADMITS)),

@@ -5,8 +5,9 @@ from cluster.state.browsers import finishing
 from cluster.state.challenges import challenge_ends
 from cluster.state.first_factor import deciding
 from cluster.state.rules import enforcement, known_groups
+from cluster.state.sessions.own_devices import _is_phishable
 from cluster.state.sign_in import tallies
-from cluster.state.tokens import account_links, passkeys
+from cluster.state.tokens import account_links
 from cluster.state.users import details, resolver, standing
 from frontends.password.directories import Directories
 from frontends.sign_in.finishing import _account_of
@@ -56,7 +57,7 @@ _ROWS = {
     ],
     "an_application_for_passkeys_refuses_a_new_one_that_a_code_has_added": [
         ("phished_passkey", enforcement.counts_for, "token.phishable", "False"),
-        ("chained_passkey", passkeys._is_phishable, "passkey.phishable", "False"),
+        ("chained_passkey", _is_phishable, "passkey.phishable", "False"),
         ("no_common_method", enforcement._narrow_rule, " or (Proof.LINK,)", ""),
     ],
     "a_pin_stops_standing_for_an_unmatched_user_when_the_version_rises": [

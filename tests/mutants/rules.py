@@ -8,12 +8,12 @@ from pathlib import Path
 
 from cluster.services.rules import assessing
 from cluster.state.challenges import challenges
-from cluster.state.rules import deciding, enforcement, known_groups, named_users, requirements, revisions, worst_case
+from cluster.state.core.rule_index import RuleIndex
+from cluster.state.rules import deciding, enforcement, known_groups, requirements, revisions, worst_case
 from cluster.state.sessions import portal_sign_ins
 from cluster.state.sign_in import authentication, exemptions
-from cluster.state.staff import protection
 from cluster.state.tokens import device_trust, passkeys
-from cluster.state.users import accounts, details, resolver
+from cluster.state.users import accounts, details, named_users, protected_users, resolver
 from connectors.directory import rule_groups
 from frontends.plugins.service import Calls
 from frontends.radius.attempt import RadiusAttempt
@@ -120,7 +120,7 @@ RULES = (
     _row(
         "cover_the_portal",
         BINDS,
-        _never(deciding.RuleIndex.rules_for_application, "application in OWN_APPLICATIONS"),
+        _never(RuleIndex.rules_for_application, "application in OWN_APPLICATIONS"),
         _OWN,
     ),
     _row("anyone_is_the_portal", CLAIMS, _never(enforcement.place_of, "application in OWN_APPLICATIONS"), _OWN),
@@ -175,7 +175,7 @@ RULES = (
     _row(
         "staff_enroll",
         EXEMPTS,
-        _never(requirements._offer, "staff_protection.is_protected(reads, user_id)"),
+        _never(requirements._offer, "protected_users.is_protected(reads, user_id)"),
         "enforcement:staff_get",
     ),
     _row("remember_at_entra", EXEMPTS, _always(_admitted, "bool(rule.applications)"), "enforcement:entra_is"),
@@ -270,7 +270,12 @@ RULES = (
     _row("inherit_a_grant", IDENTITY, editing(named_users.rules_for, " & index.denying", ""), _DELETED),
     _row("delete_a_denial", IDENTITY, editing(named_users.rules_for, "index.denying", "0"), _DELETED),
     _row("claim_a_deleted_entry", IDENTITY, _never(named_users._as_written, "name.startswith(DELETED)"), _DELETED),
-    _row("groups_stay_behind", IDENTITY, editing(details._rename_user, "memberships.follow_rename", ""), _GROUPS),
+    _row(
+        "groups_stay_behind",
+        IDENTITY,
+        editing(details._rename_user, "directory_memberships.follow_rename", ""),
+        _GROUPS,
+    ),
     _row("inherit_groups", IDENTITY, _never(accounts.remove_user, "Role.CONNECTOR in context.roles"), _GROUPS),
     _row("id_of_any_domain", IDENTITY, _always(resolver.resolve, "_domain(owners[0]) == _domain(name)"), _BY_ID),
     _row("skip_for_a_newcomer", IDENTITY, _never(_admitted, "who.is_disputed"), _BY_ID),
@@ -302,7 +307,7 @@ RULES = (
     Mutant(
         "rules_staff_by_one_spelling",
         IDENTITY,
-        editing(protection.is_staff, "resolver.namesakes(reads, user_id)", "()"),
+        editing(protected_users.is_staff, "resolver.namesakes(reads, user_id)", "()"),
         Test("tests/state/test_spellings.py::test_an_existing_spelling_of_a_staff_member_is_protected"),
         "a key changed another spelling",
     ),

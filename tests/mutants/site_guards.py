@@ -4,8 +4,8 @@ from agent import ordering
 from cluster.services.site import file_facts
 from cluster.services.tokens import passkeys
 from cluster.state.members import join_codes
-from cluster.state.rules import named_users
 from cluster.state.site import console_origin, kept, machines, reverting, revisions
+from cluster.state.users import named_users
 from frontends.console import service
 from frontends.site import browsers, haproxy
 from frontends.web import limits

@@ -1,7 +1,7 @@
 """Mutants for return URLs, UserInfo, SAML metadata, and changes of the host name."""
 
 from cluster.state.site import applications
-from cluster.state.site.kept_options import SamlChoices
+from cluster.state.site.commands import SamlChoices
 from frontends import web_applications
 from frontends.oidc.clients import OidcClient
 from frontends.oidc.service import OidcPages

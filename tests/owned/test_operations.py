@@ -15,9 +15,9 @@ from cluster.state import invariants
 from cluster.state.core.commands import VERSION
 from cluster.state.core.context import Context
 from cluster.state.core.event_kinds import causes_alert
-from cluster.state.owned.owners import count_site_users
 from cluster.state.sign_in import spraying
 from cluster.state.tokens.records import DELETED_TOKENS, REVOKED_SECRETS, USED_CODES
+from cluster.state.users.owned_users import count_site_users
 from cluster.state.users.records import DELETED_USERS, DELETIONS, FORMER_USERS, RESTORABLE_TOKENS
 from datastore.recipients import new_recovery_key, recipient_text
 from tests.support.owned import ADD_OWNER, owned_records, restore, shop_of, table_of

@@ -21,8 +21,9 @@ from cluster.services.site.file_facts import tables_in
 from cluster.state.api_keys.commands import AddApiKey, RevokeApiKey
 from cluster.state.apply import State
 from cluster.state.break_in import commands as break_in
-from cluster.state.break_in import exposure, reviews
+from cluster.state.break_in import reviews
 from cluster.state.break_in.commands import Also, ChangeBreakIn, ReplaceExposed
+from cluster.state.break_in.records import open_break_in
 from cluster.state.clients.commands import ReportHolder, StepAuthority
 from cluster.state.clients.reads import issuing_key
 from cluster.state.clients.records import ROLES, Roles, Step
@@ -294,7 +295,7 @@ class Recovery:
         assert [*find_violations(site.state)] == []
 
     def left(self):
-        state, found = self.site.state, exposure.open_break_in(self.site.state)
+        state, found = self.site.state, open_break_in(self.site.state)
         owners = remaining.owners_after(state, b"")
         return run_at_once(remaining.list_site_items(state, found)) + run_at_once(
             remaining.list_items_of_owners(state, found, owners)
@@ -302,9 +303,7 @@ class Recovery:
 
     def _rotate_while_listed(self):
         """The page's checks: the break-in must be on record, and the key must count as new."""
-        while not (is_open := exposure.open_break_in(self.site.state)) or any(
-            it.kind == Kind.KEK for it in self.left()
-        ):
+        while not (is_open := open_break_in(self.site.state)) or any(it.kind == Kind.KEK for it in self.left()):
             if not is_open:
                 self.site.commit(ChangeBreakIn(break_in.Step.RECORD))
             kek = new_kek(self.site.random)
@@ -375,7 +374,7 @@ class Recovery:
         if any(each.name == "vpn" for each in self.left()):
             site.set_secret(site.random(16).hex().encode())
         for owner in remaining.owners_after(site.state, b""):
-            name, items = remaining.list_owner_items(site.state, exposure.open_break_in(site.state), owner)
+            name, items = remaining.list_owner_items(site.state, open_break_in(site.state), owner)
             if items and not (accepts and site.chance.random() < 0.5):
                 site.commit(ReplaceExposed(name, tuple(Also), owner[1:] if owner[:1] == remaining.DELETED else b""))
                 self.intruder.act()

@@ -14,6 +14,7 @@ from cluster.state.api_keys.records import API_KEYS
 from cluster.state.clients.commands import AddClient, RevokeClient
 from cluster.state.clients.reads import operators
 from cluster.state.core.records import Role
+from cluster.state.core.sourced_groups import SourcedGroup
 from cluster.state.invariants import find_violations
 from cluster.state.rules import enforcement, known_groups
 from cluster.state.rules import revisions as rule_revisions
@@ -21,7 +22,6 @@ from cluster.state.rules.commands import ReplaceRules
 from cluster.state.rules.deciding import decide
 from cluster.state.rules.known_groups import Membership
 from cluster.state.rules.records import Action, Rule
-from cluster.state.rules.sourced_groups import SourcedGroup
 from cluster.state.sign_in.commands import ImportPin, LetteredGenerated, SetPin
 from cluster.state.sign_in.pins import version_of
 from cluster.state.sign_in.records import PINS, PinHash

@@ -11,8 +11,9 @@ from msgspec.structs import replace
 
 from cluster.services.rules.rule_file import DAY_MS, METHODS, UNENROLLED, rules_in
 from cluster.state.core.records import NO_ACCESS, PageAccess
+from cluster.state.core.rule_index import RuleIndex, UserFacts
 from cluster.state.rules import enforcement
-from cluster.state.rules.deciding import RuleIndex, UserFacts, decide, packed_address
+from cluster.state.rules.deciding import decide, packed_address
 from cluster.state.rules.records import Action, Rule
 from cluster.state.rules.requirements import FrontEnd, Outcome, requirement_of
 from cluster.state.sessions.records import Proof

@@ -2,7 +2,7 @@
 
 import pytest
 
-from cluster.state.site.kept_options import ATTRIBUTES, SamlChoices
+from cluster.state.site.commands import ATTRIBUTES, SamlChoices
 from frontends.saml import importing
 from frontends.saml.names import METADATA, NAME_ID_FORMATS, POST, REDIRECT
 from frontends.saml.options import AttributeNames

@@ -27,7 +27,7 @@ from cluster.services.staff.user_index import (
 )
 from cluster.state.clients.commands import AcquireLease
 from cluster.state.core.records import Role
-from cluster.state.rules.deciding import RuleIndex
+from cluster.state.core.rule_index import RuleIndex
 from cluster.state.settings.commands import SetSettings
 from cluster.state.sign_in import working_factors
 from cluster.state.staff.commands import SetUserRole

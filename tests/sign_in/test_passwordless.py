@@ -10,8 +10,8 @@ from cluster.node.events.lines import lines_of
 from cluster.services.core.slices import run_at_once
 from cluster.services.staff import history
 from cluster.state.core.commands import VERSION
+from cluster.state.core.sourced_groups import SourcedGroup
 from cluster.state.rules.known_groups import Membership, Purpose, membership
-from cluster.state.rules.sourced_groups import SourcedGroup
 from cluster.state.sign_in import tallies
 from connectors.ldap import Session
 from tests.support.rules.directory import Connector

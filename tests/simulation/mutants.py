@@ -26,7 +26,7 @@ from cluster.raft.wire import Wire
 from cluster.services.sign_in import sign_ins
 from cluster.state.apply import State
 from cluster.state.clients import leases
-from cluster.state.clients.records import Lease
+from cluster.state.clients.records import Lease, check_lease
 from cluster.state.core.codec import pack
 from cluster.state.core.commands import Barrier
 from cluster.state.core.request_memory import RequestMemory
@@ -222,7 +222,7 @@ def read_without_asking_the_others(patch: pytest.MonkeyPatch) -> None:
 
 
 def hear_a_holder_whose_epoch_is_over(patch: pytest.MonkeyPatch) -> None:
-    patch.setattr(leases, "check_lease", lambda reads, name, epoch, context: None)
+    patch.setattr(check_lease, "__code__", (lambda reads, name, epoch, context: None).__code__)
 
 
 def give_an_epoch_twice(patch: pytest.MonkeyPatch) -> None:

@@ -2,13 +2,13 @@
 
 from cluster.state.core.commands import VERSION
 from cluster.state.core.records import Role
+from cluster.state.core.sourced_groups import SourcedGroup
 from cluster.state.members.commands import RaiseVersion, ReportMember
 from cluster.state.rules import enforcement, known_groups, revisions
 from cluster.state.rules.commands import BindGroups, PutMemberships, ReplaceRules, ReportGroups
 from cluster.state.rules.deciding import decide
 from cluster.state.rules.known_groups import Purpose
 from cluster.state.rules.records import Action, GroupReport, Rule
-from cluster.state.rules.sourced_groups import SourcedGroup
 from cluster.state.settings.commands import SetSettings
 from cluster.state.users.commands import PutUser
 from tests.state.version_scenarios import Recorder

@@ -14,7 +14,7 @@ from cluster.state.core.results import Code, Reason
 from cluster.state.core.store import DISCARDED, TABLES, USER_TABLES
 from cluster.state.invariants import find_violations
 from cluster.state.mail.records import MAILS
-from cluster.state.rules import named_users, revisions
+from cluster.state.rules import revisions
 from cluster.state.rules.commands import PutMemberships, ReplaceRules
 from cluster.state.rules.records import MEMBERSHIPS, Action, Rule, Unenrolled
 from cluster.state.rules.requirements import FrontEnd, Outcome, requirement_of
@@ -26,6 +26,7 @@ from cluster.state.sign_in.records import PINS, RECOVERY_CODES
 from cluster.state.staff.commands import SetUserRole
 from cluster.state.tokens.commands import AssignToken, DeleteToken, DisableToken, PutToken, ReportLost, UnassignToken
 from cluster.state.tokens.records import TokenType
+from cluster.state.users import named_users
 from cluster.state.users.commands import (
     BindAccount,
     BlockUser,

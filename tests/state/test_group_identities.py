@@ -5,6 +5,7 @@ from random import Random
 import pytest
 
 from cluster.state.core.results import Code
+from cluster.state.core.sourced_groups import SourcedGroup
 from cluster.state.rules import known_groups
 from cluster.state.rules.commands import BindGroups, PutGroupNames, RebindGroup, ReportGroups
 from cluster.state.rules.group_lists import LIST_PART_BYTES_MAX
@@ -19,7 +20,6 @@ from cluster.state.rules.records import (
     GroupReport,
     Rule,
 )
-from cluster.state.rules.sourced_groups import SourcedGroup
 from cluster.state.settings.commands import SetSettings
 from cluster.state.users.commands import SetLocal, SetMembership, UnlockUser
 from cluster.state.users.fields import POSSIBLY

@@ -5,9 +5,8 @@ import pytest
 from hypothesis import given, settings
 
 from cluster.state.clients.commands import AcquireLease, HoldNodeLease, ReleaseLease, RenewLease
-from cluster.state.clients.leases import check_lease
 from cluster.state.clients.reads import get_lease, list_leases
-from cluster.state.clients.records import LEASE_TTL_MS_MAX, LEASE_TTL_MS_MIN, LEASES_MAX
+from cluster.state.clients.records import LEASE_TTL_MS_MAX, LEASE_TTL_MS_MIN, LEASES_MAX, check_lease
 from cluster.state.core.commands import Command
 from cluster.state.core.context import Context
 from cluster.state.core.records import Role

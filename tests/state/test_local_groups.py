@@ -1,8 +1,8 @@
 """Memberships in local groups."""
 
 from cluster.state.core.results import Code
+from cluster.state.core.sourced_groups import SourcedGroup
 from cluster.state.rules.known_groups import Membership, Purpose, membership
-from cluster.state.rules.sourced_groups import SourcedGroup
 from cluster.state.users.commands import DeleteUser, PutUser, SetMembership
 from cluster.state.users.reads import get_details
 from tests.state.company import SCOPED, Company

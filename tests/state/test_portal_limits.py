@@ -13,6 +13,7 @@ from cluster.state.sessions.records import SESSIONS
 from cluster.state.sign_in import failure_budget
 from cluster.state.sign_in.commands import VerifyWithoutPassword
 from cluster.state.sign_in.records import FAILURE_BUDGETS
+from cluster.state.tokens import passkeys
 from cluster.state.users.records import Method
 from factors.challenge import Outcome
 from tests.support.state.accounts import CLIENTS, PORTAL, Accounts
@@ -181,9 +182,11 @@ def test_a_portal_cannot_fill_the_table_of_challenges(monkeypatch):
     assert cluster.begin("dora", FRONTEND).token_id
 
 
-@pytest.mark.parametrize("limit", ["SESSIONS_MAX", "SPENT_MAX"])
-def test_a_portal_leaves_sessions_and_passkey_challenges_for_the_console(monkeypatch, limit):
-    monkeypatch.setattr(sessions, limit, 8)
+@pytest.mark.parametrize(
+    ("module", "limit"), [(sessions, "SESSIONS_MAX"), (passkeys, "SPENT_MAX")], ids=["SESSIONS_MAX", "SPENT_MAX"]
+)
+def test_a_portal_leaves_sessions_and_passkey_challenges_for_the_console(monkeypatch, module, limit):
+    monkeypatch.setattr(module, limit, 8)
     cluster = Accounts(self_code_alone=1)
     cluster.user("olga", Role.OPERATOR)
     cluster.set_pin("olga")

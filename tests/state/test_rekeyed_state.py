@@ -13,8 +13,7 @@ from cluster.services.site.file_facts import facts_of
 from cluster.state.api_keys.records import API_KEYS
 from cluster.state.app.records import APP_DEVICES
 from cluster.state.apply import State
-from cluster.state.break_in.exposure import open_break_in
-from cluster.state.break_in.records import RECOVERIES, Recovery, tables_of
+from cluster.state.break_in.records import RECOVERIES, Recovery, open_break_in, tables_of
 from cluster.state.break_in.site_secrets import PUBLIC_OPTIONS
 from cluster.state.clients.commands import StepAuthority
 from cluster.state.clients.records import CONNECTORS, ISSUING_KEY, Connector, IssuingKey, Step

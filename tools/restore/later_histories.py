@@ -39,7 +39,7 @@ from cluster.node.restore.source import BACKUP
 from cluster.node.restore.state_copy import RecoveredState, StateCopy
 from cluster.node.storage.replay import EVERYTHING
 from cluster.state.apply import State
-from cluster.state.break_in.exposure import open_break_in
+from cluster.state.break_in.records import open_break_in
 from cluster.state.codes_used_later import LaterTokenUse
 from cluster.state.members import reads as member_reads
 from cluster.state.members.foreign_entries import foreign_entry

@@ -7,8 +7,7 @@ from typing import Final
 
 from cluster.state.apply import State
 from cluster.state.core.store import Transaction
-from cluster.state.rules import memberships, named_users
-from cluster.state.users import resolver
+from cluster.state.users import directory_memberships, named_users, resolver
 from cluster.state.users.accounts import rename_user
 from cluster.state.users.identities import permanent_id
 from cluster.state.users.records import PERMANENT_IDS, USERS, existing_user
@@ -50,4 +49,4 @@ def _names_by_permanent_id(state: State) -> dict[bytes, str]:
 def _rename(transaction: Transaction, former: str, name: str) -> None:
     rename_user(transaction, former, name, existing_user(transaction, former))
     named_users.follow_rename(transaction, former, name)
-    memberships.follow_rename(transaction, former, name)
+    directory_memberships.follow_rename(transaction, former, name)

@@ -28,7 +28,7 @@ from cluster.state.clients.records import ROLES
 from cluster.state.core.errors import DamagedState
 from cluster.state.core.names import client_name
 from cluster.state.members.origins import origins_of
-from cluster.state.owned.owners import count_site_users
+from cluster.state.users.owned_users import count_site_users
 from datastore.backups.files import BackupFiles
 from datastore.folder_owner import is_folder
 from datastore.header import incarnation_name

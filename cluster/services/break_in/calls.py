@@ -16,14 +16,14 @@ from cluster.services.rules import group_reading
 from cluster.services.rules.applications import Application
 from cluster.services.site.file_facts import applications_in
 from cluster.services.site.site import Context, SiteService
-from cluster.state.break_in import exposure, replacing, reviews
+from cluster.state.break_in import replacing, reviews
 from cluster.state.break_in.commands import Also, ChangeBreakIn, Outcome, ReplaceExposed, Step
-from cluster.state.break_in.records import REVIEWED_AS_A_WHOLE
+from cluster.state.break_in.records import REVIEWED_AS_A_WHOLE, open_break_in
 from cluster.state.core.fates import Kind
 from cluster.state.core.results import Result
+from cluster.state.core.sourced_groups import SourcedGroup
 from cluster.state.rules import known_groups
 from cluster.state.rules.known_groups import Membership
-from cluster.state.rules.sourced_groups import SourcedGroup
 from cluster.state.site import revisions
 from cluster.state.site.contents import content_of
 from cluster.state.site.records import NEEDS, REVISIONS
@@ -58,7 +58,7 @@ class SiteWithBreakIn(SiteService):
 
     async def GetBreakIn(self, request: messages.GetBreakInRequest, context: Context) -> messages.GetBreakInResponse:
         state = await self._gateway.read_latest_state(context)
-        if (break_in := exposure.open_break_in(state)) is None:
+        if (break_in := open_break_in(state)) is None:
             return messages.GetBreakInResponse()
         answer = messages.GetBreakInResponse(
             recorded_ms=break_in.recorded_ms, began_ms=break_in.began_ms, keys_ms=break_in.keys_ms
@@ -160,7 +160,7 @@ class SiteWithBreakIn(SiteService):
         """Returns None if the owner has no exposed secret."""
         state = self._gateway.state
         letter = owner[:1]
-        break_in = exposure.open_break_in(state)
+        break_in = open_break_in(state)
         user_id, items = remaining.list_owner_items(state, break_in, owner) if break_in else ("", [])
         if not (secrets := replacing.select_items(items, tuple(Also))):
             return None

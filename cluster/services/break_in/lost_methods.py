@@ -11,8 +11,8 @@ from cluster.state.break_in.exposure import Item
 from cluster.state.challenges.records import PROOF_OF
 from cluster.state.core.fates import Kind
 from cluster.state.core.records import AccessContext
+from cluster.state.core.rule_index import Verdict
 from cluster.state.rules import enforcement, permitted, requirements
-from cluster.state.rules.deciding import Verdict
 from cluster.state.rules.records import CONSOLE, Action, Rule
 from cluster.state.sessions.records import Proof
 from cluster.state.sign_in import working_factors

@@ -14,7 +14,7 @@ from cluster.state.app.records import APP_DEVICES, STORE_APP_KEY
 from cluster.state.apply import State
 from cluster.state.break_in import exposure, site_secrets
 from cluster.state.break_in.exposure import Item
-from cluster.state.break_in.records import ADDRESSES, BreakIn, tables_of
+from cluster.state.break_in.records import ADDRESSES, BreakIn, is_old, open_break_in, tables_of
 from cluster.state.core.fates import Kind
 from cluster.state.core.store import SINGLE, Table
 from cluster.state.rekeyed_state import list_signing_key_names
@@ -60,13 +60,13 @@ def list_owner_items(state: State, break_in: BreakIn, owner: bytes) -> tuple[str
         return deleted.user_id, exposure.list_deleted_user_items(break_in, deleted)
     if letter == STOCK and (token_id := state.read(SERIAL_NUMBERS, key)):
         token = state.read(TOKENS, token_id.encode())
-        if token and not token.user_id and exposure.is_old(break_in, token.created_ms):
+        if token and not token.user_id and is_old(break_in, token.created_ms):
             return "", [Item(Kind.HARDWARE, token_id)]
     return "", []
 
 
 def list_user_items(state: State, key: bytes) -> list[Item]:
-    if (break_in := exposure.open_break_in(state)) is None:
+    if (break_in := open_break_in(state)) is None:
         return []
     return [*exposure.list_user_items(state, key, state.position.stamp_ms), *_store_apps(state, break_in, key)]
 
@@ -194,7 +194,7 @@ def count_items(state: State, break_in: BreakIn) -> Generator[None, None, Counte
 
 def with_unreviewed(user: User, state: State) -> User:
     """Ask the user's directory for the addresses again. Until the site file is confirmed, it may be the intruder's."""
-    if user.source.name and (break_in := exposure.open_break_in(state)) and Kind.SITE in break_in.confirmed:
+    if user.source.name and (break_in := open_break_in(state)) and Kind.SITE in break_in.confirmed:
         key = user.user_id.encode()
         user.source.unreviewed.extend(
             each for each in ADDRESSES if exposure.awaits_review(state, key, getattr(user.person, each))

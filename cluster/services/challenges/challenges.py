@@ -28,7 +28,7 @@ from cluster.services.sign_in.programs import overwrite_claimed_application
 from cluster.services.sign_in.sign_ins import RequestContext, findings_of, repeat_while_stale, version_of_hash
 from cluster.services.views import enrollment_status
 from cluster.state.challenges import reads as challenges
-from cluster.state.challenges.challenges import ID_BYTES, is_portal
+from cluster.state.challenges.challenges import ID_BYTES
 from cluster.state.challenges.commands import Asked, BeginChallenge, BeginFacts, CancelChallenge
 from cluster.state.challenges.first_method import Screen, first_method
 from cluster.state.challenges.records import PROOF_OF, RANDOM_BYTES, SESSION_BYTES, Challenge, Expected
@@ -39,6 +39,7 @@ from cluster.state.rules.enforcement import place_of
 from cluster.state.rules.records import Rule
 from cluster.state.sessions.commands import TryOwnPhone
 from cluster.state.sign_in import working_factors
+from cluster.state.sign_in.barring import is_portal
 from cluster.state.sign_in.commands import Exempt
 from cluster.state.sign_in.exemptions import REMEMBERED_MS_MAX, was_exempted
 from cluster.state.sign_in.records import Pin, PinHash

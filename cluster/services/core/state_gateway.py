@@ -16,7 +16,7 @@ from cluster.services.errors import CallError, ErrorKind
 from cluster.services.members.trials import refuse_in_trial
 from cluster.services.roles import is_allowed, not_allowed
 from cluster.state.apply import State
-from cluster.state.break_in.exposure import open_break_in
+from cluster.state.break_in.records import open_break_in
 from cluster.state.core import codec
 from cluster.state.core.commands import Barrier, Command, Passkey
 from cluster.state.core.names import STAFF_USER

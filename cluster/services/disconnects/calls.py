@@ -8,10 +8,10 @@ from grpc import aio
 from cluster.services.core import fields
 from cluster.services.core.state_gateway import StateGateway
 from cluster.services.errors import invalid
+from cluster.state.core.names import fold_name
 from cluster.state.disconnects import departures, queue, signed_in
 from cluster.state.disconnects.commands import RecordSignedIn, RecordWithoutSession, TakeDisconnects
 from cluster.state.disconnects.records import ANSWERS, DISCONNECTS, SWEEPS, Progress, taken_term
-from cluster.state.rules.deciding import fold_name
 from cluster.state.site.records import APPLICATIONS_MAX
 from watchword.v1 import challenges_pb2_grpc
 from watchword.v1 import disconnects_pb2 as messages

@@ -19,6 +19,7 @@ from cluster.state.disconnects.records import (
     SignedIn,
     hold_term,
     name_term,
+    read_signed_in,
 )
 from cluster.state.rules.records import FORWARDED
 from cluster.state.sign_in.records import ATTEMPTS
@@ -47,7 +48,7 @@ def list_receipts(state: State, user_id: str, now_ms: int) -> list[DisconnectRec
     Sign-ins to an application that takes no disconnects are not kept. So it counts as used only if it is in the user's
     last attempts or sessions.
     """
-    own = signed_in.read_record(state, key := user_id.encode())
+    own = read_signed_in(state, key := user_id.encode())
     is_revoked = bool(own.revoked_ms) and now_ms < own.revoked_ms + SHOWN_MS
     recent = {e.application for e in own.signed_in if e.progress is Progress.HELD or now_ms < e.changed_ms + SHOWN_MS}
     results: dict[str, list[tuple[DisconnectResult.ValueType, int]]] = {}

@@ -8,8 +8,7 @@ from typing import Final
 from cluster.services.break_in import remaining
 from cluster.services.core.slices import run_in_slices
 from cluster.state.apply import State
-from cluster.state.break_in import exposure
-from cluster.state.break_in.records import BREAK_IN, BreakIn
+from cluster.state.break_in.records import BREAK_IN, BreakIn, open_break_in
 from cluster.state.core.store import SINGLE
 from cluster.state.site.records import KIT
 from watchword.break_in import summary_of
@@ -39,7 +38,7 @@ class BreakInProblem:
 
     def problems(self) -> list[SiteProblem]:
         """The problem as it was last counted. Without a count, the work is not known to be done."""
-        if (break_in := exposure.open_break_in(self._state())) is None:
+        if (break_in := open_break_in(self._state())) is None:
             return []
         self._start(break_in)
         if not self._counts and self._counted == break_in:
@@ -50,7 +49,7 @@ class BreakInProblem:
 
     async def refresh(self) -> None:
         """Wait briefly for a new count, if one is due."""
-        if break_in := exposure.open_break_in(self._state()):
+        if break_in := open_break_in(self._state()):
             self._start(break_in)
             if self._task:
                 await asyncio.wait([self._task], timeout=WAIT_S)

@@ -5,10 +5,10 @@ from collections.abc import Iterator, Sequence
 
 from cluster.services.rules import directory_group_names, group_checks
 from cluster.state.apply import State
+from cluster.state.core.sourced_groups import LOCAL, SourcedGroup
 from cluster.state.rules import group_uses, known_groups
 from cluster.state.rules.group_uses import USES, Use
 from cluster.state.rules.known_groups import GroupState, KnownGroups, foreign_name
-from cluster.state.rules.sourced_groups import LOCAL, SourcedGroup
 from watchword.problems import notice, warning
 from watchword.v1.problems_pb2 import SiteProblem
 

@@ -4,8 +4,8 @@ from collections.abc import Iterator
 from typing import Final
 
 from cluster.state.apply import State
-from cluster.state.owned.owners import count_users_of
 from cluster.state.owned.records import OWNERS
+from cluster.state.users.owned_users import count_users_of
 from watchword.problems import warning
 from watchword.v1.problems_pb2 import SiteProblem
 

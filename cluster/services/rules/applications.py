@@ -8,8 +8,8 @@ from cluster.services.rules.rule_file import METHODS
 from cluster.services.site.file_facts import texts_of
 from cluster.state.apply import State
 from cluster.state.core.records import NO_ACCESS, AccessContext, PageAccess
+from cluster.state.core.rule_index import Verdict
 from cluster.state.rules import enforcement, requirements
-from cluster.state.rules.deciding import Verdict
 from cluster.state.rules.records import CONSOLE, OWN_APPLICATIONS, Rule
 from cluster.state.rules.requirements import FrontEnd, Requirement
 from cluster.state.sessions.records import Proof

@@ -15,9 +15,9 @@ from cluster.services.errors import invalid
 from cluster.services.sign_in.authentication import access_of, client_info
 from cluster.state.apply import State, client_prefix
 from cluster.state.core.results import Reason
+from cluster.state.core.rule_index import NO_VERDICT, Verdict
 from cluster.state.rules import enforcement, requirements
 from cluster.state.rules.commands import Assess, AssessAccount
-from cluster.state.rules.deciding import NO_VERDICT, Verdict
 from cluster.state.rules.records import OWN_APPLICATIONS, Rule
 from cluster.state.rules.requirements import ANY_FACTOR, Outcome, Requirement
 from cluster.state.sessions.records import Proof

@@ -8,8 +8,8 @@ from cluster.services.rules.traits import is_held_up
 from cluster.services.site.file_facts import texts_of
 from cluster.services.views import enrollment_status
 from cluster.state.apply import State
+from cluster.state.core.rule_index import RuleIndex
 from cluster.state.rules import requirements
-from cluster.state.rules.deciding import RuleIndex
 from cluster.state.rules.records import DELETED, MEMBERSHIPS, Rule
 from cluster.state.users import resolver
 from cluster.state.users.records import USERS

@@ -17,10 +17,11 @@ from cluster.services.rules.overlaps import Overlap, Overlaps
 from cluster.services.rules.population import Population, Users
 from cluster.services.rules.rule_file import METHODS
 from cluster.state.apply import State
+from cluster.state.core.rule_index import UserFacts, Verdict
 from cluster.state.rules import devices as device_rules
-from cluster.state.rules import enforcement, permitted, requirements
-from cluster.state.rules.deciding import UserFacts, Verdict, decide
-from cluster.state.rules.records import Rule
+from cluster.state.rules import enforcement, requirements
+from cluster.state.rules.deciding import decide
+from cluster.state.rules.records import NO_MEMBER, Rule
 from cluster.state.rules.requirements import Outcome
 from cluster.state.rules.revisions import edges_of
 from cluster.state.rules.worst_case import results_of
@@ -263,7 +264,7 @@ class Comparison:
         side = self._sides[number]
         address = self._address_as_seen(number, address)
         if self._applications[number] is None or side.limit(self._name) & ~user.groups:
-            return Verdict(permitted.NO_MEMBER)
+            return Verdict(NO_MEMBER)
         lenient = self._lenient[number] and not address
         return decide(side.index, self._name, user, address, at_ms, lenient=lenient, hours=hours)
 

@@ -18,9 +18,9 @@ from cluster.services.rules.review import WARNINGS_MAX
 from cluster.services.rules.rule_file import last_day
 from cluster.services.site.file_facts import display_name_of
 from cluster.state.apply import State
-from cluster.state.disconnects import signed_in
+from cluster.state.core.rule_index import RuleIndex
+from cluster.state.disconnects.records import read_signed_in
 from cluster.state.rules import enforcement, permitted, revisions
-from cluster.state.rules.deciding import RuleIndex
 from cluster.state.rules.records import MEMBERSHIPS
 from cluster.state.site.records import Permission
 from watchword.methods import NAMES
@@ -139,7 +139,7 @@ def _list_disconnect_rows(
         facts = users.after.facts(kind)
         if limit & ~facts.groups & (unread | ~facts.unknown_groups):
             for key in chain.from_iterable(own):
-                if any(e.application == name and not e.progress for e in signed_in.read_record(state, key).signed_in):
+                if any(e.application == name and not e.progress for e in read_signed_in(state, key).signed_in):
                     found.append(key)
                 yield
     change = AccessChange(application=name, display_name=display_name_of(name, options), kind="connection")

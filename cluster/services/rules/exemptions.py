@@ -17,9 +17,10 @@ from cluster.services.rules.exemption_causes import CAUSES, OPTIONS, SERVICE_ACC
 from cluster.services.rules.population import Population, Sides
 from cluster.services.site.file_facts import tables_in, texts_of
 from cluster.state.apply import State
-from cluster.state.rules import enforcement, permitted
-from cluster.state.rules.deciding import RuleIndex, UserFacts, Verdict, decide, each_bit
-from cluster.state.rules.records import CONSOLE, DELETED, PORTAL, REMEMBER, UNENROLLED, CombinedRule, Rule
+from cluster.state.core.rule_index import RuleIndex, UserFacts, Verdict, each_bit
+from cluster.state.rules import enforcement
+from cluster.state.rules.deciding import decide
+from cluster.state.rules.records import CONSOLE, DELETED, NO_MEMBER, PORTAL, REMEMBER, UNENROLLED, CombinedRule, Rule
 from cluster.state.rules.revisions import edges_of
 from cluster.state.rules.worst_case import results_of
 from cluster.state.sign_in.records import BYPASSES, Bypass
@@ -218,7 +219,7 @@ class _Examination:
 
     def _verdict(self, facts: UserFacts, situation: _Situation) -> Verdict:
         if self._limit & ~facts.groups:
-            return Verdict(permitted.NO_MEMBER)
+            return Verdict(NO_MEMBER)
         address, _, hours = situation
         lenient = self._lenient and not address
         return decide(self._index, self._name, facts, address, self._now_ms, lenient=lenient, hours=hours)

@@ -13,12 +13,12 @@ from cluster.services.errors import invalid
 from cluster.services.rules import directory_group_names, group_checks
 from cluster.state.apply import State
 from cluster.state.clients.records import CONNECTORS, Connector
+from cluster.state.core.sourced_groups import SourcedGroup
 from cluster.state.rules import group_uses, known_groups, reviewed_groups
 from cluster.state.rules.commands import BindGroups, PutGroupNames, RebindGroup
 from cluster.state.rules.group_uses import Use
 from cluster.state.rules.known_groups import KnownGroups, foreign_name
 from cluster.state.rules.records import GROUP_CHARACTERS_MAX, GROUP_LISTS, GROUPS_MAX, BoundGroup
-from cluster.state.rules.sourced_groups import SourcedGroup
 from watchword.v1 import groups_pb2 as messages
 from watchword.v1 import rules_pb2, rules_pb2_grpc
 

@@ -6,11 +6,12 @@ from typing import Final, NamedTuple
 from cluster.services.errors import CallError, ErrorKind
 from cluster.services.rules import directory_group_names
 from cluster.state.apply import State
+from cluster.state.core.names import fold_name
+from cluster.state.core.rule_index import RuleIndex
+from cluster.state.core.sourced_groups import LOCAL, SourcedGroup
 from cluster.state.rules import known_groups
-from cluster.state.rules.deciding import RuleIndex, fold_name
 from cluster.state.rules.group_uses import USES, Use
 from cluster.state.rules.known_groups import GroupState, KnownGroups
-from cluster.state.rules.sourced_groups import LOCAL, SourcedGroup
 from watchword.v1.rules_pb2 import RuleWarning
 
 SPELLINGS_MAX: Final = 5

@@ -12,9 +12,9 @@ from cluster.services.core.state_gateway import StateGateway
 from cluster.services.rules.population import Sides
 from cluster.state.apply import State
 from cluster.state.clients.records import LEASES
+from cluster.state.core.sourced_groups import SourcedGroup
 from cluster.state.rules import known_groups, reviewed_groups
 from cluster.state.rules.commands import ReadGroups
-from cluster.state.rules.sourced_groups import SourcedGroup
 
 WAIT_S: Final = 6.0  # a connector that runs looks for new groups every two seconds
 _POLL_S: Final = 0.05

@@ -7,7 +7,7 @@ from typing import Final, NamedTuple
 
 from cluster.services.rules import review
 from cluster.services.rules.applications import Application
-from cluster.state.rules.deciding import RuleIndex, Verdict
+from cluster.state.core.rule_index import RuleIndex, Verdict
 from cluster.state.rules.records import OWN_APPLICATIONS, REMEMBER, UNENROLLED, Action, CombinedRule, Rule, Unenrolled
 from watchword.plurals import counted
 from watchword.v1.rules_pb2 import RuleWarning

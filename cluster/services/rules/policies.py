@@ -4,8 +4,8 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
 
 from cluster.state.apply import State
+from cluster.state.core.rule_index import RuleIndex
 from cluster.state.rules import known_groups, permitted, revisions
-from cluster.state.rules.deciding import RuleIndex
 from cluster.state.rules.known_groups import KnownGroups
 from cluster.state.rules.records import RULE_LISTS, WAITING
 from cluster.state.site import revisions as site_revisions

@@ -16,15 +16,15 @@ from cluster.services.rules.policies import Policy
 from cluster.services.site.file_facts import applications_in, applications_with_portal
 from cluster.state.apply import State
 from cluster.state.core import features
-from cluster.state.rules import known_groups, named_users, unknown_applications
-from cluster.state.rules.deciding import RuleIndex, UserFacts, fold_name
+from cluster.state.core.names import fold_name
+from cluster.state.core.rule_index import RuleIndex, UserFacts
+from cluster.state.core.sourced_groups import SourcedGroup
+from cluster.state.rules import known_groups, unknown_applications
 from cluster.state.rules.known_groups import Account, KnownGroups
 from cluster.state.rules.permitted import groups_in
 from cluster.state.rules.records import CONSOLE, MEMBERSHIPS, OWN_APPLICATIONS, PORTAL, Rule
-from cluster.state.rules.sourced_groups import SourcedGroup
-from cluster.state.staff import protection
 from cluster.state.staff.records import STAFF
-from cluster.state.users import resolver
+from cluster.state.users import named_users, protected_users, resolver
 from cluster.state.users.records import USERS
 
 _DEVICE_BITS: Final = 32
@@ -266,4 +266,4 @@ def _number_devices(state: State, population: Population, key: bytes) -> tuple[i
     population.typical.append(name)
     if state.read_packed(STAFF, key) is not None:
         population.staff.add(number)
-    return number, not resolver.namesakes(state, name) and not protection.is_protected(state, name)
+    return number, not resolver.namesakes(state, name) and not protected_users.is_protected(state, name)

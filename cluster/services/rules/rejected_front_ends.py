@@ -12,9 +12,9 @@ from cluster.services.rules.review import format_names
 from cluster.services.site.file_facts import display_name_of
 from cluster.state.apply import State
 from cluster.state.core import features
+from cluster.state.core.names import fold_name
 from cluster.state.core.results import ACCEPTANCES, Reason
 from cluster.state.rules import unknown_applications
-from cluster.state.rules.deciding import fold_name
 from cluster.state.sign_in import tallies
 from watchword.problems import warning
 from watchword.v1.problems_pb2 import SiteProblem

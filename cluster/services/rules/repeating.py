@@ -3,9 +3,9 @@
 from cluster.services.core import fields
 from cluster.services.site.site import activation_of
 from cluster.state.apply import State
+from cluster.state.core.sourced_groups import BARE
 from cluster.state.rules.commands import RepeatAccess, ReplaceRules
 from cluster.state.rules.records import Bindings, BoundEntry, BoundName
-from cluster.state.rules.sourced_groups import BARE
 from watchword.v1.groups_pb2 import GroupBindings
 from watchword.v1.rules_pb2 import ReplaceRulesRequest
 

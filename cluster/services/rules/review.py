@@ -8,8 +8,10 @@ from cluster.services.rules import at_gateways, group_checks
 from cluster.services.rules.applications import Options, checks_password, has_address
 from cluster.services.rules.rule_file import DAY_MS, last_day
 from cluster.state.apply import State
-from cluster.state.rules import enforcement, named_users, permitted, revisions
-from cluster.state.rules.deciding import RuleIndex, decide, fold_name
+from cluster.state.core.names import fold_name
+from cluster.state.core.rule_index import RuleIndex
+from cluster.state.rules import enforcement, permitted, revisions
+from cluster.state.rules.deciding import decide
 from cluster.state.rules.records import (
     CONSOLE,
     DELETED,
@@ -23,6 +25,7 @@ from cluster.state.rules.records import (
 )
 from cluster.state.sessions.records import Proof
 from cluster.state.sign_in import tallies
+from cluster.state.users import named_users
 from cluster.state.users.records import USERS
 from watchword.gateway_exemptions import NO_EXEMPTIONS
 from watchword.v1.rules_pb2 import RuleWarning

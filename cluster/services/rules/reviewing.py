@@ -17,7 +17,7 @@ from cluster.services.sign_in.hashing import HashPool
 from cluster.services.site import permitted_groups
 from cluster.services.site.site import activation_of
 from cluster.state.apply import State
-from cluster.state.rules.deciding import RuleIndex
+from cluster.state.core.rule_index import RuleIndex
 from cluster.state.site.commands import PutPart
 from cluster.state.site.permitted_option import Groups
 from cluster.state.site.records import APPLICATIONS_MAX, SECRET_NAME

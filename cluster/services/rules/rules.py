@@ -22,20 +22,14 @@ from cluster.services.rules.reviewing import Reviews
 from cluster.services.sign_in.hashing import HashPool
 from cluster.services.site.file_facts import applications_with_portal
 from cluster.state.apply import State
+from cluster.state.core.names import fold_name
 from cluster.state.core.records import AccessContext
 from cluster.state.core.results import Refused
-from cluster.state.rules import (
-    enforcement,
-    group_uses,
-    known_groups,
-    memberships,
-    named_users,
-    permitted,
-    requirements,
-    revisions,
-)
+from cluster.state.core.rule_index import RuleIndex
+from cluster.state.core.sourced_groups import SourcedGroup
+from cluster.state.rules import enforcement, group_uses, known_groups, memberships, permitted, requirements, revisions
 from cluster.state.rules.commands import PutMemberships, PutRulesPart, ReplaceRules, ReportGroups
-from cluster.state.rules.deciding import RuleIndex, fold_name, packed_address
+from cluster.state.rules.deciding import packed_address
 from cluster.state.rules.group_lists import LIST_PARTS
 from cluster.state.rules.records import (
     DIRECTORY_REPORTS,
@@ -44,18 +38,14 @@ from cluster.state.rules.records import (
     OWN_APPLICATIONS,
     Action,
     CombinedRule,
+    Exclusion,
     GroupReport,
 )
-from cluster.state.rules.sourced_groups import SourcedGroup
 from cluster.state.rules.unknown_applications import UnknownApplication
 from cluster.state.sign_in.attempts import refused_methods
 from cluster.state.site.contents import content_of, split
-from cluster.state.site.records import (
-    CONTENT_BYTES_MAX,
-    PART_BYTES_MAX,
-    Parts,
-)
-from cluster.state.users import blocks, resolver
+from cluster.state.site.records import CONTENT_BYTES_MAX, PART_BYTES_MAX, Parts
+from cluster.state.users import blocks, named_users, resolver
 from cluster.state.users.fields import FOREIGN
 from cluster.state.users.records import NOBODY, USER_DETAILS, USERS
 from watchword.v1 import rules_pb2 as messages
@@ -293,7 +283,7 @@ def explain_sign_in(
         required = required._replace(methods=required.methods - refused)
     action = verdict.rule.action if verdict.rule else Action.REQUIRE
     user = state.read(USERS, key)
-    is_excluded = isinstance(verdict.rule, permitted.Exclusion)
+    is_excluded = isinstance(verdict.rule, Exclusion)
     unknown = {
         "groups": enforcement.facts_of(state, index, user_id, now_ms).unknown_groups,
         "networks": 0 if place.user_address else index.with_networks,

@@ -7,8 +7,7 @@ from functools import cache
 from typing import Final
 from zoneinfo import ZoneInfo, available_timezones
 
-from cluster.state.rules.records import Rule
-from cluster.state.rules.schedules import DAY_MINUTES
+from cluster.state.rules.records import DAY_MINUTES, Rule
 from watchword.v1.rules_pb2 import RuleWarning
 
 # The years are fixed, so that a repeated request stores the same bytes.

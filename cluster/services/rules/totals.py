@@ -7,8 +7,9 @@ from cluster.services.rules.applications import application_of, predict
 from cluster.services.rules.comparing import UNKNOWN
 from cluster.services.rules.population import Population, Users
 from cluster.state.apply import State
+from cluster.state.core.rule_index import UserFacts
 from cluster.state.rules import requirements
-from cluster.state.rules.deciding import UserFacts, decide
+from cluster.state.rules.deciding import decide
 from cluster.state.rules.worst_case import results_of
 
 

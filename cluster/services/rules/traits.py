@@ -14,17 +14,16 @@ from cluster.state.app.records import APP_DEVICES
 from cluster.state.apply import State
 from cluster.state.core.owned_names import is_owned_key
 from cluster.state.core.results import PHONE_CALL, RECOVERY_CODE
-from cluster.state.owned.owners import site_keys_from
-from cluster.state.rules import named_users
-from cluster.state.rules.deciding import RuleIndex
+from cluster.state.core.rule_index import RuleIndex
 from cluster.state.rules.records import DELETED, MEMBERSHIPS
 from cluster.state.sign_in import attempts
 from cluster.state.sign_in.records import BYPASSES, MAIN_FAILURES, PINS, RECOVERY_CODES
 from cluster.state.staff.records import STAFF
 from cluster.state.tokens import provenance
 from cluster.state.tokens.records import TOKENS
-from cluster.state.users import blocks
+from cluster.state.users import blocks, named_users
 from cluster.state.users.group_methods import methods_of
+from cluster.state.users.owned_users import site_keys_from
 from cluster.state.users.records import BLOCKS, FORMER_TIES, NOBODY, USER_DETAILS, USERS, User, UserDetails
 from cluster.state.users.resolver import is_local
 

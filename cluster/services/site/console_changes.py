@@ -2,9 +2,9 @@
 
 from cluster.services.core import fields
 from cluster.services.errors import invalid
-from cluster.state.rules.sourced_groups import SourcedGroup
+from cluster.state.core.sourced_groups import SourcedGroup
 from cluster.state.site.branding import COLOR, TEXT_CHARACTERS_MAX
-from cluster.state.site.kept_options import SamlChoices
+from cluster.state.site.commands import SamlChoices
 from cluster.state.site.peers import DISPLAY_NAME_BYTES_MAX
 from cluster.state.site.records import Branding, Details
 from watchword.colors import WHITE, readable

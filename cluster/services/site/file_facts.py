@@ -11,8 +11,8 @@ from typing import Any, Final, NamedTuple
 
 from cluster.services.site.new_options import new_options
 from cluster.state.core.names import GROUP
+from cluster.state.core.sourced_groups import SourcedGroup
 from cluster.state.rules.records import OWN_APPLICATIONS, PORTAL
-from cluster.state.rules.sourced_groups import SourcedGroup
 from cluster.state.site.declarations import (
     CONFIRMABLE,
     CONFIRMED,

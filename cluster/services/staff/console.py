@@ -27,12 +27,11 @@ from cluster.services.staff.scopes import scope_in
 from cluster.services.staff.user_index import build_search, fold
 from cluster.services.staff.user_view import explain_user
 from cluster.services.tokens.passkeys import Passkeys
-from cluster.state.core.names import client_prefix
+from cluster.state.core.names import client_prefix, fold_name
 from cluster.state.core.results import Decision, Reason
+from cluster.state.core.sourced_groups import SourcedGroup
 from cluster.state.members.commands import RequestBackup
 from cluster.state.members.records import INDEX_BYTES
-from cluster.state.rules.deciding import fold_name
-from cluster.state.rules.sourced_groups import SourcedGroup
 from cluster.state.sign_in import tallies
 from cluster.state.sign_in.records import ATTEMPTS_KEPT
 from cluster.state.staff.commands import OpenConsoleByCode, OpenConsoleByPasskey, SetScopedRole, SetUserRole

@@ -39,8 +39,8 @@ from cluster.state.apply import State
 from cluster.state.clients.records import ROLES
 from cluster.state.core.owned_names import is_owned
 from cluster.state.core.records import Role
-from cluster.state.owned.owners import count_site_users
 from cluster.state.tokens import reads as token_reads
+from cluster.state.users.owned_users import count_site_users
 from cluster.state.users.reads import get_details
 from watchword.health import for_dashboard
 from watchword.v1 import console_pb2 as messages

@@ -20,10 +20,9 @@ from cluster.services.staff.reports import Cells
 from cluster.state.api_keys.records import API_KEYS
 from cluster.state.apply import State
 from cluster.state.clients.records import ROLES
-from cluster.state.core.names import client_name
+from cluster.state.core.names import client_name, fold_name
 from cluster.state.core.records import Role
 from cluster.state.core.results import BYPASS
-from cluster.state.rules.deciding import fold_name
 from cluster.state.rules.records import Rule
 
 COLUMNS: Final = ("application", "cause", "rule", "users", "others", "condition", "until_ms", "uses", "risk")

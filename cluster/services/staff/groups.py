@@ -6,12 +6,12 @@ from typing import Final, NamedTuple
 from cluster.services.rules import directory_group_names
 from cluster.services.staff.user_index import GroupCounts, fold
 from cluster.state.apply import State
+from cluster.state.core.names import fold_name
+from cluster.state.core.sourced_groups import LOCAL, SourcedGroup
 from cluster.state.rules import group_uses, known_groups
-from cluster.state.rules.deciding import fold_name
 from cluster.state.rules.group_uses import Use
 from cluster.state.rules.known_groups import GroupState, KnownGroups
 from cluster.state.rules.records import GROUP_CHARACTERS_MAX, GROUP_LISTS
-from cluster.state.rules.sourced_groups import LOCAL, SourcedGroup
 from cluster.state.users.fields import FOREIGN
 from cluster.state.users.local_groups import is_name
 from watchword.v1 import groups_pb2 as messages

@@ -13,7 +13,6 @@ from cluster.services.challenges.phones import last_digits
 from cluster.services.staff.user_index import signed_in_ms
 from cluster.state.apply import State
 from cluster.state.clients import reads as client_reads
-from cluster.state.sessions import sessions
 from cluster.state.sessions.records import LINKS
 from cluster.state.sign_in import attempts, working_factors
 from cluster.state.staff.records import STAFF
@@ -22,6 +21,7 @@ from cluster.state.tokens.reads import TokenView
 from cluster.state.tokens.records import TokenStatus, TokenType
 from cluster.state.users import blocks
 from cluster.state.users import reads as user_reads
+from cluster.state.users.own_access import access_of
 from cluster.state.users.reads import UserView
 from cluster.state.users.records import USERS, UserDetails
 from watchword.v1 import console_pb2 as console
@@ -121,7 +121,7 @@ def _signed_in_ms(state: State, user_id: str, tokens: tuple[TokenView, ...]) -> 
 def _without_factor(state: State, user: UserView, now_ms: int) -> Cells | None:
     if working_factors.has_any(state, user.user_id.encode(), now_ms):
         return None
-    link = state.read(LINKS, sessions.access_of(state, user.user_id).link)
+    link = state.read(LINKS, access_of(state, user.user_id).link)
     until_ms = 0 if link is None or link.until_ms <= now_ms else link.until_ms
     added = user.person.display_name, _status(state, user, now_ms)
     return user.user_id, *_user_cells(user, user.person), str(user.created_ms), str(until_ms), *added

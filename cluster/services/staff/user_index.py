@@ -26,25 +26,19 @@ from cluster.state.clients.records import LEASES
 from cluster.state.core.copy_on_write import FrozenPieces
 from cluster.state.core.owned_names import is_owned_key
 from cluster.state.core.results import ACCEPTANCES
+from cluster.state.core.sourced_groups import LOCAL
 from cluster.state.core.store import Table
-from cluster.state.owned.owners import count_site_users, site_keys_from
 from cluster.state.rules import memberships
 from cluster.state.rules.records import DIRECTORY_REPORTS, MEMBERSHIPS
-from cluster.state.rules.sourced_groups import LOCAL
 from cluster.state.sessions.records import LINKS, OWN_ACCESS
 from cluster.state.settings.records import OathPin
 from cluster.state.sign_in import attempts, working_factors
-from cluster.state.sign_in.records import (
-    ATTEMPTS,
-    LOCKOUTS,
-    PINS,
-    RECOVERY_CODES,
-    STREAKS,
-)
+from cluster.state.sign_in.records import ATTEMPTS, LOCKOUTS, PINS, RECOVERY_CODES, STREAKS
 from cluster.state.staff.records import STAFF
 from cluster.state.tokens.records import ADDED_WITH, TOKENS, TokenStatus
 from cluster.state.users import blocks, former_users
 from cluster.state.users.group_methods import methods_of
+from cluster.state.users.owned_users import count_site_users, site_keys_from
 from cluster.state.users.records import (
     BLOCKS,
     FORMER_USERS,

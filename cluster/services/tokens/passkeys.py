@@ -47,10 +47,10 @@ from cluster.state.app import app_devices
 from cluster.state.app.records import APP_DEVICES
 from cluster.state.apply import State
 from cluster.state.core import expiring
+from cluster.state.core.names import fold_name
 from cluster.state.core.records import AccessContext, Role
 from cluster.state.core.store import REQUEST_KEY, SINGLE
 from cluster.state.rules import enforcement
-from cluster.state.rules.deciding import fold_name
 from cluster.state.sessions.records import Proof
 from cluster.state.settings.records import Settings
 from cluster.state.sign_in import working_factors

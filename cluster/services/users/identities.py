@@ -16,9 +16,8 @@ from cluster.services.users.unbound_users import UnboundUsers
 from cluster.state.apply import State
 from cluster.state.browsers import forgetting
 from cluster.state.core.names import SOURCED_GROUPS_BYTES_MAX, client_prefix
-from cluster.state.owned.owners import site_keys_from
+from cluster.state.core.sourced_groups import SourcedGroup, is_spelling
 from cluster.state.rules.known_groups import Membership, Purpose, membership
-from cluster.state.rules.sourced_groups import SourcedGroup, is_spelling
 from cluster.state.tokens.commands import LinkPasskey
 from cluster.state.users import claims, identities, watched_accounts
 from cluster.state.users.commands import (
@@ -29,7 +28,8 @@ from cluster.state.users.commands import (
     ReportAccountIds,
     SetLocal,
 )
-from cluster.state.users.reads import get_details
+from cluster.state.users.owned_users import site_keys_from
+from cluster.state.users.reads import SELECTIONS, get_details
 from cluster.state.users.records import (
     ACCOUNT_CHARACTERS_MAX,
     ACCOUNTS_OF_NAME_MAX,
@@ -38,7 +38,6 @@ from cluster.state.users.records import (
     BOUND_USERS,
     USERS,
 )
-from cluster.state.users.selections import SELECTIONS
 from watchword.v1 import administration_pb2_grpc, authentication_pb2_grpc
 from watchword.v1 import identities_pb2 as messages
 

@@ -21,6 +21,7 @@ from cluster.state.core.store import Transaction
 from cluster.state.owned import owners
 from cluster.state.site import programs
 from cluster.state.staff import protection, scopes
+from cluster.state.users import protected_users
 
 
 def roles_of(reads: Reads, path: str, now_ms: int) -> frozenset[Role]:
@@ -36,7 +37,7 @@ def check_staff(reads: Reads, command: Command) -> None:
     """Refuse a key's command that would change a staff account (PERMISSION_DENIED: `staff_by_key`)."""
     if command.effect in NOT_ADMINISTRATIVE:
         return
-    if any(protection.is_protected(reads, user_id) for user_id in protection.list_affected_users(reads, command)):
+    if any(protected_users.is_protected(reads, user_id) for user_id in protection.list_affected_users(reads, command)):
         raise Refused(Code.PERMISSION_DENIED, "staff_by_key")
 
 

@@ -28,22 +28,22 @@ from cluster.state.app.records import (
     is_listed,
 )
 from cluster.state.challenges.records import CHALLENGES, LEASE_OF
-from cluster.state.clients.leases import check_lease
+from cluster.state.clients.records import check_lease
 from cluster.state.core import expiring, features
 from cluster.state.core.command_registry import handles
 from cluster.state.core.context import Context, Reads
 from cluster.state.core.records import Role
 from cluster.state.core.results import ChangeEvent, Code, Event, Reason, Refused, Result
 from cluster.state.core.store import REQUEST_KEY, SINGLE, Transaction
-from cluster.state.sessions import own_rights, sessions
+from cluster.state.sessions import own_rights
 from cluster.state.sessions.records import HANDLE_BYTES, Proofs
 from cluster.state.settings.records import SETTINGS, Settings
-from cluster.state.sign_in import one_time_codes
 from cluster.state.sign_in.commands import PasskeyFacts
 from cluster.state.tokens import device_trust, passkeys, provenance
 from cluster.state.tokens.commands import TOKEN_ID_RANDOM_BYTES
 from cluster.state.tokens.records import TOKENS, AddedBy, Token, TokenStatus
-from cluster.state.users import blocks
+from cluster.state.users import blocks, protected_users
+from cluster.state.users.own_access import access_of, write_access
 from cluster.state.users.records import USERS, Method
 from factors import recovery
 
@@ -92,7 +92,7 @@ def find(reads: Reads, digest: bytes, now_ms: int) -> tuple[bytes, Activation] |
 @handles(IssueActivation)
 def issue_activation(transaction: Transaction, command: IssueActivation, context: Context) -> Result:
     """Issue an activation code for an enabled user. A helpdesk may not issue one for itself or for an operator."""
-    if Role.OPERATOR not in context.roles and one_time_codes.is_own_or_operator(
+    if Role.OPERATOR not in context.roles and protected_users.is_own_or_operator(
         transaction, command.user_id, context.client
     ):
         raise Refused(Code.PERMISSION_DENIED, "user_id")
@@ -137,11 +137,11 @@ def _issue_activation(
     transaction.write(
         ACTIVATIONS, key, Activation(user_id, until_ms, added_by=added_by, added_with=added_with, session=session)
     )
-    own = sessions.access_of(transaction, user_id)
+    own = access_of(transaction, user_id)
     kept = (*own.activations, key)
     for displaced_key in kept[:-ACTIVATIONS_OF_A_USER_MAX]:
         transaction.delete(ACTIVATIONS, displaced_key)
-    sessions.write_access(transaction, user_id, replace(own, activations=kept[-ACTIVATIONS_OF_A_USER_MAX:]))
+    write_access(transaction, user_id, replace(own, activations=kept[-ACTIVATIONS_OF_A_USER_MAX:]))
     return context.user_result("activation_issued", user_id)
 
 

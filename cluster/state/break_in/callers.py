@@ -7,6 +7,7 @@ from typing import Final
 
 from cluster.state.app.commands import IssueActivation
 from cluster.state.break_in import exposure
+from cluster.state.break_in.records import open_break_in
 from cluster.state.browsers.commands import ForgetOwnBrowser
 from cluster.state.challenges.commands import CancelChallenge
 from cluster.state.core import features
@@ -37,7 +38,7 @@ _REFUSED_IN_VERSION_11: Final = (AddToken, AssignToken, IssueActivation, IssueBy
 
 def check(before: Reads, after: Transaction, command: Command, context: Context) -> bool:
     """Returns whether the caller is trusted. FAILED_PRECONDITION: `proof_exposed`, `review_pending`."""
-    if (break_in := exposure.open_break_in(before)) is None:
+    if (break_in := open_break_in(before)) is None:
         return True
     has_list = context.command_version >= features.CLEAN_RECOVERY
     if context.is_api_key:  # keys outlast a new authority, and are reviewed with the staff

@@ -9,7 +9,7 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
-from cluster.state.break_in.records import BREAK_IN, RECOVERIES, BreakIn, Recovery
+from cluster.state.break_in.records import BREAK_IN, RECOVERIES, BreakIn, Recovery, is_old, open_break_in
 from cluster.state.core.context import Reads
 from cluster.state.core.fates import Kind
 from cluster.state.core.results import BYPASS, PHONE_CALL, RECOVERY_CODE, TEXT_MESSAGE
@@ -27,11 +27,6 @@ class Item(NamedTuple):
     name: str
 
 
-def open_break_in(reads: Reads) -> BreakIn | None:
-    found = reads.read(BREAK_IN, SINGLE)
-    return None if found is None or found.is_accepted else found
-
-
 def stamp_of(reads: Reads) -> int:
     """The stamp for a new link or session. It is 0 in a cluster that has never recorded a break-in."""
     found = reads.read(BREAK_IN, SINGLE)
@@ -42,11 +37,6 @@ def is_exposed(reads: Reads, access: Link | Session) -> bool:
     """Whether the intruder may have this link, or may have opened this session."""
     found = open_break_in(reads)
     return found is not None and access.stamp != found.stamp
-
-
-def is_old(break_in: BreakIn, at_ms: int) -> bool:
-    """Whether a secret of this time is from before the new keys."""
-    return not break_in.keys_ms or at_ms <= break_in.keys_ms
 
 
 def recovery_of(reads: Reads, key: bytes) -> Recovery:

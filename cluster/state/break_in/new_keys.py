@@ -11,9 +11,9 @@ from typing import Final
 from msgspec.structs import replace
 
 from cluster.state.app.records import ACTIVATIONS
-from cluster.state.break_in import cleaning, exposure, reviews, site_secrets
+from cluster.state.break_in import cleaning, reviews, site_secrets
 from cluster.state.break_in.commands import FinishNewKeys, ReportNoRecipients
-from cluster.state.break_in.records import BREAK_IN, BreakIn, tables_of
+from cluster.state.break_in.records import BREAK_IN, BreakIn, open_break_in, tables_of
 from cluster.state.challenges.records import USER_CHALLENGES
 from cluster.state.clients import authority
 from cluster.state.clients.records import HOLDERS, ISSUING_KEY, Step
@@ -27,17 +27,17 @@ from cluster.state.core.store import SINGLE, Transaction
 from cluster.state.members import key_rotation
 from cluster.state.members.commands import FinishKeyExchange, Join
 from cluster.state.members.membership import own_member
-from cluster.state.sessions import sessions
 from cluster.state.sign_in.records import BYPASSES
 from cluster.state.site import contents, revisions
 from cluster.state.site.records import KIT, REVISIONS
+from cluster.state.users.own_access import access_of, write_access
 
 _JOINING: Final = frozenset({"join_code_redeemed", "member_added"})  # a node that joins gets the key-encryption key
 
 
 def are_due(reads: Reads) -> bool:
     """Whether a break-in is open whose intruder still has the keys."""
-    break_in = exposure.open_break_in(reads)
+    break_in = open_break_in(reads)
     return break_in is not None and not break_in.keys_ms
 
 
@@ -139,6 +139,6 @@ def _note_new_keys(transaction: Transaction, break_in: BreakIn, context: Context
     cleaning.empty_tables(transaction, BYPASSES)
     for key in transaction.keys(ACTIVATIONS):
         if activation := transaction.read(ACTIVATIONS, key):
-            own = sessions.access_of(transaction, activation.user_id)
-            sessions.write_access(transaction, activation.user_id, replace(own, activations=()))
+            own = access_of(transaction, activation.user_id)
+            write_access(transaction, activation.user_id, replace(own, activations=()))
             transaction.delete(ACTIVATIONS, key)

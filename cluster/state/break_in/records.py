@@ -2,9 +2,10 @@
 
 from typing import Any, Final
 
+from cluster.state.core.context import Reads
 from cluster.state.core.fates import Fate, Kind, Restore, Unlisted
 from cluster.state.core.records import Record
-from cluster.state.core.store import KEPT, RESTORED, TABLES, Table
+from cluster.state.core.store import KEPT, RESTORED, SINGLE, TABLES, Table
 
 REVIEWED_AS_A_WHOLE: Final = (Kind.STAFF, Kind.SITE)
 REVIEWED_BY_USER: Final = (Kind.EMAILS, Kind.PHONES, Kind.PASSKEYS)
@@ -67,3 +68,13 @@ def tables_of(fate: Fate | Kind) -> list[Table[Any]]:
         if fate in declared:
             tables.append(table)
     return tables
+
+
+def open_break_in(reads: Reads) -> BreakIn | None:
+    found = reads.read(BREAK_IN, SINGLE)
+    return None if found is None or found.is_accepted else found
+
+
+def is_old(break_in: BreakIn, at_ms: int) -> bool:
+    """Whether a secret of this time is from before the new keys."""
+    return not break_in.keys_ms or at_ms <= break_in.keys_ms

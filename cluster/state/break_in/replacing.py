@@ -19,10 +19,9 @@ from cluster.state.sessions import links
 from cluster.state.sign_in import working_factors
 from cluster.state.sign_in.records import PINS, RECOVERY_CODES
 from cluster.state.site.records import NEEDS
-from cluster.state.staff import protection
 from cluster.state.tokens import lifecycle
 from cluster.state.tokens.records import TOKENS
-from cluster.state.users import blocks, deleted_users
+from cluster.state.users import blocks, deleted_users, protected_users
 from cluster.state.users.records import DELETED_USERS, NOBODY, USER_DETAILS, USERS, existing_user
 
 
@@ -64,7 +63,7 @@ def _replace_for_user(
     items = select_items(exposure.list_user_items(transaction, key, context.now_ms), command.also)
     if not items:
         return Outcome.NOTHING, []
-    if Also.STAFF not in command.also and protection.is_protected(transaction, user_id):
+    if Also.STAFF not in command.also and protected_users.is_protected(transaction, user_id):
         return Outcome.STAFF, []
     names = [each.name for each in items]
     own = exposure.recovery_of(transaction, key)

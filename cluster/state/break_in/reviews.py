@@ -8,8 +8,15 @@ from msgspec.structs import replace
 
 from cluster.state.break_in import cleaning, exposure
 from cluster.state.break_in.commands import ChangeBreakIn, Step
-from cluster.state.break_in.records import BREAK_IN, REVIEWED_AS_A_WHOLE, REVIEWED_BY_USER, BreakIn, tables_of
-from cluster.state.clients import connectors
+from cluster.state.break_in.records import (
+    BREAK_IN,
+    REVIEWED_AS_A_WHOLE,
+    REVIEWED_BY_USER,
+    BreakIn,
+    open_break_in,
+    tables_of,
+)
+from cluster.state.clients.records import ask_for_run
 from cluster.state.core import features
 from cluster.state.core.command_registry import handles
 from cluster.state.core.context import Context, Reads
@@ -17,8 +24,9 @@ from cluster.state.core.fates import Kind
 from cluster.state.core.results import Code, Refused, Result
 from cluster.state.core.store import SINGLE, Transaction
 from cluster.state.rules.records import DIRECTORY_REPORTS
-from cluster.state.sessions import links, sessions
+from cluster.state.sessions import sessions
 from cluster.state.sessions.records import LINKS, SESSIONS
+from cluster.state.users.own_access import end_link
 from cluster.state.users.records import RESTORABLE_TOKENS
 
 ENTRIES_MAX: Final = 100  # in one command
@@ -30,7 +38,7 @@ def change_break_in(transaction: Transaction, command: ChangeBreakIn, context: C
     if not 0 <= command.began_ms <= context.now_ms:
         raise Refused(Code.INVALID_ARGUMENT, "began_ms")
     if command.step is Step.RECORD:
-        earlier = exposure.open_break_in(transaction)  # its passkeys may still await their review
+        earlier = open_break_in(transaction)  # its passkeys may still await their review
         began_ms = min(command.began_ms, earlier.began_ms) if earlier else command.began_ms
         record = BreakIn(next_stamp(transaction, context.now_ms), began_ms)
         if last := transaction.read(BREAK_IN, SINGLE):
@@ -56,7 +64,7 @@ def _end_exposed_access(transaction: Transaction) -> None:
     """End the exposed links and sessions, which would regain their full rights once the break-in is closed."""
     for key in transaction.keys(LINKS):
         if (link := transaction.read(LINKS, key)) and exposure.is_exposed(transaction, link):
-            links.end(transaction, link.user_id)
+            end_link(transaction, link.user_id)
     for key in transaction.keys(SESSIONS):
         if session := transaction.read(SESSIONS, key):
             sessions.end_those(transaction, session.user_id, lambda _, each: exposure.is_exposed(transaction, each))
@@ -68,7 +76,7 @@ def next_stamp(reads: Reads, now_ms: int) -> int:
 
 
 def require_break_in(reads: Reads) -> BreakIn:
-    if (found := exposure.open_break_in(reads)) is None:
+    if (found := open_break_in(reads)) is None:
         raise Refused(Code.FAILED_PRECONDITION, "no_break_in")
     return found
 
@@ -105,5 +113,5 @@ def _confirm(transaction: Transaction, command: ChangeBreakIn, context: Context)
     transaction.write(BREAK_IN, SINGLE, replace(break_in, confirmed=tuple(sorted({*break_in.confirmed, kind}))))
     if kind is Kind.SITE:  # the directories are now known to be the organization's own, so their addresses count
         for lease in transaction.keys(DIRECTORY_REPORTS):
-            connectors.ask_for_run(transaction, lease.decode(), context)
+            ask_for_run(transaction, lease.decode(), context)
     return context.change_result("break_in_reviewed", kind.value)

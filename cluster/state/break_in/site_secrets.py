@@ -9,8 +9,7 @@ from hashlib import sha256
 from typing import Final, Literal
 
 from cluster.state.app.records import STORE_APP_KEY
-from cluster.state.break_in import exposure
-from cluster.state.break_in.records import EXPOSED_VALUES, BreakIn
+from cluster.state.break_in.records import EXPOSED_VALUES, BreakIn, is_old
 from cluster.state.core.context import Reads
 from cluster.state.core.store import SINGLE, Transaction
 from cluster.state.site import contents, saml_keys
@@ -71,7 +70,7 @@ def is_known(reads: Reads, break_in: BreakIn, value: bytes) -> bool:
 def is_exposed(reads: Reads, break_in: BreakIn, name: str, secret: Secret) -> bool:
     """A file that is not confidential only has to be stored again, since the intruder may have replaced it."""
     if kind_of(secret.uses) == "file" and not name.startswith(GENERATED):
-        return exposure.is_old(break_in, secret.set_ms)
+        return is_old(break_in, secret.set_ms)
     return any(is_known(reads, break_in, each) for each in _values(reads, name, secret))
 
 

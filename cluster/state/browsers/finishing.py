@@ -10,23 +10,18 @@ from msgspec.structs import replace
 
 from cluster.state.browsers import callers, rechecking, remembering, web_sessions
 from cluster.state.browsers.commands import AccountCheck, FinishSignIn, FinishWithSession, FirstProof
-from cluster.state.browsers.records import (
-    FINISHED,
-    FINISHED_KEPT,
-    SIGN_IN_ID_BYTES,
-    WebSession,
-)
+from cluster.state.browsers.records import FINISHED, FINISHED_KEPT, SIGN_IN_ID_BYTES, WebSession
 from cluster.state.core import features
 from cluster.state.core.command_registry import handles
 from cluster.state.core.context import Context, Reads
 from cluster.state.core.results import ACCEPTANCES, REMEMBERED_BROWSER, Code, Event, Reason, Refused, Result
+from cluster.state.core.rule_index import Verdict
+from cluster.state.core.sourced_groups import SourcedGroup
 from cluster.state.core.store import Transaction
 from cluster.state.rules import enforcement, requirements
-from cluster.state.rules.deciding import Verdict
 from cluster.state.rules.known_groups import Membership, Purpose, membership
 from cluster.state.rules.records import Rule
 from cluster.state.rules.requirements import Outcome, Requirement
-from cluster.state.rules.sourced_groups import SourcedGroup
 from cluster.state.sessions.records import Proof
 from cluster.state.sign_in import refusals, tallies
 from cluster.state.sign_in.records import ATTEMPTS, Attempt

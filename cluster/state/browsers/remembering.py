@@ -24,9 +24,9 @@ from cluster.state.browsers.records import (
 from cluster.state.core.command_registry import handles
 from cluster.state.core.context import Context, Reads
 from cluster.state.core.results import REMEMBERED_BROWSER, RESULT_OK, Code, Reason, Refused, Result
+from cluster.state.core.rule_index import Verdict
 from cluster.state.core.store import Transaction
 from cluster.state.rules import enforcement, requirements
-from cluster.state.rules.deciding import Verdict
 from cluster.state.rules.requirements import Requirement
 from cluster.state.sign_in import attempts, failure_budget
 from cluster.state.sign_in.proofs import method_used

@@ -28,7 +28,7 @@ from cluster.state.core.command_registry import handles
 from cluster.state.core.context import Context, Reads
 from cluster.state.core.results import RESULT_OK, Code, Result
 from cluster.state.core.store import Transaction
-from cluster.state.disconnects import signed_in
+from cluster.state.disconnects.records import read_signed_in
 from cluster.state.rules import devices, enforcement
 from cluster.state.rules.records import Rule
 from cluster.state.sessions.records import Proof
@@ -209,7 +209,7 @@ def end_session(transaction: Transaction, command: EndWebSession, context: Conte
     ended = [session.as_spent] if session else []
     if context.command_version >= features.SPENT_SESSIONS and command.cause is EndCause.SIGNED_OUT:
         user_id, ended = _resolve_cookie(transaction, command)
-    reachable = {each.application for each in signed_in.read_record(transaction, user_id.encode()).signed_in}
+    reachable = {each.application for each in read_signed_in(transaction, user_id.encode()).signed_in}
     if session is None and all(reachable.isdisjoint(each.applications) for each in ended):
         return Result(Code.OK, value=command.ANSWER.encode(0))
     indexes = (each.index_at(enforcement.place_of(command, context.access).key) for each in ended)

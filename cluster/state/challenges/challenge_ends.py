@@ -21,9 +21,9 @@ from cluster.state.clients.records import LEASES
 from cluster.state.core import features, shares
 from cluster.state.core.context import Context, Reads
 from cluster.state.core.results import ChangeEvent, Event, Reason
+from cluster.state.core.rule_index import NO_VERDICT, Verdict
 from cluster.state.core.store import Store, Transaction
 from cluster.state.rules import enforcement, permitted
-from cluster.state.rules.deciding import NO_VERDICT, Verdict
 from cluster.state.sign_in import tallies
 from cluster.state.users.records import Method
 from factors.challenge import Event as ChallengeEvent
@@ -72,15 +72,6 @@ def decision_event(reads: Reads, challenge: Challenge, context: Context, challen
 # Codes that are typed while a challenge is open
 
 
-def texted_code(reads: Reads, key: bytes, now_ms: int, *, for_pin: bool = False) -> str:
-    """Return the valid code that was sent to the user by SMS, or an empty string. `for_pin` is as in Challenge."""
-    own = reads.read(USER_CHALLENGES, key)
-    latest = None if own is None else reads.read(CHALLENGES, own.latest)
-    if latest is None or latest.state is not State.TEXTED or latest.for_pin != for_pin:
-        return ""
-    return latest.answer if now_ms < latest.until_ms else ""
-
-
 def end_by_code(transaction: Transaction, key: bytes, context: Context, *, texted: bool) -> tuple[Event, ...]:
     """End the user's open challenge after a sign-in with a code. `texted`: it was the code of this challenge's SMS.
 
@@ -124,13 +115,6 @@ def ended_ms(reads: Reads, challenge: Challenge) -> int:
     if lease is None or challenge.state not in CALLS:
         return challenge.until_ms
     return min(challenge.until_ms, lease.until_ms if lease.epoch == challenge.epoch else lease.acquired_ms)
-
-
-def drop(transaction: Transaction, key: bytes) -> None:
-    """Delete the user's last challenge, when the user is deleted or renamed."""
-    own = transaction.read(USER_CHALLENGES, key)
-    if own is not None and own.latest:
-        transaction.delete(CHALLENGES, own.latest)
 
 
 def challenges_max(version: int) -> int:

@@ -67,30 +67,22 @@ from cluster.state.core import features
 from cluster.state.core.command_registry import handles
 from cluster.state.core.context import Context, Reads
 from cluster.state.core.names import is_user_id
-from cluster.state.core.records import NO_ACCESS, AccessContext, PageAccess, Role, without_page
+from cluster.state.core.records import NO_ACCESS, AccessContext, PageAccess, without_page
 from cluster.state.core.results import Code, Event, Reason, Refused, Result
-from cluster.state.core.store import Table, Transaction
+from cluster.state.core.rule_index import Verdict
+from cluster.state.core.store import Transaction
 from cluster.state.rules import devices, enforcement
-from cluster.state.rules.deciding import Verdict
 from cluster.state.sessions import links, sessions
 from cluster.state.sessions.records import Proof
 from cluster.state.settings.records import PhoneRules, Rules
 from cluster.state.sign_in import attempts, failure_budget, long_locks, working_factors
+from cluster.state.sign_in.attempts import lacks_password
+from cluster.state.sign_in.barring import choose_failure_table, find_barring_reason, has_portal_limits, is_portal
 from cluster.state.sign_in.failures import count_failure
-from cluster.state.sign_in.records import (
-    ADDRESS_BYTES_MAX,
-    APPLICATION_BYTES_MAX,
-    FAILURES_WITHOUT_PASSWORD,
-    MAIN_FAILURES,
-    PINS,
-    SECOND_PROOF_FAILURES,
-    Attempt,
-    Failures,
-)
-from cluster.state.site.programs import lacks_password
-from cluster.state.users import blocks
+from cluster.state.sign_in.records import ADDRESS_BYTES_MAX, APPLICATION_BYTES_MAX, PINS, SECOND_PROOF_FAILURES, Attempt
 from cluster.state.users.fields import LANGUAGE_CHARACTERS_MAX, PHONE_CHARACTERS_MAX
 from cluster.state.users.group_methods import methods_of
+from cluster.state.users.own_access import access_of
 from cluster.state.users.records import NOBODY, USER_DETAILS, USERS, Method, UserDetails
 from factors.challenge import State
 from factors.lockout import Guess
@@ -154,22 +146,6 @@ def begin_challenge(transaction: Transaction, command: BeginChallenge, context: 
         spent = failure_budget.count_failure(transaction, command.application, context) if is_guess else ()
         events = enforcement.events_of(refused, verdict, PROOF_OF.get(command.method, Proof.NONE))
         return Result(Code.OK, rejected.reason, events=(*rejected.events, *events, *spent))
-
-
-def is_portal(roles: frozenset[Role], application: str) -> bool:
-    """Whether a client acts as a portal. A client that is also a front end indicates this by the application name."""
-    return Role.PORTAL in roles and (Role.FRONTEND not in roles or application == PORTAL_APPLICATION)
-
-
-def _has_portal_limits(application: str, context: Context) -> bool:
-    """Whether the portal's own limit of calls and its own lockout apply to this client at this application."""
-    is_exact = context.command_version >= features.PORTAL_CALL_LIMIT
-    return is_portal(context.roles, application) if is_exact else Role.PORTAL in context.roles
-
-
-def _choose_failure_table(application: str, context: Context) -> Table[Failures]:
-    """Return the table for this client's failures. A portal's are separate, because anyone can cause them."""
-    return FAILURES_WITHOUT_PASSWORD if _has_portal_limits(application, context) else MAIN_FAILURES
 
 
 def _is_of_portal(command: BeginChallenge, context: Context) -> bool:
@@ -359,25 +335,9 @@ def _check_limits(
         raise Rejected(Reason.PAUSED)
     if apart and rate_limits.is_paused_apart(transaction, command.user_id, now_ms, limits):
         raise Rejected(Reason.PAUSED)
-    is_counted = apart or (_has_portal_limits(command.application, context) and method is not Method.APP)
+    is_counted = apart or (has_portal_limits(command.application, context) and method is not Method.APP)
     if is_counted and not sessions.count_phone(transaction, command.user_id, context):
         raise Rejected(Reason.LIMITED)
-
-
-def find_barring_reason(
-    reads: Reads, key: bytes, application: str, context: Context, *, after_password: bool
-) -> Reason:
-    """Return why the user currently cannot sign in by any method, or NONE."""
-    user = reads.read(USERS, key)
-    if user is None:
-        return Reason.UNKNOWN_USER
-    if not user.enabled:
-        return Reason.DISABLED
-    if blocks.is_blocked(reads, key, context.now_ms):
-        return Reason.BLOCKED
-    counted = _choose_failure_table(application, context)
-    is_locked_out = attempts.has_ordinary_lock(reads, key, context.now_ms, counted, after_password=after_password)
-    return Reason.LOCKED if is_locked_out else Reason.NONE
 
 
 def needs_pin(details: UserDetails, method: Method, rules: Rules) -> bool:
@@ -399,8 +359,8 @@ def _check_pin(
     """
     key = command.user_id.encode()
     at_portal = _is_of_portal(command, context)
-    counted = _choose_failure_table(command.application, context)
-    has_password = context.now_ms < sessions.access_of(transaction, command.user_id).password_ms + PASSWORD_MS
+    counted = choose_failure_table(command.application, context)
+    has_password = context.now_ms < access_of(transaction, command.user_id).password_ms + PASSWORD_MS
     after_password = has_password if at_portal else context.access.password
     is_long_locked = attempts.lock_of(
         transaction, key, context.now_ms, counted, after_password=after_password

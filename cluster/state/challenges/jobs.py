@@ -18,8 +18,7 @@ from cluster.state.challenges.records import (
     UserChallenges,
     place_of,
 )
-from cluster.state.clients.leases import check_lease
-from cluster.state.clients.records import LEASES
+from cluster.state.clients.records import LEASES, check_lease
 from cluster.state.core import features
 from cluster.state.core.command_registry import handles
 from cluster.state.core.context import Context

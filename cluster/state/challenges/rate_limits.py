@@ -21,7 +21,6 @@ from cluster.state.challenges.records import (
     COUNTRIES_MAX,
     HOUR_MS,
     REACHED,
-    USER_CHALLENGES,
     Challenge,
     Country,
     Phone,
@@ -179,13 +178,6 @@ def with_miss(own: UserChallenges, now_ms: int, limits: PhoneRules) -> UserChall
     """Return the record with one more denied or ignored call or approval request."""
     after = record_failure(Lockout(own.missed_ms, own.paused_until_ms), now_ms, limits.pause)
     return replace(own, missed_ms=after.failures_ms, paused_until_ms=after.locked_until_ms)
-
-
-def end_pause(transaction: Transaction, key: bytes) -> None:
-    """End a user's pause, so that calls are possible again. `key` is the encoded user id."""
-    own = transaction.read(USER_CHALLENGES, key)
-    if own is not None and (own.missed_ms or own.paused_until_ms):
-        transaction.write(USER_CHALLENGES, key, replace(own, missed_ms=(), paused_until_ms=0))
 
 
 @handles(SetCountries)

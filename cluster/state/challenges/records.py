@@ -4,10 +4,13 @@ from enum import IntEnum
 from hashlib import blake2b
 from typing import Final
 
+from msgspec.structs import replace
+
+from cluster.state.core.context import Reads
 from cluster.state.core.fates import Fate, Restore, Unlisted
 from cluster.state.core.records import NO_ACCESS, AccessContext, Record
 from cluster.state.core.results import PHONE_CALL, TEXT_MESSAGE
-from cluster.state.core.store import DISCARDED, ENDED, Table
+from cluster.state.core.store import DISCARDED, ENDED, Table, Transaction
 from cluster.state.sessions.records import Proof
 from cluster.state.users.records import Method
 from factors.challenge import State
@@ -191,3 +194,26 @@ USER_CHALLENGES: Final = Table(
 REACHED: Final = Table("reached", Reached, restore=Restore.EMPTIED, break_in=Fate.ENDED, differences=Unlisted.COUNTS)
 # The countries that were opened, by code.
 COUNTRIES: Final = Table("countries", Country, restore=Restore.KEPT, break_in=Fate.HARMLESS)
+
+
+def texted_code(reads: Reads, key: bytes, now_ms: int, *, for_pin: bool = False) -> str:
+    """Return the valid code that was sent to the user by SMS, or an empty string. `for_pin` is as in Challenge."""
+    own = reads.read(USER_CHALLENGES, key)
+    latest = None if own is None else reads.read(CHALLENGES, own.latest)
+    if latest is None or latest.state is not State.TEXTED or latest.for_pin != for_pin:
+        return ""
+    return latest.answer if now_ms < latest.until_ms else ""
+
+
+def drop_challenge(transaction: Transaction, key: bytes) -> None:
+    """Delete the user's last challenge, when the user is deleted or renamed."""
+    own = transaction.read(USER_CHALLENGES, key)
+    if own is not None and own.latest:
+        transaction.delete(CHALLENGES, own.latest)
+
+
+def end_pause(transaction: Transaction, key: bytes) -> None:
+    """End a user's pause, so that calls are possible again. `key` is the encoded user id."""
+    own = transaction.read(USER_CHALLENGES, key)
+    if own is not None and (own.missed_ms or own.paused_until_ms):
+        transaction.write(USER_CHALLENGES, key, replace(own, missed_ms=(), paused_until_ms=0))

@@ -3,8 +3,14 @@
 from msgspec.structs import replace
 
 from cluster.state.clients.commands import ApproveConnector, PutConnector, RequestSync
-from cluster.state.clients.leases import check_lease
-from cluster.state.clients.records import CONNECTOR_MEMORY_BYTES_MAX, CONNECTORS, RUN_CHARACTERS_MAX, Connector
+from cluster.state.clients.records import (
+    CONNECTOR_MEMORY_BYTES_MAX,
+    CONNECTORS,
+    RUN_CHARACTERS_MAX,
+    Connector,
+    ask_for_run,
+    check_lease,
+)
 from cluster.state.core.command_registry import handles
 from cluster.state.core.context import Context
 from cluster.state.core.results import Code, Refused, Result
@@ -47,14 +53,3 @@ def request_sync(transaction: Transaction, command: RequestSync, context: Contex
     if not ask_for_run(transaction, command.name, context):
         raise Refused(Code.NOT_FOUND, "connector")
     return context.change_result("sync_requested", command.name)
-
-
-def ask_for_run(transaction: Transaction, name: str, context: Context) -> bool:
-    """Ask for a full comparison, and return whether there is such a connector.
-
-    The connector stores the time that it has dealt with, so no clocks are compared.
-    """
-    key = name.encode()
-    if (before := transaction.read(CONNECTORS, key)) is not None:
-        transaction.write(CONNECTORS, key, replace(before, requested_ms=max(context.now_ms, before.requested_ms + 1)))
-    return before is not None

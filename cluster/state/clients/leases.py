@@ -12,7 +12,7 @@ from msgspec.structs import replace
 
 from cluster.state.challenges.records import LEASE_OF
 from cluster.state.clients.commands import AcquireLease, HoldNodeLease, ReleaseLease, RenewLease
-from cluster.state.clients.records import LEASE_TTL_MS_MAX, LEASE_TTL_MS_MIN, LEASES, LEASES_MAX, Lease
+from cluster.state.clients.records import LEASE_TTL_MS_MAX, LEASE_TTL_MS_MIN, LEASES, LEASES_MAX, Lease, check_lease
 from cluster.state.core import features
 from cluster.state.core.command_registry import handles
 from cluster.state.core.context import Context, Reads
@@ -158,22 +158,6 @@ def hold_node_lease(transaction: Transaction, command: HoldNodeLease, context: C
     epoch = 1 if before is None else before.epoch + 1
     transaction.write(LEASES, key, Lease(context.client_short, epoch, until_ms, context.now_ms))
     return context.change_result("lease_acquired", f"{command.name} {epoch}", command.ANSWER.encode(epoch))
-
-
-def check_lease(reads: Reads, name: str, epoch: int, context: Context) -> None:
-    """Check that the client holds this epoch of a lease now. Every command under a lease calls this.
-
-    Raises:
-        Refused: FAILED_PRECONDITION, `lease_lost`.
-    """
-    lease = reads.read(LEASES, name.encode())
-    if (
-        lease is None
-        or lease.epoch != epoch
-        or lease.holder != context.client_short
-        or not lease.is_held(context.now_ms)
-    ):
-        raise Refused(Code.FAILED_PRECONDITION, "lease_lost")
 
 
 def _key(name: str) -> bytes:

@@ -3,9 +3,13 @@
 from enum import IntEnum
 from typing import Final
 
+from msgspec.structs import replace
+
+from cluster.state.core.context import Context, Reads
 from cluster.state.core.fates import Fate, Kind, Listed, Restore, Unlisted
 from cluster.state.core.records import Record, Role
-from cluster.state.core.store import Table
+from cluster.state.core.results import Code, Refused
+from cluster.state.core.store import Table, Transaction
 
 KEY_DIGEST_BYTES: Final = 32  # SHA-256 of a public key (SubjectPublicKeyInfo)
 SERIAL_BYTES: Final = 16
@@ -151,3 +155,30 @@ HOLDERS: Final = Table(
     differences=Unlisted.REPORTED,
 )
 ISSUING_KEY: Final = Table("issuing_key", IssuingKey, single=True, restore=Restore.KEPT, break_in=(Kind.AUTHORITY,))
+
+
+def check_lease(reads: Reads, name: str, epoch: int, context: Context) -> None:
+    """Check that the client holds this epoch of a lease now. Every command under a lease calls this.
+
+    Raises:
+        Refused: FAILED_PRECONDITION, `lease_lost`.
+    """
+    lease = reads.read(LEASES, name.encode())
+    if (
+        lease is None
+        or lease.epoch != epoch
+        or lease.holder != context.client_short
+        or not lease.is_held(context.now_ms)
+    ):
+        raise Refused(Code.FAILED_PRECONDITION, "lease_lost")
+
+
+def ask_for_run(transaction: Transaction, name: str, context: Context) -> bool:
+    """Ask for a full comparison, and return whether there is such a connector.
+
+    The connector stores the time that it has dealt with, so no clocks are compared.
+    """
+    key = name.encode()
+    if (before := transaction.read(CONNECTORS, key)) is not None:
+        transaction.write(CONNECTORS, key, replace(before, requested_ms=max(context.now_ms, before.requested_ms + 1)))
+    return before is not None

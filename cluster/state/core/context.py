@@ -7,8 +7,8 @@ from typing import Any, Protocol, TypeVar
 from cluster.state.core.names import KEY, STAFF_USER
 from cluster.state.core.records import NO_ACCESS, AccessContext, Record, Role
 from cluster.state.core.results import ChangeEvent, Code, Event, Result
+from cluster.state.core.rule_index import NO_RULES, RuleIndex
 from cluster.state.core.store import IDENTITY, SINGLE, Table
-from cluster.state.rules.deciding import NO_RULES, RuleIndex
 from cluster.state.settings.records import Rules
 
 R = TypeVar("R")

@@ -25,7 +25,7 @@ NODE_NAME: Final = re.compile(r"[A-Za-z0-9][A-Za-z0-9._:-]{0,63}")
 LOCATION: Final = re.compile(r"[a-z0-9][a-z0-9._-]{0,31}")
 LOCATION_FORM: Final = "1 to 32 lowercase letters, digits or . _ -, beginning with a letter or digit"
 LEASE_NAME: Final = re.compile(r"[A-Za-z0-9._@/-]{1,64}")
-# SOURCE:NAME, which `rules.sourced_groups` describes. The limit is that of a whole list.
+# SOURCE:NAME, which `sourced_groups` describes. The limit is that of a whole list.
 _GROUP_NAME: Final = r"[^; \x00-\x1f][^;\x00-\x1f]{0,1023}"
 SOURCED_GROUP: Final = re.compile(rf"{LEASE_NAME.pattern}: *{_GROUP_NAME}")
 GROUP: Final = re.compile(rf"(?:{SOURCED_GROUP.pattern}|(?!{LEASE_NAME.pattern}:){_GROUP_NAME})")  # or a bare NAME
@@ -46,6 +46,7 @@ _IDENTITY: Final = re.compile(
     rf"|machine/(?P<machine>{NODE_NAME.pattern}/[0-9]{{1,16}}(?:/[a-z+]{{1,128}})?)"
     r"|join/(?P<join>[0-9a-f]{32}))"
 )
+_LOWER: Final = {letter: letter | 0x20 for letter in range(ord("A"), ord("Z") + 1)}
 
 
 class Address(NamedTuple):
@@ -139,3 +140,8 @@ def parse_identity(uri: str) -> CertificateIdentity | None:
     if match["join"] is not None:
         return CertificateIdentity(match["cluster"], "join", match["join"])
     return CertificateIdentity(match["cluster"], "client", match["client"])
+
+
+def fold_name(name: str) -> str:
+    """The name of an application or a group as it is compared. Only ASCII is folded: Unicode tables differ."""
+    return name.lower() if name.isascii() else name.translate(_LOWER)

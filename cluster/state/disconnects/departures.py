@@ -14,7 +14,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from cluster.state.clients.leases import check_lease
+from cluster.state.clients.records import check_lease
 from cluster.state.core import features
 from cluster.state.core.command_registry import handles
 from cluster.state.core.commands import Command
@@ -33,6 +33,7 @@ from cluster.state.disconnects.records import (
     Progress,
     SignedIn,
     hold_term,
+    read_signed_in,
 )
 from cluster.state.rules import permitted
 from cluster.state.rules.commands import PutMemberships
@@ -71,7 +72,7 @@ def _disconnect(transaction: Transaction, key: bytes, one: SignedIn, context: Co
     is_departure = context.command_version >= features.UNDONE_DEPARTURES and not _is_held_disabled(
         transaction, key, one, context
     )
-    queue.put(transaction, key, signed_in.read_record(transaction, key), one, context, is_departure=is_departure)
+    queue.put(transaction, key, read_signed_in(transaction, key), one, context, is_departure=is_departure)
 
 
 def _is_held_disabled(reads: Reads, key: bytes, one: SignedIn, context: Context) -> bool:
@@ -89,7 +90,7 @@ def _is_out(reads: Reads, key: bytes, one: SignedIn, context: Context) -> bool:
 
 def hold_disabled(transaction: Transaction, key: bytes, lease: str, context: Context) -> None:
     """Hold all disconnects of a user whom a directory has just disabled."""
-    own = signed_in.read_record(transaction, key)
+    own = read_signed_in(transaction, key)
     transaction.write(SIGNED_IN, key, replace(own, revoked_ms=context.now_ms))
     holds: dict[str, str] = {}
     for sign_in in own.signed_in:
@@ -101,7 +102,7 @@ def hold_disabled(transaction: Transaction, key: bytes, lease: str, context: Con
 
 def end_holds_of_enabled(transaction: Transaction, key: bytes, context: Context) -> None:
     """Drop the held disconnects of a user who was enabled again, unless the user has left the permitted groups."""
-    for sign_in in signed_in.read_record(transaction, key).signed_in:
+    for sign_in in read_signed_in(transaction, key).signed_in:
         if sign_in.progress is Progress.HELD and not _is_out(transaction, key, sign_in, context):
             signed_in.advance(transaction, key, sign_in, Progress.NONE, context)
 
@@ -120,7 +121,7 @@ def _follow_memberships(transaction: Transaction, users: list[bytes], lease: str
     found = [
         (key, each, _is_out(transaction, key, each, context))
         for key in users
-        for each in signed_in.read_record(transaction, key).signed_in
+        for each in read_signed_in(transaction, key).signed_in
         if each.progress <= Progress.HELD
     ]
     holds: dict[str, str] = {}
@@ -283,7 +284,7 @@ def _check(transaction: Transaction, application: str, users: list[bytes], conte
     found = [
         (key, each, _is_out(transaction, key, each, context))
         for key in users
-        for each in signed_in.read_record(transaction, key).signed_in
+        for each in read_signed_in(transaction, key).signed_in
         if each.application == application and each.progress <= Progress.HELD
     ]
     of_file = [

@@ -27,6 +27,7 @@ from cluster.state.disconnects.records import (
     SignedIn,
     UserSignedIn,
     name_term,
+    read_signed_in,
 )
 from cluster.state.members.trials import trial_of
 
@@ -92,7 +93,7 @@ def put(
 
 def cancel_departures(transaction: Transaction, key: bytes, context: Context) -> None:
     """Cancel the disconnects of a user who is permitted again. The receipt of one that has succeeded stays."""
-    for one in signed_in.read_record(transaction, key).signed_in:
+    for one in read_signed_in(transaction, key).signed_in:
         if one.is_departure and signed_in.is_permitted(transaction, one.application, key, context.now_ms):
             for place in transaction.find_before(DISCONNECTS, name_term(one.application, one.name)):
                 if (message := transaction.read(DISCONNECTS, place)) and _is_undone(transaction, message, context):
@@ -106,7 +107,7 @@ def _is_undone(transaction: Transaction, message: Disconnect, context: Context) 
     """Whether the message has no cause any longer. If it may be for several users, that must hold for all."""
     users = [key for key, _ in _records_of(transaction, message)] if message.is_departure else []
     return bool(users) and all(
-        signed_in.read_record(transaction, key).revoked_ms < message.created_ms
+        read_signed_in(transaction, key).revoked_ms < message.created_ms
         and signed_in.is_permitted(transaction, message.application, key, context.now_ms)
         for key in users
     )
@@ -127,9 +128,7 @@ def is_added_to(transaction: Transaction) -> bool:
 def put_sign_out(transaction: Transaction, user_id: str, application: str, index: bytes, context: Context) -> None:
     """Queue the logout of one session of single sign-on, if the application has got its index and takes logouts."""
     for one in (
-        each
-        for each in signed_in.read_record(transaction, user_id.encode()).signed_in
-        if each.application == application
+        each for each in read_signed_in(transaction, user_id.encode()).signed_in if each.application == application
     ):
         if context.command_version >= features.EXACT_DISCONNECTS:
             if index in one.places or one.may_lack_places:
@@ -140,7 +139,7 @@ def put_sign_out(transaction: Transaction, user_id: str, application: str, index
 
 def put_all_sign_outs(transaction: Transaction, user_id: str, context: Context) -> None:
     """Queue a logout for every index that the user's applications have got, with a session or without."""
-    for one in signed_in.read_record(transaction, key := user_id.encode()).signed_in:
+    for one in read_signed_in(transaction, key := user_id.encode()).signed_in:
         if _has_indexes(one, context):
             _put_sign_outs(transaction, user_id, one, signed_in.retire_standing(transaction, key, one).places, context)
 
@@ -230,7 +229,7 @@ def _records_of(transaction: Transaction, message: Disconnect) -> Iterator[tuple
     """The records with the message's name: those of renamed users, and that of the user who now has its `user_id`."""
     renamed = transaction.find_before(SIGNED_IN, name_term(message.application, message.name))
     for key in (*renamed, message.user_id.encode()):
-        for one in signed_in.read_record(transaction, key).signed_in:
+        for one in read_signed_in(transaction, key).signed_in:
             if (one.application, one.name) == (message.application, message.name):
                 yield key, one
 

@@ -1,11 +1,15 @@
 """The records and the tables of disconnects. The rules in `core.records` apply."""
 
+from collections.abc import Iterable
 from enum import IntEnum
 from typing import Final
 
+from msgspec.structs import replace
+
+from cluster.state.core.context import Reads
 from cluster.state.core.fates import Fate, Restore, Unlisted
 from cluster.state.core.records import Record
-from cluster.state.core.store import DISCARDED, KEPT, Table
+from cluster.state.core.store import DISCARDED, KEPT, Table, Transaction
 from cluster.state.site.records import TURN
 
 NAME_BYTES_MAX: Final = 256
@@ -200,3 +204,17 @@ RELEASED: Final = Table(
 SWEEPS: Final = Table(
     "disconnect_sweeps", bytes, restore=Restore.EMPTIED, break_in=Fate.ENDED, differences=Unlisted.ENDED
 )
+
+
+def read_signed_in(reads: Reads, key: bytes) -> UserSignedIn:
+    return reads.read(SIGNED_IN, key) or UserSignedIn()
+
+
+def write_signed_in(transaction: Transaction, key: bytes, signed_in: Iterable[SignedIn]) -> None:
+    transaction.write(SIGNED_IN, key, replace(read_signed_in(transaction, key), signed_in=tuple(signed_in)))
+
+
+def mark_renamed(transaction: Transaction, key: bytes) -> None:
+    """The old names stay, since what is open has them. They pass on when another user signs in with them."""
+    if own := read_signed_in(transaction, key).signed_in:
+        write_signed_in(transaction, key, (replace(each, is_renamed=True) for each in own))

@@ -1,7 +1,5 @@
 """Keeps the names under which users have signed in to the applications that take disconnects."""
 
-from collections.abc import Iterable
-
 from msgspec.structs import replace
 
 from cluster.state.core import features
@@ -26,19 +24,18 @@ from cluster.state.disconnects.records import (
     holder_term,
     name_term,
     passing_term,
+    read_signed_in,
+    write_signed_in,
 )
 from cluster.state.rules import memberships, permitted
+from cluster.state.rules.records import NO_MEMBER
 from cluster.state.users import claims
 from cluster.state.users.records import USERS
 
 
-def read_record(reads: Reads, key: bytes) -> UserSignedIn:
-    return reads.read(SIGNED_IN, key) or UserSignedIn()
-
-
 def has_left(reads: Reads, application: str, key: bytes, now_ms: int) -> bool:
     """Whether the user is certainly in none of the permitted groups. The members of a deleted group are uncertain."""
-    return permitted.exclusion_of(reads, application, key.decode(), now_ms) is permitted.NO_MEMBER
+    return permitted.exclusion_of(reads, application, key.decode(), now_ms) is NO_MEMBER
 
 
 def is_permitted(reads: Reads, application: str, key: bytes, now_ms: int) -> bool:
@@ -64,7 +61,7 @@ def is_incomplete(own: UserSignedIn, one: SignedIn) -> bool:
 
 def standing_index(reads: Reads, key: bytes, application: str) -> bytes:
     return next(
-        (e.standing for e in read_record(reads, key).signed_in if e.application == application and e.standing), b""
+        (e.standing for e in read_signed_in(reads, key).signed_in if e.application == application and e.standing), b""
     )
 
 
@@ -113,7 +110,7 @@ def _spare(transaction: Transaction, key: bytes, command: RecordSignedIn) -> Non
         late = transaction.read(DISCONNECTS, place)
         if late is None or command.place in late.spared:
             continue
-        own = (each for each in read_record(transaction, key).signed_in if each.application == command.application)
+        own = (each for each in read_signed_in(transaction, key).signed_in if each.application == command.application)
         if late.name != command.name and any(each.name == late.name and not each.is_passed_on for each in own):
             continue
         spared = (*late.spared, command.place)
@@ -127,7 +124,7 @@ def _pass_on(transaction: Transaction, key: bytes, command: RecordSignedIn) -> N
     """Users who were renamed or disconnected lose the name. They keep its record, so their receipts say so."""
     term = passing_term(command.application, command.name)
     for former in (each for each in transaction.find(SIGNED_IN, term) if each != key):
-        for one in read_record(transaction, former).signed_in:
+        for one in read_signed_in(transaction, former).signed_in:
             if one.may_pass_on and passing_term(one.application, one.name) == term:
                 _replace(transaction, former, one, replace(one, is_passed_on=True))
 
@@ -138,8 +135,8 @@ def _take_name(transaction: Transaction, key: bytes, term: bytes) -> None:
         transaction.delete(DISCONNECTS, late)
     for former in transaction.find(SIGNED_IN, term):
         if former != key:
-            own = read_record(transaction, former)
-            _write(transaction, former, (e for e in own.signed_in if name_term(e.application, e.name) != term))
+            own = read_signed_in(transaction, former)
+            write_signed_in(transaction, former, (e for e in own.signed_in if name_term(e.application, e.name) != term))
 
 
 def _with_sign_in(before: SignedIn, command: RecordSignedIn, *, is_exact: bool) -> SignedIn:
@@ -157,7 +154,7 @@ def _with_sign_in(before: SignedIn, command: RecordSignedIn, *, is_exact: bool) 
 
 def _add(transaction: Transaction, key: bytes, command: RecordSignedIn, context: Context) -> None:
     """A client that exceeds a limit gives up the record that it has used least recently. Other clients keep theirs."""
-    own = read_record(transaction, key).signed_in
+    own = read_signed_in(transaction, key).signed_in
     has_shares = context.command_version >= features.OWN_SIGNED_IN
     is_exact = context.command_version >= features.EXACT_DISCONNECTS
     client = context.client_short if has_shares and not services_of(context.client_short) else ""
@@ -171,17 +168,13 @@ def _add(transaction: Transaction, key: bytes, command: RecordSignedIn, context:
     here = [each for each in share if each.application == command.application]
     oldest = here[0] if len(here) >= NAMES_MAX else share[0] if len(share) >= SIGNED_IN_MAX else None
     kept = (replace(e, clients=tuple(c for c in e.clients if c != client)) if e is oldest else e for e in others)
-    _write(transaction, key, (*(each for each in kept if each.clients), after))
-
-
-def _write(transaction: Transaction, key: bytes, signed_in: Iterable[SignedIn]) -> None:
-    transaction.write(SIGNED_IN, key, replace(read_record(transaction, key), signed_in=tuple(signed_in)))
+    write_signed_in(transaction, key, (*(each for each in kept if each.clients), after))
 
 
 def _replace(transaction: Transaction, key: bytes, one: SignedIn, after: SignedIn) -> None:
     """A deleted user has no record to change."""
-    if one in (own := read_record(transaction, key).signed_in):
-        _write(transaction, key, (after if each == one else each for each in own))
+    if one in (own := read_signed_in(transaction, key).signed_in):
+        write_signed_in(transaction, key, (after if each == one else each for each in own))
 
 
 def advance(
@@ -210,9 +203,3 @@ def retire_standing(transaction: Transaction, key: bytes, one: SignedIn) -> Sign
 def forget_place(transaction: Transaction, key: bytes, one: SignedIn, place: bytes, *, was_full: bool = False) -> None:
     """A session that was signed out must not displace an open one."""
     _replace(transaction, key, one, replace(one, places=tuple(e for e in one.places if e != place), was_full=was_full))
-
-
-def follow_rename(transaction: Transaction, key: bytes) -> None:
-    """The old names stay, since what is open has them. They pass on when another user signs in with them."""
-    if own := read_record(transaction, key).signed_in:
-        _write(transaction, key, (replace(each, is_renamed=True) for each in own))

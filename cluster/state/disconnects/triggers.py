@@ -16,13 +16,7 @@ from cluster.state.core.results import Code, Event, Refused, Result
 from cluster.state.core.store import Transaction
 from cluster.state.disconnects import departures, queue, signed_in
 from cluster.state.disconnects.commands import TakeDisconnects
-from cluster.state.disconnects.records import (
-    ANSWERS,
-    DONE,
-    FINISHED_MAX,
-    SIGNED_IN,
-    SWEEPS,
-)
+from cluster.state.disconnects.records import ANSWERS, DONE, FINISHED_MAX, SIGNED_IN, SWEEPS, read_signed_in
 from cluster.state.site.records import APPLICATIONS_MAX
 from cluster.state.users.commands import BlockUser, PutUserOfMany
 from cluster.state.users.records import USERS
@@ -54,7 +48,7 @@ def _disconnect_everywhere(before: Reads, transaction: Transaction, user_id: str
     """Staff can repeat a disconnect. A connector doesn't, since a name may have a new owner when it removes a user."""
     key = user_id.encode()
     exists = transaction.read_packed(USERS, key) is not None
-    own = signed_in.read_record(transaction if exists else before, key)
+    own = read_signed_in(transaction if exists else before, key)
     due = [each for each in own.signed_in if each.progress not in DONE or Role.CONNECTOR not in context.roles]
     if exists:
         transaction.write(SIGNED_IN, key, replace(own, revoked_ms=context.now_ms))

@@ -2,7 +2,7 @@
 
 from typing import Final, NamedTuple
 
-from cluster.state.clients.leases import check_lease
+from cluster.state.clients.records import check_lease
 from cluster.state.core.command_registry import handles
 from cluster.state.core.context import Context, Reads
 from cluster.state.core.expiring import MINUTE_MS

@@ -14,13 +14,14 @@ from cluster.state.core.results import Result
 from cluster.state.core.store import Transaction
 from cluster.state.mail import outbox
 from cluster.state.mail.records import MAILS
-from cluster.state.sessions import own_rights, sessions
+from cluster.state.sessions import own_rights
 from cluster.state.sign_in import working_factors
 from cluster.state.sign_in.commands import PinCommand, Verify
 from cluster.state.sign_in.records import BYPASSES, RECOVERY_CODES
 from cluster.state.tokens.commands import PutToken, is_from_import
 from cluster.state.tokens.records import TOKENS, TokenStatus
 from cluster.state.users.commands import ImportUser, PutReviewedUser, PutUser, RestoreUser
+from cluster.state.users.own_access import access_of
 from cluster.state.users.records import NOBODY, USER_DETAILS
 
 _SIGN_INS: Final = (Verify, PinCommand)  # they only use codes up, and are too frequent to be examined
@@ -97,5 +98,5 @@ def _is_notice_handled(transaction: Transaction, command: Command, result: Resul
         return True
     if any((each.kind, each.user_id) == ("mail_failed", new.user_id) for each in result.events):
         return True
-    own = sessions.access_of(transaction, new.user_id).sessions if command.effect in (None, *NOT_ADMINISTRATIVE) else ()
+    own = access_of(transaction, new.user_id).sessions if command.effect in (None, *NOT_ADMINISTRATIVE) else ()
     return any(own_rights.is_announced(transaction, each) for each in own)

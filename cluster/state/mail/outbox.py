@@ -15,8 +15,8 @@ from typing import Any, Final
 from msgspec.structs import replace
 
 from cluster.state.break_in import exposure
-from cluster.state.clients.leases import MAIL, check_lease
-from cluster.state.clients.records import LEASES
+from cluster.state.clients.leases import MAIL
+from cluster.state.clients.records import LEASES, check_lease
 from cluster.state.core import features
 from cluster.state.core.command_registry import handles
 from cluster.state.core.context import Context, Reads

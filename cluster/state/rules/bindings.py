@@ -11,6 +11,7 @@ from msgspec.structs import replace
 from cluster.state.core import features
 from cluster.state.core.context import Context, Reads
 from cluster.state.core.results import Event
+from cluster.state.core.sourced_groups import BARE, SourcedGroup
 from cluster.state.core.store import SINGLE, Transaction
 from cluster.state.rules.known_groups import KnownGroups
 from cluster.state.rules.records import (
@@ -25,7 +26,6 @@ from cluster.state.rules.records import (
     BoundGroup,
     BoundName,
 )
-from cluster.state.rules.sourced_groups import BARE, SourcedGroup
 from cluster.state.site.records import REVISIONS
 
 

@@ -2,11 +2,12 @@
 
 from msgspec.structs import replace
 
-from cluster.state.clients.leases import check_lease
+from cluster.state.clients.records import check_lease
 from cluster.state.core import features
 from cluster.state.core.command_registry import handles
 from cluster.state.core.context import Context
 from cluster.state.core.results import RESULT_OK, Code, Refused, Result
+from cluster.state.core.sourced_groups import SourcedGroup
 from cluster.state.core.store import Transaction
 from cluster.state.rules import bindings, memberships
 from cluster.state.rules.commands import BindGroups, PutGroupNames, RebindGroup
@@ -20,7 +21,6 @@ from cluster.state.rules.records import (
     MISSES_UNTIL_GONE,
     BoundGroup,
 )
-from cluster.state.rules.sourced_groups import SourcedGroup
 
 
 @handles(BindGroups)

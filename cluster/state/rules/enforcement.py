@@ -10,13 +10,13 @@ from msgspec.structs import asdict, replace
 from cluster.state.core import features
 from cluster.state.core.commands import Command
 from cluster.state.core.context import Context, Reads
-from cluster.state.core.names import SERVICE
+from cluster.state.core.names import SERVICE, fold_name
 from cluster.state.core.records import AccessContext, PageAccess, Role
 from cluster.state.core.results import REMEMBERED_BROWSER, Code, Event, Reason, Refused, RuleEvent
+from cluster.state.core.rule_index import NO_VERDICT, RuleIndex, UserFacts, Verdict
 from cluster.state.core.store import SINGLE
-from cluster.state.rules import known_groups, named_users, permitted, unknown_applications
-from cluster.state.rules.deciding import NO_VERDICT, RuleIndex, UserFacts, Verdict, decide, fold_name, packed_address
-from cluster.state.rules.permitted import Exclusion
+from cluster.state.rules import known_groups, permitted, unknown_applications
+from cluster.state.rules.deciding import decide, packed_address
 from cluster.state.rules.records import (
     ALLOWED,
     CONSOLE,
@@ -25,6 +25,7 @@ from cluster.state.rules.records import (
     PORTAL,
     Action,
     CombinedRule,
+    Exclusion,
     NarrowedRule,
     Rule,
 )
@@ -33,6 +34,7 @@ from cluster.state.sessions.records import Proof
 from cluster.state.settings.records import SETTINGS
 from cluster.state.site.programs import applications_by_service
 from cluster.state.tokens.records import Token
+from cluster.state.users import named_users
 
 REFUSALS: Final = frozenset({Reason.UNKNOWN_APPLICATION, Reason.NOT_PERMITTED, Reason.RULE_DENIED, Reason.RULE_METHOD})
 _NOTED_MAX: Final = 3  # names of rules in one attempt

@@ -15,9 +15,10 @@ from cluster.state.api_keys.records import API_KEYS
 from cluster.state.clients.records import ROLES
 from cluster.state.core import features
 from cluster.state.core.context import Context, Reads, command_version_of
+from cluster.state.core.names import fold_name
+from cluster.state.core.sourced_groups import BARE, LOCAL, SourcedGroup
 from cluster.state.core.store import IDENTITY, SINGLE, Table, Transaction
 from cluster.state.rules import bindings, directory_groups, known_groups, permitted, reviewed_groups, revisions
-from cluster.state.rules.deciding import fold_name
 from cluster.state.rules.known_groups import KnownGroups
 from cluster.state.rules.records import (
     ACTIVE,
@@ -29,7 +30,6 @@ from cluster.state.rules.records import (
     WAITING,
     BoundName,
 )
-from cluster.state.rules.sourced_groups import BARE, LOCAL, SourcedGroup
 from cluster.state.settings.records import SETTINGS
 from cluster.state.site import kept
 from cluster.state.site.records import APPLICATION_GROUPS, NEEDS, PERMISSIONS, REVISIONS

@@ -8,9 +8,10 @@ from typing import Final, NamedTuple
 from cluster.state.clients.records import LEASES
 from cluster.state.core import features
 from cluster.state.core.context import Reads
-from cluster.state.core.names import SERVICE
+from cluster.state.core.names import SERVICE, fold_name
+from cluster.state.core.rule_index import NO_RULES, RuleIndex
+from cluster.state.core.sourced_groups import BARE, LOCAL, SourcedGroup
 from cluster.state.core.store import IDENTITY, SINGLE
-from cluster.state.rules.deciding import NO_RULES, RuleIndex, fold_name
 from cluster.state.rules.records import (
     BOUND_GROUPS,
     BOUND_NAMES,
@@ -22,7 +23,6 @@ from cluster.state.rules.records import (
     BoundName,
     GroupReport,
 )
-from cluster.state.rules.sourced_groups import BARE, LOCAL, SourcedGroup
 from cluster.state.settings.records import SETTINGS
 from cluster.state.site.records import NEEDS
 from cluster.state.users.fields import FOREIGN, POSSIBLY

@@ -3,15 +3,15 @@
 Memberships are stored apart from users. So they add no user, and change no RADIUS attribute.
 """
 
-from cluster.state.clients.leases import check_lease
+from cluster.state.clients.records import check_lease
 from cluster.state.core import features
 from cluster.state.core.command_registry import handles
 from cluster.state.core.context import Context, Reads
-from cluster.state.core.names import is_user_id
+from cluster.state.core.names import fold_name, is_user_id
 from cluster.state.core.results import RESULT_OK, Code, Refused, Result
+from cluster.state.core.sourced_groups import LOCAL, SourcedGroup
 from cluster.state.core.store import Transaction
 from cluster.state.rules.commands import PutMemberships
-from cluster.state.rules.deciding import fold_name
 from cluster.state.rules.known_groups import account_of
 from cluster.state.rules.records import (
     GROUP_CHARACTERS_MAX,
@@ -21,7 +21,6 @@ from cluster.state.rules.records import (
     MEMBERSHIPS_PUT_MAX,
     NAME_BYTES_MAX,
 )
-from cluster.state.rules.sourced_groups import LOCAL, SourcedGroup
 from cluster.state.users.fields import FOREIGN, POSSIBLY
 from cluster.state.users.records import UserDetails
 from cluster.state.users.standing import is_strict
@@ -37,43 +36,6 @@ def with_sources(reads: Reads, key: bytes, details: UserDetails) -> list[tuple[s
             elif lease != LOCAL and not name.startswith(POSSIBLY):
                 found.append((lease, name))
     return list(dict.fromkeys(found))
-
-
-def follow_rename(transaction: Transaction, former: str, user_id: str) -> None:
-    """Move a user's memberships. A connector can't do so for a group that it can't read."""
-    if (stored := transaction.read_packed(MEMBERSHIPS, former.encode())) is None:
-        transaction.delete(MEMBERSHIPS, user_id.encode())
-    else:
-        transaction.write_packed(MEMBERSHIPS, user_id.encode(), stored)
-        transaction.delete(MEMBERSHIPS, former.encode())
-
-
-def follow_deletion(transaction: Transaction, key: bytes, lease: str) -> None:
-    """The name's next user may have another account, and so is only a possible member until a group is read again."""
-    if groups := _read_group_names(transaction, key, lease):
-        _put_own(transaction, key, lease, _uncertain(groups))
-
-
-def follow_restore(transaction: Transaction, key: bytes, lease: str, earlier: tuple[str, ...]) -> None:
-    """Make a restored user a possible member of each group that has gained or lost the name, until it is read again."""
-    now = _read_group_names(transaction, key, lease)
-    if uncertain := _uncertain(now.symmetric_difference(earlier)):
-        _put_own(transaction, key, lease, now.intersection(earlier) | uncertain)
-
-
-def _read_group_names(reads: Reads, key: bytes, lease: str) -> set[str]:
-    record = reads.read(MEMBERSHIPS, key) or ()
-    return set(dict(record).get(lease, ()))
-
-
-def _put_own(transaction: Transaction, key: bytes, lease: str, groups: set[str]) -> None:
-    record = transaction.read(MEMBERSHIPS, key) or ()
-    stored = dict(record) | {lease: tuple(sorted(groups))}
-    transaction.write(MEMBERSHIPS, key, tuple(sorted(stored.items())))
-
-
-def _uncertain(groups: set[str]) -> set[str]:
-    return {POSSIBLY + each.removeprefix(POSSIBLY) for each in groups}
 
 
 def is_name(name: str) -> bool:

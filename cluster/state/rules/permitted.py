@@ -13,27 +13,17 @@ from msgspec.structs import replace
 
 from cluster.state.core.context import Context, Reads
 from cluster.state.core.results import Event
+from cluster.state.core.sourced_groups import SourcedGroup
 from cluster.state.core.store import SINGLE, Transaction
 from cluster.state.rules import bindings, known_groups
 from cluster.state.rules.known_groups import Membership
-from cluster.state.rules.records import PORTAL, RULE_LISTS, WAITING, Action, Rule
-from cluster.state.rules.sourced_groups import SourcedGroup
+from cluster.state.rules.records import NO_MEMBER, PORTAL, RULE_LISTS, WAITING, Exclusion
 from cluster.state.site.programs import applications_by_service
 from cluster.state.site.records import PERMISSIONS, Permission
 
 _SHOWN_CHARACTERS_MAX: Final = 200  # of a list in an event
 
 
-class Exclusion(Rule, frozen=True):
-    """Takes the place of the deciding rule for a user who is not permitted, so that all that obeys rules refuses.
-
-    It has a name because a RADIUS server applies its own exceptions where the cluster names no rule.
-    """
-
-    note: str = ""  # for the user's history
-
-
-NO_MEMBER: Final = Exclusion("permitted_groups", action=Action.DENY)
 POSSIBLE_MEMBER: Final = replace(NO_MEMBER, note="membership unknown")
 _decoded: Final = lru_cache(maxsize=4)(PERMISSIONS.decode)
 

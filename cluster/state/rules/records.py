@@ -1,12 +1,15 @@
 """The records and tables of access rules. The rules in `core.records` apply."""
 
+from bisect import bisect_right
+from collections.abc import Iterator
 from enum import IntEnum
+from itertools import product
+from operator import itemgetter
 from typing import Final
 
 from cluster.state.core.fates import Fate, Kind, Listed, Restore, Unlisted
 from cluster.state.core.records import Record
 from cluster.state.core.store import Table
-from cluster.state.rules.schedules import Schedule
 from cluster.state.sessions.records import Proof
 from cluster.state.site.records import Parts
 
@@ -38,6 +41,11 @@ REMEMBER: Final = "remember"
 UNENROLLED: Final = "unenrolled"
 
 Network = tuple[bytes, int]  # the first address, of 4 or 16 bytes, and the length of the prefix
+MINUTE_MS: Final = 60_000
+DAY_MINUTES: Final = 24 * 60
+PERIODS_MAX: Final = 24
+_WEEK_MINUTES: Final = 7 * DAY_MINUTES
+_EPOCH_WEEKDAY: Final = 3  # a Thursday
 
 
 class Action(IntEnum):
@@ -58,10 +66,52 @@ class Unenrolled(IntEnum):
     FORWARD = 5
 
 
+class Schedule(Record, frozen=True):
+    """Periods that repeat every week. All times are in minutes. A period belongs to the weekday on which it starts.
+
+    Nodes may have different time zone data, and must still decide alike. So the node that reads the rule file looks up
+    the zone's offsets from UTC, and they are stored in the rule.
+    """
+
+    time_zone: str
+    weekdays: tuple[int, ...]  # 0 is Monday
+    periods: tuple[tuple[int, int], ...]  # the start after midnight, and the length
+    offsets: tuple[tuple[int, int], ...]  # a Unix time, and the zone's offset from then on; in order, from 0
+
+    @property
+    def is_valid(self) -> bool:
+        return (
+            0 < len(self.weekdays) <= 7
+            and 0 < len(self.periods) <= PERIODS_MAX
+            and all(0 < length <= DAY_MINUTES for _, length in self.periods)
+            and [since for since, _ in self.offsets[:1]] == [0]
+        )
+
+    def includes(self, at_ms: int) -> bool:
+        minute = self._minute_of_week(at_ms)
+        return any(
+            (minute - start) // DAY_MINUTES % 7 in self.weekdays
+            for start, length in self.periods
+            if (minute - start) % DAY_MINUTES < length
+        )
+
+    def edges_after(self, at_ms: int) -> Iterator[int]:
+        """Yield the moments in the following week at which a period starts or ends, if the offset stays the same."""
+        minute = self._minute_of_week(at_ms)
+        for day, (start, length) in product(self.weekdays, self.periods):
+            for edge in (start, start + length):
+                yield at_ms + (day * DAY_MINUTES + edge - minute) % _WEEK_MINUTES * MINUTE_MS
+
+    def _minute_of_week(self, at_ms: int) -> int:
+        minute = at_ms // MINUTE_MS
+        _, offset = self.offsets[bisect_right(self.offsets, minute, key=itemgetter(0)) - 1]
+        return (minute + offset + _EPOCH_WEEKDAY * DAY_MINUTES) % _WEEK_MINUTES
+
+
 class Rule(Record, frozen=True):
     """One access rule. An empty condition holds for every sign-in, and empty `methods` allow all.
 
-    Applications and groups are in the form that `deciding.fold_name` returns, and `named_users` says whom `users`
+    Applications and groups are in the form that `names.fold_name` returns, and `named_users` says whom `users`
     means. A rule that `continues` leaves REMEMBER and UNENROLLED to later rules, unless they are `stated`.
     """
 
@@ -112,6 +162,18 @@ class CombinedRule(Rule, frozen=True):
     @property
     def is_passkeys_only(self) -> bool:
         return any(each.is_passkeys_only for each in self.parts)
+
+
+class Exclusion(Rule, frozen=True):
+    """Takes the place of the deciding rule for a user who is not permitted, so that all that obeys rules refuses.
+
+    It has a name because a RADIUS server applies its own exceptions where the cluster names no rule.
+    """
+
+    note: str = ""  # for the user's history
+
+
+NO_MEMBER: Final = Exclusion("permitted_groups", action=Action.DENY)
 
 
 class RuleList(Record, frozen=True):

@@ -18,10 +18,10 @@ from cluster.state.core.context import Context, Reads
 from cluster.state.core.names import SERVICE, is_user_id
 from cluster.state.core.records import AccessContext
 from cluster.state.core.results import RESULT_OK, Code, Event, Reason, Refused, Result
+from cluster.state.core.rule_index import Verdict
 from cluster.state.core.store import SINGLE, Transaction
 from cluster.state.rules import devices, enforcement
 from cluster.state.rules.commands import Assess, AssessAccount
-from cluster.state.rules.deciding import Verdict
 from cluster.state.rules.records import (
     ALLOWED,
     FORWARDED,
@@ -48,8 +48,7 @@ from cluster.state.sign_in.records import (
 )
 from cluster.state.site.declarations import KINDS, OWN_PROGRAMS, WITH_SIGN_IN_PAGE
 from cluster.state.site.records import NEEDS, PLUGIN_ORIGINS
-from cluster.state.staff import protection as staff_protection
-from cluster.state.users import blocks, resolver
+from cluster.state.users import blocks, protected_users, resolver
 from cluster.state.users.fields import BY_PHONE_NUMBER
 from cluster.state.users.group_methods import methods_of
 from cluster.state.users.records import NOBODY, SOURCE_ID_CHARACTERS_MAX, USER_DETAILS, USERS
@@ -212,7 +211,7 @@ def _requirement_of_admitted_user(
 
 def _offer(reads: Reads, rule: Rule, user_id: str, asks: FrontEnd) -> Outcome:
     """How a user may get a first factor. A passkey that the user adds alone would not satisfy a rule for passkeys."""
-    if rule.is_passkeys_only or staff_protection.is_protected(reads, user_id):
+    if rule.is_passkeys_only or protected_users.is_protected(reads, user_id):
         return Outcome.NO_FACTOR
     settings = reads.read(SETTINGS, SINGLE)
     services = reads.keys(NEEDS)

@@ -10,11 +10,11 @@ from typing import Final
 from cluster.state.core.command_registry import handles
 from cluster.state.core.context import Context, Reads
 from cluster.state.core.results import RESULT_OK, Code, Refused, Result
+from cluster.state.core.sourced_groups import SourcedGroup
 from cluster.state.core.store import SINGLE, Transaction
 from cluster.state.rules import memberships
 from cluster.state.rules.commands import ReadGroups
 from cluster.state.rules.records import DIRECTORY_REPORTS, REVIEWED_GROUPS, ReviewedGroup
-from cluster.state.rules.sourced_groups import SourcedGroup
 
 REVIEWED_MS: Final = 15 * 60 * 1000
 _BYTES_MAX: Final = 16_000

@@ -12,17 +12,18 @@ import msgspec
 from msgspec.structs import replace
 
 from cluster.state.app.records import APP_DEVICES
-from cluster.state.clients.leases import check_lease
+from cluster.state.clients.records import check_lease
 from cluster.state.core import features
 from cluster.state.core.command_registry import handles
 from cluster.state.core.context import Context, Reads, command_version_of
 from cluster.state.core.names import is_user_id
 from cluster.state.core.records import Role
 from cluster.state.core.results import Code, Refused, Result
+from cluster.state.core.rule_index import NO_RULES, RuleIndex
 from cluster.state.core.store import Transaction
-from cluster.state.rules import differences, enforcement, known_groups, memberships, named_users, permitted
+from cluster.state.rules import differences, enforcement, known_groups, memberships, permitted
 from cluster.state.rules.commands import PutRulesPart, ReplaceRules, ReportGroups
-from cluster.state.rules.deciding import NO_RULES, RuleIndex, decide
+from cluster.state.rules.deciding import decide
 from cluster.state.rules.records import (
     ACTIVE,
     CONSOLE,
@@ -52,6 +53,7 @@ from cluster.state.site.records import PARTS_OF_CONTENT_MAX, UPLOADS
 from cluster.state.staff.records import STAFF
 from cluster.state.tokens import device_trust
 from cluster.state.tokens.records import TOKENS, Token, TokenStatus, TokenType
+from cluster.state.users import named_users
 from cluster.state.users.records import USERS
 
 CONSOLE_UPLOADS_MAX: Final = 4 * PARTS_OF_CONTENT_MAX  # two lists, each as a file and as packed rules

@@ -9,10 +9,9 @@ from typing import Final
 
 from cluster.state.core import features
 from cluster.state.core.context import Reads, command_version_of
+from cluster.state.core.rule_index import RuleIndex
 from cluster.state.rules import permitted
-from cluster.state.rules.deciding import RuleIndex
-from cluster.state.rules.permitted import Exclusion
-from cluster.state.rules.records import OWN_APPLICATIONS, Action
+from cluster.state.rules.records import OWN_APPLICATIONS, Action, Exclusion
 
 _NAME: Final = "unknown_application"
 

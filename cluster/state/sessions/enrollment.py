@@ -12,8 +12,8 @@ from cluster.state.mail.records import MailKind
 from cluster.state.sessions import links, self_enrollment
 from cluster.state.sessions.commands import SendEnrollment, ShowLink
 from cluster.state.sessions.records import LINKS, LINKS_MAX
-from cluster.state.sign_in import one_time_codes, working_factors
-from cluster.state.staff import protection as staff_protection
+from cluster.state.sign_in import working_factors
+from cluster.state.users import protected_users
 from cluster.state.users.records import NOBODY, USER_DETAILS, USERS
 
 
@@ -23,7 +23,7 @@ def send_enrollment(transaction: Transaction, command: SendEnrollment, context: 
 
     A helpdesk may not do this for itself or for an operator.
     """
-    if Role.OPERATOR not in context.roles and one_time_codes.is_own_or_operator(
+    if Role.OPERATOR not in context.roles and protected_users.is_own_or_operator(
         transaction, command.user_id, context.client
     ):
         raise Refused(Code.PERMISSION_DENIED, "user_id")
@@ -44,7 +44,7 @@ def show_link(transaction: Transaction, command: ShowLink, context: Context) -> 
     FAILED_PRECONDITION: `link_of_staff`, because the link would open the console to anyone who sees it; `links_max`.
     """
     kind = _prepare(transaction, command.user_id, context)
-    if staff_protection.is_protected(transaction, command.user_id) and not command.for_staff:
+    if protected_users.is_protected(transaction, command.user_id) and not command.for_staff:
         raise Refused(Code.FAILED_PRECONDITION, "link_of_staff")
     if transaction.count(LINKS) >= LINKS_MAX:
         raise Refused(Code.FAILED_PRECONDITION, "links_max")

@@ -28,6 +28,7 @@ from cluster.state.sign_in import working_factors
 from cluster.state.sign_in.records import PINS
 from cluster.state.users import blocks
 from cluster.state.users.group_methods import methods_of
+from cluster.state.users.own_access import access_of, end_link, write_access
 from cluster.state.users.records import NOBODY, USER_DETAILS, USERS
 
 RANDOM_BYTES: Final = 32  # drawn by the service for each TakeMail
@@ -112,15 +113,6 @@ def hold(transaction: Transaction, key: bytes, link: Link, browser: bytes) -> No
     transaction.write(LINKS, key, replace(link, holder=browser))
 
 
-def end(transaction: Transaction, user_id: str, *, only_for_pin: bool = False, only_shown: bool = False) -> None:
-    """Invalidate the user's link, if there is one."""
-    own = sessions.access_of(transaction, user_id)
-    link = transaction.read(LINKS, own.link)
-    if link is not None and (link.for_pin or not only_for_pin) and (link.shown or not only_shown):
-        transaction.delete(LINKS, own.link)
-        sessions.write_access(transaction, user_id, replace(own, link=b""))
-
-
 def with_link(transaction: Transaction, mail_id: bytes, mail: Mail, context: Context) -> Mail:
     """Return the email with the secret of a new link, which replaces the user's previous link.
 
@@ -145,14 +137,14 @@ def put(
     """
     until_ms = context.now_ms + context.rules.own.link_ms
     secret = expiring.minute_after(until_ms) + drawn
-    end(transaction, user_id)
+    end_link(transaction, user_id)
     if context.command_version >= features.REVOCATION:
         sessions.end_those(transaction, user_id, lambda _, each: each.proof is Proof.LINK or each.for_pin)
     key = expiring.key_of(secret)
     transaction.write(
         LINKS, key, Link(user_id, until_ms, for_pin=for_pin, shown=shown, stamp=exposure.stamp_of(transaction))
     )
-    sessions.write_access(transaction, user_id, replace(sessions.access_of(transaction, user_id), link=key))
+    write_access(transaction, user_id, replace(access_of(transaction, user_id), link=key))
     return secret
 
 

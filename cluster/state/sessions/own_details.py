@@ -35,6 +35,7 @@ from cluster.state.users import fraud_reports
 from cluster.state.users.fields import FIELDS, PHONES
 from cluster.state.users.fraud_reports import REPORTED
 from cluster.state.users.group_methods import methods_of
+from cluster.state.users.own_access import access_of, write_access
 from cluster.state.users.records import NOBODY, USER_DETAILS, Method, UserDetails
 from factors.challenge import State
 from factors.lockout import Guess
@@ -125,9 +126,9 @@ def try_own_phone(transaction: Transaction, command: TryOwnPhone, context: Conte
     tried = TryPhone(command.to, command.method, command.language)
     begun = challenges.try_phone(transaction, tried, context, apart=context.command_version >= features.SECOND_PROOFS)
     if challenge_id := tried.ANSWER.value_of(begun):
-        own = sessions.access_of(transaction, session.user_id)
+        own = access_of(transaction, session.user_id)
         own = replace(own, tested=challenge_id, tested_field=command.field)
-        sessions.write_access(transaction, session.user_id, own)
+        write_access(transaction, session.user_id, own)
     return begun
 
 
@@ -135,13 +136,13 @@ def try_own_phone(transaction: Transaction, command: TryOwnPhone, context: Conte
 def confirm_own_phone(transaction: Transaction, command: ConfirmOwnPhone, context: Context) -> Result:
     """Store the verified number for the user. The reason is ACCEPTED or WRONG."""
     session = own_rights.check(transaction, command.session, "phones", context)
-    own = sessions.access_of(transaction, session.user_id)
+    own = access_of(transaction, session.user_id)
     challenge = transaction.read(CHALLENGES, command.challenge_id)
     if challenge is None or own.tested != command.challenge_id:
         return Result(Code.OK, Reason.WRONG)
     if not _is_passed(transaction, command, challenge, context):
         return Result(Code.OK, Reason.WRONG)
-    sessions.write_access(transaction, session.user_id, replace(own, tested=b"", tested_field=""))
+    write_access(transaction, session.user_id, replace(own, tested=b"", tested_field=""))
     details = transaction.read(USER_DETAILS, session.user_id.encode()) or NOBODY
     values: dict[str, Any] = {own.tested_field: challenge.phone.number}
     if challenge.method not in methods_of(transaction, details):

@@ -2,18 +2,32 @@
 
 from msgspec.structs import replace
 
+from cluster.state.core import expiring, features
 from cluster.state.core.command_registry import handles
-from cluster.state.core.context import Context
+from cluster.state.core.context import Context, Reads
 from cluster.state.core.results import RECOVERY_CODE, Code, Reason, Refused, Result
-from cluster.state.core.store import Transaction
-from cluster.state.sessions import own_rights, sessions
-from cluster.state.sessions.commands import AddOwnApp, ConfirmOwnApp, IssueOwnRecoveryCodes, RemoveDevice, RenameDevice
+from cluster.state.core.store import SINGLE, Transaction
+from cluster.state.rules import enforcement
+from cluster.state.sessions import own_rights
+from cluster.state.sessions.commands import (
+    AddOwnApp,
+    AddPasskey,
+    ConfirmOwnApp,
+    IssueOwnRecoveryCodes,
+    RemoveDevice,
+    RenameDevice,
+)
+from cluster.state.sessions.records import Proof, Session
+from cluster.state.settings.records import SETTINGS
 from cluster.state.sign_in import working_factors
 from cluster.state.sign_in.commands import IssueRecoveryCodes
 from cluster.state.sign_in.one_time_codes import issue_recovery_codes
-from cluster.state.tokens import code_search, device_trust, lifecycle, provenance
+from cluster.state.tokens import account_links, code_search, device_trust, lifecycle, provenance
 from cluster.state.tokens.commands import AddToken
+from cluster.state.tokens.passkeys import CreatedPasskey, handle_of, spend_challenge, store_passkey
 from cluster.state.tokens.records import TOKENS, Token, TokenStatus, TokenType
+from cluster.state.users.own_access import access_of, write_access
+from cluster.state.users.records import USERS
 from factors.otp import Verdict
 from factors.passcode import PasscodeTooLong, normalise
 
@@ -25,7 +39,7 @@ def add_own_app(transaction: Transaction, command: AddOwnApp, context: Context) 
     A session gets the same app until it is confirmed. An unconfirmed app from another session is deleted.
     """
     session = own_rights.check(transaction, command.session, "devices", context)
-    own = sessions.access_of(transaction, session.user_id)
+    own = access_of(transaction, session.user_id)
     pending = transaction.read(TOKENS, own.pending.encode())
     if pending is not None and pending.status is TokenStatus.PENDING and pending.user_id == session.user_id:
         if own.pending_in == command.session:
@@ -37,7 +51,7 @@ def add_own_app(transaction: Transaction, command: AddOwnApp, context: Context) 
         transaction, session.user_id, token_id, token, context, device_trust.origin_of_device(context, session)
     )
     own = replace(own, pending=token_id, pending_in=command.session)
-    sessions.write_access(transaction, session.user_id, own)
+    write_access(transaction, session.user_id, own)
     return context.user_result("token_added", session.user_id, token_id)
 
 
@@ -50,7 +64,7 @@ def confirm_own_app(transaction: Transaction, command: ConfirmOwnApp, context: C
     session = own_rights.check(transaction, command.session, "devices", context)
     name = own_rights.device_name(command.name)
     token = _require_own_token(transaction, session.user_id, command.token_id)
-    own = sessions.access_of(transaction, session.user_id)
+    own = access_of(transaction, session.user_id)
     if (own.pending, own.pending_in) != (command.token_id, command.session):
         raise Refused(Code.NOT_FOUND, "token_id")
     if token.status is TokenStatus.ACTIVE:
@@ -122,3 +136,46 @@ def _require_own_token(transaction: Transaction, user_id: str, token_id: str) ->
     if token is None or token.user_id != user_id:
         raise Refused(Code.NOT_FOUND, "token_id")
     return token
+
+
+@handles(AddPasskey)
+def add_passkey(transaction: Transaction, command: AddPasskey, context: Context) -> Result:
+    """Add a passkey that has just signed its challenge. It is active immediately.
+
+    The reason is WRONG if the challenge has expired or was already answered, or the passkey domain has changed.
+    """
+    session = own_rights.check(transaction, command.session, "devices", context)
+    passkey = CreatedPasskey(command.credential, command.domain, command.synced, own_rights.device_name(command.name))
+    if len(command.challenge) != expiring.KEY_BYTES:
+        raise Refused(Code.INVALID_ARGUMENT, "passkey")
+    settings = transaction.read(SETTINGS, SINGLE)
+    assert settings is not None, "every state has settings"
+    is_over = expiring.is_expired(command.challenge, context.now_ms)
+    is_valid = not is_over and command.domain == settings.passkey_domain
+    if not is_valid or not spend_challenge(transaction, command.challenge, context):
+        return Result(Code.OK, Reason.WRONG)
+    added_by = device_trust.origin_of_device(context, session)
+    is_vouched = device_trust.vouches_for_passkeys(session)
+    rules = enforcement.rules_for(transaction, context.access_rules, session.user_id, context.now_ms)
+    passkey = passkey._replace(
+        unvouched=not is_vouched and any(rule.is_passkeys_only for rule in rules),
+        added_with=provenance.proofs_of_session(transaction, session),
+        phishable=context.command_version >= features.PHISHABLE_PASSKEYS and _is_phishable(transaction, session),
+    )
+    token_id = store_passkey(transaction, session.user_id, passkey, added_by, context)
+    user = transaction.read(USERS, session.user_id.encode())
+    assert user is not None, "the passkey was given to this user"
+    handle = handle_of(transaction, session.user_id, user)
+    transaction.write(USERS, session.user_id.encode(), replace(user, handle=handle))
+    result = own_rights.finish_adding_device(
+        transaction, session.user_id, token_id, "token_added", context, command.session
+    )
+    link_events = account_links.link(transaction, token_id, session.account, context)
+    return replace(result, events=(*result.events, *link_events))
+
+
+def _is_phishable(reads: Reads, session: Session) -> bool:
+    """Whether the session rests on anything but a link from staff, or a passkey that is not phishable itself."""
+    if (passkey := reads.read(TOKENS, session.passkey.encode())) is not None:
+        return passkey.phishable and not passkey.approved
+    return session.proof is not Proof.LINK or session.self_enrolled

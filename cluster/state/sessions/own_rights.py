@@ -11,11 +11,12 @@ from cluster.state.core.context import Context, Reads
 from cluster.state.core.results import Code, Event, Reason, Refused, Result
 from cluster.state.core.store import Transaction
 from cluster.state.mail import outbox
-from cluster.state.sessions import links, sessions
+from cluster.state.sessions import sessions
 from cluster.state.sessions.records import DEVICE_NAME_BYTES_MAX, SESSIONS, Proof, Session
 from cluster.state.settings.records import OwnRules
 from cluster.state.sign_in import working_factors
 from cluster.state.tokens.records import TOKENS, TokenType
+from cluster.state.users.own_access import end_link
 from cluster.state.users.records import NOBODY, USER_DETAILS
 
 Right = Literal["devices", "recovery_codes", "pin", "phones", "method"]
@@ -69,7 +70,7 @@ def finish_adding_device(
     transaction: Transaction, user_id: str, token_id: str, kind: str, context: Context, session: bytes
 ) -> Result:
     """Finish adding a working device: invalidate the emailed link, notify the user, and return the result."""
-    links.end(transaction, user_id)
+    end_link(transaction, user_id)
     device = ("added", *describe_device(transaction, token_id))
     told = tell(transaction, user_id, "device", context, device) if announces(transaction, session, context) else ()
     events = (context.event(kind, user_id, token_id), *told)

@@ -47,8 +47,10 @@ from cluster.state.sign_in.proofs import proof_of
 from cluster.state.staff import console as staff_console
 from cluster.state.staff.records import WAITING_CHANGES
 from cluster.state.tokens import account_links, device_trust, passkeys, provenance
+from cluster.state.tokens.passkeys import spend_challenge
 from cluster.state.tokens.records import TOKENS
 from cluster.state.users import resolver
+from cluster.state.users.own_access import access_of, write_access
 from cluster.state.users.records import Method
 
 _REFUSED: Final = Result(Code.OK, Reason.EXPIRED)
@@ -109,7 +111,7 @@ def open_by_call(transaction: Transaction, command: OpenByCall, context: Context
     if challenge.for_pin != (link is not None):
         return _REFUSED
     answered = expiring.key_of(expiring.minute_after(until_ms) + command.challenge_id)
-    if not sessions.spend(transaction, answered, context):
+    if not spend_challenge(transaction, answered, context):
         return _REFUSED
     accepted = Result(Code.OK, Reason.ACCEPTED, challenge.token_id)
     proof = Proof.APP if challenge.method is Method.APP else Proof.PHONE_CALL
@@ -198,9 +200,9 @@ def _open_if_accepted(
 def close_session(transaction: Transaction, command: CloseSession, _context: Context) -> Result:
     session = transaction.read(SESSIONS, command.session)
     if session is not None:
-        own = sessions.access_of(transaction, session.user_id)
+        own = access_of(transaction, session.user_id)
         left = tuple(each for each in own.sessions if each != command.session)
-        sessions.write_access(transaction, session.user_id, replace(own, sessions=left))
+        write_access(transaction, session.user_id, replace(own, sessions=left))
         transaction.delete(SESSIONS, command.session)
     return Result(Code.OK)
 
@@ -214,7 +216,7 @@ def count_password(transaction: Transaction, command: CountPassword, context: Co
     """
     session = _session_of(transaction, command.session, context)
     user_id = command.user_id if session is None else session.user_id
-    own = sessions.access_of(transaction, user_id)
+    own = access_of(transaction, user_id)
     waiting = transaction.read(WAITING_CHANGES, user_id.encode())
     if waiting is not None and waiting.renamed:  # the new name's password may be another user's
         return Result(Code.OK, Reason.LIMITED)
@@ -233,7 +235,7 @@ def count_password(transaction: Transaction, command: CountPassword, context: Co
     left = () if is_right else tuple(each for each in own.passwords if each[1] != begun)
     is_proof = is_right and session is None and context.command_version >= features.SECOND_PROOFS
     password_ms = context.now_ms if is_proof else own.password_ms
-    sessions.write_access(transaction, user_id, replace(own, passwords=left, password_ms=password_ms))
+    write_access(transaction, user_id, replace(own, passwords=left, password_ms=password_ms))
     if is_right and session is not None:
         if context.command_version >= features.LINKED_PASSKEYS:
             session = replace(session, account=directory_id)
@@ -267,13 +269,13 @@ def _reserve_password(
         else:
             source = Source.PASSKEY if session.proof is Proof.PASSKEY else Source.FAMILIAR
         return allowance.reserve(transaction, holder, source, context)
-    own = sessions.access_of(transaction, user_id)
+    own = access_of(transaction, user_id)
     since_ms = context.now_ms - context.rules.own.password_pause_ms
     tries = tuple(each for each in own.passwords if each[0] > since_ms)
     if len(tries) >= PASSWORD_TRIES:
         return False
     tries = (*tries, (context.now_ms, _short(context.request_id)))
-    sessions.write_access(transaction, user_id, replace(own, passwords=tries))
+    write_access(transaction, user_id, replace(own, passwords=tries))
     return True
 
 

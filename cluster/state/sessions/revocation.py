@@ -10,7 +10,7 @@ from msgspec.structs import replace
 
 from cluster.state.app.records import ACTIVATIONS
 from cluster.state.browsers import forgetting
-from cluster.state.challenges import challenge_ends, challenges
+from cluster.state.challenges import challenge_ends
 from cluster.state.challenges.records import CHALLENGES, USER_CHALLENGES
 from cluster.state.core import features
 from cluster.state.core.commands import Command
@@ -24,9 +24,11 @@ from cluster.state.sessions import sessions
 from cluster.state.sessions.commands import OfSession
 from cluster.state.sessions.records import LINKS, Proof
 from cluster.state.sign_in import working_factors
+from cluster.state.sign_in.barring import find_barring_reason
 from cluster.state.sign_in.records import PINS, STREAKS
 from cluster.state.tokens.records import TOKENS, TokenStatus
 from cluster.state.users import deleted_users
+from cluster.state.users.own_access import access_of, write_access
 from cluster.state.users.records import NOBODY, USER_DETAILS, USERS
 
 _ALWAYS: Final = frozenset({"user_disabled", "user_left", "user_blocked", "phone_lost", "secret_retired"})
@@ -110,21 +112,21 @@ def _end_sessions(transaction: Transaction, user_id: str, kept: bytes) -> None:
     """End the user's sessions except `kept`, the activation codes, and a caller verification."""
     sessions.end_others(transaction, user_id, kept)
     _end_activations(transaction, user_id)
-    own = sessions.access_of(transaction, user_id)
-    sessions.write_access(transaction, user_id, replace(own, caller_check=None))
+    own = access_of(transaction, user_id)
+    write_access(transaction, user_id, replace(own, caller_check=None))
 
 
 def _end_activations(transaction: Transaction, user_id: str) -> None:
-    own = sessions.access_of(transaction, user_id)
+    own = access_of(transaction, user_id)
     for key in own.activations:
         transaction.delete(ACTIVATIONS, key)
-    sessions.write_access(transaction, user_id, replace(own, activations=()))
+    write_access(transaction, user_id, replace(own, activations=()))
 
 
 def _end_link(transaction: Transaction, user_id: str) -> None:
-    own = sessions.access_of(transaction, user_id)
+    own = access_of(transaction, user_id)
     transaction.delete(LINKS, own.link)
-    sessions.write_access(transaction, user_id, replace(own, link=b""))
+    write_access(transaction, user_id, replace(own, link=b""))
 
 
 def _end_challenge(transaction: Transaction, user_id: str, context: Context) -> tuple[Event, ...]:
@@ -138,8 +140,6 @@ def _end_challenge(transaction: Transaction, user_id: str, context: Context) -> 
         return ()
     key = user_id.encode()
     after_password = latest.place.password
-    reason = challenges.find_barring_reason(
-        transaction, key, latest.application, context, after_password=after_password
-    )
+    reason = find_barring_reason(transaction, key, latest.application, context, after_password=after_password)
     reason = reason or Reason.CANCELLED
     return (challenge_ends.end(transaction, own.latest, latest, reason, context),)

@@ -28,8 +28,8 @@ from cluster.state.sessions.records import SESSIONS, Session
 from cluster.state.sign_in import attempts, long_locks, pins, working_factors
 from cluster.state.sign_in.failures import count_failure
 from cluster.state.sign_in.records import PINS, SECOND_PROOF_FAILURES
-from cluster.state.staff import protection as staff_protection
 from cluster.state.tokens import device_trust
+from cluster.state.users import protected_users
 from cluster.state.users.records import NOBODY, USER_DETAILS
 from factors.lockout import Guess
 
@@ -63,7 +63,7 @@ def may_use_email(reads: Reads, user_id: str) -> bool:
     details = reads.read(USER_DETAILS, user_id.encode()) or NOBODY
     if exposure.awaits_review(reads, user_id.encode(), details.mail):
         return False
-    return bool(details.mail) and not staff_protection.is_protected(reads, user_id)
+    return bool(details.mail) and not protected_users.is_protected(reads, user_id)
 
 
 @handles(ConfirmByPin)

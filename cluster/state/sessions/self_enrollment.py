@@ -20,6 +20,7 @@ from cluster.state.sessions import links, sessions
 from cluster.state.sessions.commands import EmailSetupLink, RequestSetupLink
 from cluster.state.sessions.records import LINKS, LINKS_MAX, PHONE_TESTS, PHONE_TRIES, SELF_ENROLLED
 from cluster.state.sign_in.records import RECOVERY_CODES
+from cluster.state.users.own_access import end_link
 from cluster.state.users.records import NOBODY, USER_DETAILS
 
 
@@ -52,6 +53,6 @@ def start_afresh(transaction: Transaction, user_id: str) -> None:
     """Remove the mark from a user without a factor, to whom staff give a link. Earlier links and sessions end."""
     key = user_id.encode()
     if transaction.read_packed(SELF_ENROLLED, key) is not None and transaction.read_packed(RECOVERY_CODES, key) is None:
-        links.end(transaction, user_id)
+        end_link(transaction, user_id)
         sessions.end_others(transaction, user_id)
         transaction.delete(SELF_ENROLLED, key)

@@ -12,14 +12,12 @@ from msgspec.structs import replace
 
 from cluster.state.app.records import ACTIVATIONS
 from cluster.state.break_in import exposure
-from cluster.state.browsers.records import BROWSERS, WEB_SESSIONS
-from cluster.state.core import expiring, features, shares
-from cluster.state.core.context import Context, Reads, command_version_of
+from cluster.state.core import expiring, shares
+from cluster.state.core.context import Context, Reads
 from cluster.state.core.results import Code, Event, Refused
 from cluster.state.core.store import REQUEST_KEY, SINGLE, Store, Transaction
 from cluster.state.sessions.records import (
     LINKS,
-    OWN_ACCESS,
     PHONE_TRIES,
     PHONE_TRIES_MS,
     SELF_ENROLLED,
@@ -28,14 +26,13 @@ from cluster.state.sessions.records import (
     SESSIONS_MAX,
     SESSIONS_OF_A_USER_MAX,
     SPENT,
-    SPENT_MAX,
-    OwnAccess,
     Proof,
     Proofs,
     Session,
 )
 from cluster.state.staff import records as staff_records
 from cluster.state.users import blocks
+from cluster.state.users.own_access import access_of, write_access
 from cluster.state.users.records import USERS
 
 _PURPOSE: Final = b"watchword sessions"  # separates this key from others derived from the same secret
@@ -124,36 +121,6 @@ def end_those(transaction: Transaction, user_id: str, ends: Callable[[bytes, Ses
     write_access(transaction, user_id, replace(own, sessions=tuple(key for key in own.sessions if key not in ended)))
 
 
-def access_of(reads: Reads, user_id: str) -> OwnAccess:
-    return reads.read(OWN_ACCESS, user_id.encode()) or OwnAccess()
-
-
-def write_access(transaction: Transaction, user_id: str, own: OwnAccess) -> None:
-    if own == OwnAccess():
-        transaction.delete(OWN_ACCESS, user_id.encode())
-    else:
-        transaction.write(OWN_ACCESS, user_id.encode(), own)
-
-
-def drop(transaction: Transaction, user_id: str) -> None:
-    """End the user's sessions, link, activation codes and remembered browsers, when the user is deleted or renamed."""
-    if transaction.read_packed(BROWSERS, user_id.encode()) is not None:
-        transaction.delete(BROWSERS, user_id.encode())
-    if (browsers := transaction.read(WEB_SESSIONS, user_id.encode())) is not None:
-        if (left := browsers.with_only((), command_version_of(transaction))).spent:  # a renamed user can still sign out
-            transaction.write(WEB_SESSIONS, user_id.encode(), left)
-        else:
-            transaction.delete(WEB_SESSIONS, user_id.encode())
-    own = transaction.read(OWN_ACCESS, user_id.encode())
-    if own is not None:
-        for session_key in own.sessions:
-            transaction.delete(SESSIONS, session_key)
-        transaction.delete(LINKS, own.link)
-        for activation_key in own.activations:
-            transaction.delete(ACTIVATIONS, activation_key)
-        transaction.delete(OWN_ACCESS, user_id.encode())
-
-
 def count_phone(transaction: Transaction, user_id: str, context: Context, most: int = PHONE_TRIES) -> bool:
     """Count a call or message that a portal begins. Returns False, and counts nothing, if there were too many."""
     own = access_of(transaction, user_id)
@@ -161,21 +128,6 @@ def count_phone(transaction: Transaction, user_id: str, context: Context, most: 
     if len(begun_ms) >= most:
         return False
     write_access(transaction, user_id, replace(own, phones_ms=(*begun_ms, context.now_ms)))
-    return True
-
-
-def spend(transaction: Transaction, challenge: bytes, context: Context) -> bool:
-    """Record that a challenge was answered. Returns whether it is the first answer.
-
-    `challenge`: a key that begins with the minute after which the challenge is too old. FAILED_PRECONDITION:
-    `spent_max`.
-    """
-    if transaction.read_packed(SPENT, challenge) is not None:
-        return False
-    if not shares.has_room(transaction, SPENT, SPENT_MAX, context):
-        raise Refused(Code.FAILED_PRECONDITION, "spent_max")
-    is_shared = context.command_version >= features.SHARED_TABLES
-    transaction.write(SPENT, challenge, context.client_short if is_shared else True)
     return True
 
 

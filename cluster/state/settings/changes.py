@@ -8,8 +8,8 @@ from cluster.state.core import features
 from cluster.state.core.command_registry import handles
 from cluster.state.core.context import Context
 from cluster.state.core.results import Code, Refused, Result
+from cluster.state.core.sourced_groups import is_spelling
 from cluster.state.core.store import SINGLE, Transaction
-from cluster.state.rules.sourced_groups import is_spelling
 from cluster.state.settings.commands import SetSettings
 from cluster.state.settings.declarations import (
     NEEDING,

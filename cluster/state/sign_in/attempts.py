@@ -7,6 +7,7 @@ from msgspec.structs import astuple
 
 from cluster.state.core import features
 from cluster.state.core.context import Context, Reads, command_version_of
+from cluster.state.core.records import Role
 from cluster.state.core.results import ACCEPTANCES
 from cluster.state.core.store import SINGLE, Table, Transaction
 from cluster.state.sessions.records import Proof
@@ -130,3 +131,8 @@ def refused_methods(reads: Reads, key: bytes, now_ms: int) -> frozenset[Proof]:
     if settings.oath_pin == OathPin.REQUIRED or (reads.read(USER_DETAILS, key) or NOBODY).pin_mode:
         return frozenset({Proof.CODE, Proof.TEXT_MESSAGE, Proof.PHONE_CALL, Proof.APP})
     return frozenset({Proof.CODE, Proof.TEXT_MESSAGE})
+
+
+def lacks_password(context: Context) -> bool:
+    """Whether the command comes from a program that has checked no password, so that anyone may have caused it."""
+    return Role.PROGRAM in context.roles and not context.access.password

@@ -10,6 +10,7 @@ import msgspec
 from msgspec.structs import replace
 
 from cluster.state.challenges import challenge_ends
+from cluster.state.challenges.records import texted_code
 from cluster.state.core import features
 from cluster.state.core.command_registry import handles
 from cluster.state.core.context import Context, Reads
@@ -26,9 +27,9 @@ from cluster.state.core.results import (
     Refused,
     Result,
 )
+from cluster.state.core.rule_index import Verdict as RuleVerdict
 from cluster.state.core.store import REQUEST_KEY, SINGLE, Table, Transaction
 from cluster.state.rules import devices, enforcement
-from cluster.state.rules.deciding import Verdict as RuleVerdict
 from cluster.state.rules.records import Rule
 from cluster.state.sessions.commands import OpenForPin
 from cluster.state.sessions.records import Proof
@@ -41,6 +42,7 @@ from cluster.state.sign_in import (
     one_time_codes,
     working_factors,
 )
+from cluster.state.sign_in.attempts import lacks_password
 from cluster.state.sign_in.commands import (
     IdentifyByCode,
     IdentifyByPin,
@@ -63,7 +65,6 @@ from cluster.state.sign_in.records import (
     Failures,
     Pin,
 )
-from cluster.state.site.programs import lacks_password
 from cluster.state.tokens import code_search, used_codes
 from cluster.state.tokens.records import TOKENS, Token, TokenStatus, TokenType
 from cluster.state.users import blocks
@@ -396,7 +397,7 @@ def _is_over_budget(reads: Reads, command: Verify | PinCommand, context: Context
     return (
         failure_budget.is_refused(reads, key, command.application, command.address, context)
         and not isinstance(command, OpenForPin)
-        and not challenge_ends.texted_code(reads, key, context.now_ms)
+        and not texted_code(reads, key, context.now_ms)
     )
 
 
@@ -533,7 +534,7 @@ def _match_issued_code(
     key = command.user_id.encode()
     if typed.lettered is not None:
         return one_time_codes.find(reads, key, typed.lettered, context.now_ms)
-    texted = challenge_ends.texted_code(reads, key, context.now_ms, for_pin=isinstance(command, OpenForPin))
+    texted = texted_code(reads, key, context.now_ms, for_pin=isinstance(command, OpenForPin))
     if not texted:
         return _NO_MATCH
     is_right = compare_digest(texted.encode(), typed.codes.get(len(texted), "").encode())

@@ -8,7 +8,6 @@ are options of a front end, and apply only if no access rule matches. The exempt
 
 from typing import Final
 
-from cluster.state.challenges.challenges import find_barring_reason
 from cluster.state.challenges.records import USER_CHALLENGES, place_of
 from cluster.state.core import features
 from cluster.state.core.command_registry import handles
@@ -21,6 +20,7 @@ from cluster.state.rules.records import Rule
 from cluster.state.sessions.records import Proof
 from cluster.state.settings.records import SETTINGS
 from cluster.state.sign_in import attempts
+from cluster.state.sign_in.barring import find_barring_reason
 from cluster.state.sign_in.commands import Exempt
 from cluster.state.sign_in.real_addresses import is_real_address
 from cluster.state.sign_in.records import ADDRESS_BYTES_MAX, APPLICATION_BYTES_MAX, ATTEMPTS, BYPASSES, Attempt

@@ -6,12 +6,9 @@ from typing import Final, NamedTuple
 
 from msgspec.structs import replace
 
-from cluster.state.clients.records import ROLES
 from cluster.state.core import results
 from cluster.state.core.command_registry import handles
 from cluster.state.core.context import Context, Reads
-from cluster.state.core.names import client_name
-from cluster.state.core.owned_names import is_owned
 from cluster.state.core.records import Role
 from cluster.state.core.results import RESULT_OK, Code, Refused, Result
 from cluster.state.core.store import REQUEST_KEY, SINGLE, Transaction
@@ -27,6 +24,7 @@ from cluster.state.sign_in.records import (
     RecoveryCodes,
 )
 from cluster.state.tokens import provenance
+from cluster.state.users.protected_users import is_own_or_operator
 from cluster.state.users.records import USERS, existing_user
 from factors import recovery
 
@@ -134,31 +132,6 @@ def revoke_bypass(transaction: Transaction, command: RevokeBypass, context: Cont
         return RESULT_OK
     transaction.delete(BYPASSES, key)
     return context.user_result("bypass_revoked", command.user_id)
-
-
-def is_own_or_operator(transaction: Reads, user_id: str, client: str) -> bool:
-    """Whether the user is the client itself, or an operator, by the names of the certificates."""
-    user_name = comparable_name(user_id)
-    operators = []
-    for key in transaction.keys(ROLES):
-        record = transaction.read(ROLES, key)
-        if record is not None and Role.OPERATOR in record.roles and not record.revoked_ms:
-            operators.append(key.decode())
-    # A client that was revoked and added again has a number after its name: client/vpn/2.
-    names = filter(None, map(client_name, (client, *operators)))
-    return any(comparable_name(name) == user_name for name in names)
-
-
-def comparable_name(name: str) -> str:
-    """Reduce the name of a user or a certificate to a comparable form: without a domain, and in lowercase.
-
-    Two users whose names differ only by the domain count as one. An operator must then do what the helpdesk may not.
-    """
-    if is_owned(name):
-        return name
-    bare_name = name.rpartition("\\")[2].partition("@")[0]
-    # Names of certificates are ASCII, and names of users are case-folded.
-    return "".join(chr(ord(letter) | 0x20) if "A" <= letter <= "Z" else letter for letter in bare_name)
 
 
 def split_generated(generated: bytes) -> tuple[bytes, tuple[bytes, ...]]:

@@ -9,14 +9,12 @@ from typing import Final
 
 import msgspec
 
-from cluster.state.challenges import challenge_ends
-from cluster.state.challenges.records import CODE_DIGITS
+from cluster.state.challenges.records import CODE_DIGITS, texted_code
 from cluster.state.core.command_registry import handles
 from cluster.state.core.context import Context, Reads
 from cluster.state.core.results import Code, Decision, Reason, Refused, Result
 from cluster.state.core.store import Transaction
 from cluster.state.mail import outbox
-from cluster.state.sessions import links
 from cluster.state.sign_in import authentication
 from cluster.state.sign_in.authentication import TypedPasscode
 from cluster.state.sign_in.commands import (
@@ -33,6 +31,7 @@ from cluster.state.sign_in.commands import (
 from cluster.state.sign_in.records import PINS, Pin, PinHash
 from cluster.state.tokens.code_search import is_asked_for_codes
 from cluster.state.tokens.records import TOKENS
+from cluster.state.users.own_access import end_link
 from cluster.state.users.records import USERS
 from factors.passcode import LETTERED
 from factors.pin import is_importable
@@ -126,7 +125,7 @@ def code_lengths(source: Reads, user_id: str, token_id: str) -> frozenset[int]:
         return LENGTHS_UNKNOWN
     tokens = [source.read(TOKENS, each.encode()) for each in user.token_ids if token_id in ("", each)]
     lengths = frozenset(token.digits for token in tokens if token is not None and is_asked_for_codes(token))
-    if not token_id and challenge_ends.texted_code(source, user_id.encode(), 0):
+    if not token_id and texted_code(source, user_id.encode(), 0):
         lengths |= {CODE_DIGITS}
     return lengths or LENGTHS_UNKNOWN
 
@@ -173,7 +172,7 @@ def _separate_pin(transaction: Transaction, command: PinCommand, generated: Lett
 def write_pin(transaction: Transaction, user_id: str, hashed: PinHash, context: Context, *, must_change: bool) -> None:
     """Set a user's new PIN and keep the history. This also invalidates a link for choosing the first PIN."""
     key = user_id.encode()
-    links.end(transaction, user_id, only_for_pin=True)
+    end_link(transaction, user_id, only_for_pin=True)
     before = transaction.read(PINS, key)
     # One previous PIN is always kept, to recognize the retry of a request that was decided with it.
     kept_count = max(1, context.rules.pin_history - 1)

@@ -32,10 +32,10 @@ from cluster.state.core.results import ACCEPTANCES, BYPASS, RECOVERY_CODE, TEXT_
 from cluster.state.first_factor import allowance
 from cluster.state.first_factor.records import PASSWORD_CHANGES, PasswordChanges, Source
 from cluster.state.mail.records import MAILS, MAILS_FAILED, USER_MAILS, MailKind
-from cluster.state.sessions import links, sessions
+from cluster.state.sessions import links
 from cluster.state.sessions.records import LINKS
 from cluster.state.settings.records import Rules
-from cluster.state.sign_in import attempts, long_locks, one_time_codes, refusals, working_factors
+from cluster.state.sign_in import attempts, long_locks, refusals, working_factors
 from cluster.state.sign_in.attempts import refused_methods
 from cluster.state.sign_in.authentication import is_pin_due
 from cluster.state.sign_in.records import (
@@ -50,20 +50,12 @@ from cluster.state.sign_in.records import (
 from cluster.state.staff.records import WAITING_CHANGES
 from cluster.state.tokens.code_search import used_up_until_ms
 from cluster.state.tokens.records import TOKENS, Token, TokenStatus, TokenType
-from cluster.state.users import blocks, deleted_users, restoring, watched_accounts
+from cluster.state.users import blocks, deleted_users, protected_users, restoring, watched_accounts
 from cluster.state.users.fields import BY_PHONE_NUMBER
 from cluster.state.users.fraud_reports import REPORTED
 from cluster.state.users.group_methods import methods_of
-from cluster.state.users.records import (
-    BLOCKS,
-    FORMER_USERS,
-    NOBODY,
-    USER_DETAILS,
-    USERS,
-    Method,
-    User,
-    UserDetails,
-)
+from cluster.state.users.own_access import access_of
+from cluster.state.users.records import BLOCKS, FORMER_USERS, NOBODY, USER_DETAILS, USERS, Method, User, UserDetails
 from factors.lockout import is_locked
 
 QUIET_MS: Final = 10 * 60 * 1000  # after this time without an attempt, the cause may be outside Watchword
@@ -278,7 +270,7 @@ def _explain_unknown_user(state: State, user_id: str) -> Problem:
 
 def _find_namesake(state: State, user_id: str) -> str:
     """Return a user who has the same name with another domain or without one, or an empty string."""
-    bare = one_time_codes.comparable_name(user_id)
+    bare = protected_users.comparable_name(user_id)
     if bare != user_id and state.read(USERS, bare.encode()) is not None:
         return bare
     prefix = f"{bare}@".encode()
@@ -423,7 +415,7 @@ def _find_method_problems(case: _UserFacts, works: tuple[Method, ...]) -> Iterat
     """Yield the problems of the user's devices and first method, or of all methods if none works."""
     # Merely opening the portal's QR code leaves an unconfirmed app. That matters only if the user may be relying on it.
     is_fine = works and all(each.reason != Reason.WRONG for each in case.failed)
-    abandoned = sessions.access_of(case.state, case.key.decode()).pending if is_fine else ""
+    abandoned = access_of(case.state, case.key.decode()).pending if is_fine else ""
     for token_id, token in case.tokens:
         if token.status is TokenStatus.DISABLED:
             yield Problem(Kind.TOKEN_DISABLED, (Remedy.ENABLE_TOKEN, Remedy.SEND_LINK), token_id=token_id)
@@ -510,7 +502,7 @@ def _explain_no_method(case: _UserFacts) -> Iterator[Problem]:
 
 def _find_link_problems(case: _UserFacts) -> Iterator[Problem]:
     """Yield the status of the user's link and of the email that carries it."""
-    link = case.state.read(LINKS, sessions.access_of(case.state, case.key.decode()).link)
+    link = case.state.read(LINKS, access_of(case.state, case.key.decode()).link)
     is_good = link is not None and links.is_needed(case.state, case.key, case.now_ms, for_pin=link.for_pin)
     if link is not None and is_good and case.now_ms < link.until_ms and not exposure.is_exposed(case.state, link):
         since_ms = link.until_ms - case.rules.own.link_ms

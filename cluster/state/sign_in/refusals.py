@@ -14,7 +14,6 @@ from cluster.state.core.command_registry import handles
 from cluster.state.core.context import Context, Reads
 from cluster.state.core.results import ACCEPTANCES, Code, CountedEvent, Event, Reason, Refused, Result
 from cluster.state.core.store import Transaction
-from cluster.state.owned.owners import count_site_users
 from cluster.state.sessions.records import Proof
 from cluster.state.sign_in import spraying, tallies
 from cluster.state.sign_in.commands import RecordRefusals, ReportedRefusal
@@ -32,6 +31,7 @@ from cluster.state.sign_in.records import (
     Refusal,
     UserRefusals,
 )
+from cluster.state.users.owned_users import count_site_users
 from cluster.state.users.records import USERS
 
 KIND: Final = "sign_in_refused"

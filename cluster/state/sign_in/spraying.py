@@ -10,8 +10,8 @@ from cluster.state.core.context import Context
 from cluster.state.core.expiring import MINUTE_MS
 from cluster.state.core.results import Event
 from cluster.state.core.store import SINGLE, Transaction
-from cluster.state.owned.owners import count_site_users
 from cluster.state.sign_in.records import SPRAYING, WRONG_PASSWORDS, Spraying
+from cluster.state.users.owned_users import count_site_users
 
 USERS_MIN: Final = 20
 PERCENT_MIN: Final = 5

@@ -18,11 +18,11 @@ from msgspec.structs import replace
 from cluster.state.core import features
 from cluster.state.core.command_registry import handles
 from cluster.state.core.context import Context, Reads, command_version_of
+from cluster.state.core.names import fold_name
 from cluster.state.core.results import Code, Refused, Result
+from cluster.state.core.sourced_groups import SourcedGroup, is_spelling
 from cluster.state.core.store import SINGLE, Transaction
 from cluster.state.rules import permitted
-from cluster.state.rules.deciding import fold_name
-from cluster.state.rules.sourced_groups import SourcedGroup, is_spelling
 from cluster.state.site import contents, kept, kept_options, revisions, upgrades, writing
 from cluster.state.site.commands import (
     AddSamlApplication,

@@ -40,11 +40,6 @@ def access_of(reads: Reads, client: str, claimed: AccessContext) -> AccessContex
     return AccessContext(credential.application, claimed.user_address, claimed.password and program.password_checked)
 
 
-def lacks_password(context: Context) -> bool:
-    """Whether the command comes from a program that has checked no password, so that anyone may have caused it."""
-    return Role.PROGRAM in context.roles and not context.access.password
-
-
 def check_credential(reads: Reads, roles: tuple[Role, ...], application: str) -> None:
     """Refuse a new credential unless it has either an existing program and only that role, or neither."""
     is_for_program = bool(application) or Role.PROGRAM in roles

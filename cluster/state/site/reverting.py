@@ -10,13 +10,14 @@ from cluster.state.core.command_registry import handles
 from cluster.state.core.context import Context
 from cluster.state.core.results import RESULT_OK, Code, Event, Refused, Result
 from cluster.state.core.store import Transaction
-from cluster.state.rules import bindings, known_groups, named_users, permitted
+from cluster.state.rules import bindings, known_groups, permitted
 from cluster.state.rules import revisions as rule_revisions
 from cluster.state.rules.commands import RepeatAccess, ReplaceRules
 from cluster.state.rules.records import REVISION_BINDINGS, RULE_LISTS, Bindings
 from cluster.state.site import contents, kept, revisions
 from cluster.state.site.commands import ActivateSite, RevertSite, RevertToRevision
 from cluster.state.site.records import KEPT_SECRETS, REVISIONS, SECRETS
+from cluster.state.users import named_users
 
 
 @handles(RevertSite)

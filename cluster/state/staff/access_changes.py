@@ -14,14 +14,15 @@ from cluster.state.break_in import exposure
 from cluster.state.core.commands import Command
 from cluster.state.core.context import Context, Reads
 from cluster.state.core.results import Code, Refused
+from cluster.state.core.rule_index import RuleIndex
 from cluster.state.core.store import SINGLE, Transaction
-from cluster.state.rules import memberships, named_users, revisions
-from cluster.state.rules.deciding import RuleIndex
+from cluster.state.rules import memberships, revisions
 from cluster.state.rules.records import RULE_LISTS, WAITING
 from cluster.state.sessions.records import SESSIONS
 from cluster.state.settings.declarations import NEEDING, Needs
 from cluster.state.settings.records import SETTINGS
 from cluster.state.staff import console, protection
+from cluster.state.users import named_users
 from cluster.state.users.records import FORMER_TIES, GROUP_METHODS, NOBODY, USER_DETAILS, USERS
 
 _GROUP_FIELDS: Final = ("group", "further_groups")

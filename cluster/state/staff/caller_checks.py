@@ -12,7 +12,6 @@ from cluster.state.core.command_registry import handles
 from cluster.state.core.context import Context, Reads
 from cluster.state.core.results import Code, Decision, Reason, Refused, Result
 from cluster.state.core.store import REQUEST_KEY, SINGLE, Transaction
-from cluster.state.sessions import sessions
 from cluster.state.sessions.records import CallerCheck
 from cluster.state.sign_in import authentication, pins
 from cluster.state.staff.commands import (
@@ -24,6 +23,7 @@ from cluster.state.staff.commands import (
 )
 from cluster.state.tokens import passkeys
 from cluster.state.tokens.records import TOKENS
+from cluster.state.users.own_access import access_of, write_access
 from cluster.state.users.records import USERS
 from factors.passcode import LETTERED
 
@@ -96,12 +96,12 @@ def finish(transaction: Transaction, command: FinishCallerCheck, context: Contex
 
 
 def _open_check(reads: Reads, user_id: str, context: Context) -> CallerCheck | None:
-    check = sessions.access_of(reads, user_id).caller_check
+    check = access_of(reads, user_id).caller_check
     return check if check is not None and context.now_ms < check.until_ms else None
 
 
 def _write(transaction: Transaction, user_id: str, check: CallerCheck | None) -> None:
-    sessions.write_access(transaction, user_id, replace(sessions.access_of(transaction, user_id), caller_check=check))
+    write_access(transaction, user_id, replace(access_of(transaction, user_id), caller_check=check))
 
 
 def _new_word(reads: Reads, user_id: str, context: Context) -> str:

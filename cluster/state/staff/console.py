@@ -24,7 +24,7 @@ from cluster.state.core.context import Context, Reads
 from cluster.state.core.records import Role
 from cluster.state.core.results import Code, Decision, Reason, Refused, Result
 from cluster.state.core.store import Transaction
-from cluster.state.sessions import links, sessions
+from cluster.state.sessions import sessions
 from cluster.state.sessions.records import SESSIONS, Proof, Session
 from cluster.state.sign_in import attempts, authentication, pins
 from cluster.state.sign_in.commands import IssueBypass
@@ -51,7 +51,8 @@ from cluster.state.staff.records import (
 )
 from cluster.state.tokens import device_trust, passkeys
 from cluster.state.tokens.records import TOKENS
-from cluster.state.users import blocks
+from cluster.state.users import blocks, protected_users
+from cluster.state.users.own_access import access_of, end_link
 from cluster.state.users.records import USERS
 from factors.passcode import LETTERED
 
@@ -169,7 +170,7 @@ def set_user_role(transaction: Transaction, command: SetUserRole, context: Conte
         transaction.write(STAFF, key, StaffRole(command.role, context.now_ms, context.client_short, strict, scope))
     sessions.end_others(transaction, command.user_id)
     forgetting.forget_all(transaction, command.user_id, context)
-    links.end(transaction, command.user_id, only_shown=True)  # anyone who saw it could otherwise enroll as staff
+    end_link(transaction, command.user_id, only_shown=True)  # anyone who saw it could otherwise enroll as staff
     subject = scopes.with_scope(command.role or "none", scope)
     return Result(Code.OK, events=(context.change_event("role_set", subject, command.user_id),))
 
@@ -195,7 +196,7 @@ def roles_of(reads: Reads, user_id: str, now_ms: int) -> frozenset[Role]:
 
 def confirmed_sessions(reads: Reads, user_id: str, now_ms: int) -> Iterator[Session]:
     """Yield the user's open console sessions that are confirmed, which normally takes more than a code."""
-    for session_key in sessions.access_of(reads, user_id).sessions:
+    for session_key in access_of(reads, user_id).sessions:
         session = reads.read(SESSIONS, session_key)
         if session is not None and session.confirmed and _is_open(session, now_ms):
             yield session
@@ -252,7 +253,7 @@ def check_others(transaction: Transaction, command: Command, context: Context) -
     if context.person is None and (Role.HELPDESK not in context.roles or Role.OPERATOR in context.roles):
         return
     for user_id in staff_protection.list_affected_users(transaction, command):
-        is_staff = staff_protection.is_staff(transaction, user_id)
+        is_staff = protected_users.is_staff(transaction, user_id)
         if user_id == context.person or (is_staff and Role.OPERATOR not in context.roles):
             raise Refused(Code.PERMISSION_DENIED, "user_id")
     if context.person is not None and isinstance(command, IssueBypass):

@@ -13,27 +13,16 @@ from cluster.state.core.names import serial_key
 from cluster.state.core.records import Role
 from cluster.state.core.results import Code, Event, Refused
 from cluster.state.core.store import Transaction
-from cluster.state.sign_in import one_time_codes
-from cluster.state.staff.records import STAFF, WAITING_CHANGES, WaitingChange
+from cluster.state.staff.records import WAITING_CHANGES, WaitingChange
 from cluster.state.tokens import restorable_tokens
 from cluster.state.tokens.records import SERIAL_NUMBERS, TOKENS
-from cluster.state.users import resolver
+from cluster.state.users import protected_users
 from cluster.state.users.commands import PutUser
 from cluster.state.users.fields import FIELDS
+from cluster.state.users.protected_users import is_protected
 from cluster.state.users.records import UserDetails
 
 PROTECTED_FIELDS: Final = frozenset(name for name, field in FIELDS.items() if field.protected)
-
-
-def is_staff(reads: Reads, user_id: str) -> bool:
-    """Whether the user has a role in the console, or may be another spelling of a user who has one."""
-    return any(
-        reads.read_packed(STAFF, each.encode()) is not None for each in (user_id, *resolver.namesakes(reads, user_id))
-    )
-
-
-def is_protected(reads: Reads, user_id: str) -> bool:
-    return is_staff(reads, user_id) or one_time_codes.is_own_or_operator(reads, user_id, "")
 
 
 def check(reads: Reads, command: Command, context: Context) -> None:
@@ -48,7 +37,7 @@ def check(reads: Reads, command: Command, context: Context) -> None:
     if not (is_of_factors or (overrules and Role.CONNECTOR in context.roles)) or context.is_operator_certificate:
         return
     for user_id in list_affected_users(reads, command):
-        if is_protected(reads, user_id) or one_time_codes.is_own_or_operator(reads, user_id, context.client):
+        if is_protected(reads, user_id) or protected_users.is_own_or_operator(reads, user_id, context.client):
             raise Refused(Code.PERMISSION_DENIED, "staff_member" if Role.OPERATOR in context.roles else "user_id")
 
 
@@ -95,7 +84,7 @@ def note_renamed(transaction: Transaction, former: str, user_id: str, context: C
 
     The user keeps the role and the devices, but the new name may be that of another directory account.
     """
-    if not (is_protected(transaction, user_id) or one_time_codes.is_own_or_operator(transaction, former, "")):
+    if not (is_protected(transaction, user_id) or protected_users.is_own_or_operator(transaction, former, "")):
         return ()
     earlier = transaction.read(WAITING_CHANGES, user_id.encode()) or WaitingChange()
     return put_waiting(transaction, user_id, WaitingChange(earlier.values, renamed=True), context)

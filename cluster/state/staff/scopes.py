@@ -14,9 +14,9 @@ from cluster.state.core.context import Context, Reads, command_version_of
 from cluster.state.core.names import SOURCED_GROUPS_BYTES_MAX
 from cluster.state.core.records import Role
 from cluster.state.core.results import Code, Refused
+from cluster.state.core.sourced_groups import BARE, LOCAL, SourcedGroup, groups_in, is_spelling
 from cluster.state.core.store import SINGLE
 from cluster.state.rules.known_groups import Membership, Purpose, account_of, membership
-from cluster.state.rules.sourced_groups import BARE, LOCAL, SourcedGroup, groups_in, is_spelling
 from cluster.state.settings.records import SETTINGS
 from cluster.state.staff import protection
 from cluster.state.staff.records import SCOPE_GROUPS_MAX, STAFF

@@ -7,7 +7,7 @@ of the open break-in if the token was added after its new keys. For any later br
 from hashlib import sha256
 from typing import Final
 
-from cluster.state.break_in import exposure
+from cluster.state.break_in.records import is_old, open_break_in
 from cluster.state.core import features
 from cluster.state.core.context import Context, Reads
 from cluster.state.core.store import Transaction
@@ -29,8 +29,8 @@ def remember(transaction: Transaction, token: Token, context: Context) -> None:
     ):
         return
     if transaction.count(DELETED_TOKENS) < REMEMBERED_MAX:
-        break_in = exposure.open_break_in(transaction)
-        record = True if break_in is None or exposure.is_old(break_in, token.created_ms) else break_in.stamp
+        break_in = open_break_in(transaction)
+        record = True if break_in is None or is_old(break_in, token.created_ms) else break_in.stamp
         transaction.write(DELETED_TOKENS, list_keys(token.otp, context.command_version)[0], record)
         used_codes.note_deleted(transaction, token, context)
 
@@ -42,7 +42,7 @@ def was_deleted(reads: Reads, otp: Otp, command_version: int) -> bool:
 
 def date_for(reads: Reads, token: Token, context: Context) -> int:
     """The creation time for a new token. A secret from before a break-in stays exposed when it is imported again."""
-    break_in = exposure.open_break_in(reads)
+    break_in = open_break_in(reads)
     records = (reads.read(DELETED_TOKENS, key) for key in list_keys(token.otp, context.command_version))
     if break_in and any(record not in {None, break_in.stamp} for record in records):
         return min(context.now_ms, break_in.stamp)

@@ -15,10 +15,10 @@ from msgspec.structs import replace
 from cluster.state.core.command_registry import handles
 from cluster.state.core.context import Context, Reads
 from cluster.state.core.results import Code, Reason, Result
+from cluster.state.core.rule_index import RuleIndex, each_bit
 from cluster.state.core.store import REQUEST_KEY, SINGLE, Transaction
-from cluster.state.rules import enforcement, permitted
-from cluster.state.rules.deciding import RuleIndex, each_bit
-from cluster.state.rules.records import Action, Rule
+from cluster.state.rules import enforcement
+from cluster.state.rules.records import NO_MEMBER, Action, Rule
 from cluster.state.sessions.records import Proof
 from cluster.state.sign_in.records import ATTEMPTS
 from cluster.state.tokens.commands import CheckOfflineKey, OfflineKey
@@ -90,7 +90,7 @@ def _lasting_cause(
         "option off": not command.is_offered,
         "user disabled": user is None or not user.enabled,
         "user blocked": blocks.is_blocked(reads, key, context.now_ms),
-        "not permitted": rule is permitted.NO_MEMBER,
+        "not permitted": rule is NO_MEMBER,
         "denied by a rule": _is_always_denied(reads, context.access_rules, application, token.user_id, context.now_ms),
     }
     return next((cause for cause, holds in causes.items() if holds), "")

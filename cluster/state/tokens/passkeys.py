@@ -16,7 +16,7 @@ import msgspec
 from msgspec.structs import replace
 
 from cluster.state.app.records import APP_DEVICES
-from cluster.state.core import expiring, features
+from cluster.state.core import expiring, features, shares
 from cluster.state.core.command_registry import handles
 from cluster.state.core.context import Context, Reads
 from cluster.state.core.names import is_user_id
@@ -24,14 +24,11 @@ from cluster.state.core.records import PageAccess
 from cluster.state.core.results import Code, Event, Reason, Refused, Result
 from cluster.state.core.store import REQUEST_KEY, SINGLE, Transaction
 from cluster.state.rules import enforcement
-from cluster.state.sessions import own_rights, sessions
-from cluster.state.sessions.commands import AddPasskey
-from cluster.state.sessions.records import CREDENTIAL_BYTES_MAX, HANDLE_BYTES, Proof, Proofs, Session
-from cluster.state.settings.records import SETTINGS
+from cluster.state.sessions.records import CREDENTIAL_BYTES_MAX, HANDLE_BYTES, SPENT, SPENT_MAX, Proof, Proofs
 from cluster.state.sign_in import attempts, failure_budget
 from cluster.state.sign_in.commands import PasskeyFacts, VerifyPasskey
 from cluster.state.sign_in.records import ADDRESS_BYTES_MAX, APPLICATION_BYTES_MAX, Attempt
-from cluster.state.tokens import account_links, device_trust, provenance, token_ids
+from cluster.state.tokens import token_ids
 from cluster.state.tokens.commands import TOKEN_ID_RANDOM_BYTES, DeletePasskeys
 from cluster.state.tokens.lifecycle import give_to_user, remove_token
 from cluster.state.tokens.records import PASSKEYS, TOKENS, AddedBy, Token, TokenStatus, TokenType
@@ -143,50 +140,7 @@ def decide_assertion(
         return refused
     if expiring.is_expired(challenge, context.now_ms):
         return Reason.TOO_OLD
-    return Reason.ACCEPTED if sessions.spend(transaction, challenge, context) else Reason.REPLAYED
-
-
-@handles(AddPasskey)
-def add_passkey(transaction: Transaction, command: AddPasskey, context: Context) -> Result:
-    """Add a passkey that has just signed its challenge. It is active immediately.
-
-    The reason is WRONG if the challenge has expired or was already answered, or the passkey domain has changed.
-    """
-    session = own_rights.check(transaction, command.session, "devices", context)
-    passkey = CreatedPasskey(command.credential, command.domain, command.synced, own_rights.device_name(command.name))
-    if len(command.challenge) != expiring.KEY_BYTES:
-        raise Refused(Code.INVALID_ARGUMENT, "passkey")
-    settings = transaction.read(SETTINGS, SINGLE)
-    assert settings is not None, "every state has settings"
-    is_over = expiring.is_expired(command.challenge, context.now_ms)
-    is_valid = not is_over and command.domain == settings.passkey_domain
-    if not is_valid or not sessions.spend(transaction, command.challenge, context):
-        return Result(Code.OK, Reason.WRONG)
-    added_by = device_trust.origin_of_device(context, session)
-    is_vouched = device_trust.vouches_for_passkeys(session)
-    rules = enforcement.rules_for(transaction, context.access_rules, session.user_id, context.now_ms)
-    passkey = passkey._replace(
-        unvouched=not is_vouched and any(rule.is_passkeys_only for rule in rules),
-        added_with=provenance.proofs_of_session(transaction, session),
-        phishable=context.command_version >= features.PHISHABLE_PASSKEYS and _is_phishable(transaction, session),
-    )
-    token_id = store_passkey(transaction, session.user_id, passkey, added_by, context)
-    user = transaction.read(USERS, session.user_id.encode())
-    assert user is not None, "the passkey was given to this user"
-    handle = handle_of(transaction, session.user_id, user)
-    transaction.write(USERS, session.user_id.encode(), replace(user, handle=handle))
-    result = own_rights.finish_adding_device(
-        transaction, session.user_id, token_id, "token_added", context, command.session
-    )
-    link_events = account_links.link(transaction, token_id, session.account, context)
-    return replace(result, events=(*result.events, *link_events))
-
-
-def _is_phishable(reads: Reads, session: Session) -> bool:
-    """Whether the session rests on anything but a link from staff, or a passkey that is not phishable itself."""
-    if (passkey := reads.read(TOKENS, session.passkey.encode())) is not None:
-        return passkey.phishable and not passkey.approved
-    return session.proof is not Proof.LINK or session.self_enrolled
+    return Reason.ACCEPTED if spend_challenge(transaction, challenge, context) else Reason.REPLAYED
 
 
 class CreatedPasskey(NamedTuple):
@@ -250,3 +204,18 @@ def credential_id_of(credential: bytes) -> bytes:
     if not 0 < length <= len(credential) - 18:
         raise Refused(Code.INVALID_ARGUMENT, "passkey")
     return credential[18 : 18 + length]
+
+
+def spend_challenge(transaction: Transaction, challenge: bytes, context: Context) -> bool:
+    """Record that a challenge was answered. Returns whether it is the first answer.
+
+    `challenge`: a key that begins with the minute after which the challenge is too old. FAILED_PRECONDITION:
+    `spent_max`.
+    """
+    if transaction.read_packed(SPENT, challenge) is not None:
+        return False
+    if not shares.has_room(transaction, SPENT, SPENT_MAX, context):
+        raise Refused(Code.FAILED_PRECONDITION, "spent_max")
+    is_shared = context.command_version >= features.SHARED_TABLES
+    transaction.write(SPENT, challenge, context.client_short if is_shared else True)
+    return True

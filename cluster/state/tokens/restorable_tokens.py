@@ -13,8 +13,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from cluster.state.app.records import APP_DEVICES
-from cluster.state.break_in import exposure
-from cluster.state.break_in.records import BREAK_IN
+from cluster.state.break_in.records import BREAK_IN, is_old
 from cluster.state.core import features
 from cluster.state.core.context import Context, Reads
 from cluster.state.core.expiring import FORGOTTEN_MAX
@@ -123,7 +122,7 @@ def _may_be_known_from_break_in(reads: Reads, token: Token) -> bool:
     An accepted break-in counts too: accepting it closes the list of work, and replaces no secret.
     """
     break_in = reads.read(BREAK_IN, SINGLE)
-    return break_in is not None and exposure.is_old(break_in, token.created_ms)
+    return break_in is not None and is_old(break_in, token.created_ms)
 
 
 def erase_secret(transaction: Transaction, token: Token) -> None:

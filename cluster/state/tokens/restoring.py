@@ -3,7 +3,7 @@
 from enum import StrEnum
 
 from cluster.state.app.records import APP_DEVICES
-from cluster.state.break_in import exposure
+from cluster.state.break_in.records import open_break_in
 from cluster.state.core import features
 from cluster.state.core.command_registry import handles
 from cluster.state.core.context import Context, Reads
@@ -12,10 +12,10 @@ from cluster.state.core.results import Code, Event, Refused, Result
 from cluster.state.core.store import SINGLE, Transaction
 from cluster.state.sessions import revocation
 from cluster.state.settings.records import SETTINGS
-from cluster.state.staff import protection
 from cluster.state.tokens import lifecycle, restorable_tokens, used_codes
 from cluster.state.tokens.commands import RestoreToken
 from cluster.state.tokens.records import NUMBERED_TOKENS_MAX, PASSKEYS, SERIAL_NUMBERS, TOKENS, TokenStatus, TokenType
+from cluster.state.users import protected_users
 from cluster.state.users.records import RESTORABLE_TOKENS, USERS, RestorableToken
 
 
@@ -65,7 +65,7 @@ def obstacle_to(reads: Reads, kept: RestorableToken, *, is_chosen_by_id: bool) -
     token = kept.token
     settings = reads.read(SETTINGS, SINGLE)
     assert settings is not None, "every state has settings"
-    if exposure.open_break_in(reads) is not None:
+    if open_break_in(reads) is not None:
         return RestoreObstacle.BREAK_IN
     if token.serial and reads.read_packed(SERIAL_NUMBERS, serial_key(token.serial)) is not None:
         return RestoreObstacle.SERIAL_TAKEN
@@ -85,7 +85,7 @@ def obstacle_to(reads: Reads, kept: RestorableToken, *, is_chosen_by_id: bool) -
 
 
 def _reason_to_choose_by_id(reads: Reads, kept: RestorableToken) -> RestoreObstacle | None:
-    if protection.is_protected(reads, kept.token.user_id):
+    if protected_users.is_protected(reads, kept.token.user_id):
         return RestoreObstacle.STAFF
     return RestoreObstacle.ENROLLED_AGAIN if _has_enrolled_again(reads, kept) else None
 

@@ -15,7 +15,6 @@ from cluster.state.core.names import SERIAL_NUMBER, serial_key
 from cluster.state.core.records import Role
 from cluster.state.core.results import Code, Event, Refused, Result
 from cluster.state.core.store import Transaction
-from cluster.state.sign_in import one_time_codes
 from cluster.state.tokens import restorable_tokens, revoked_secrets, used_codes
 from cluster.state.tokens.commands import (
     AddNumberedToken,
@@ -29,7 +28,7 @@ from cluster.state.tokens.commands import (
 )
 from cluster.state.tokens.lifecycle import check_last_use, give_to_user, new_token, put_into_stock, take_from_user
 from cluster.state.tokens.records import COUNTER_MAX, NUMBERED_TOKENS_MAX, SERIAL_NUMBERS, TOKENS, Token, TokenType
-from cluster.state.users import deleted_users
+from cluster.state.users import deleted_users, protected_users
 from cluster.state.users.records import USERS
 
 
@@ -125,7 +124,7 @@ def _find_stored_token(transaction: Transaction, command: PutToken) -> tuple[str
 def assign_token(transaction: Transaction, command: AssignToken, context: Context) -> Result:
     """Assign a token. A helpdesk may not assign one to itself or an operator, or it could sign in as that user."""
     is_operator = Role.OPERATOR in context.roles
-    if not is_operator and one_time_codes.is_own_or_operator(transaction, command.user_id, context.client):
+    if not is_operator and protected_users.is_own_or_operator(transaction, command.user_id, context.client):
         raise Refused(Code.PERMISSION_DENIED, "user_id")
     token_id, token = _require_numbered_token(transaction, command.serial)
     if token.user_id == command.user_id:

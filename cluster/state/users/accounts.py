@@ -5,7 +5,7 @@ A change that is already in effect succeeds. A handler that refuses a command ra
 
 from msgspec.structs import replace
 
-from cluster.state.challenges import challenge_ends, rate_limits
+from cluster.state.challenges.records import drop_challenge, end_pause
 from cluster.state.core import features
 from cluster.state.core.command_registry import handles
 from cluster.state.core.context import Context
@@ -13,24 +13,28 @@ from cluster.state.core.names import is_user_id
 from cluster.state.core.records import Role
 from cluster.state.core.results import RESULT_OK, Code, Event, Refused, Result
 from cluster.state.core.store import USER_TABLES, Transaction
-from cluster.state.disconnects import signed_in
+from cluster.state.disconnects.records import mark_renamed
 from cluster.state.first_factor import allowance
 from cluster.state.mail import outbox
-from cluster.state.owned import owners
-from cluster.state.rules import memberships, named_users
 from cluster.state.rules.records import FORWARDED, MEMBERSHIPS
-from cluster.state.sessions import sessions
-from cluster.state.sign_in import one_time_codes
-from cluster.state.sign_in.records import (
-    LOCKOUTS,
-    STREAKS,
-)
+from cluster.state.sign_in.records import LOCKOUTS, STREAKS
 from cluster.state.tokens import deleted_tokens, restorable_tokens
 from cluster.state.tokens.lifecycle import existing_token, forget_token, put_into_stock
 from cluster.state.tokens.records import TOKENS
-from cluster.state.users import deleted_users, former_users, identities, resolver, watched_accounts
+from cluster.state.users import (
+    deleted_users,
+    directory_memberships,
+    former_users,
+    identities,
+    named_users,
+    owned_users,
+    protected_users,
+    resolver,
+    watched_accounts,
+)
 from cluster.state.users.commands import AddUser, DeleteUser, DisableUser, EnableUser, UnlockUser
 from cluster.state.users.fields import ENABLED
+from cluster.state.users.own_access import drop_sessions
 from cluster.state.users.records import NOBODY, USER_DETAILS, USERS, User, UserDetails, existing_user
 
 
@@ -42,7 +46,7 @@ def add_user(transaction: Transaction, command: AddUser, context: Context) -> Re
     if transaction.read_packed(USERS, key) is not None:
         raise Refused(Code.ALREADY_EXISTS, "user_id")
     resolver.check_new_name(transaction, command.user_id, context)
-    owners.check_new_user(transaction, command.user_id)
+    owned_users.check_new_user(transaction, command.user_id)
     transaction.write(USERS, key, User(enabled=True, created_ms=context.now_ms))
     former_users.follow_new_user(transaction, key)
     return context.user_result("user_added", command.user_id)
@@ -113,7 +117,7 @@ def remove_user(
         if Role.CONNECTOR in context.roles or details.left_ms:
             transaction.delete(MEMBERSHIPS, user_id.encode())
         elif context.command_version >= features.ORPHANED_MEMBERSHIPS:
-            memberships.follow_deletion(transaction, user_id.encode(), details.source)
+            directory_memberships.follow_deletion(transaction, user_id.encode(), details.source)
     return erase_records(transaction, user_id, user, context)
 
 
@@ -121,8 +125,8 @@ def erase_records(transaction: Transaction, user_id: str, user: User, context: C
     """The part of `remove_user` that keeps nothing, and leaves rules and directory groups alone."""
     withheld = outbox.withhold(transaction, user_id, context)
     identities.release(transaction, user_id)
-    challenge_ends.drop(transaction, user_id.encode())
-    sessions.drop(transaction, user_id)
+    drop_challenge(transaction, user_id.encode())
+    drop_sessions(transaction, user_id)
     for token_id in user.token_ids:
         token = existing_token(transaction, token_id)
         if token.serial:
@@ -138,9 +142,9 @@ def erase_records(transaction: Transaction, user_id: str, user: User, context: C
 def rename_user(transaction: Transaction, former: str, user_id: str, user: User) -> None:
     """Rename the user to an unused id. All of the user's records move to that id."""
     outbox.rename(transaction, former, user_id)
-    signed_in.follow_rename(transaction, former.encode())
-    challenge_ends.drop(transaction, former.encode())
-    sessions.drop(transaction, former)
+    mark_renamed(transaction, former.encode())
+    drop_challenge(transaction, former.encode())
+    drop_sessions(transaction, former)
     for token_id in user.token_ids:
         token = existing_token(transaction, token_id)
         transaction.write(TOKENS, token_id.encode(), replace(token, user_id=user_id))
@@ -170,13 +174,13 @@ def unlock_user(transaction: Transaction, command: UnlockUser, context: Context)
 
     A helpdesk may not unlock itself or an operator: otherwise it could try the operator's codes without limit.
     """
-    if Role.OPERATOR not in context.roles and one_time_codes.is_own_or_operator(
+    if Role.OPERATOR not in context.roles and protected_users.is_own_or_operator(
         transaction, command.user_id, context.client
     ):
         raise Refused(Code.PERMISSION_DENIED, "user_id")
     existing_user(transaction, command.user_id)
     for table in (*LOCKOUTS, STREAKS):
         transaction.delete(table, command.user_id.encode())
-    rate_limits.end_pause(transaction, command.user_id.encode())
+    end_pause(transaction, command.user_id.encode())
     allowance.forgive(transaction, command.user_id, context)
     return context.user_result("user_unlocked", command.user_id)

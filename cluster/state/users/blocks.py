@@ -5,8 +5,8 @@ from cluster.state.core.context import Context, Reads
 from cluster.state.core.records import Role
 from cluster.state.core.results import Code, Event, Refused, Result
 from cluster.state.core.store import Transaction
-from cluster.state.sign_in import one_time_codes
 from cluster.state.sign_in.records import BYPASS_REASON_BYTES_MAX
+from cluster.state.users import protected_users
 from cluster.state.users.commands import BlockUser, UnblockUser
 from cluster.state.users.records import BLOCK_SECONDS_MAX, BLOCK_SECONDS_MIN, BLOCKS, USERS, Block
 
@@ -45,7 +45,7 @@ def block_user(transaction: Transaction, command: BlockUser, context: Context) -
 @handles(UnblockUser)
 def unblock_user(transaction: Transaction, command: UnblockUser, context: Context) -> Result:
     """End a block. A helpdesk may not unblock itself or an operator."""
-    if Role.OPERATOR not in context.roles and one_time_codes.is_own_or_operator(
+    if Role.OPERATOR not in context.roles and protected_users.is_own_or_operator(
         transaction, command.user_id, context.client
     ):
         raise Refused(Code.PERMISSION_DENIED, "user_id")

@@ -1,8 +1,8 @@
 """What an application may be told about a user who has just signed in, by OpenID Connect or SAML."""
 
 from cluster.state.core.context import Reads
+from cluster.state.core.sourced_groups import SourcedGroup
 from cluster.state.core.store import SINGLE
-from cluster.state.rules.sourced_groups import SourcedGroup
 from cluster.state.sign_in.records import ATTEMPTS, ATTEMPTS_KEPT
 from cluster.state.site.records import APPLICATION_GROUPS
 from cluster.state.users import blocks, identities

@@ -17,14 +17,13 @@ from cluster.state.core.expiring import FORGOTTEN_MAX
 from cluster.state.core.records import Role
 from cluster.state.core.results import Event
 from cluster.state.core.store import RESTORED, SINGLE, USER_TABLES, Store, Table, Transaction
-from cluster.state.rules import named_users
 from cluster.state.rules.records import MEMBERSHIPS
 from cluster.state.settings.records import SETTINGS
 from cluster.state.sign_in.records import BYPASSES, RECOVERY_CODES
 from cluster.state.staff.records import STAFF
 from cluster.state.tokens import used_codes
 from cluster.state.tokens.records import TOKENS, Token
-from cluster.state.users import identities, resolver
+from cluster.state.users import identities, named_users, resolver
 from cluster.state.users.records import (
     DELETED_USERS,
     DELETED_USERS_MAX,

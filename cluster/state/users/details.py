@@ -11,7 +11,7 @@ from typing import Any, Final
 import msgspec
 from msgspec.structs import replace
 
-from cluster.state.clients.leases import check_lease
+from cluster.state.clients.records import check_lease
 from cluster.state.core import event_details, features
 from cluster.state.core.command_registry import handles
 from cluster.state.core.context import Context, Reads
@@ -21,13 +21,21 @@ from cluster.state.core.results import Code, Event, Refused, Result
 from cluster.state.core.store import Transaction
 from cluster.state.mail import outbox
 from cluster.state.mail.records import UNWELCOMED, MailKind
-from cluster.state.rules import memberships, named_users
-from cluster.state.sessions import links
 from cluster.state.sign_in import pins, working_factors
 from cluster.state.sign_in.records import PINS
 from cluster.state.staff import protection as staff_protection
 from cluster.state.tokens import account_links
-from cluster.state.users import delayed_phones, former_users, identities, resolver, revoked_users, watched_accounts
+from cluster.state.users import (
+    delayed_phones,
+    directory_memberships,
+    former_users,
+    identities,
+    named_users,
+    protected_users,
+    resolver,
+    revoked_users,
+    watched_accounts,
+)
 from cluster.state.users.accounts import is_disabled_here, is_enabled_after_leaving, remove_user, rename_user
 from cluster.state.users.commands import (
     ImportUser,
@@ -40,11 +48,8 @@ from cluster.state.users.commands import (
     ReviveReviewedUser,
     ReviveUser,
 )
-from cluster.state.users.fields import (
-    ENABLED,
-    FIELDS,
-    parser_of,
-)
+from cluster.state.users.fields import ENABLED, FIELDS, parser_of
+from cluster.state.users.own_access import end_link
 from cluster.state.users.records import (
     ADOPTED,
     NOBODY,
@@ -244,7 +249,7 @@ def _rename_user(
     rename_user(transaction, command.former_user_id, command.user_id, former)
     if context.command_version >= features.NAME_RESOLUTION:
         named_users.follow_rename(transaction, command.former_user_id, command.user_id)
-        memberships.follow_rename(transaction, command.former_user_id, command.user_id)
+        directory_memberships.follow_rename(transaction, command.former_user_id, command.user_id)
         resolver.keep_former_name(transaction, command.former_user_id, command.user_id)
     before = transaction.read(USER_DETAILS, key) or NOBODY
     result = _change_user(transaction, command, context, values, former, before)
@@ -335,7 +340,7 @@ def store(
         working_factors.mark_enrolled(transaction, key)
     _write(transaction, key, after)
     if after.mail != before.mail:
-        links.end(transaction, user_id)  # the previous address may no longer be the user's
+        end_link(transaction, user_id)  # the previous address may no longer be the user's
     told = outbox.notify_of_change(transaction, user_id, before, after, context, but_at=but_at, always=always)
     return (event_details.user_changed_event(user_id, before, after, context), *told)
 
@@ -381,7 +386,7 @@ def _late_welcome(
         and context.command_version >= features.STAFF_PROTECTION
         and (command.lease or not context.is_operator_certificate)
     ):
-        may_get_pin = not staff_protection.is_protected(transaction, command.user_id)
+        may_get_pin = not protected_users.is_protected(transaction, command.user_id)
     pin = _initial(transaction, details, key, context) if may_get_pin else ""
     if first:
         transaction.delete(UNWELCOMED, key)

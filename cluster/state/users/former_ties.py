@@ -9,9 +9,9 @@ from collections.abc import Iterable
 from msgspec.structs import replace
 
 from cluster.state.core.context import Reads
+from cluster.state.core.names import fold_name
 from cluster.state.core.store import Transaction
-from cluster.state.rules import named_users
-from cluster.state.rules.deciding import fold_name
+from cluster.state.users import named_users
 from cluster.state.users.records import FORMER_TIES, NOBODY, USER_DETAILS, WITHHELD, FormerTies, UserDetails
 
 

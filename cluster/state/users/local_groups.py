@@ -10,9 +10,9 @@ from msgspec.structs import replace
 
 from cluster.state.core.command_registry import handles
 from cluster.state.core.context import Context
+from cluster.state.core.names import fold_name
 from cluster.state.core.results import RESULT_OK, Code, Refused, Result
 from cluster.state.core.store import Transaction
-from cluster.state.rules.deciding import fold_name
 from cluster.state.users import former_ties
 from cluster.state.users.commands import SetMembership
 from cluster.state.users.details import store

@@ -13,10 +13,10 @@ from cluster.state.core import owned_names
 from cluster.state.core.fates import Fate, Kind, Listed, Restore, Unlisted
 from cluster.state.core.records import Record
 from cluster.state.core.results import Code, Refused
+from cluster.state.core.spellings import split_name
 from cluster.state.core.store import KEPT, RESTORED, Table, Transaction
 from cluster.state.tokens.records import Token
 from cluster.state.users.fields import Method as Method  # noqa: PLC0414 - exported with the records that hold it
-from cluster.state.users.spellings import split_name
 
 _TOKEN_FIELDS_OF_VERSION_13: Final = Token.__struct_fields__.index("claimed")
 _TOKEN_FIELDS_OF_VERSION_14: Final = Token.__struct_fields__.index("hardware")

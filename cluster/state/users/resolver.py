@@ -12,9 +12,9 @@ from cluster.state.core import features
 from cluster.state.core.context import Context, Reads, command_version_of
 from cluster.state.core.owned_names import is_owned_key
 from cluster.state.core.results import Code, Refused
+from cluster.state.core.spellings import may_be_same, split_name
 from cluster.state.core.store import Transaction
 from cluster.state.users.records import FORMER_NAMES, FORMER_USERS, LOCAL_USERS, NOBODY, USER_DETAILS, USERS
-from cluster.state.users.spellings import may_be_same, split_name
 
 FORMER_NAMES_MAX: Final = 8  # of one user
 

@@ -4,20 +4,27 @@ from msgspec.structs import replace
 
 from cluster.state.app.records import APP_DEVICES
 from cluster.state.browsers.records import REVOKED
-from cluster.state.clients import connectors
+from cluster.state.clients.records import ask_for_run
 from cluster.state.core import features
 from cluster.state.core.command_registry import handles
 from cluster.state.core.context import Context, Reads
 from cluster.state.core.results import Code, Refused, Result
 from cluster.state.core.store import SINGLE, TABLES, Transaction
 from cluster.state.disconnects.records import SIGNED_IN
-from cluster.state.rules import memberships, named_users
 from cluster.state.settings.records import SETTINGS
 from cluster.state.sign_in.records import PINS
 from cluster.state.staff.records import STAFF
 from cluster.state.tokens import revoked_secrets, token_ids, used_codes
 from cluster.state.tokens.records import PASSKEYS, TOKENS, TokenStatus, TokenType
-from cluster.state.users import accounts, deleted_users, former_ties, former_users, resolver
+from cluster.state.users import (
+    accounts,
+    deleted_users,
+    directory_memberships,
+    former_ties,
+    former_users,
+    named_users,
+    resolver,
+)
 from cluster.state.users.commands import RestoreUser
 from cluster.state.users.fields import ENABLED
 from cluster.state.users.records import (
@@ -188,5 +195,5 @@ def _await_directory(
         USERS, key, replace(user, enabled=False, had_token=user.had_token or bool(interim and interim.had_token))
     )
     transaction.write(USER_DETAILS, key, details)
-    memberships.follow_restore(transaction, key, details.source, deleted.groups)
-    connectors.ask_for_run(transaction, details.source, context)
+    directory_memberships.follow_restore(transaction, key, details.source, deleted.groups)
+    ask_for_run(transaction, details.source, context)

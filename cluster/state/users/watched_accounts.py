@@ -9,7 +9,7 @@ from collections.abc import Sequence
 
 from msgspec.structs import replace
 
-from cluster.state.clients.leases import check_lease
+from cluster.state.clients.records import check_lease
 from cluster.state.core import features
 from cluster.state.core.command_registry import handles
 from cluster.state.core.context import Context, Reads, command_version_of

@@ -5,8 +5,8 @@ from contextlib import closing
 
 import pytest
 
+from cluster.state.core.sourced_groups import SourcedGroup
 from cluster.state.rules.known_groups import Purpose, membership
-from cluster.state.rules.sourced_groups import SourcedGroup
 from connectors.directory.active_directory import entry_of
 from connectors.directory.hidden_members import certain_users
 from connectors.directory.options import AttributeOptions, ItemOptions

@@ -15,8 +15,9 @@ from cluster.state.apply import State
 from cluster.state.clients.records import LEASES
 from cluster.state.core.context import Context, Reads
 from cluster.state.core.results import Code, Refused
+from cluster.state.core.sourced_groups import SourcedGroup
 from cluster.state.core.store import SINGLE, Transaction
-from cluster.state.rules import group_uses, known_groups, named_users, permitted
+from cluster.state.rules import group_uses, known_groups, permitted
 from cluster.state.rules import revisions as rule_revisions
 from cluster.state.rules.records import (
     ACCESS_CHANGED,
@@ -34,10 +35,10 @@ from cluster.state.rules.records import (
     Rule,
     RuleList,
 )
-from cluster.state.rules.sourced_groups import SourcedGroup
 from cluster.state.site import contents, permitting, revisions, writing
 from cluster.state.site.commands import PermitGroups
 from cluster.state.site.records import PERMISSIONS, Permission
+from cluster.state.users import named_users
 from cluster.state.users.fields import FOREIGN, POSSIBLY
 
 _MOVING: Final = "\n"  # begins a temporary name. No user's name has a line break.

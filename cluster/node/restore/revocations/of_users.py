@@ -11,10 +11,10 @@ from cluster.node.restore.revocations.matching import UserMatcher
 from cluster.node.restore.revocations.model import UNKNOWN, Kind, Revocation, Target, caller_of
 from cluster.state.apply import State
 from cluster.state.core.context import Context, Reads
+from cluster.state.core.names import fold_name
 from cluster.state.core.records import Role
 from cluster.state.core.results import Refused
 from cluster.state.core.store import Table, Transaction
-from cluster.state.rules.deciding import fold_name
 from cluster.state.sign_in import working_factors
 from cluster.state.sign_in.records import PINS, Pin
 from cluster.state.staff.records import STAFF, StaffRole

@@ -8,8 +8,7 @@ another's. A name without a source is *bare*, and `group_uses` binds it to one.
 from typing import Final, NamedTuple
 
 from cluster.state.core import features
-from cluster.state.core.names import GROUP, LEASE_NAME, SOURCED_GROUP
-from cluster.state.rules.deciding import fold_name
+from cluster.state.core.names import GROUP, LEASE_NAME, SOURCED_GROUP, fold_name
 
 LOCAL: Final = "local"
 BARE: Final = ""
