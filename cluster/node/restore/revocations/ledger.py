@@ -154,7 +154,7 @@ class RevocationLedger:
             is_own_pin = target.kind is Kind.PIN_CHANGED and isinstance(command, ChangePin | OfSession)
             self._add(replace(revocation, needs_review=False) if is_own_pin else revocation, caller)
 
-    def _match_names(self, states: Iterable[Reads], names: Collection[str]) -> dict[str, str]:
+    def _find_restored_names(self, states: Iterable[Reads], names: Collection[str]) -> dict[str, str]:
         """The restored names of the users who have these names in any of the later states."""
         matches = ((name, self._matcher.match(later, name)) for later in states for name in names)
         return {name: match.name for name, match in matches if match is not None}
@@ -317,10 +317,10 @@ class RevocationLedger:
             if new_groups is None:
                 groups = of_access.find_followed_groups(self._restored, last).new
                 new_groups = of_access.read_new_groups(self._restored, last, self._pair_accounts(last), groups)
-            yield replace(revocation, repeat=partial(_run_both, new_groups.write, revocation.repeat))
+            yield replace(revocation, repeat=partial(_repeat_in_order, new_groups.write, revocation.repeat))
 
 
-def _run_both(first: Repeat, second: Repeat, transaction: Transaction, context: Context) -> None:
+def _repeat_in_order(first: Repeat, second: Repeat, transaction: Transaction, context: Context) -> None:
     first(transaction, context)
     second(transaction, context)
 

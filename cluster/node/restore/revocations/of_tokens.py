@@ -60,7 +60,7 @@ def compare_token(matcher: UserMatcher, later: Reads, token_id: str) -> Iterator
         kept = restorable_tokens.find(later, token_id)
         is_final = kept is None
         if is_in_service or is_final:
-            repeat = partial(_delete, token_id, is_final=is_final)
+            repeat = partial(_delete_token, token_id, is_final=is_final)
             caller = caller_of(kept.by) if kept else UNKNOWN
             target = Target(Kind.TOKEN_DELETED, token_id)
             yield Revocation(target, repeat, disable, own.user_id, is_final, caller=caller)
@@ -95,7 +95,7 @@ def _disable(token_id: str, transaction: Transaction, context: Context, *, is_lo
     if token is None:
         return
     if token.status is TokenStatus.PENDING:  # enabling it would skip its confirmation
-        _delete(token_id, transaction, context, is_final=False)
+        _delete_token(token_id, transaction, context, is_final=False)
         return
     transaction.write(TOKENS, token_id.encode(), replace(token, status=TokenStatus.DISABLED))
     if is_lost:
@@ -110,10 +110,10 @@ def _unassign(token_id: str, transaction: Transaction, context: Context) -> None
         lifecycle.take_from_user(transaction, token_id, token)
         lifecycle.put_into_stock(transaction, token_id, token, context)
     else:  # it has got its serial number later
-        _delete(token_id, transaction, context, is_final=False)
+        _delete_token(token_id, transaction, context, is_final=False)
 
 
-def _delete(token_id: str, transaction: Transaction, context: Context, *, is_final: bool) -> None:
+def _delete_token(token_id: str, transaction: Transaction, context: Context, *, is_final: bool) -> None:
     """Delete a token. Unlike an operator's deletion, this gives back no codes that the recovery has skipped."""
     kept = restorable_tokens.find(transaction, token_id)
     token = read_token(transaction, token_id) or (kept.token if kept else None)

@@ -160,12 +160,12 @@ def list_forgotten(matcher: UserMatcher, before: Reads, after: Reads, name: str)
 
 
 def _revoke_user(kind: Kind, name: str, caller: str = UNKNOWN) -> Revocation:
-    repeat = _forget if kind is Kind.USER_FORGOTTEN else _delete
+    repeat = _forget_user if kind is Kind.USER_FORGOTTEN else _delete_user
     return Revocation(Target(kind, name), partial(repeat, name), partial(_disable, name), name, caller=caller)
 
 
 def _erase_former_user(name: str) -> Revocation:
-    return Revocation(Target(Kind.USER_FORGOTTEN, name, FORMER), partial(_forget_former, name), user=name)
+    return Revocation(Target(Kind.USER_FORGOTTEN, name, FORMER), partial(_forget_former_user, name), user=name)
 
 
 def _compare_barriers(name: str, own: _Account, other: _Account, now_ms: int) -> Iterator[Revocation]:
@@ -181,7 +181,7 @@ def _compare_barriers(name: str, own: _Account, other: _Account, now_ms: int) ->
     own_numbers = _list_numbers((*own.details.phones, *own.details.phones_at(now_ms)))
     for number in other.details.barred:
         if number not in own.details.barred:
-            bar = partial(_bar, name, number)
+            bar = partial(_bar_number, name, number)
             yield Revocation(Target(Kind.PHONE_LOST, name, number), bar, bar if number in own_numbers else None, name)
 
 
@@ -215,7 +215,7 @@ def _compare_phones(name: str, own: UserDetails, other: UserDetails, now_ms: int
     former = _list_numbers(own.phones_at(now_ms)) - _list_numbers(own.phones)
     replaced |= former - _list_numbers((*other.phones, *other.phones_at(now_ms)))
     for number in sorted(replaced.difference(own.barred)):
-        bar = partial(_bar, name, number)
+        bar = partial(_bar_number, name, number)
         yield Revocation(Target(Kind.PHONE_CHANGED, name, number), bar, bar, name)
 
 
@@ -225,12 +225,16 @@ def _compare_groups(name: str, own: _Account, other: _Account) -> Iterator[Revoc
     overrides = tuple(field for field in _GROUP_FIELDS if field in other.details.overrides)
     for folded, group in own_groups.items():
         if folded not in other_groups:
-            yield Revocation(Target(Kind.GROUP_LEFT, name, folded), partial(_doubt, name, group, overrides), user=name)
+            yield Revocation(
+                Target(Kind.GROUP_LEFT, name, folded), partial(_make_possible_member, name, group, overrides), user=name
+            )
     known = {*own_groups, *map(fold_name, own.ties.groups)}
     for group in (*other.details.groups, *other.ties.groups):
         if fold_name(group) not in known and ";" not in group:
             yield Revocation(
-                Target(Kind.GROUP_JOINED, name, fold_name(group)), partial(_doubt, name, group, ()), user=name
+                Target(Kind.GROUP_JOINED, name, fold_name(group)),
+                partial(_make_possible_member, name, group, ()),
+                user=name,
             )
 
 
@@ -284,7 +288,7 @@ def _block(name: str, block: Block, transaction: Transaction, context: Context) 
     former_users.extend_block(transaction, name.encode(), replace(block, since_ms=since_ms, until_ms=until_ms))
 
 
-def _bar(name: str, number: str, transaction: Transaction, _context: Context) -> None:
+def _bar_number(name: str, number: str, transaction: Transaction, _context: Context) -> None:
     key = name.encode()
     details = transaction.read(USER_DETAILS, key) or NOBODY
     if working_factors.has_phone(transaction, details):
@@ -310,7 +314,9 @@ def _limit_role(name: str, role: StaffRole | None, transaction: Transaction, _co
         transaction.write(STAFF, name.encode(), role)
 
 
-def _doubt(name: str, group: str, overrides: tuple[str, ...], transaction: Transaction, _context: Context) -> None:
+def _make_possible_member(
+    name: str, group: str, overrides: tuple[str, ...], transaction: Transaction, _context: Context
+) -> None:
     """Make the user a possible member of a local group, since a group can deny as well as admit."""
     key = name.encode()
     before = transaction.read(USER_DETAILS, key) or NOBODY
@@ -330,16 +336,16 @@ def _doubt(name: str, group: str, overrides: tuple[str, ...], transaction: Trans
     former_ties.add(transaction, key, FormerTies((group,)))
 
 
-def _delete(name: str, transaction: Transaction, context: Context) -> None:
+def _delete_user(name: str, transaction: Transaction, context: Context) -> None:
     if transaction.read_packed(USERS, name.encode()) is not None:
         accounts.remove_user(transaction, name, existing_user(transaction, name), context)
 
 
-def _forget(name: str, transaction: Transaction, context: Context) -> None:
-    _delete(name, transaction, context)
-    _forget_former(name, transaction, context)
+def _forget_user(name: str, transaction: Transaction, context: Context) -> None:
+    _delete_user(name, transaction, context)
+    _forget_former_user(name, transaction, context)
 
 
-def _forget_former(name: str, transaction: Transaction, context: Context) -> None:
+def _forget_former_user(name: str, transaction: Transaction, context: Context) -> None:
     with suppress(Refused):  # nothing is kept of this name
         former_users.forget_user(transaction, ForgetUser(name), context)
