@@ -16,6 +16,7 @@ FILE: Final = "texts.toml"
 NAMES: Final = ("code", "application", "minutes")
 NAME_CHARACTERS_MAX: Final = 40
 UNNAMED: Final = "Watchword"
+_INTERNAL_NAMES: Final = frozenset({"", "portal"})  # these mean nothing to a user
 
 
 class Wording(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
@@ -61,5 +62,5 @@ def text_of(texts: Mapping[str, str], default: str, language: str, code: str, ap
     tags = (*fallbacks(language), *fallbacks(default), "en")
     by_tag = {tag.lower(): text for tag, text in texts.items()}
     template = next(by_tag[tag] for tag in tags if tag in by_tag)
-    name = application[:NAME_CHARACTERS_MAX] or UNNAMED
+    name = UNNAMED if application in _INTERNAL_NAMES else application[:NAME_CHARACTERS_MAX]
     return template.format_map({"code": code, "application": name, "minutes": max(1, minutes)})

@@ -16,6 +16,7 @@ from starlette.requests import Request
 from starlette.responses import Response
 from starlette.routing import Route
 
+from cluster.state.rules.records import OWN_APPLICATIONS
 from cluster.state.site.declarations import DISCONNECTING, first_factor_of
 from cluster.state.site.peers import has_plain_peers, is_plain_url, wrong_details
 from cluster.state.site.records import (
@@ -36,7 +37,7 @@ from frontends.console.application_activity import activity_of
 from frontends.console.application_names import id_for, labels_of, names_of
 from frontends.console.group_checks import unusable
 from frontends.console.merging import Merged, fingerprint, merge
-from frontends.console.pages import Console, Staff, address, number_in, requires_session, with_passkey
+from frontends.console.pages import Console, Staff, address, for_operators, number_in, requires_session, with_passkey
 from frontends.errors import ConfigurationError
 from frontends.saml import importing
 from frontends.saml.reading import Unreadable, provider_in
@@ -144,6 +145,10 @@ DETAILS: Final = {
 WRONG_NAME: Final = said("Use up to 64 lowercase letters, digits, periods, hyphens or underscores.")
 NEEDS_PASSWORD: Final = said("Single sign-on works only if Watchword checks the password.")
 NAME_TAKEN: Final = said("This name is already in use.")
+ADDRESS_TAKEN: Final = said("Another application already uses one of these addresses.")
+MISFIT: Final = said(
+    "This application conflicts with another one, or needs a directory. To see the cause, add it on the command line."
+)
 WRONG_NETWORKS: Final = said("Enter IP addresses such as 192.0.2.10, or networks such as 192.0.2.0/24.")
 WRONG_URIS: Final = said("Enter complete URLs that begin with https://.")
 WRONG_GUID: Final = said("Enter an ID such as 72f988bf-0000-4000-8000-2d7cd011db47.")
@@ -231,6 +236,7 @@ class ApplicationPages:
         )
 
     @requires_session
+    @for_operators
     async def console_application_kinds(self, _: Request, staff: Staff) -> Response:
         site, tables = await site_of(staff)
         entra = next((name for name, each in tables.get("applications", {}).items() if each["kind"] == "entra"), "")
@@ -588,7 +594,7 @@ def objections_to(entered: Entered, tables: Tables) -> dict[str, str]:
     others = tables.get("applications", {})
     if not SECRET_NAME.fullmatch(name) or name.startswith(GENERATED):
         found["id"] = WRONG_NAME
-    elif entered.is_new and name in others:
+    elif entered.is_new and (name in others or name in OWN_APPLICATIONS):
         found["display_name" if name == id_for(entered.display_name) else "id"] = NAME_TAKEN
     if entered.single_sign_on and not application.checks_passwords:
         found["site_error"] = NEEDS_PASSWORD
@@ -606,5 +612,5 @@ def objections_to(entered: Entered, tables: Tables) -> dict[str, str]:
         try:
             services.validate_site_file(texts.dump_toml(site).encode())
         except SiteError as error:
-            found["site_error"] = str(error)
+            found |= {"peers": ADDRESS_TAKEN} if error.field == "addresses" else {"site_error": MISFIT}
     return found

@@ -10,7 +10,7 @@ from starlette.responses import Response
 from starlette.routing import Route
 
 from frontends.console.devices import device_of, may_be_hardware
-from frontends.console.pages import Console, Staff, address, requires_session
+from frontends.console.pages import Console, Staff, address, not_for_auditors, requires_session
 from frontends.console.remedies import USER
 from frontends.console.words import REASONS
 from frontends.web.forms import form_of
@@ -72,6 +72,7 @@ class CallerPages:
         )
 
     @requires_session
+    @not_for_auditors
     async def console_verify_caller(self, request: Request, staff: Staff) -> Response:
         return await self._choice(staff, request.query_params.get("user", ""))
 
@@ -117,6 +118,7 @@ class CallerPages:
         return self.console.page("verify-approval", staff, user=user, challenge=found, why=_words(found.reason))
 
     @requires_session
+    @not_for_auditors
     async def console_lost_phone(self, request: Request, staff: Staff) -> Response:
         found = await staff.client.get_user(request.query_params.get("user", ""))
         return self.console.page(

@@ -10,7 +10,7 @@ from starlette.routing import Route
 
 from frontends.console import rule_texts
 from frontends.console.application_names import labels_of
-from frontends.console.pages import Console, Staff, address, requires_session
+from frontends.console.pages import Console, Staff, address, for_operators, requires_session
 from frontends.console.rules import WORDS
 from frontends.console.user_list import USERS, list_values, request_of
 from frontends.web.languages import said, translated
@@ -127,9 +127,8 @@ class GroupPages:
         )
 
     @requires_session
+    @for_operators
     async def console_members_form(self, request: Request, staff: Staff) -> Response:
-        if not staff.is_operator:
-            return self.console.back(staff.visit.but(next=GROUPS), "not_allowed")
         query = request.query_params
         return self.console.page(
             "group-add", staff, name=query.get("name", ""), user=query.get("user", ""), leaves=False

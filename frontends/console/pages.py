@@ -46,6 +46,10 @@ class Staff:
         return self.visit.role == administration.ROLE_OPERATOR
 
     @property
+    def may_change(self) -> bool:
+        return self.visit.role != administration.ROLE_AUDITOR
+
+    @property
     def reads_all(self) -> bool:
         return self.visit.role != administration.ROLE_HELPDESK
 
@@ -96,8 +100,7 @@ class Console(FormPages[ConsoleVisit]):
 
     def page(self, page: str, staff: Staff, **values: Any) -> Response:
         """Render a page for a signed-in staff member."""
-        may_change = staff.visit.role != administration.ROLE_AUDITOR
-        rights = {"is_operator": staff.is_operator, "reads_all": staff.reads_all, "may_change": may_change}
+        rights = {"is_operator": staff.is_operator, "reads_all": staff.reads_all, "may_change": staff.may_change}
         rights["lacks_passkey"] = self.lacks_passkey(staff)
         return self.show(
             page,
@@ -174,6 +177,25 @@ def recently_proved(page: Page) -> Page:
     return guarded_page
 
 
+def _only_for(is_allowed: Callable[[Staff], bool]) -> Callable[[Page], Page]:
+    """Make a decorator for the forms that only some roles can submit. Apply it below `requires_session`."""
+
+    def decorate(page: Page) -> Page:
+        @functools.wraps(page)
+        async def guarded_page(self: Any, request: Request, staff: Staff) -> Response:
+            if not is_allowed(staff):
+                return cast("Console", self.console).back(staff.visit.but(next=""), "not_allowed")
+            return await page(self, request, staff)
+
+        return guarded_page
+
+    return decorate
+
+
+for_operators: Final = _only_for(lambda staff: staff.is_operator)
+not_for_auditors: Final = _only_for(lambda staff: staff.may_change)
+
+
 def with_passkey(page: Page) -> Page:
     """Decorate a form whose change needs an operator's recent passkey, so that the user learns it before typing.
 
@@ -183,14 +205,11 @@ def with_passkey(page: Page) -> Page:
     @functools.wraps(page)
     async def guarded_page(self: Any, request: Request, staff: Staff) -> Response:
         console = cast("Console", self.console)
-        visit = staff.visit
-        if not staff.is_operator:
-            return console.back(visit.but(next=""), "not_allowed")
-        if not console.has_passkey(visit):
-            return console.go(SIGN_IN, visit.but(notice="passkey_needed"))
+        if not console.has_passkey(staff.visit):
+            return console.go(SIGN_IN, staff.visit.but(notice="passkey_needed"))
         return await page(self, request, staff)
 
-    return guarded_page
+    return for_operators(guarded_page)
 
 
 def address(path: str, **query: str | int) -> str:

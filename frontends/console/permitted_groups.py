@@ -26,8 +26,8 @@ SEALED: Final = "console permitted groups"
 NO_GROUP: Final = said("Choose at least one group.")
 WRONG_GROUPS: Final = said("Choose up to 100 groups from the list.")
 ESCAPES: Final = said(
-    "This application admits users during an outage, or users whom Watchword doesn’t know. First remove "
-    "on_unavailable and require_user_match with “watchword site edit”."
+    "This application admits users during an outage, or users whom Watchword doesn’t know. First turn that off "
+    "with “watchword site edit”."
 )
 
 

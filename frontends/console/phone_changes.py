@@ -6,7 +6,7 @@ from starlette.requests import Request
 from starlette.responses import Response
 from starlette.routing import Route
 
-from frontends.console.pages import Console, Staff, address, requires_session
+from frontends.console.pages import Console, Staff, address, for_operators, requires_session
 from frontends.console.remedies import USER
 from frontends.web.forms import form_of
 from watchword.account_calls import phones_of
@@ -20,9 +20,8 @@ class PhoneChangePages:
         return (*self.console.route(f"{USER}/confirm-phones", self.console_phones, self.console_phones_confirmed),)
 
     @requires_session
+    @for_operators
     async def console_phones(self, request: Request, staff: Staff) -> Response:
-        if not staff.is_operator:
-            return self.console.back(staff.visit.but(next=""), "not_allowed")
         found = (await staff.client.get_user(request.query_params.get("user", ""))).user
         if not found.HasField("phone_delay"):
             return self._to_user(staff, found.user_id, "phones_confirmed")

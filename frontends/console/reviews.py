@@ -129,8 +129,8 @@ WARNINGS: Final = {
     ("no_effect", "forward"): said(
         "The rule “%(rule)s” forwards no one from %(application)s, which doesn’t use RADIUS."
     ),
-    ("escapes", "outage"): said("During an outage, %(application)s admits users whom a rule denies (on_unavailable)."),
-    ("escapes", ""): said("%(application)s has the option %(detail)s, which exempts users only where no rule matches."),
+    ("escapes", "outage"): said("During an outage, %(application)s admits users whom a rule denies."),
+    ("escapes", ""): said("%(application)s has an exemption of its own, which applies only where no rule matches."),
     ("unknown_address", "deny"): said(
         "%(application)s doesn’t know its users’ IP addresses, so the rule “%(rule)s” denies them in all networks."
     ),
@@ -143,7 +143,7 @@ WARNINGS: Final = {
     ),
     ("codes_unknown", ""): said(
         "This review assumes that %(application)s takes no codes. If its users type them into OpenVPN’s static "
-        "challenge, set its code_in_password to “end”."
+        "challenge, set that up as the manual’s OpenVPN guide describes."
     ),
     ("ipv6_missing", ""): said(
         "The rule “%(rule)s” covers all of IPv4 and none of IPv6. To cover everyone, remove its networks."

@@ -9,7 +9,7 @@ from starlette.routing import Route
 
 from connectors.typed_values import typed_serial
 from frontends.console.notices import REFUSED, notice_for
-from frontends.console.pages import Console, Staff, address, requires_session
+from frontends.console.pages import Console, Staff, address, not_for_auditors, requires_session
 from frontends.console.remedies import USER
 from frontends.web.forms import form_of
 from watchword import errors
@@ -47,6 +47,7 @@ class TokenStock:
         )
 
     @requires_session
+    @not_for_auditors
     async def console_assign_form(self, request: Request, staff: Staff) -> Response:
         return self.console.page("assign-token", staff, serial=request.query_params.get("serial", ""))
 

@@ -10,7 +10,7 @@ from starlette.routing import Route
 
 from connectors.typed_values import READERS
 from frontends.console.merging import describe_conflict
-from frontends.console.pages import Console, Staff, address, requires_session
+from frontends.console.pages import Console, Staff, address, for_operators, requires_session
 from frontends.console.remedies import USER
 from frontends.web.forms import form_of
 from frontends.web.languages import said, translated
@@ -89,6 +89,7 @@ class UserChange:
         )
 
     @requires_session
+    @for_operators
     async def console_add_person(self, _: Request, staff: Staff) -> Response:
         entries = dict.fromkeys(("user", *FIELDS), Entry("", ""))
         return self.console.page("change-user", staff, found=None, entries=entries, welcome=True)
@@ -123,6 +124,7 @@ class UserChange:
         return self.console.page("change-user", staff, found=None, entries=entries, welcome=welcome)
 
     @requires_session
+    @for_operators
     async def console_change_person(self, request: Request, staff: Staff) -> Response:
         found = (await staff.client.get_user(request.query_params.get("user", ""))).user
         values = {name: str(getattr(found.person, name)) for name in (*FIELDS, "method")}

@@ -12,7 +12,15 @@ from connectors.typed_values import typed_serial
 from frontends.console.application_names import names_of
 from frontends.console.devices import device_of
 from frontends.console.notices import REFUSED
-from frontends.console.pages import Console, Staff, address, recently_proved, requires_session
+from frontends.console.pages import (
+    Console,
+    Staff,
+    address,
+    for_operators,
+    not_for_auditors,
+    recently_proved,
+    requires_session,
+)
 from frontends.console.remedies import USER
 from frontends.console.user_list import USERS
 from frontends.pins import without_separators
@@ -44,6 +52,7 @@ class Asked(NamedTuple):
     fields: tuple[Field, ...]
     button: str
     done: str
+    is_for_operators: bool = False
 
 
 CODE: Final = Field("code", said("Code"), is_digits=True)
@@ -82,6 +91,7 @@ FORMS: Final[Mapping[str, Asked]] = {
         (),
         said("Disable"),
         "disabled",
+        is_for_operators=True,
     ),
     "delete": Asked(
         said("Delete this user?"),
@@ -92,6 +102,7 @@ FORMS: Final[Mapping[str, Asked]] = {
         (Field("confirmation", said("To confirm, enter the user name")),),
         said("Delete user"),
         "user_deleted",
+        is_for_operators=True,
     ),
     "take-token": Asked(
         said("Unassign this token?"),
@@ -127,6 +138,7 @@ class UserForms:
         )
 
     @requires_session
+    @not_for_auditors
     @recently_proved
     async def console_bypass(self, request: Request, staff: Staff) -> Response:
         return await self._bypass_form(staff, request.query_params.get("user", ""))
@@ -157,6 +169,7 @@ class UserForms:
         )
 
     @requires_session
+    @for_operators
     async def console_block(self, request: Request, staff: Staff) -> Response:
         return self._block_form(staff, request.query_params.get("user", ""))
 
@@ -178,11 +191,14 @@ class UserForms:
         return self.to_user(staff, user, "blocked")
 
     @requires_session
+    @not_for_auditors
     async def console_ask(self, request: Request, staff: Staff) -> Response:
         name = request.path_params["asked"]
         query = request.query_params
         if name not in FORMS:
             return self.console.back(staff.visit.but(next=""), "")
+        if FORMS[name].is_for_operators and not staff.is_operator:
+            return self.console.back(staff.visit.but(next=""), "not_allowed")
         return await self._ask(staff, name, query.get("user", ""), query.get("token", ""))
 
     async def _ask(self, staff: Staff, name: str, user: str, token: str) -> Response:

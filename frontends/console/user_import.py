@@ -27,7 +27,7 @@ from connectors.imports.users.checkpoint import Checkpoint
 from connectors.imports.users.import_run import UserImport
 from connectors.imports.users.mapping import UserMapping, read_users
 from connectors.imports.users.rows import UserRow
-from frontends.console.pages import Console, Staff, requires_session
+from frontends.console.pages import Console, Staff, for_operators, requires_session
 from frontends.console.reports import heading
 from frontends.console.user_list import USERS
 from frontends.web.forms import read_multipart_fields
@@ -90,6 +90,7 @@ class ImportPages:
         return self.console.route(IMPORT, self.console_import, self.console_import_sent)
 
     @requires_session
+    @for_operators
     async def console_import(self, _: Request, staff: Staff) -> Response:
         return self._page(staff)
 

@@ -52,7 +52,7 @@ class CallerProof:
         passkey = form.get("passkey", "")
         if not passkey and not (user and code):
             return await self._form(visit.but(notice="no_code" if user else "no_user"), form)
-        rejected = visit.but(notice="passkey_failed") if passkey else visit.after_wrong_code("try_again")
+        rejected = visit.but(notice="passkey_failed") if passkey else visit.after_refusal("try_again")
         account = NO_ACCOUNT
         if self.portal.passwords and not passkey:
             async with self.portal.site.wait_for_admission(request, APPLICATION, user):

@@ -39,6 +39,9 @@ DONE: Final[Mapping[str, str]] = {
 WRONG: Final[Mapping[str, str]] = {
     "try_again": said("That code didn’t work. Wait for a new code and try again."),
     "too_often": TOO_OFTEN,
+    "entry_too_often": said(
+        "That didn’t work. Too many failed attempts will temporarily lock your account. Contact your helpdesk."
+    ),
     "gone": said("This no longer exists, so nothing was changed."),
     "text_over": said("This code is no longer valid. Ask for a new one."),
     "passkey_failed": said("We couldn’t verify your passkey. Try again, or use another method."),

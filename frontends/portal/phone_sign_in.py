@@ -65,12 +65,12 @@ class PhoneSignIn:
             if (called := await self._call(request, form, visit)) is not None:
                 return self.portal.go("/phone/answer" if called.call else "/phone", called)
             await self.pace.wait(began_s, self.portal.site.sign_ins.admission)
-        return self.portal.go("/phone", visit.but(notice="not_reached"))
+        return self.portal.go("/phone", visit.after_refusal("not_reached", too_often="entry_too_often"))
 
     async def _call(self, request: Request, form: Mapping[str, str], visit: PortalVisit) -> PortalVisit | None:
         """Start a challenge after a correct PIN or password. Returns None if that is wrong or no challenge starts.
 
-        If the returned visit has no `call`, the password has expired, or the PIN is required in addition.
+        If the returned visit has no `call`, the password has expired, the user is locked, or the PIN is due.
         """
         secret = form.get("secret", "")
         method = APP if "app" in form else TEXT if "text" in form else CALL
@@ -88,14 +88,16 @@ class PhoneSignIn:
                 has_password = True
                 visit = visit.but(expired=refusal.account.directory_id if refusal else "")
             sign_in = self._sign_in(request, visit, bytes.fromhex(request_id)[:SESSION_BYTES])
-            step = (await sign_in.submit_step(BeginByPhone(method, without_separators(secret) if by_pin else ""))).step
+            outcome = await sign_in.submit_step(BeginByPhone(method, without_separators(secret) if by_pin else ""))
         except NoDecision as error:
             self.portal.site.log.warning("no_directory", why=str(error))
             return None
         except errors.InvalidArgument:
             return None
+        step = outcome.step
         if not isinstance(step, Ask):
-            return None
+            is_locked = has_password and outcome.challenge.reason == "LOCKED"
+            return visit.but(call="", notice="locked", until_ms=outcome.challenge.until_ms) if is_locked else None
         if (begun := step.challenge) is None:
             return visit.but(pin_due=True, call="") if step.stage is Stage.PIN and has_password else None
         return visit.but(

@@ -77,7 +77,7 @@ class PortalSignIn:
         again = "/phone/answer" if visit.by_text else "/code"
         notice = "text_wrong" if visit.by_text else "not_confirmed" if visit.by_fallback else "try_again"
         following = await self.open(opened, has_password=visit.has_password, expired=visit.expired)
-        return following or self.portal.go(again, visit.after_wrong_code(notice))
+        return following or self.portal.go(again, visit.after_refusal(notice))
 
     async def portal_passkey_options(self, _: Request, _visit: PortalVisit) -> Response:
         """Serve the WebAuthn request options to the page's script."""

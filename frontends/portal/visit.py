@@ -33,9 +33,9 @@ class PortalVisit(msgspec.Struct, frozen=True, array_like=True):
       it accepts.
     - `is_local`: the session's user has no directory password.
     - `expired`: the permanent ID of the account whose password was correct, but must be changed.
-    - `rejected`: the wrong codes that this browser has sent. It says nothing about any account.
+    - `rejected`: the wrong entries that this browser has sent. It says nothing about any account.
     - `is_backup`, `replaces_phone`: the number that is being verified is the backup phone's, or replaces another.
-    - `notice`: the message for the next page; see `notices.py`.
+    - `notice`: the message for the next page; see `notices.py`. `until_ms`: the end of the lock that it names.
     """
 
     session: bytes = b""
@@ -63,6 +63,7 @@ class PortalVisit(msgspec.Struct, frozen=True, array_like=True):
     rejected: int = 0
     is_backup: bool = False
     replaces_phone: bool = False
+    until_ms: int = 0
 
     def __repr__(self) -> str:
         return "PortalVisit()"  # without names and secrets
@@ -70,9 +71,9 @@ class PortalVisit(msgspec.Struct, frozen=True, array_like=True):
     def but(self, **changes: object) -> "PortalVisit":
         return msgspec.structs.replace(self, **changes)
 
-    def after_wrong_code(self, notice: str) -> "PortalVisit":
+    def after_refusal(self, notice: str, too_often: str = "too_often") -> "PortalVisit":
         rejected = self.rejected + 1
-        return self.but(rejected=rejected, notice="too_often" if rejected >= TOO_OFTEN_AFTER else notice)
+        return self.but(rejected=rejected, notice=too_often if rejected >= TOO_OFTEN_AFTER else notice)
 
 
 def browser_of(request: Request) -> str:

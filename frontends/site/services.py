@@ -175,7 +175,7 @@ def _claim_network(name: str, options: Tables, network: str, holders: dict[str, 
         if holder != name and not is_apart and options.get("port", 0) == other.get("port", 0):
             apart = "give one its own port" if options["kind"] == "ldap" else "give both their own nas_identifiers"
             advice = f"change it, or remove applications.{holder}, or {apart}"
-            raise SiteError(f"applications.{name}.addresses: {network} is taken", advice=advice)
+            raise SiteError(f"applications.{name}.addresses: {network} is taken", field="addresses", advice=advice)
     holders[name] = options
 
 

@@ -4,10 +4,11 @@ from urllib.parse import urlsplit
 
 import pytest
 
-from tests.support.console.desk import RULES, SITE, desk, running_portal
+from frontends.console.notices import WRONG
+from tests.support.console.desk import RULES, SITE, desk, running_portal, signed_in, text_of
 from tests.support.web.forms import walk
 from tools.site import changes
-from watchword.v1.administration_pb2 import TOKEN_TYPE_HOTP, AddTokenRequest
+from watchword.v1.administration_pb2 import ROLE_AUDITOR, ROLE_HELPDESK, ROLE_OPERATOR, TOKEN_TYPE_HOTP, AddTokenRequest
 
 __all__ = ["desk"]  # the fixture
 
@@ -95,6 +96,30 @@ async def test_the_console_says_when_a_record_is_gone(desk, console_forms):
     await desk.cluster.apply("")
     await changes.activate(desk.operator, SITE, 2)
     assert not (faults := await submit_unchanged(console_forms)), "\n".join(map(repr, faults))
+
+
+FORMS_OF_HELPDESKS = ("person/bypass", "person/resync", "person/verify", "person/lost", "tokens/assign")
+FORMS_OF_OPERATORS = (
+    *("person/add", "person/change", "person/block", "person/disable", "person/delete"),
+    *("people/import", "tokens/import", "applications/add", "group/add", "rules/edit"),
+)
+
+
+@pytest.mark.parametrize(
+    ("role", "allowed"),
+    [
+        (ROLE_AUDITOR, ()),
+        (ROLE_HELPDESK, FORMS_OF_HELPDESKS),
+        (ROLE_OPERATOR, FORMS_OF_HELPDESKS + FORMS_OF_OPERATORS),
+    ],
+)
+async def test_a_form_opens_only_for_the_roles_that_can_submit_it(desk, role, allowed):
+    await desk.operator.set_user_role("olga", role)
+    async with signed_in(desk.cluster, desk.site, desk.passkey) as again:
+        for path in FORMS_OF_HELPDESKS + FORMS_OF_OPERATORS:
+            page = await again.get(f"/{path}?user=anna")
+            assert page.status_code == 200, path
+            assert (WRONG["not_allowed"] not in text_of(page)) == (path in allowed), path
 
 
 @pytest.fixture

@@ -1,4 +1,4 @@
-"""What the helpdesk types and pastes into the form for a person's phones and mail address."""
+"""What an operator types and pastes into the form for a person's phones and mail address."""
 
 import html
 import re
@@ -15,6 +15,7 @@ from tests.support.console.fake import MARKUP, FakeConsoleCluster
 from tests.support.portal.visitor import alert
 from tests.support.web.in_process import Web
 from watchword.v1 import people_pb2 as people
+from watchword.v1.administration_pb2 import ROLE_OPERATOR
 
 CHANGE = "/console/person/change"
 
@@ -45,7 +46,7 @@ def saved(site: Web) -> list[people.Person]:
     ],
 )
 def test_a_pasted_value_is_cleaned_and_nothing_else_changes(site: Web, name: str, typed: str, meant: str) -> None:
-    visitor = signed_in(site)
+    visitor = signed_in(site, ROLE_OPERATOR)
     form = fields(visitor.get(f"{CHANGE}?user=anna"))
     assert alert(visitor.post(CHANGE, **{**form, name: typed})) == DONE["person_changed"]
     assert saved(site) == [people.Person(**{name: meant})]
@@ -56,7 +57,7 @@ def test_a_pasted_value_is_cleaned_and_nothing_else_changes(site: Web, name: str
     [("phone", "0170 1234567"), ("mail", "a@x.org b@x.org"), ("mail", MARKUP), ("group", "Staff\tVPN")],
 )
 def test_a_wrong_value_is_named_at_its_field_and_all_that_was_typed_stays(site: Web, name: str, typed: str) -> None:
-    visitor = signed_in(site)
+    visitor = signed_in(site, ROLE_OPERATOR)
     page = visitor.post(CHANGE, user="anna", method=str(people.METHOD_APP), **{"group": "Field", name: typed})
     assert alert(page) == WRONG["not_saved"]
     assert f'id="{name}-objection">{FIELDS[name].wrong}<' in page.text
@@ -71,7 +72,7 @@ def test_a_wrong_value_is_named_at_its_field_and_all_that_was_typed_stays(site: 
     [("phone", "+4917012345", "+4917012346"), ("mail", "anna@example", "anna@corp"), ("group", "A, B", "A, C")],
 )
 def test_a_doubtful_value_is_saved_when_it_is_sent_again(site: Web, name: str, typed: str, other: str) -> None:
-    visitor = signed_in(site)
+    visitor = signed_in(site, ROLE_OPERATOR)
     page = visitor.post(CHANGE, user="anna", **{name: other})
     page = visitor.post(CHANGE, **{**fields(page), name: typed})  # another one is questioned anew
     assert FIELDS[name].doubtful in page.text
@@ -82,7 +83,7 @@ def test_a_doubtful_value_is_saved_when_it_is_sent_again(site: Web, name: str, t
 
 def test_a_stored_value_is_not_questioned(site: Web, cluster: FakeConsoleCluster) -> None:
     cluster.people["anna"].user.person.mail = "anna@localhost"
-    visitor = signed_in(site)
+    visitor = signed_in(site, ROLE_OPERATOR)
     form = fields(visitor.get(f"{CHANGE}?user=anna"))
     assert alert(visitor.post(CHANGE, **{**form, "method": str(people.METHOD_APP)})) == DONE["person_changed"]
     assert saved(site) == [people.Person(method=people.METHOD_APP)]
@@ -92,7 +93,7 @@ def test_what_a_colleague_has_changed_meanwhile_stays(site: Web, cluster: FakeCo
     """Such as the number of a lost phone, which was removed. Also if the form is refused first."""
     person = cluster.people["anna"].user.person
     person.method = people.METHOD_PHONE_CALL
-    visitor = signed_in(site)
+    visitor = signed_in(site, ROLE_OPERATOR)
     form = {**fields(visitor.get(f"{CHANGE}?user=anna")), "method": str(person.method)}
     person.phone, person.method = "", people.METHOD_APP
     form |= fields(visitor.post(CHANGE, **{**form, "mail": "wrong"}))

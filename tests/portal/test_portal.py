@@ -5,6 +5,7 @@ from __future__ import annotations
 import html
 import json
 import re
+import secrets
 import time
 from pathlib import Path
 from unittest.mock import AsyncMock
@@ -19,8 +20,11 @@ from frontends.password.results import RefusedPassword, RightPassword
 from frontends.portal.notices import DONE, WRONG
 from frontends.sign_in import tries
 from frontends.sign_in.sessions import Passwords
+from frontends.web.form_pages import shown_time
+from tests.support.console.desk import browser_for
 from tests.support.portal.fake import ALL, CODE, LINK, NOW_MS, FakePortalCluster, a_user, settled_user
 from tests.support.portal.visitor import MARKUP, Visitor, alert, title
+from tests.support.rules.organization import PHONE, organization
 from tests.support.web.in_process import BASE, OWN, Web, web
 from watchword import errors
 from watchword.challenge import Challenge
@@ -472,6 +476,30 @@ def test_a_call_signs_users_in_after_their_password(
     assert len(cluster.begun) == 1
     cluster.challenge = Challenge(accepted=True, decision="ACCEPT", challenge_id="call")
     assert title(visitor.post("/phone/answer")) == "Security info"  # without the password once more
+
+
+async def test_a_lock_is_named_only_after_the_password(
+    tmp_path: Path, with_password: Web, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(tries, "REFUSED_AFTER_S", 0)
+    async with organization(tmp_path) as org:
+        await org.open_phones()
+        await org.add("anna", phone=PHONE, allowed=people.Methods(methods=[people.METHOD_PHONE_CALL]))
+        site = web(tmp_path, "posts_per_second = 10000\n[portal]\nphones = true\n" + WITH_LDAP, org.role("portal"))
+        async with browser_for(site) as browser:
+
+            async def send(path: str, **fields: str) -> httpx.Response:
+                return await browser.post(path, data={"attempt": secrets.token_hex(4), **fields})
+
+            await send("/", user="anna")
+            for number in range(5):
+                await send("/code", code=f"{number:06}")
+            assert alert(await send("/phone", secret="wrong", call="1")) == WRONG["entry_too_often"]
+            told = alert(await send("/phone", secret="a password", call="1"))
+            until_ms = org.node.now_ms + (await org.operator.get_settings()).lockout_duration_ms
+            assert "Your account is locked until" in told
+            assert shown_time(until_ms)["text"] in told
+            assert alert(await browser.get("/phone")) == ""
 
 
 def test_the_app_signs_users_in_after_password_and_pin(

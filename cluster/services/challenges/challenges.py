@@ -38,10 +38,10 @@ from cluster.state.rules import enforcement
 from cluster.state.rules.enforcement import place_of
 from cluster.state.rules.records import Rule
 from cluster.state.sessions.commands import TryOwnPhone
-from cluster.state.sign_in import working_factors
+from cluster.state.sign_in import attempts, working_factors
 from cluster.state.sign_in.commands import Exempt
 from cluster.state.sign_in.exemptions import REMEMBERED_MS_MAX, was_exempted
-from cluster.state.sign_in.records import Pin, PinHash
+from cluster.state.sign_in.records import FAILURES_WITHOUT_PASSWORD, Pin, PinHash
 from cluster.state.tokens import reads as token_reads
 from cluster.state.users.reads import get_details
 from cluster.state.users.records import Method
@@ -174,11 +174,19 @@ class ChallengesService(BrowserCalls, DisconnectCalls):
     ) -> messages.Challenge:
         """Begin a challenge for a portal, which has checked no first factor.
 
-        All rejections look alike, so they reveal neither which users exist nor their methods.
+        All rejections look alike, so they reveal neither which users exist nor their methods. The exception is a lock,
+        whose end is in `until_ms`, if there is no PIN: the portal sends none only after a correct password.
         """
         result = await self._begin(command, request, context)
         if challenge_id := Asked.ANSWER.value_of(result):
             return self._message(challenge_id)
+        if result.reason is Reason.LOCKED and not command.pin_given:
+            state = self._gateway.state
+            key = command.user_id.encode()
+            locked = self._rejection(Reason.LOCKED, "", command.method)
+            locked.reason = authentication.REASON_LOCKED
+            locked.until_ms = attempts.locked_until_ms(state, key, state.position.stamp_ms, FAILURES_WITHOUT_PASSWORD)
+            return locked
         reason = result.reason if result.reason is Reason.PIN_MISSING else Reason.WRONG
         return self._rejection(reason, "", command.method)
 

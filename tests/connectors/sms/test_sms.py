@@ -155,6 +155,7 @@ def test_a_text_begins_with_the_code_in_the_users_language() -> None:
     texts = texts_of("code")
     assert text_of(texts, "en", "de-AT", "482913", "VPN", 5).startswith("482913 ist Ihr Code für VPN.")
     assert "Watchword" in text_of(texts, "xx", "", "482913", "", 5)
+    assert "Ihr Code für Watchword" in text_of(texts, "de", "", "482913", "portal", 5)
     assert text_of({**texts, "DE": "{code}!"}, "en", "de", "482913", "{code}", 5) == "482913!"
     for texts in map(texts_of, ("code", "reply", "reply_with_pin", "changed")):
         assert all(len(text_of(texts, language, "", "482913", "a" * 500, 5)) <= 160 for language in texts)
