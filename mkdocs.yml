@@ -44,33 +44,48 @@ extra:
     errors.md: 0.3
 
 nav:
-  - Start:
-      - Overview: index.md
-      - demo.md
-      - install.md
-      - setup.md
-      - roll-out.md
-      - limits.md
-  - Protect an application:
-      - Your own program:
+  - Manual:
+      - Start:
+          - Overview: index.md
+          - demo.md
+          - install.md
+          - containers.md
+          - kubernetes.md
+      - Programs:
           - program.md
           - program-site-users.md
           - load-balancer.md
-          - client.md
-          - program-examples.md
-          - program-reference.md
-          - api.md
+      - Backups and recovery:
+          - backups.md
+          - offsite.md
+          - drills.md
+          - restore.md
+          - undo.md
+          - disaster-recovery.md
+          - break-in.md
+      - Run the site:
+          - portal.md
+          - everyday.md
+          - console.md
+          - rules.md
+          - site.md
+          - monitoring.md
+          - machines.md
+          - keys-and-certificates.md
+          - upgrade.md
+          - architecture.md
+  - Integrations:
       - Protocols:
           - radius.md
           - saml.md
           - oidc.md
           - entra.md
           - ldap.md
+          - api.md
       - Sign-ins and sessions:
           - first-factor.md
           - single-sign-on.md
           - Disconnect users: disconnects.md
-          - Expired passwords: expired-passwords.md
       - VPNs and gateways:
           - gateways/cisco.md
           - gateways/cisco-saml.md
@@ -89,73 +104,52 @@ nav:
           - plugins/README.md
           - plugins/adfs.md
           - plugins/windows.md
-  - Users and rules:
-      - Helpdesk:
-          - everyday.md
-          - lockouts.md
-          - console.md
-      - Users:
+      - Users and methods:
           - directory.md
           - groups.md
           - import.md
-          - mail.md
-      - Methods:
-          - portal.md
-          - app.md
-          - phones.md
           - tokens.md
+          - phones.md
+          - app.md
           - pins.md
           - recovery-codes.md
-      - Rules:
-          - rules.md
-          - exemptions.md
-  - For employees: employees.md
-  - Operate:
-      - Back up and recover:
-          - backups.md
-          - rehearsal.md
-          - undo.md
-          - restore.md
-          - offsite.md
-          - failures.md
-          - disaster-recovery.md
-          - emergency-access.md
-          - ransomware.md
-          - stolen-disk.md
-      - Run the cluster:
-          - monitoring.md
-          - troubleshooting.md
-          - overload.md
-          - site.md
-          - machines.md
-          - upgrade.md
+          - For employees: employees.md
+      - Infrastructure:
           - web.md
-          - keys-and-certificates.md
+          - mail.md
+          - siem.md
           - locations.md
-          - containers.md
-          - kubernetes.md
-          - by-hand.md
       - Migrate:
           - moving/azure-mfa-server.md
           - moving/nps-extension.md
           - moving/privacyidea.md
           - moving/radius.md
-  - Security and design:
-      - Security: project/SECURITY.md
-      - standards.md
-      - personal-data.md
-      - architecture.md
-      - performance.md
-      - security-reference.md
   - Reference:
-      - command-line.md
-      - site-reference.md
-      - backup-reference.md
-      - settings.md
-      - configuration.md
-      - errors.md
-      - events.md
-      - log-events.md
-      - metrics.md
-      - support.md
-      - Release notes: project/CHANGELOG.md
+      - Programs:
+          - program-reference.md
+          - client.md
+          - program-examples.md
+          - errors.md
+      - Operations:
+          - command-line.md
+          - site-reference.md
+          - settings.md
+          - configuration.md
+          - setup.md
+          - backup-reference.md
+          - troubleshooting.md
+          - failures.md
+          - by-hand.md
+          - metrics.md
+          - log-events.md
+          - performance.md
+      - Security and support:
+          - Security: project/SECURITY.md
+          - security-reference.md
+          - lockouts.md
+          - exemptions.md
+          - events.md
+          - standards.md
+          - personal-data.md
+          - support.md
+          - Release notes: project/CHANGELOG.md

@@ -90,7 +90,7 @@ async def syslog(_session: Session, config: ConfigOption) -> ExitCode:
 
     Runs until SIGTERM, and sends each sign-in and change by syslog over TLS as it happens. After an interruption, the
     connector resumes where it stopped. The profile needs the auditor role: watchword client add siem --role auditor.
-    docs/monitoring.md describes the configuration.
+    docs/siem.md describes the configuration.
 
     Exit codes: 2 if the configuration is invalid.
 

@@ -15,7 +15,7 @@ from watchword.pem_files import pem_file
 from watchword.reloading import on_reload, warn_before_expiry
 from watchword.text_files import UnusableFile
 
-MANUAL: Final = "docs/monitoring.md#send-events-to-a-siem"
+MANUAL: Final = "docs/siem.md"
 PORT_MAX: Final = 65_535
 
 

@@ -1,4 +1,4 @@
-"""The options of the syslog connector, each with its range. docs/monitoring.md explains them."""
+"""The options of the syslog connector, each with its range. docs/siem.md explains them."""
 
 from typing import Annotated, Literal
 

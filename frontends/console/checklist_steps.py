@@ -119,7 +119,9 @@ TOPICS: Final = {
         "console.md#add-an-application",
         services=tuple(SERVICE_OF.values()),
     ),
-    "enrollment": Topic(said("Enrollment"), said("Every enabled user needs a sign-in method."), "roll-out.md"),
+    "enrollment": Topic(
+        said("Enrollment"), said("Every enabled user needs a sign-in method."), "install.md#roll-out-mfa-to-all-users"
+    ),
 }
 
 

@@ -1,4 +1,4 @@
-"""docs/stolen-disk.md from its first step to its last, with real nodes and agents."""
+"""The steps for a stolen disk in docs/break-in.md, from first to last, with real nodes and agents."""
 
 import os
 import re

@@ -1,4 +1,4 @@
-"""A site with an intruder, and an operator who follows docs/stolen-disk.md or docs/ransomware.md.
+"""A site with an intruder, and an operator who follows docs/break-in.md.
 
 The state machine, the archive and the restore are the product's. The model supplies what TLS and the agents do: the old
 CA opens the nodes until they have retired it, and a node's configuration keeps every recipient that it has ever had.

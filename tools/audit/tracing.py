@@ -20,7 +20,7 @@ UNSEEN: Final = (
     "a trace can't show what root did on a machine, what was only read, or sign-ins with a copied secret, and it"
     " doesn't follow what was created before --since or in a missing period"
 )
-_COPIED: Final = "token secrets were copied, and sign-ins with them look like the users' own; see docs/stolen-disk.md"
+_COPIED: Final = "token secrets were copied, and sign-ins with them look like the users' own; see docs/break-in.md"
 _JOINED: Final = "a machine may have joined, and is not followed; check `watchword machine list`"
 _BEYOND_THE_TRACE: Final = {
     "tokens_exported": _COPIED,

@@ -58,7 +58,7 @@ async def replace(
     Nodes and machines ask for new certificates by themselves, and other clients with `watchword authority follow`. You
     confirm each request by its fingerprint. Afterward, no certificate of the old authority is accepted. Run the command
     again to continue an interrupted replacement. docs/keys-and-certificates.md has the steps.
-    After a theft, follow docs/stolen-disk.md.
+    After a theft, follow docs/break-in.md.
 
     Exit codes: 0 when the authority is replaced; 1 if you declined to go on; 3 if a node or a machine has not
     followed within --wait, or its request is not confirmed.

@@ -50,7 +50,7 @@ _REPLACED: Final = (
 )
 _AFTERWARD: Final = (
     "  2. Renew the recovery kit, since the old one restores no new backup: watchword kit create --from KIT",
-    "  3. Replace the other secrets, as docs/stolen-disk.md lists them.",
+    "  3. Replace the other secrets, as docs/break-in.md lists them.",
 )
 
 

@@ -182,7 +182,7 @@ async def replace(
     reach are left alone unless --also names them. The command shows its plan first, and you can safely repeat it.
 
     With --json: {"replaced", "users": [{"user_id", "deleted", "outcome", "covered", "kept", "applications",
-    "loses_mailbox"}]}; docs/ransomware.md lists the outcomes
+    "loses_mailbox"}]}; docs/break-in.md lists the outcomes
 
     For example: watchword break-in replace --group Sales --also pins
     """

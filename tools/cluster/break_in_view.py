@@ -16,7 +16,7 @@ NAMES_SHOWN: Final = 20
 KEPT_KEYS: Final = (
     "Replacing the authority leaves the remaining machines their private keys.",
     "If the thief has a copy of one of them, such as a snapshot, that is not enough:",
-    "use `watchword restore --after-break-in` (docs/ransomware.md).",
+    "use `watchword restore --after-break-in` (docs/break-in.md).",
 )
 FORGED: Final = (
     "An intruder with root can forge the dates of passkeys, apps and roles. Only a restore with --at, to a time before"
@@ -87,7 +87,7 @@ def report_lines(found: "GetBreakInResponse") -> list[str]:
     if found.items:
         lines += ["", "`watchword break-in status LIST` shows the items of a list in brackets."]
     if not found.keys_ms:
-        lines.append("Replace the keys first, in this order. docs/stolen-disk.md has the steps.")
+        lines.append("Replace the keys first, in this order. docs/break-in.md has the steps.")
         lines.append("Store the new key-encryption key away from the machines before you rotate.")
     if any(each.detail.startswith("watchword secret rotate watchword.") for each in found.items):
         lines.append("Rotate Watchword's own keys twice, because the previous value stays valid.")

@@ -68,7 +68,7 @@ class ExposedSecret(Struct, frozen=True):
 
 
 class BreakInReport(Struct, frozen=True):
-    """The object `break_in` of --json, which docs/restore.md describes."""
+    """The object `break_in` of --json, which docs/backup-reference.md describes."""
 
     removed_machines: list[RemovedMachine]
     removed_recipients: tuple[str, ...]

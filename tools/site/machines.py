@@ -304,7 +304,7 @@ async def remove(
     lines = [f"{name} is removed. If it was stolen, replace the secrets of its services."]
     if removes_node:
         lines = [
-            f"{name} and its node are removed. If it was stolen, see docs/stolen-disk.md.",
+            f"{name} and its node are removed. If it was stolen, see docs/break-in.md.",
             "To add a replacement, run: watchword machine code",
         ]
     elif has_node:

@@ -602,7 +602,7 @@ class Settings(Record, frozen=True):
         Needs.CERTIFICATE,
         said("Failed sign-ins without a password per application and hour (0: no limit)"),
         meaning="How many sign-ins without a password may fail at one application in an hour, for all users together,"
-        " before it [refuses codes from new addresses](portal.md#the-failure-budget)."
+        " before it [refuses codes from new addresses](lockouts.md#the-failure-budget)."
         " 0: no limit.",
         since=7,
         initial=100,

@@ -94,7 +94,7 @@ SERVICES: Final[Mapping[str, Service]] = {
         "connectors.syslog",
         probe="syslog",
         supplied=("checkpoint", "host_name"),
-        manual="monitoring.md#send-events-to-a-siem",
+        manual="siem.md",
     ),
     "alerts": Service(
         ("alerts", "auditor"),

@@ -20,7 +20,7 @@ from tests.support.end_to_end.running import WAIT_S, free_ports, wait_for
 from tests.support.services.certificates import Authority
 from tests.support.syslog.forwarding import START, forwarding_to, problem_of
 
-MANUAL = Path(__file__).resolve().parents[3] / "docs" / "monitoring.md"
+MANUAL = Path(__file__).resolve().parents[3] / "docs" / "siem.md"
 TRUSTING = 'ca_file = "ca.pem"\n'
 
 

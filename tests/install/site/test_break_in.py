@@ -1,4 +1,4 @@
-"""An intruder has root on all machines, and the site is rebuilt by docs/ransomware.md. The tests run in order."""
+"""An intruder has root on all machines, and the site is rebuilt by docs/break-in.md. The tests run in order."""
 
 import json
 import re
@@ -169,7 +169,7 @@ def test_the_kit_and_the_folder_show_what_the_intruder_did(company: Company, int
 def test_the_restore_locks_the_intruder_out(company: Company, loot: Loot) -> None:
     site, first, earlier = company.site, company.site.machines[0], backups(company)
 
-    screen = typed(first, f"stty columns 80; {from_manual('ransomware.md', 'restore')}", {"": site.passphrase})
+    screen = typed(first, f"stty columns 80; {from_manual('break-in.md', 'restore')}", {"": site.passphrase})
     print(screen)  # noqa: T201 - for review
     wait_for(lambda: backups(company) - earlier, "the first backup")
     site.passphrase = re.search(r"Passphrase: +(\S+)", screen)[1]
@@ -219,7 +219,7 @@ def left(company: Company) -> list[dict[str, str]]:
     """What the report lists. `status` must warn for as long as there is anything."""
     first = company.site.machines[0]
     status = company.site.status()
-    items = json.loads(first.run(f"{from_manual('ransomware.md', 'status')} --json"))["items"]
+    items = json.loads(first.run(f"{from_manual('break-in.md', 'status')} --json"))["items"]
     assert not items or ("break-in is not finished" in status and not status.startswith("Healthy")), status
     return items
 
@@ -227,7 +227,7 @@ def left(company: Company) -> list[dict[str, str]]:
 def follow(company: Company, block: str) -> str:
     """Types the manual's commands, and answers yes. A list without items has no question."""
     screens, lists = [], {each["list"] for each in left(company)}
-    for line in map(str.strip, from_manual("ransomware.md", block).splitlines()):
+    for line in map(str.strip, from_manual("break-in.md", block).splitlines()):
         asks = "confirm" not in line or line.split()[-1] in lists
         screens.append(
             typed(

@@ -71,7 +71,7 @@ def until_archived(machine: Machine) -> None:
 
 
 def of_manual(name: str) -> str:
-    return from_manual("rehearsal.md", name).replace(KIT, f"/share/{KIT}")
+    return from_manual("drills.md", name).replace(KIT, f"/share/{KIT}")
 
 
 @contextmanager
