@@ -34,3 +34,8 @@ def bare_name(name: str) -> str:
 def stored_name(name: str) -> str:
     """The user ID that staff mean by a name. That of a program's user, such as `APP:shop:Ann`, keeps its case."""
     return name if name.startswith("APP:") else normalised_name(name)
+
+
+def with_token_mark(name: str, token_id: str) -> str:
+    """Add the beginning of a token's ID, by which a user matches an authenticator app with the portal."""
+    return f"{name} ({token_id[:4]})"

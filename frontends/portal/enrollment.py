@@ -2,7 +2,6 @@
 
 from dataclasses import dataclass
 from hmac import compare_digest
-from itertools import count
 
 import msgspec
 import segno
@@ -22,6 +21,7 @@ from frontends.web.forms import form_of
 from frontends.web.site import origin_at
 from watchword import errors
 from watchword.methods import BY_API_VALUE, METHODS
+from watchword.names import with_token_mark
 from watchword.v1 import self_service_pb2 as self_service
 
 Confirmed = self_service.ConfirmDeviceResponse
@@ -203,11 +203,11 @@ class Enrollment:
 
 
 def name_of_further_app(own: self_service.Self, token_id: str) -> str:
-    """A name such as "Phone 2", which tells an authenticator app from the user's others. The first one has none."""
+    """A name such as "Phone (f4hc)", which tells an authenticator app from the user's others. The first has none."""
     apps = (each for each in own.devices if each.type == self_service.DEVICE_TYPE_APP and not each.HasField("app"))
-    taken = [each.name for each in apps if each.token_id != token_id]
-    names = (f"{languages.translated(languages.said('Phone'))} {number}" for number in count(len(taken) + 1))
-    return next(each for each in names if each not in taken) if taken else ""
+    if all(each.token_id == token_id for each in apps):
+        return ""
+    return with_token_mark(languages.translated(languages.said("Phone")), token_id)
 
 
 def group_in_fours(text: str, between: str) -> str:

@@ -644,6 +644,6 @@ def test_a_vpn_user_is_recommended_a_method_that_works_there(site: Web, cluster:
 
 def test_further_authenticator_apps_get_names_that_tell_them_apart(site: Web, cluster: FakePortalCluster) -> None:
     visitor = enrolling(site)
-    notices = [alert(visitor.post("/add/app", token_id="app", code=CODE)) for _ in range(3)]
+    notices = [alert(visitor.post("/add/app", token_id=each, code=CODE)) for each in ("app", "f4hc7k", "9xq2mm")]
     assert notices == [DONE["app_added"], DONE["further_app_added"], DONE["further_app_added"]]
-    assert [each.name for each in cluster.own.devices] == ["", "Phone 2", "Phone 3"]
+    assert [each.name for each in cluster.own.devices] == ["", "Phone (f4hc)", "Phone (9xq2)"]

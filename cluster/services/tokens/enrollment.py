@@ -23,9 +23,9 @@ from cluster.state.tokens.records import TOKENS, Token, TokenType
 from cluster.state.users.records import USERS
 from factors.otp import DIGITS, Algorithm
 from factors.secret import hotp_uri, totp_uri
+from watchword.names import with_token_mark
 from watchword.v1 import administration_pb2
 
-LABEL_ID_CHARACTERS: Final = 4
 # The contract's numbers are those of the state.
 _ALGORITHMS: Final = {
     administration_pb2.ALGORITHM_UNSPECIFIED: Algorithm.SHA1,
@@ -132,7 +132,7 @@ def account_label(reads: Reads, token_id: str, token: Token, name: str = "") -> 
     for earlier_id in takewhile(lambda other_id: other_id != token_id, user.token_ids if user else ()):
         earlier = reads.read(TOKENS, earlier_id.encode())
         if earlier is not None and earlier.type.has_codes and not earlier.serial:
-            return f"{name} ({token_id[:LABEL_ID_CHARACTERS]})"
+            return with_token_mark(name, token_id)
     return name
 
 
