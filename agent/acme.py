@@ -5,7 +5,6 @@ certbot's library would add a second HTTP client and pyOpenSSL for these few req
 """
 
 import asyncio
-import hmac
 import json
 import re
 import sys
@@ -20,9 +19,11 @@ import msgspec
 from cryptography import x509
 from cryptography.hazmat.primitives import hashes, serialization
 from cryptography.hazmat.primitives.asymmetric import ec
-from cryptography.hazmat.primitives.asymmetric.utils import decode_dss_signature
+from joserfc import jws
+from joserfc.jwk import ECKey, OctKey
+from joserfc.jws import FlattenedJSONSerialization
 
-from agent.account_keys import account_key, encode_base64url, jwk_of
+from agent.account_keys import account_key, encode_base64url
 from agent.browser_certificates import Issued, issued_pem
 from agent.machine.client_files import key_pem
 from agent.program_files import CAUSE, PAUSE
@@ -38,6 +39,7 @@ POLL_S_MAX: Final = 30.0
 NONCE_TRIES: Final = 10
 ANSWER_BYTES_MAX: Final = 1 << 18
 PAUSE_S_MAX: Final = 7 * 86_400  # the longest period of Let's Encrypt's rate limits
+_REGISTRY: Final = jws.JWSRegistry(algorithms=["ES256", "HS256"], strict_check_header=False)  # ACME adds url and nonce
 
 
 class AskedToWait(ServerFailed):
@@ -59,11 +61,14 @@ class Binding(NamedTuple):
     key_id: str
     key: bytes
 
-    def sign_account_key(self, url: str, jwk: dict[str, str]) -> dict[str, str]:
-        header = encode_base64url(json.dumps({"alg": "HS256", "kid": self.key_id, "url": url}).encode())
-        body = encode_base64url(json.dumps(jwk).encode())
-        signature = encode_base64url(hmac.digest(self.key, f"{header}.{body}".encode(), "sha256"))
-        return {"protected": header, "payload": body, "signature": signature}
+    def sign_account_key(self, url: str, jwk: dict[str, Any]) -> FlattenedJSONSerialization:
+        return _sign({"alg": "HS256", "kid": self.key_id, "url": url}, jwk, OctKey.import_key(self.key))
+
+
+def _sign(header: dict[str, Any], payload: dict[str, Any] | None, key: ECKey | OctKey) -> FlattenedJSONSerialization:
+    """A JWS as ACME wants it. Without a payload, an empty text is signed."""
+    body = "" if payload is None else json.dumps(payload)
+    return jws.serialize_json({"protected": header}, body, key, registry=_REGISTRY)
 
 
 class Account:
@@ -71,9 +76,9 @@ class Account:
 
     def __init__(self, http: httpx.AsyncClient, key: ec.EllipticCurvePrivateKey, binding: Binding | None) -> None:
         self._http = http
-        self._key = key
+        self._key = ECKey.import_key(key)
         self._binding = binding
-        self._signer: dict[str, Any] = {"jwk": jwk_of(key)}
+        self._signer: dict[str, Any] = {"jwk": self._key.as_dict(private=False)}
         self._nonce = ""
         self.urls: dict[str, Any] = {}
 
@@ -89,7 +94,7 @@ class Account:
                 return await self.post(url, {"onlyReturnExisting": True})
             if self._binding is None:
                 raise ServerFailed("it requires external account binding: set acme.eab_key_id and acme.eab_key")
-            request["externalAccountBinding"] = self._binding.sign_account_key(url, jwk_of(self._key))
+            request["externalAccountBinding"] = self._binding.sign_account_key(url, self._key.as_dict(private=False))
         return await self.post(url, {"termsOfServiceAgreed": True, **request})
 
     async def post(self, url: str, payload: dict[str, Any] | None = None) -> httpx.Response:
@@ -115,13 +120,8 @@ class Account:
             await asyncio.sleep(min(max(POLL_S, retry_after_s(answer.headers, time.time())), POLL_S_MAX))
 
     def _sign_request(self, url: str, payload: dict[str, Any] | None) -> bytes:
-        header = encode_base64url(
-            json.dumps({"alg": "ES256", "nonce": self._nonce, "url": url, **self._signer}).encode()
-        )
-        body = "" if payload is None else encode_base64url(json.dumps(payload).encode())
-        numbers = decode_dss_signature(self._key.sign(f"{header}.{body}".encode(), ec.ECDSA(hashes.SHA256())))
-        signature = encode_base64url(b"".join(each.to_bytes(32) for each in numbers))
-        return json.dumps({"protected": header, "payload": body, "signature": signature}).encode()
+        header = {"alg": "ES256", "nonce": self._nonce, "url": url, **self._signer}
+        return json.dumps(_sign(header, payload, self._key)).encode()
 
     async def _send(self, method: str, url: str, content: bytes | None = None) -> httpx.Response:
         if not url.startswith("https://"):

@@ -8,10 +8,11 @@ matches or how many digits are correct. Codes are compared as integers with XOR,
 """
 
 import hashlib
-from collections.abc import Callable, Iterable
+import hmac
+from collections.abc import Iterable
 from enum import IntEnum
 from struct import Struct
-from typing import Any, Final, NamedTuple
+from typing import Final, NamedTuple
 
 from factors.passcode import is_code
 
@@ -29,13 +30,7 @@ class Algorithm(IntEnum):
 
 
 # The hash function, and the block length to which RFC 2104 pads a key.
-_HASHES: Final[dict[Algorithm, tuple[Callable[[bytes], Any], int]]] = {
-    Algorithm.SHA1: (hashlib.sha1, 64),
-    Algorithm.SHA256: (hashlib.sha256, 64),
-    Algorithm.SHA512: (hashlib.sha512, 128),
-}
-_INNER_PAD: Final = bytes(byte ^ 0x36 for byte in range(256))
-_OUTER_PAD: Final = bytes(byte ^ 0x5C for byte in range(256))
+_HASHES: Final = {Algorithm.SHA1: ("sha1", 64), Algorithm.SHA256: ("sha256", 64), Algorithm.SHA512: ("sha512", 128)}
 _word_at: Final = Struct(">I").unpack_from
 
 # RFC 6238 recommends a key that is as long as the hash.
@@ -84,23 +79,12 @@ class TotpWindow(NamedTuple):
 
 
 def codes(otp: Otp, first: int, count: int) -> list[int]:
-    """The codes of `count` positions from `first` on, as numbers (RFC 4226, section 5.3).
-
-    The HMAC is written out as in RFC 2104. So the padded keys are hashed once for the whole window, in half the time.
-    """
-    new_hash, block_bytes = _HASHES[otp.algorithm]
-    key = otp.secret if len(otp.secret) <= block_bytes else new_hash(otp.secret).digest()
-    key = key.ljust(block_bytes, b"\0")
-    inner_key = new_hash(key.translate(_INNER_PAD))
-    outer_key = new_hash(key.translate(_OUTER_PAD))
+    """The codes of `count` positions from `first` on, as numbers (RFC 4226, section 5.3)."""
+    hash_name, _ = _HASHES[otp.algorithm]
     modulus = 10**otp.digits
     results = []
     for position in range(first, first + count):
-        inner = inner_key.copy()
-        inner.update(position.to_bytes(8, "big"))
-        outer = outer_key.copy()
-        outer.update(inner.digest())
-        mac = outer.digest()
+        mac = hmac.digest(otp.secret, position.to_bytes(8, "big"), hash_name)
         (word,) = _word_at(mac, mac[-1] & 0x0F)
         results.append((word & 0x7FFFFFFF) % modulus)
     return results
@@ -108,8 +92,8 @@ def codes(otp: Otp, first: int, count: int) -> list[int]:
 
 def shortest_key(otp: Otp) -> bytes:
     """The shortest secret with the same codes. HMAC hashes a long key, and pads a short one with zero bytes."""
-    new_hash, block_bytes = _HASHES[otp.algorithm]
-    key: bytes = otp.secret if len(otp.secret) <= block_bytes else new_hash(otp.secret).digest()
+    hash_name, block_bytes = _HASHES[otp.algorithm]
+    key = otp.secret if len(otp.secret) <= block_bytes else hashlib.new(hash_name, otp.secret).digest()
     return key.rstrip(b"\0")
 
 

@@ -5,16 +5,16 @@ Any web server with the same `state_keys` can open it, so the servers themselves
 
 import asyncio
 import base64
-import email
 import hashlib
 import hmac
 import time
 from collections.abc import Callable, Sequence
-from email.message import Message
 from typing import TypeVar
 from urllib.parse import parse_qsl
 
 import msgspec
+from python_multipart import create_form_parser
+from python_multipart.multipart import Field, File
 from starlette.requests import Request
 
 from frontends.sealing import seal, unseal
@@ -43,17 +43,34 @@ async def read_multipart_fields(request: Request) -> dict[str, bytes]:
     """The fields of a `multipart/form-data` body, which may include files. Raises FormError."""
     if not is_upload(request):
         raise FormError("not an upload")
-    head = f"Content-Type: {request.headers['content-type']}\r\n\r\n".encode("latin-1")
+    return await asyncio.to_thread(_parts_of, request.headers["content-type"], await request.body())
+
+
+def _parts_of(content_type: str, body: bytes) -> dict[str, bytes]:
+    """Files stay in memory, since one of tokens has secrets. The web server has limited the size of the body."""
+    parts: dict[str, bytes] = {}
+
+    def add(name: bytes | None, value: bytes) -> None:
+        text = (name or b"").decode(errors="replace")
+        if text in parts or len(parts) == FIELDS_MAX:
+            raise FormError("too many fields, or a field is there twice")
+        parts[text] = value
+
+    def on_field(field: Field) -> None:
+        add(field.field_name, field.value or b"")
+
+    def on_file(file: File) -> None:
+        file.file_object.seek(0)
+        add(file.field_name, file.file_object.read())
+
+    headers = {"Content-Type": content_type.encode("latin-1")}
     try:
-        message = await asyncio.to_thread(email.message_from_bytes, head + await request.body())
-    except RecursionError:
-        raise FormError("not a form") from None
-    parts = message.get_payload()
-    if not isinstance(parts, list) or len(parts) > FIELDS_MAX:
-        raise FormError("not a form")
-    messages = (each for each in parts if isinstance(each, Message))
-    found = ((each.get_param("name", header="content-disposition"), each.get_payload(decode=True)) for each in messages)
-    return {name: value for name, value in found if isinstance(name, str) and isinstance(value, bytes)}
+        parser = create_form_parser(headers, on_field, on_file, config={"MAX_MEMORY_FILE_SIZE": float("inf")})
+        parser.write(body)
+        parser.finalize()
+    except ValueError as error:
+        raise FormError("not a form") from error
+    return parts
 
 
 def fields_of(body: bytes) -> dict[str, str]:

@@ -5,6 +5,10 @@ from base64 import b64decode
 from collections.abc import Callable, Iterator
 from typing import Final
 
+from google.protobuf.empty_pb2 import Empty
+from google.protobuf.message import DecodeError
+from google.protobuf.unknown_fields import UnknownFieldSet
+
 from connectors.imports.errors import Problem
 from connectors.imports.tokens.model import ALGORITHMS, FoundToken
 from connectors.messages import worded
@@ -32,9 +36,9 @@ class Exports:
     def read(self, line: int, data: str, user_in: UserIn) -> Iterator[FoundToken | Problem]:
         """Yield the tokens in the `data` parameter of a URI. Raises ValueError."""
         try:
-            payload = list(_fields(b64decode(data, validate=True)))
+            payload = _fields(b64decode(data, validate=True))
             found = [dict(_fields(value)) for number, value in payload if number == _TOKEN and isinstance(value, bytes)]
-        except (IndexError, binascii.Error):
+        except (DecodeError, binascii.Error):
             found = []
         if not found:
             raise ValueError(worded("this export of Google Authenticator is damaged; scan its QR code again"))
@@ -82,30 +86,10 @@ def _read_exported_token(line: int, fields: dict[int, int | bytes], user_in: Use
     )
 
 
-def _fields(packed: bytes) -> Iterator[Field]:
-    """Yield the integer and bytes fields of a protocol buffer. Raises IndexError if it is truncated."""
-    place = 0
-
-    def number() -> int:
-        nonlocal place
-        value = shift = 0
-        while True:
-            byte = packed[place]
-            place += 1
-            value |= (byte & 0x7F) << shift
-            shift += 7
-            if byte < 0x80:
-                return value
-
-    while place < len(packed):
-        key = number()
-        if key & 7 == 0:
-            yield key >> 3, number()
-        elif key & 7 == 2:
-            size = number()
-            place += size
-            if place > len(packed):
-                raise IndexError(place)
-            yield key >> 3, packed[place - size : place]
-        else:
-            raise IndexError(key)
+def _fields(packed: bytes) -> list[Field]:
+    """The integer and bytes fields of a protocol buffer. Google publishes no schema for it. Raises DecodeError."""
+    unknown = UnknownFieldSet(Empty.FromString(packed))
+    fields = [(unknown[place].field_number, unknown[place].data) for place in range(len(unknown))]
+    if not all(isinstance(value, int | bytes) for _, value in fields):
+        raise DecodeError("it has a group")
+    return fields
