@@ -19,6 +19,17 @@ def worded(template: str, /, **values: object) -> str:
     return made
 
 
+def by_place(on_command_line: str, *, on_pages: str) -> str:
+    """A message that names options of a command. Pages have no options, so they show the message `on_pages` instead.
+
+    Only pages translate, so only `on_pages` is `worded`. No `worded` text names an option.
+    """
+    made = Message(on_command_line)
+    made.template = "%(text)s"
+    made.values = {"text": on_pages}
+    return made
+
+
 def joined(separator: str, parts: Iterable[str]) -> str:
     """Like `str.join`, but the parts can still be translated."""
     values = {f"part{place}": each for place, each in enumerate(parts)}

@@ -12,7 +12,7 @@ import phonenumbers
 from phonenumbers import NumberParseException, PhoneNumber
 
 from connectors.exponents import written_out
-from connectors.messages import worded
+from connectors.messages import by_place, worded
 
 # The cluster's limits; some countries have valid numbers beyond them.
 DIGITS_MIN: Final = 7
@@ -196,12 +196,22 @@ def _number(text: str, country: str) -> PhoneNumber:
     if digits.startswith("00") and (abroad := _valid(f"+{digits[2:]}", "")):
         return abroad
     if not country:
-        raise CountryUnknown(worded("its country is not known: %(how)s; or name the country with --country", how=HOW))
+        raise CountryUnknown(
+            by_place(
+                f"its country is not known: {HOW}; or name the country with --country",
+                on_pages=worded(
+                    "its country is not known: %(how)s; or enter the country when you upload the file", how=HOW
+                ),
+            )
+        )
     code = phonenumbers.country_code_for_region(country)
     if not code:
         raise NoPhoneNumber(
-            worded(
-                "there is no country %(country)s; write --country with two letters, such as DE or GB", country=country
+            by_place(
+                f"there is no country {country}; write --country with two letters, such as DE or GB",
+                on_pages=worded(
+                    "there is no country %(country)s; write two letters, such as DE or GB", country=country
+                ),
             )
         )
     digits = _as_dialled(digits, country)

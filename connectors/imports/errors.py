@@ -20,10 +20,6 @@ class FileRefused(InvalidArgument):
         self.wording = labeled(message, advice) if isinstance(advice, Message) else message
 
 
-class EncodingUnclear(FileRefused):
-    """The bytes of a text file are valid in several encodings."""
-
-
 class ColumnsNeeded(FileRefused):
     """The import cannot continue until the operator names a column. `columns` is the likely answer, if there is one."""
 

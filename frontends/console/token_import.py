@@ -31,7 +31,7 @@ from connectors.imports.tokens.model import (
 from connectors.imports.tokens.reading import read_tokens
 from frontends.console.pages import Console, Staff, requires_session, with_passkey
 from frontends.console.token_stock import TOKENS
-from frontends.console.user_import import FILE_BYTES_MAX, SHOWN, field_of, with_answers
+from frontends.console.user_import import ENCODINGS, FILE_BYTES_MAX, SHOWN, encoding_in, field_of, with_answers
 from frontends.web.forms import read_multipart_fields
 from frontends.web.languages import said
 
@@ -63,11 +63,12 @@ class Upload(NamedTuple):
     password: str
     key: str
     defaults: dict[str, str]
+    encoding: str = ""
 
     def read(self, answers: Answers) -> TokenFile:
         key = key_of(self.key) or None
         defaults = TokenDefaults(**self.defaults)
-        with SourceFile(Path("upload"), data=self.data) as source:
+        with SourceFile(Path("upload"), self.encoding, data=self.data) as source:
             return read_tokens(
                 source, TokenMapping(key=key, password=self.password, defaults=defaults, answers=answers)
             )
@@ -86,7 +87,13 @@ class TokenImportPages:
         return self._page(staff)
 
     def _page(self, staff: Staff, page: str = "token-import", **values: Any) -> Response:
-        shared = {"error": "", "tokens_max": TOKENS_MAX, "defaults": DEFAULTS, "of_tokens": True}
+        shared = {
+            "error": "",
+            "tokens_max": TOKENS_MAX,
+            "defaults": DEFAULTS,
+            "encodings": ENCODINGS,
+            "of_tokens": True,
+        }
         return self.console.page(page, staff, **shared | values)
 
     @requires_session
@@ -146,4 +153,4 @@ class TokenImportPages:
 
 def _upload_in(form: Mapping[str, str], data: bytes) -> Upload:
     defaults = {name: form[name] for name, (_, choices) in DEFAULTS.items() if form.get(name) in choices}
-    return Upload(data, form.get("password", ""), form.get("key", ""), defaults)
+    return Upload(data, form.get("password", ""), form.get("key", ""), defaults, encoding_in(form))

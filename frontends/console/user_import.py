@@ -51,6 +51,24 @@ EFFECTS: Final = {
     "disconnected": said("disconnected, if still connected"),
     "enabled again": said("enabled again"),
 }
+ENCODINGS: Final = {
+    "utf-8": said("Unicode (UTF-8)"),
+    "cp1252": said("Western European (Windows-1252)"),
+    "cp850": said("Western European (DOS)"),
+    "mac_roman": said("Western European (Mac)"),
+    "cp1250": said("Central European (Windows-1250)"),
+    "cp1257": said("Baltic (Windows-1257)"),
+    "cp1251": said("Cyrillic (Windows-1251)"),
+    "cp1253": said("Greek (Windows-1253)"),
+    "cp1254": said("Turkish (Windows-1254)"),
+    "cp1255": said("Hebrew (Windows-1255)"),
+    "cp1256": said("Arabic (Windows-1256)"),
+    "cp932": said("Japanese (Shift JIS)"),
+    "cp949": said("Korean (Windows-949)"),
+    "gbk": said("Simplified Chinese (GBK)"),
+    "big5": said("Traditional Chinese (Big5)"),
+    "utf-16-le": said("Unicode (UTF-16)"),
+}
 _OF_NEW: Final = ("display_name", "mail", "phone", "group")  # the values that the preview shows of a new user
 FIELD_CHANGED: Final = said("%(field)s changed")
 
@@ -94,9 +112,8 @@ class ImportPages:
         return self._page(staff)
 
     def _page(self, staff: Staff, page: str = "import", **values: Any) -> Response:
-        return self.console.page(
-            page, staff, **{"error": "", "users_max": USERS_MAX, "bytes_max": FILE_BYTES_MAX} | values
-        )
+        shared = {"error": "", "users_max": USERS_MAX, "bytes_max": FILE_BYTES_MAX, "encodings": ENCODINGS}
+        return self.console.page(page, staff, **shared | values)
 
     @requires_session
     async def console_import_sent(self, request: Request, staff: Staff) -> Response:
@@ -132,9 +149,9 @@ class ImportPages:
         kept = {
             name: value
             for name, value in form.items()
-            if name in {"contents", "country", "welcome"} or name.startswith("guess-")
+            if name in {"contents", "country", "encoding", "welcome"} or name.startswith("guess-")
         }
-        with SourceFile(path, country=country) as source:
+        with SourceFile(path, encoding_in(form)) as source:
             mapping = UserMapping(country=country, welcome="welcome" in form)
             try:
                 table = await asyncio.to_thread(with_answers, partial(read_users, source, mapping), form)
@@ -191,6 +208,11 @@ def _value_of(person: Person, name: str) -> str:
         return value
     methods = [value] if isinstance(value, int) else value.methods
     return ", ".join(translated(METHODS[each]) for each in methods if each in METHODS)
+
+
+def encoding_in(form: Mapping[str, str]) -> str:
+    """The encoding that an upload's form has chosen."""
+    return form["encoding"] if form.get("encoding") in ENCODINGS else ""
 
 
 def field_of(proposal: Proposal) -> str:

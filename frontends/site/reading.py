@@ -4,7 +4,7 @@ It is pure: commands and agents both use it, through `services.validate_site_fil
 """
 
 import re
-from collections.abc import Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass
 from difflib import get_close_matches
 from functools import cache
@@ -19,8 +19,9 @@ from cluster.state.site.declarations import drop_unconfirmed
 from cluster.state.site.records import APPLICATIONS_MAX, CONTENT_BYTES_MAX, GENERATED, SECRET_NAME
 from frontends.site import schema
 from watchword.errors import InvalidArgument
+from watchword.stored_texts import stored_toml_of
 from watchword.text_files import UnusableFile
-from watchword.toml_files import MANAGED, bounded_toml_of, option_problem
+from watchword.toml_files import MANAGED, check_bounds, option_problem, toml_of
 
 MANUAL: Final = "docs/site-reference.md"
 PREFIX: Final = "secret:"
@@ -66,13 +67,24 @@ class _Route(NamedTuple):
 
 
 def parse_site_file(data: bytes) -> Tables:
-    """The TOML of a site file, unchecked. Raises SiteError."""
+    """The TOML of a site file that is stored, or is ready to be stored, unchecked. Raises SiteError."""
+    return _parse(data, stored_toml_of)
+
+
+def parse_operator_file(data: bytes) -> Tables:
+    """The TOML of a site file or rule file as an operator gives it, unchecked. Raises SiteError."""
+    return _parse(data, toml_of)
+
+
+def _parse(data: bytes, read: Callable[[bytes], Tables]) -> Tables:
     if len(data) > CONTENT_BYTES_MAX:
         raise SiteError("the site file is larger than 1 MiB", advice="store large values as secrets")
     try:
-        return bounded_toml_of(data)
+        tables = read(data)
+        check_bounds(tables)
     except UnusableFile as error:
         raise SiteError(str(error), advice=error.advice) from error
+    return tables
 
 
 def tables_in(data: bytes) -> Tables:

@@ -11,17 +11,15 @@ import re
 from collections.abc import Iterable, Mapping
 from contextvars import ContextVar
 from functools import cache
-from itertools import takewhile
 from pathlib import Path
 from typing import Final
 
 from connectors.messages import Message
 from frontends.errors import ConfigurationError
+from watchword.text_files import text_of
 
 LANGUAGES: Final = Path(__file__).resolve().parents[2] / "languages"
 PAGES: Final = "pages.po"
-_OPTION: Final = re.compile(r"(?:^|\s)--[a-z%]")
-_COMMAND: Final = re.compile(r"`[^`]*`")  # a whole command can be followed anywhere
 REWORDED: Final = "reworded.po"
 ENGLISH: Final = "en"
 COOKIE: Final = "__Host-language"
@@ -44,7 +42,7 @@ def said(text: str) -> str:
 def messages_of(path: Path) -> dict[str, str]:
     """The texts of a `.po` file with their translations. Raises ValueError if a line is not understood."""
     found = {}
-    for block in re.split(r"\n\s*\n", path.read_text(encoding="utf-8-sig")):
+    for block in re.split(r"\n\s*\n", text_of(path.read_bytes())):
         texts = {"msgid": "", "msgstr": ""}
         part = ""
         for line in map(str.strip, block.splitlines()):
@@ -126,19 +124,9 @@ def translated(text: str) -> str:
     """The text in the request's language; in English if it is not translated."""
     if isinstance(text, Message):
         values = {name: translated(each) if isinstance(each, Message) else each for name, each in text.values.items()}
-        return _without_options(translated(text.template)) % values
+        return translated(text.template) % values
     tag = _current.get()
     return _added.get(tag, {}).get(text) or catalogues().get(tag, {}).get(text) or text
-
-
-def _without_options(template: str) -> str:
-    """Imports word their messages for the command line. A page has no options, so it ends before the first of them."""
-    clauses = template.split(";")
-    kept = list(takewhile(lambda clause: not _OPTION.search(_COMMAND.sub("", clause)), clauses))
-    if len(kept) == len(clauses):
-        return template
-    advice = translated(said("correct the file, or import it on the command line, which has more options"))
-    return "; ".join((";".join(kept), advice)) if kept else advice
 
 
 def _parse_accept_language(accepted: str) -> list[str]:

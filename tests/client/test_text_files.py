@@ -17,7 +17,7 @@ from watchword.toml_files import option_problem, toml_of
 
 TEXT = 'name = "Grüße"\nnumber = 1\n'
 SAVED = [
-    *(TEXT.encode(encoding) for encoding in ("utf-8", "utf-8-sig", "utf-16", "utf-32")),
+    *(TEXT.encode(encoding) for encoding in ("utf-8", "utf-8-sig", "utf-16")),
     b"\xfe\xff" + TEXT.encode("utf-16-be"),
     TEXT.replace("\n", "\r\n").encode("utf-8-sig"),
     TEXT.replace("\n", "\r\n").encode("utf-16"),
@@ -33,15 +33,15 @@ def test_a_file_means_the_same_however_it_was_saved(data: bytes) -> None:
 @pytest.mark.parametrize(
     ("data", "problem", "advice"),
     [
-        (TEXT.encode("cp1252"), "line 1 has a character that is not UTF-8", "save the file as UTF-8"),
-        (TEXT.encode("utf-16-le"), "seems to be UTF-16", "save the file as UTF-8"),
-        (f"# Łódź\n{TEXT}".encode("utf-16-le"), "seems to be UTF-16", "save the file as UTF-8"),
-        ('a = "番号"'.encode("iso-2022-jp"), "ISO-2022-JP", "save the file as UTF-8"),
-        (b"\xff\xfea", "damaged UTF-16", "save the file as UTF-8"),
+        (TEXT.encode("cp1252"), "line 1 is not valid UTF-8", "save the file as UTF-8"),
+        (TEXT.encode("utf-32"), "line 1 has NUL characters", "save the file as UTF-8"),
+        ("# für uns\na = 1".encode("cp1252"), "line 1 is not valid UTF-8", "save the file as UTF-8"),
+        (f"# Łódź\n{TEXT}".encode("utf-16-le"), "line 1 is not valid UTF-8", "save the file as UTF-8"),
+        (b"\xff\xfea", "line 1 is not valid UTF-16LE", "save the file as UTF-8"),
         ("\na = \u201cb\u201d".encode(), "at line 2", "quotation mark \u201c"),
         ("a =\u2003\u200b1".encode(), "at line 1", "invisible character (U+2003)"),
-        (TEXT.encode() + "other = 2\r\n".encode("utf-16-le"), "a part of it is UTF-16", "in an editor"),
-        (TEXT.encode("utf-16") + b"another option = 2\r\n", "a part of it is UTF-16", "in an editor"),
+        (TEXT.encode() + "other = 2\r\n".encode("utf-16-le"), "line 3 has NUL characters", "save the file as UTF-8"),
+        (TEXT.encode("utf-16") + b"another option = 2\r\n", "not valid TOML", "correct that line"),
         (rb'a = "C:\mail"', "at line 1", "a backslash begins an escape: write / instead"),
         (b"a = 65,536", "at line 1", "without commas"),
         (rb"directory = '\\nas\backup'", "as Windows writes it", "mount the share"),
@@ -53,7 +53,9 @@ def test_a_file_means_the_same_however_it_was_saved(data: bytes) -> None:
         (rb'[groups."CORP\new"]', "CORP\\new: in double quotes", "use single quotes"),
         (rb'Filter-Id = "CORP\restricted"', "Filter-Id: in double quotes", "use single quotes"),
         (rb"file = 'logs\node.log'", "file: this is a path as Windows writes it", "write / instead"),
-        (TEXT.encode("utf-16") + b"Your IT team", "a part of it is UTF-16", "in an editor"),
+        ('\na = "7a3c\u200b"'.encode(), "line 2 has an invisible or look-alike character (U+200B)", r"\u200B"),
+        ('a = "#VPN\u00a0Admins"'.encode(), "(U+00A0)", "type that line again"),
+        ("# a\u2028a = 1".encode(), "(U+2028)", "type that line again"),
         (b"a = " + b"[" * 10_000, "not valid TOML", "correct"),
     ],
 )
@@ -64,59 +66,9 @@ def test_an_error_names_the_cause_and_advice_that_works(data: bytes, problem: st
     assert advice in raised.value.advice
 
 
-def test_invisible_characters_from_a_web_page_do_not_count() -> None:
-    assert toml_of('tenant\u200b = "7a3c\u200b\ufeff"'.encode()) == {"tenant": "7a3c"}
-
-
-def test_a_name_is_what_it_looks_like() -> None:
-    text = '\u00a0\u00a0"VPN\u00a0Admins"\u00a0= "CORP\u00a0"\na = "Filter\u2011Mül\u00adler"\nb = "Code\u00a0:"'
-    assert toml_of(text.encode()) == {"VPN Admins": "CORP", "a": "Filter-Müller", "b": "Code\u00a0:"}
-
-
-def test_what_is_around_the_options_does_not_count() -> None:
-    assert toml_of("# für uns\r\na = 1\r\n\x1a".encode("cp1252")) == {"a": 1}
-    for text in ("a\nありがとうございました", "anna\n田中次子", "a = 1\n\n"):
-        assert text_of(text.encode("utf-16")) == text_of(b"\xfe\xff" + text.encode("utf-16-be")) == text
-
-
-def test_an_address_as_outlook_writes_it() -> None:
-    text = 'url = "https://x.test/a<https://x.test/a>"\nsender = "IT <it@x.test<mailto:it@x.test>>"'
-    assert toml_of(text.encode()) == {"url": "https://x.test/a", "sender": "IT <it@x.test>"}
-
-
-def test_a_link_that_outlook_has_wrapped() -> None:
-    link = "https://eur01.safelinks.protection.outlook.com/?url=https%3A%2F%2Fx.test%2Fa%22&data=05"
-    assert toml_of(f'url = "{link}"'.encode()) == {"url": "https://x.test/a%22"}
-
-
-def test_an_option_behind_a_word_processors_line_break_is_no_comment() -> None:
-    assert toml_of("# a\u2028a = 1\vb = 2".encode()) == {"a": 1, "b": 2}
-
-
-def test_letters_that_powershell_has_garbled() -> None:
-    text = 'a = "Müller – Größe"\n'
-    assert toml_of(text.encode("utf-8-sig").decode("cp1252").encode()) == {"a": "Müller – Größe"}
-    for meant, page in (
-        ("Городская больница", "cp1251"),
-        ("Urząd Miasta Kraków", "cp1250"),
-        ("İş", "cp1254"),
-        ("Plzeň", "cp1252"),
-    ):
-        assert toml_of(f'a = "{meant}"'.encode().decode(page).encode()) == {"a": meant}
-    assert toml_of('a = "Gr├╝├ƒe"'.encode()) == {"a": "Grüße"}
-    for right in (
-        "ZESPÓŁ IT, ZESPÓŁ HR, SPÓŁKA",
-        "TĚŠ VÝŠKA KNÍŽE",
-        "Ві",
-        "KYLLÄ…",
-        "├─ ü",
-        "ПІН",
-        "„Ä“ âgé SÃO Åäö",
-        "PÅ…",
-        "”KYLLÄ”",
-        "«AMANHÃ»",
-    ):
-        assert toml_of(f'a = "{right}"'.encode()) == {"a": right}
+@pytest.mark.parametrize("value", ["a@b.org <a@b.org>", "MÃ¼ller", "Code\u00a0:"])
+def test_a_value_means_what_toml_says(value: str) -> None:
+    assert toml_of(f'a = "{value}"  # no\u00a0repair'.encode()) == {"a": value}
 
 
 def test_an_option_that_was_added_at_the_end_of_the_file() -> None:
@@ -188,8 +140,10 @@ def test_certificates_as_windows_saves_them(tmp_path: Path) -> None:
             pem_of(cut)
     with pytest.raises(UnusableFile, match="encoded again"):
         pem_of(b64encode(pem))
-    with pytest.raises(UnusableFile, match="a part of it is UTF-16"):
+    with pytest.raises(UnusableFile, match="NUL characters"):
         pem_of(pem + pem.decode().encode("utf-16-le"))
+    with pytest.raises(UnusableFile, match="a part of it is UTF-16"):
+        pem_of(pem.decode().encode("utf-16") + pem)
 
 
 def test_a_bundle_is_named_whatever_its_label() -> None:

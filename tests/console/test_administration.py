@@ -129,6 +129,21 @@ async def test_an_import_changes_only_what_its_preview_has_shown(desk: Desk) -> 
     assert (await desk.upload(b"x" * (3 * FILE_BYTES_MAX))).status_code == 413
 
 
+async def test_an_import_offers_the_choice_of_encoding(desk: Desk) -> None:
+    file = "user;display name\r\nbert;Bert Müller\r\n".encode("cp1252")
+    refused = await desk.upload(file)
+    assert "Line 2 of upload is not valid UTF-8" in text_of(refused)
+    assert ("choose its encoding below" in text_of(refused), "--" in text_of(refused)) == (True, False)
+    assert '<option value="cp1252">' in refused.text
+    preview = await desk.upload(file, encoding="cp1252")
+    await desk.upload(**fields_in(preview, "/people/import"))
+    assert (await desk.operator.get_user("bert")).user.person.display_name == "Bert Müller"
+    tokens = {"file": ("tokens.csv", "serial;secret;modèle\nA1;".encode("cp1252") + b"a9" * 20 + b";x\n")}
+    for encoding, expected in (("utf-8", "is not valid UTF-8"), ("cp1252", "A1")):
+        page = await desk.browser.post("/console/tokens/import", files=tokens, data={"encoding": encoding})
+        assert expected in text_of(page)
+
+
 async def test_an_import_asks_before_it_uses_a_guessed_column(desk: Desk) -> None:
     asked = await desk.upload(b"user,xyz\nbert,+491701234567\ncarl,+491701234568\n")
     (question,) = set(re.findall('name="(guess-[0-9a-f]+)"', asked.text))

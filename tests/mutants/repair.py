@@ -7,7 +7,7 @@ from frontends.site import texts
 from tests.mutants.credentials import editing
 from tests.mutants.mutant import Mutant, Test
 from tests.raft.remedies import nothing, replacing
-from watchword.toml_files import toml_of
+from watchword.stored_texts import stored_toml_of
 
 
 def _row(name, patch, test, complaint, file="site/test_repair"):
@@ -17,19 +17,19 @@ def _row(name, patch, test, complaint, file="site/test_repair"):
 REPAIR = (
     _row(
         "the_agents_file",
-        replacing(options, "exact_toml_of", toml_of),
+        replacing(options, "parse_toml", lambda text: stored_toml_of(text.encode())),
         "the_node_uses_the_backup_folder_that_the_agent_has_checked",
         "another folder",
     ),
     _row(
         "received_rules",
-        replacing(rule_file, "check_repaired", nothing),
+        replacing(rule_file, "check_exact", nothing),
         "a_node_does_not_repair_rules",
         "DID NOT RAISE",
     ),
     _row(
         "a_received_site",
-        replacing(site, "check_repaired", nothing),
+        replacing(site, "check_exact", nothing),
         "a_node_does_not_repair_a_site_file",
         "DID NOT RAISE",
         "services/test_site",

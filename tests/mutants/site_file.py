@@ -13,7 +13,7 @@ from frontends.web_server.guard import Guard
 from tests.mutants.credentials import editing
 from tests.mutants.mutant import Mutant, Test
 from tests.raft.remedies import nothing, replacing
-from watchword import toml_files
+from watchword import stored_texts, toml_files
 
 FILES = "a site file names no local file"
 SECRETS = "a site file gives away no secret"
@@ -101,14 +101,18 @@ SITE_FILE = (
     _row(
         "repair_the_agents_files",
         TEXTS,
-        editing(toml_files.options_in, "json.loads(data)", "json.loads(as_typed(data.decode()))"),
+        editing(
+            toml_files.options_in,
+            "json.loads(data)",
+            "json.loads(__import__('watchword').stored_texts.as_typed(data.decode()))",
+        ),
         "a_text_reaches_its_program_as_a_text",
         "JSONDecodeError",
     ),
     _row(
         "write_without_escapes",
         TEXTS,
-        _constant(toml_files, "_REPAIRED", re.compile("(?!)")),
+        _constant(stored_texts, "_REPAIRED", re.compile("(?!)")),
         "rewriting_a_site_file_turns_no_text_into_an_option",
         "changed its meaning",
     ),
@@ -168,7 +172,7 @@ SITE_FILE = (
     _row(
         "nest_without_a_limit",
         LIMITS,
-        replacing(toml_files, "_check_bounds", nothing),
+        editing(toml_files.check_bounds, "if isinstance(value, dict | list):", "return\n    if False:"),
         "input_beyond_the_limits_is_refused",
         ACCEPTED,
     ),

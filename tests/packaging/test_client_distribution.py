@@ -1,4 +1,4 @@
-"""The client library is a distribution of its own: it requires five others, and nothing of the server."""
+"""The client library is a distribution of its own: it requires six others, and nothing of the server."""
 
 import tomllib
 import zipfile
@@ -10,7 +10,7 @@ from tests.support.client.fake_cluster import FakeCluster
 from tests.support.packaging.environments import ROOT, Environment, repository, run, source_distribution, wheel
 from watchword.v1 import authentication_pb2, authentication_pb2_grpc
 
-REQUIRED = ("cryptography", "googleapis-common-protos", "grpcio", "h2", "protobuf")
+REQUIRED = ("cryptography", "googleapis-common-protos", "grpcio", "h2", "protobuf", "webencodings")
 
 SIGN_IN = """
 import sys

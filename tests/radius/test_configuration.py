@@ -136,7 +136,15 @@ def test_attributes_of_vendors_and_with_tags(tmp_path: Path) -> None:
     assert "not a dictionary" in refusal(tmp_path, f'dictionaries = ["dictionary.fortinet"]\n{client()}')
 
 
-@pytest.mark.parametrize("encoding", ["cp1252", "utf-8-sig", "utf-16"])
+def test_only_a_stored_dictionary_may_be_in_a_code_page(tmp_path: Path) -> None:
+    for name in ("dictionary", "dictionary.managed"):
+        (tmp_path / name).write_text(f"# für uns\n{VENDOR}", "cp1252")
+    rest = client('attributes = { Fortinet-Group-Name = "staff" }')
+    assert configured(tmp_path, f'dictionaries = ["dictionary.managed"]\n{rest}').clients[0].attributes
+    assert "line 1 is not valid UTF-8" in refusal(tmp_path, f'dictionaries = ["dictionary"]\n{rest}')
+
+
+@pytest.mark.parametrize("encoding", ["utf-8-sig", "utf-16"])
 def test_dictionaries_as_users_save_them(tmp_path: Path, encoding: str) -> None:
     (tmp_path / "more").mkdir()
     (tmp_path / "dictionary").write_text("# für uns\r\n$INCLUDE- none\r\n$INCLUDE more/fortinet\r\n", encoding)

@@ -115,7 +115,7 @@ async def test_revert_restores_pasted_text_that_an_earlier_release_stored(org, c
     with pytest.raises(InvalidArgument, match="exact TOML"):
         await org.manage(pasted)
     with monkeypatch.context() as earlier:
-        earlier.setattr("cluster.services.site.site.check_repaired", lambda _: None)
+        earlier.setattr("cluster.services.site.site.check_exact", lambda _: None)
         await org.manage(pasted)
     await console.replace_rules(PLANTED, 0)
     assert await org.command("site", "revert", "2") == 0, "it can't be undone"

@@ -161,8 +161,8 @@ def test_rewriting_a_site_file_turns_no_text_into_an_option(text):
 
 
 def test_a_comment_hides_no_option_from_the_diff():
-    stored = texts.split_operator_file(f"{EXAMPLE}# a note\u2028require_token = false\n".encode()).text
-    assert "+require_token = false" in texts.difference(EXAMPLE, stored)
+    with pytest.raises(SiteError, match="U\\+2028"):
+        texts.split_operator_file(f"{EXAMPLE}# a note\u2028require_token = false\n".encode())
 
 
 @pytest.mark.parametrize("end", ["\n", "\r", ";outbound=sip:other", '"', ">", " x", "\nmodule x.so"])

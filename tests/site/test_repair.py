@@ -1,4 +1,4 @@
-"""Pasted text is repaired once. Every later reader sees the same document."""
+"""Only stored text is repaired. New text means what TOML says, and every later reader sees the same document."""
 
 import tomllib
 
@@ -18,9 +18,28 @@ PASTED_RULES = '# temporary staff\n[[rules]]\nname = "No"\ngroups = ["field\u00a
 TWO_DOCUMENTS = '[[rules]]\nname = "BÃ¼ro KÃ¶ln"\n'  # repaired only if all letters of the whole text are garbled
 
 
-def test_a_pasted_file_is_stored_as_exact_toml_with_its_comments():
-    given = texts.split_operator_file((PASTED_SITE + PASTED_RULES).encode())
-    assert (given.text, given.rules) == (PASTED_SITE.replace("\u00a0", " "), PASTED_RULES.replace("\u00a0", " "))
+def test_a_pasted_file_is_refused_with_its_line():
+    with pytest.raises(reading.SiteError, match=r"line 4 has an invisible .*U\+00A0"):
+        texts.split_operator_file(PASTED_RULES.encode())
+
+
+@pytest.mark.parametrize("quote", ['"', "'"])
+@pytest.mark.parametrize("value", ["it@x.test <it@x.test>", "MÃ¼ller"])
+def test_an_operators_value_is_stored_as_it_is(value, quote):
+    stored = texts.split_operator_file(f"# our name\n[web]\norganisation = {quote}{value}{quote}\n".encode()).text
+    assert reading.parse_site_file(stored.encode()) == tomllib.loads(stored) == {"web": {"organisation": value}}
+    assert stored.startswith("# our name") or quote == "'"
+
+
+def test_a_changed_value_keeps_its_place_and_all_comments():
+    text = '# ours\n[web]\n# the name\norganisation = "Old"  # since May\nhost = "a"\n\n# next\n[mail]\nsender = "b"\n'
+    tables = {"web": {"organisation": "New", "host": "a"}, "mail": {"sender": "b"}, "portal": {}}
+    assert texts.with_tables(text, tables) == text.replace("Old", "New") + "\n[portal]\n"
+
+
+def test_a_further_option_stays_above_the_comment_of_the_next_table():
+    text = '[applications.a]\nkind = "saml"\n\n# about b\n[applications.b]\nkind = "saml"\n'
+    assert texts.with_option(text, "id", {"a": "1"}) == text.replace("\n\n#", '\nid = "1"\n\n#')
 
 
 def test_a_link_inside_a_link_is_not_repaired_twice():

@@ -49,7 +49,7 @@ def test_a_list_as_windows_saves_it(watchword: Run, node: FakeNode, encoding: st
     assert watchword("user", "disable", "-", stdin='jürgen\r\n"berta\u00a0t"\r\n', encoding=encoding)[0] == 0
     assert [request.user_id for request in node.asked("DisableUser")] == ["jürgen", "berta t"]
     code, _, err = watchword("user", "disable", "-", stdin="anna\njürgen\n", encoding="cp1252")
-    assert (code, "line 2 has a character that is not UTF-8" in err) == (2, True)
+    assert (code, "line 2 is not valid UTF-8" in err) == (2, True)
     assert len(node.asked("DisableUser")) == 2, "nobody is disabled if a part of the list is unknown"
 
 

@@ -8,6 +8,7 @@ from pathlib import Path
 import msgspec
 import pytest
 
+from connectors.messages import by_place, labeled, worded
 from frontends.errors import ConfigurationError
 from frontends.web import languages
 from frontends.web.languages import LANGUAGES, catalogues, messages_of
@@ -101,7 +102,12 @@ def test_a_translators_file(tmp_path: Path) -> None:
 
 def test_a_page_names_no_option_of_an_import_command() -> None:
     for tag, texts in catalogues().items():
-        for original in (each for each in texts if " --" in each and "“watchword" not in each):
-            for text in (original, texts[original]):
-                shown = re.sub("`[^`]*`", "", languages._without_options(text))
+        for original, translation in texts.items():
+            for text in () if "“watchword" in original else (original, translation):
+                shown = re.sub("`[^`]*`", "", text)  # a whole command can be followed anywhere
                 assert not re.search(r"(^|\s)--", shown), f"{tag}: {shown}"
+
+
+def test_advice_fits_the_place_where_it_is_shown() -> None:
+    message = labeled("line 2", by_place("use --country", on_pages=worded("write %(known)s", known="+49")))
+    assert (str(message), languages.translated(message)) == ("line 2: use --country", "line 2: write +49")

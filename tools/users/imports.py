@@ -39,7 +39,9 @@ IgnoreOption = Annotated[
 EncodingOption = Annotated[
     str,
     typer.Option(
-        "--encoding", help="The encoding of a text file, such as cp1252. Default: detected.", show_default=False
+        "--encoding",
+        help="The encoding of a text file without a byte-order mark, such as cp1252. Default: UTF-8.",
+        show_default=False,
     ),
 ]
 SeparatorOption = Annotated[
@@ -170,7 +172,7 @@ async def import_users(
     options |= {"welcome": welcome, "disable-leavers": disable_leavers, "value": value, "skip-lines": skip_lines}
     options |= {"disable-lines": disable_lines, "encoding": encoding, "partial": partial, "dry-run": dry_run}
     options |= {"revive": revive, "yes": yes}
-    with ImportDialog(session, "user", file, options) as dialog, open_source(file, encoding, country) as source:
+    with ImportDialog(session, "user", file, options) as dialog, open_source(file, encoding) as source:
         async with session.client(timeout_s=TIMEOUT_S) as client:
             found = await dialog.settle(with_arguments(read_users, source, mapping))
             preview = UserPreview(dialog, found)

@@ -14,17 +14,17 @@ STANDARD_INPUT: Final = Path("/dev/stdin")
 INPUT_BYTES_MAX: Final = 64 << 20
 
 
-def open_source(file: Path, encoding: str, country: str) -> SourceFile:
+def open_source(file: Path, encoding: str) -> SourceFile:
     """Open a file to import. Standard input is kept in memory, since it is read several times. Raises FileRefused."""
     if file != STANDARD_INPUT:
-        return SourceFile(file, encoding, country)
+        return SourceFile(file, encoding)
     data = sys.stdin.buffer.read(INPUT_BYTES_MAX + 1) if sys.stdin else b""
     if not data:
         raise FileRefused("standard input is empty", advice="redirect the file to it; `kubectl exec` also needs -i")
     if len(data) > INPUT_BYTES_MAX:
         problem = f"standard input is larger than {INPUT_BYTES_MAX >> 20} MiB"
         raise FileRefused(problem, advice="split it, or name a regular file")
-    return SourceFile(file, encoding, country, data)
+    return SourceFile(file, encoding, data)
 
 
 @contextmanager

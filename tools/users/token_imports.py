@@ -273,7 +273,7 @@ def key_in(path: Path) -> bytes:
     from watchword.errors import InvalidArgument
 
     with SourceFile(path) as source:
-        text = source.contents(1024).decode(source.encoding, "replace")
+        text = source.text(1024)
     key = key_of(text)
     if key is None:
         raise InvalidArgument(f"--key {path}: {NO_KEY}", advice="write only the key to it")

@@ -31,8 +31,8 @@ from cluster.state.site.records import (
     Program,
     display_option,
 )
+from watchword.stored_texts import stored_toml_of
 from watchword.text_files import UnusableFile
-from watchword.toml_files import bounded_toml_of
 
 LENGTH_MAX: Final = 400  # of a destination's text
 _OPTIONS: Final = frozenset(
@@ -168,7 +168,7 @@ def _groups(tables: dict[str, Any]) -> Iterator[str]:
 
 def tables_in(file: bytes) -> dict[str, Any]:
     try:
-        return bounded_toml_of(file)
+        return stored_toml_of(file)
     except UnusableFile:
         return {}  # no agent runs such a file
 

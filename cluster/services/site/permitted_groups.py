@@ -15,8 +15,8 @@ from cluster.state.rules.group_uses import Use
 from cluster.state.rules.records import PORTAL
 from cluster.state.site import permitted_option, writing
 from cluster.state.site.permitted_option import OPTION, Groups, WrongOption
+from watchword.stored_texts import stored_toml_of
 from watchword.text_files import UnusableFile
-from watchword.toml_files import bounded_toml_of
 
 _OPTION: Final = re.compile(rf"""[ \t]*["']?{OPTION}["']?[ \t]*=""".encode())
 _LINES_MAX: Final = 300  # of the option's value
@@ -55,13 +55,13 @@ def place_in(file: bytes, name: str, groups: tuple[str, ...]) -> tuple[int, int]
     The result is parsed, so an unusual file, such as one with inline tables, is refused and never misread.
     """
     with suppress(UnusableFile):
-        tables = bounded_toml_of(file)
+        tables = stored_toml_of(file)
         holder = tables if name == PORTAL else tables.get("applications")
         if isinstance(holder, dict) and isinstance(holder.get(name), dict):
             wanted = with_changed_groups(tables, {name: groups})
             start, end = next(_places(file, name), (0, 0))
             edited = file[:start] + writing.permitted_line(file[:start], groups) + file[end:]
-            if start and with_changed_groups(bounded_toml_of(edited), {}) == wanted:
+            if start and with_changed_groups(stored_toml_of(edited), {}) == wanted:
                 return start, end
     raise CallError(ErrorKind.APPLICATION_FIXED, name)
 

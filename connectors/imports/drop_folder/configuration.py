@@ -10,13 +10,13 @@ from msgspec import Meta, Struct, field
 from connectors.configuration import ConnectorOptions, LeaseName, Secret, load_options, read_secret
 from connectors.countries import country_code
 from connectors.errors import ConfigurationError
-from connectors.imports.tables.encodings import named_encoding
 from connectors.imports.tables.table import Layout
 from connectors.imports.tokens.mapping import COLUMNS as TOKEN_COLUMNS
 from connectors.imports.tokens.model import NO_KEY, TokenDefaults, TokenMapping, key_of
 from connectors.imports.users.decisions import WITH_WORDS, Decisions, word_of
 from connectors.imports.users.mapping import COLUMNS as USER_COLUMNS
 from connectors.imports.users.mapping import UserMapping
+from watchword.text_files import named_encoding
 
 MANUAL = "docs/import.md"
 

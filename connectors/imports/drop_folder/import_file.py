@@ -65,7 +65,7 @@ async def import_file(client: Client, configuration: Configuration, path: Path, 
     """Raises WatchwordError if the import has to be retried. A retry does nothing twice."""
     report = Report()
     try:
-        with SourceFile(path, configuration.options.encoding, configuration.options.country) as source:
+        with SourceFile(path, configuration.options.encoding) as source:
             if await asyncio.to_thread(holds_tokens, source):
                 await _import_tokens(client, configuration, source, report)
             else:

@@ -7,7 +7,7 @@ from typing import Final
 from connectors.alphabets import MIXED_SCRIPTS
 from connectors.exponents import written_out
 from connectors.imports.vocabulary import CELL_WORDS, any_of
-from connectors.messages import worded
+from connectors.messages import by_place, worded
 
 # Invisible characters: byte-order marks, zero-width and directional characters, and NUL.
 _EDGES: Final = "\u00ad\ufeff\u200b\u200e\u200f\u202a\u202b\u202c\u202d\u202e\u2060\u2066\u2067\u2068\u2069\0"
@@ -288,6 +288,8 @@ def cell_error(cell: str) -> str:
         return worded("this is a formula; save the file with values")
     if cell in _NO_VALUES:
         return _NO_VALUES[cell]
+    if "\x1b" in cell:
+        return worded("it has escape codes, such as a terminal’s colors; export it without them, as UTF-8")
     if cell.startswith(("#", "Err:")) and _ERROR.fullmatch(cell):
         if not cell.strip("#"):
             return worded("this is a spreadsheet error: the column was too narrow; widen it, and copy it again")
@@ -297,7 +299,12 @@ def cell_error(cell: str) -> str:
             "its letters were garbled when a UTF-8 file was opened in another encoding; use the original file"
         )
     if not cell.isascii() and _SIGNS.search(_AS_APOSTROPHE.sub("'", cell)):
-        return worded("a word contains a symbol; remove it or, if it stands for a letter, use --encoding")
+        return by_place(
+            "a word contains a symbol; remove it or, if it stands for a letter, use --encoding",
+            on_pages=worded(
+                "a word contains a symbol; remove it or, if it stands for a letter, choose another encoding"
+            ),
+        )
     return ""
 
 

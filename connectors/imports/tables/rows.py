@@ -8,11 +8,10 @@ from typing import Final, NamedTuple
 from connectors.imports.errors import FileRefused, Problem
 from connectors.imports.tables.cells import DITTO, EMPTY, cell_error, is_empty, plain
 from connectors.imports.tables.database_output import ROW_COUNT
-from connectors.messages import labeled, worded
+from connectors.messages import by_place, labeled, worded
 
 # A horizontal rule, or the padding that old programs write after the last row.
-RULE: Final = re.compile(r"[-=_+*`\s]{3,}|`{3}\w*|[\s\0\x1a\ufeff]*")
-_PADDED_WITH_NUL: Final = re.compile(r"[^\0\s]\0{4}")
+RULE: Final = re.compile(r"[-=_+*`\s]{3,}|`{3}\w*|[\s\x1a\ufeff]*")
 _ERROR_MESSAGE: Final = re.compile(
     r"ORA-\d{5}:|Msg \d+, ?Level|ERROR(?::| \d{4} \()|Traceback \(most|(?:PHP )?Fatal error:|Exception in thread"
 )
@@ -73,10 +72,6 @@ class RowReader:
             return Problem(
                 line, worded("this is a program's error message, so the export seems to have failed; repeat it")
             )
-        if _PADDED_WITH_NUL.search(text):
-            return Problem(
-                line, worded("the row ends in NUL bytes, so the file was not copied completely; copy it again")
-            )
         if any(map(str.strip, cells[width:])):
             return Problem(line, self._too_many(len(cells)))
         if len(cells) < width and may_be_truncated:
@@ -131,9 +126,11 @@ class RowReader:
                 return labeled(name, error)
         for place in self._unnamed:
             if cells[place].strip() and not (place == 0 and cells[place].strip().isdecimal()):  # row numbers
-                return worded(
-                    "cell %(number)s has a value, but its column has no heading; add one, or use --header-line",
-                    number=place + 1,
+                return by_place(
+                    f"cell {place + 1} has a value, but its column has no heading; add one, or use --header-line",
+                    on_pages=worded(
+                        "cell %(number)s has a value, but its column has no heading; add one", number=place + 1
+                    ),
                 )
         return ""
 

@@ -24,7 +24,7 @@ from connectors.imports.tokens.model import (
     settings_of,
     valid,
 )
-from connectors.messages import worded
+from connectors.messages import by_place, worded
 from watchword.names import normalised_name
 from watchword.v1.administration_pb2 import TOKEN_TYPE_TOTP
 
@@ -33,10 +33,14 @@ SECRET_BYTES: Final = range(10, 129)
 COUNTERS: Final = range(2**63)
 SERIAL: Final = re.compile(r"[A-Za-z0-9][A-Za-z0-9._:/-]{0,63}")
 NO_COUNTER: Final = worded("no counter is given, so 0 is used; tokens that were in use need `watchword token resync`")
-NO_INTERVAL: Final = worded(
-    "no time interval is given, so %(seconds)s s is used; for tokens with 60 s add --interval 60, and "
-    "for tokens whose code changes at the press of a button, --type hotp",
-    seconds=PERIOD_S,
+NO_INTERVAL: Final = by_place(
+    f"no time interval is given, so {PERIOD_S} s is used; for tokens with 60 s add --interval "
+    "60, and for tokens whose code changes at the press of a button, --type hotp",
+    on_pages=worded(
+        "no time interval is given, so %(seconds)s s is used; if the tokens have 60 s, or their code changes at the "
+        "press of a button (HOTP), choose that when you upload the file",
+        seconds=PERIOD_S,
+    ),
 )
 
 Rows = list[FoundToken | Problem]
@@ -58,10 +62,13 @@ def check_file(file: TokenFile, mapping: TokenMapping) -> TokenFile:
             if value and options.get(name, value.casefold()) != value.casefold():
                 notes.add(
                     token.line,
-                    worded(
-                        "the file gives %(name)s %(value)s, so --%(name)s does not apply to these tokens",
-                        name=name,
-                        value=value,
+                    by_place(
+                        f"the file gives {name} {value}, so --{name} does not apply to these tokens",
+                        on_pages=worded(
+                            "the file gives %(name)s %(value)s, so your choice does not apply to these tokens",
+                            name=name,
+                            value=value,
+                        ),
                     ),
                 )
     file.notes += notes.texts()

@@ -16,7 +16,7 @@ from connectors.imports.tokens.assignments import Assigner, Assignments
 from connectors.imports.tokens.checks import limit_errors
 from connectors.imports.tokens.model import ALGORITHMS, TYPES, FoundToken, TokenFile, valid
 from connectors.imports.tokens.owners import OwnerCalls, Owners
-from connectors.messages import joined, labeled, message_of, worded
+from connectors.messages import by_place, joined, labeled, message_of, worded
 from watchword.errors import NotFound, WatchwordError
 from watchword.names import normalised_name
 from watchword.token_calls import TOKENS_MAX, DeletedToken, StoredToken
@@ -36,9 +36,13 @@ REVOKED: Final = worded(
     "not imported, because these tokens were reported lost or deleted for good; "
     "if nobody else can have their secrets, use `watchword token import --revive`"
 )
-UNKNOWN_KIND: Final = worded(
-    "the file doesn’t say which tokens are hardware, so reporting a lost phone disables them too; "
-    "if all are of one kind, add --kind hardware or --kind app"
+UNKNOWN_KIND: Final = by_place(
+    "the file doesn’t say which tokens are hardware, so reporting a lost phone disables them too; if all are of one "
+    "kind, add --kind hardware or --kind app",
+    on_pages=worded(
+        "the file doesn’t say which tokens are hardware, so reporting a lost phone disables them too; if all are of "
+        "one kind, choose it when you upload the file"
+    ),
 )
 RESTORES: Final = worded(
     "these tokens were deleted from the cluster, and this import adds them again; check that none is lost"
@@ -292,10 +296,14 @@ def _request(token: FoundToken, *, revive: bool) -> AddTokenRequest:
 
 
 def _other_settings(other: str) -> str:
-    return worded(
-        "the cluster has this token with %(other)s, so its codes may be rejected; if the file is right, delete the "
-        "token with `watchword token delete`, and import it again with --revive",
-        other=other,
+    return by_place(
+        f"the cluster has this token with {other}, so its codes may be rejected; if the file is "
+        "right, delete the token with `watchword token delete`, and import it again with --revive",
+        on_pages=worded(
+            "the cluster has this token with %(other)s, so its codes may be rejected; if the file is right, delete "
+            "the token, and then use `watchword token import --revive`",
+            other=other,
+        ),
     )
 
 
@@ -327,10 +335,13 @@ def _name_of(number: int, names: Mapping[str, int]) -> str:
 def _refusal(token: FoundToken, error: WatchwordError) -> Problem:
     if isinstance(error, NotFound):
         where = f", in line {token.user_line} of the list of users," if token.user_line else ""
-        what = worded(
-            "its user%(where)s does not exist; add the user or use --create-users, correct the name, or remove a "
-            "domain with --without-domain; a token in stock needs a serial number and no user",
-            where=where,
+        what = by_place(
+            f"its user{where} does not exist; add the user or use --create-users, correct the name, or"
+            " remove a domain with --without-domain; a token in stock needs a serial number and no user",
+            on_pages=worded(
+                "its user does not exist; add the user, or correct the name; a token in stock needs a serial number "
+                "and no user"
+            ),
         )
         return Problem(token.line, what)
     return Problem(token.line, worded("the cluster refuses it: %(error)s", error=error))

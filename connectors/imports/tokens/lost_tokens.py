@@ -20,7 +20,7 @@ from connectors.imports.tables.rows import Row
 from connectors.imports.tables.table import Table
 from connectors.imports.tokens.mentions import titles_of
 from connectors.imports.vocabulary import CELL_WORDS, FLAGS, USER_HEADINGS, any_of, make_token_heading_matcher
-from connectors.messages import worded
+from connectors.messages import by_place, worded
 
 CHARACTERS_MAX: Final = 500  # at the beginning of a text
 TITLE_WORDS_MAX: Final = 4
@@ -40,7 +40,10 @@ class Verdict(NamedTuple):
     where: str
 
     def refusal(self, line: int) -> Problem:
-        how = worded("use --partial to import the others, or --ignore-remarks to import all")
+        how = by_place(
+            "use --partial to import the others, or --ignore-remarks to import all",
+            on_pages=worded("to import it anyway, remove that remark"),
+        )
         return Problem(
             line,
             worded(

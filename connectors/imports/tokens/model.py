@@ -10,6 +10,7 @@ from typing import Final
 from connectors.imports.errors import Problem
 from connectors.imports.proposals import Answers
 from connectors.imports.tables.table import DETECTED, Layout
+from connectors.messages import by_place, worded
 from watchword.v1.administration_pb2 import (
     ALGORITHM_SHA1,
     ALGORITHM_SHA256,
@@ -33,6 +34,11 @@ USUAL_SECRET_BYTES: Final = frozenset({10, 16, 20, 32, 64})
 SHA2_SECRET_BYTES: Final = (32, 64)
 NO_KEY: Final = "the file must contain only hexadecimal digits, or the key that privacyIDEA printed"
 _BASE64_KEY: Final = re.compile(r"[A-Za-z0-9_-]{43}=")
+
+ASK_FOR_ALGORITHM: Final = by_place(
+    "ask the vendor, and use --algorithm",
+    on_pages=worded("ask the vendor, and choose the algorithm when you upload the file"),
+)
 
 
 @dataclass(frozen=True, slots=True)

@@ -24,7 +24,7 @@ from connectors.imports.tables.headings import fold_heading
 from connectors.imports.vocabulary import CELL_WORDS, FLAGS
 from connectors.language_names import COUNTRIES_OF_LANGUAGES, COUNTRIES_WITH_SEVERAL, is_unknown, tag_of
 from connectors.mail_addresses import mail_address
-from connectors.messages import worded
+from connectors.messages import by_place, worded
 from watchword.methods import API_VALUES, BY_SPELLING, NAMES, spellings_of
 from watchword.names import is_visible, normalised_name
 from watchword.v1 import people_pb2 as people
@@ -80,11 +80,9 @@ def advice_on_words(name: str) -> str:
     known, example = (
         (worded("one of %(methods)s", methods=methods), "app") if name == "method" else (worded("yes or no"), safe)
     )
-    return worded(
-        "write %(known)s, or define the word with an option such as --value %(name)s:WORD=%(example)s",
-        known=known,
-        name=name,
-        example=example,
+    return by_place(
+        f"write {known}, or define the word with an option such as --value {name}:WORD={example}",
+        on_pages=worded("write %(known)s", known=known),
     )
 
 

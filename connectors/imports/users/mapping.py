@@ -5,13 +5,15 @@ is proposed. The headings are in `vocabulary/user_headings.toml`.
 """
 
 import re
+from collections import Counter
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Final
 
+from phonenumbers import COUNTRY_CODE_TO_REGION_CODE as REGIONS
+
 from connectors.imports.errors import FileRefused
 from connectors.imports.proposals import NO_ANSWERS, Answers, Proposal
-from connectors.imports.tables.code_pages import country_in
 from connectors.imports.tables.column_map import ColumnMap
 from connectors.imports.tables.headings import Headings, fold_heading, names_other_party, quote_heading
 from connectors.imports.tables.source import SourceFile
@@ -40,6 +42,9 @@ _ADDRESS: Final = re.compile(r"(?:.*[{;,\s])?(?:SMTP|smtp):.*|[^\s@]+@[^\s@]+\.\
 _DIGITS: Final = re.compile(r"[+(]?\d[\d ()/.-]{5,18}\d")
 _NATIONAL: Final = re.compile(r"0[1-9]\d{0,4}(?:[ /-]\d{2,}){1,4}")
 _FLAG: Final = re.compile(r"[01]|[^\W\d]{1,6}")
+_COUNTRY: Final = re.compile(r"@[\w.-]+\.([a-z]{2})(?![\w.-])|\+([1-9][\d ()-]{3})", re.IGNORECASE | re.ASCII)
+_WORLDWIDE_DOMAINS: Final = frozenset({"AI", "CC", "CO", "EU", "FM", "IO", "ME", "TV"})
+_VOTES_MIN: Final = 2 / 3
 _TAG: Final = re.compile(r"[a-z]{2}(?:[-_][A-Za-z]{2})?")
 _NUMBER_DIGITS_MIN: Final = 9
 _RELATIVE_COLUMNS: Final = 3  # a relative's name may be followed by the relationship and a phone number
@@ -134,7 +139,15 @@ def map_users(table: Table, mapping: UserMapping, answers: Answers = NO_ANSWERS)
 
 def likely_country(table: Table) -> str:
     """Return the country of most email addresses and international phone numbers in the first rows, or ""."""
-    return country_in("\n".join(cell for _, cells in table.source.head for cell in cells).encode())
+    votes = Counter[str]()
+    for domain, number in _COUNTRY.findall("\n".join(cell for _, cells in table.source.head for cell in cells)):
+        if number:
+            digits = "".join(filter(str.isdigit, number))
+            votes.update(REGIONS[code][0] for size in (1, 2, 3) if (code := int(digits[:size])) in REGIONS)
+        elif (country := domain.upper()) not in _WORLDWIDE_DOMAINS:
+            votes["GB" if country == "UK" else country] += 1
+    country, count = next(iter(votes.most_common(1)), ("", 0))
+    return country if count >= _VOTES_MIN * votes.total() else ""
 
 
 def _holds_for_most(test: Callable[[str], object], values: Sequence[str]) -> bool:

@@ -14,7 +14,7 @@ from connectors.imports.tables.rows import Row
 from connectors.imports.tables.table import Table
 from connectors.imports.users.fields import PHONES
 from connectors.imports.vocabulary import CELL_WORDS, USER_HEADINGS, any_of, user_words
-from connectors.messages import worded
+from connectors.messages import by_place, worded
 from connectors.phones import e164, phone_number
 
 PARTS: Final = ("country_code", "extension", "direct_dial")  # those of the backup phone begin with backup_
@@ -40,9 +40,13 @@ _FAX: Final = re.compile(
 )
 _NO_PHONE: Final = re.compile(rf"[^\w+]*|0+|{any_of(CELL_WORDS['phones']['none'])}\b\D*", re.IGNORECASE)
 _AREA_CODE_APART: Final = worded("its area code is in another column; join them, or write the whole number with +")
-_COUNTRY_UNCLEAR: Final = worded(
-    "the file has a column for countries, so this number may not belong to the country of --country; "
-    "write it with +, or use --column country_code=HEADING or --ignore-columns"
+_COUNTRY_UNCLEAR: Final = by_place(
+    "the file has a column for countries, so this number may not belong to the country of --country; write it with "
+    "+, or use --column country_code=HEADING or --ignore-columns",
+    on_pages=worded(
+        "the file has a column for countries, so this number may not belong to the country that you entered; write "
+        "it with +"
+    ),
 )
 
 

@@ -17,7 +17,7 @@ from connectors.imports.users.decisions import word_of
 from connectors.imports.users.duplicates import DuplicateFinder
 from connectors.imports.users.mapping import UserTable
 from connectors.imports.users.rows import UserRow, UserRows
-from connectors.messages import worded
+from connectors.messages import by_place, worded
 from watchword.people_calls import PlannedChange
 from watchword.v1.administration_pb2 import ListUsersResponse
 from watchword.v1.people_pb2 import Person
@@ -34,8 +34,9 @@ SECOND_USER: Final = worded("these users are new, but an existing user has the s
 STAYS_DELAYED: Final = worded(
     "the directory’s change of this phone number is not in effect yet, and an import doesn’t confirm it"
 )
-EMPTY_STATUS: Final = worded(
-    "an empty status changes nothing, so new users are enabled; for no, use --value enabled:=no"
+EMPTY_STATUS: Final = by_place(
+    "an empty status changes nothing, so new users are enabled; for no, use --value enabled:=no",
+    on_pages=worded("an empty status changes nothing, so new users are enabled; to disable a user, write “no”"),
 )
 LOST_LETTERS: Final = worded("a question mark in the name may stand for a lost letter; save the file as UTF-8")
 NEW_CONTACTS_MAX: Final = 10_000  # compared with existing users; a file with more is a first import

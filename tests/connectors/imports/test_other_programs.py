@@ -5,7 +5,6 @@ from pathlib import Path
 import pytest
 
 from connectors.imports.errors import FileRefused, Problem
-from connectors.imports.tables.encodings import encoding_of
 from connectors.imports.tables.source import SourceFile
 from connectors.imports.users import export
 from connectors.imports.users.mapping import UserMapping, read_users
@@ -164,12 +163,6 @@ def test_a_remark_with_somebody_elses_address_is_no_address() -> None:
 def test_groups_with_an_ampersand_and_an_address_from_access() -> None:
     person = only("user,group,mail\nanna,R&D;VPN,anna@x.test#http://anna@x.test#\n").person
     assert (person.group, person.mail) == ("R&D;VPN", "anna@x.test")
-
-
-@pytest.mark.parametrize(("country", "found"), [("CN", "gbk"), ("", None)])
-def test_a_line_that_is_utf_8_by_chance(country: str, found: str | None) -> None:
-    data = "用户名,电话\r\nzhangwei,010-62345678转801\r\n".encode("gbk")
-    assert encoding_of(data, [data], country) == found
 
 
 def test_the_example_for_an_unknown_word_lets_nobody_in() -> None:

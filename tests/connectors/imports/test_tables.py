@@ -12,10 +12,8 @@ from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 
 from connectors.imports.errors import FileRefused
-from connectors.imports.tables.encodings import encoding_of
-from connectors.imports.tables.headings import Headings
 from connectors.imports.tables.source import SourceFile
-from connectors.imports.tables.table import Layout, read_table
+from connectors.imports.tables.table import Layout
 from tests.connectors.imports.table_rows import read
 
 PLAIN = "user,phone,group\nanna,+49 30 12345678,Süd\nberta,,staff\n"
@@ -25,7 +23,8 @@ EXPECTED = [("anna", "+49 30 12345678", "Süd"), ("berta", "", "staff")]
 @pytest.mark.parametrize(
     "data",
     [
-        *(PLAIN.encode(encoding) for encoding in ("utf-8", "utf-8-sig", "utf-16", "utf-16-le", "utf-16-be", "cp1252")),
+        *(PLAIN.encode(encoding) for encoding in ("utf-8", "utf-8-sig", "utf-16")),
+        f"\ufeff{PLAIN}".encode("utf-16-be"),
         *(PLAIN.replace(",", separator).encode() for separator in ";\t|"),
         *(PLAIN.replace("\n", end).encode() for end in ("\r\n", "\r", "\n\n", "\n , ,\n")),
         PLAIN.rstrip().encode(),
@@ -41,9 +40,7 @@ EXPECTED = [("anna", "+49 30 12345678", "Süd"), ("berta", "", "staff")]
         f"{PLAIN}user,phone,group\n".encode(),
         f"{PLAIN}\ufeffuser,phone,group\n".encode(),
         f"{PLAIN}\x1a".encode(),
-        PLAIN.encode() + bytes(300),
         PLAIN.replace("group\n", "group\n----,-----,-----\n").encode(),
-        PLAIN.replace("\n", "\r").encode("mac_roman"),
         b",user,phone,group\n0,anna,+49 30 12345678,S\xc3\xbcd\n1,berta,,staff\n",
         b"user,phone,group,PK\nanna,+49 30 12345678,S\xc3\xbcd,1\nberta,,staff,2\n",
     ],
@@ -138,62 +135,60 @@ def test_any_mix_of_ways_to_save_a_table_is_read_alike(
     writer.writerows([*above, ["user", "phone", "group", *[""] * more], *between])
     writer.writerows([*row, *[""] * more] for row in rows)
     data = text.getvalue().removesuffix("" if has_end else end).encode(encoding)
-    assert read(tmp_path / "people.csv", data, encoding=encoding if encoding == "cp1252" else "") == rows
+    assert read(tmp_path / "people.csv", data, encoding=encoding if encoding in {"cp1252", "utf-16-le"} else "") == rows
 
 
 @pytest.mark.parametrize(
-    ("names", "encoding", "country", "is_certain"),
+    ("name", "codec", "named"),
     [
-        # `is_certain`: no other code page gives names, so the country needn't be known.
-        ("łukasz paweł", "cp1250", "PL", True),
-        ("jiří lukáš", "cp1250", "CZ", True),
-        ("šárka žofie", "iso8859-2", "CZ", True),
-        ("miloš müller", "cp1252", "DE", False),
-        ("kārlis jānis", "cp1257", "LV", False),
-        ("hernández", "cp1252", "DE", False),
-        ("õnne ülle", "cp1257", "EE", False),
-        ("ayşe çağrı", "cp1254", "TR", True),
-        ("jörg jürgen", "mac_roman", "DE", True),
-        ("jörg jürgen", "cp850", "DE", True),
-        ("黄艳磊 黄玉涛", "gbk", "CN", False),  # or Korean names
-        ("hélène françois søren joão simões", "cp1252", "FR", True),
-        ("françois", "cp1252", "FR", False),
-        ("иванов петрова", "cp1251", "RU", False),
+        ("jürgen", "cp1252", "cp1252"),
+        ("jürgen", "cp1252", "ANSI"),
+        ("jürgen", "cp850", "dos"),
+        ("jürgen", "mac_roman", "mac"),
+        ("łukasz", "cp1250", "windows-1250"),
+        ("šárka", "iso8859-2", "latin2"),
+        ("иванов", "cp1251", "cp1251"),
+        ("黄艳磊", "gbk", "gbk"),
+        ("jürgen", "utf-16-le", "utf-16-le"),
     ],
 )
-def test_names_are_not_read_with_letters_of_other_countries(
-    tmp_path: Path, names: str, encoding: str, country: str, is_certain: bool
+def test_an_encoding_is_never_guessed(tmp_path: Path, name: str, codec: str, named: str) -> None:
+    data = f"user\r\nanna\r\n{name}\r\n".encode(codec)
+    with pytest.raises(FileRefused, match=r"of people\.csv (is not valid UTF-8|has NUL).* --encoding"):
+        read(tmp_path / "people.csv", data)
+    assert read(tmp_path / "people.csv", data, encoding=named) == [("anna",), (name,)]
+
+
+@pytest.mark.parametrize("codec", ["utf-8-sig", "utf-16"])
+def test_a_byte_order_mark_overrides_the_named_encoding(tmp_path: Path, codec: str) -> None:
+    assert read(tmp_path / "people.csv", PLAIN.encode(codec), encoding="cp1252") == EXPECTED
+
+
+@pytest.mark.parametrize(
+    ("end", "encoding", "cause"),
+    [
+        (b"j\xf6rg\r\n", "", "is not valid UTF-8"),
+        ("jö".encode()[:-1], "", "is not valid UTF-8"),
+        (b"j\x81rg\r\n", "cp1252", "is not valid CP1252"),
+        ("ben\r\n".encode("utf-16-le"), "", "has NUL characters"),
+        (b"be" + bytes(400), "cp1252", "has NUL characters"),
+    ],
+)
+def test_a_refusal_names_the_line_also_far_into_a_file(tmp_path: Path, end: bytes, encoding: str, cause: str) -> None:
+    data = b"user\r\n" + b"anna\r\n" * 30_000 + end
+    with pytest.raises(FileRefused, match=f"line 30002 of people.csv {cause}"):
+        read(tmp_path / "people.csv", data, encoding=encoding)
+
+
+@pytest.mark.parametrize("codec", ["utf-8", "utf-16"])
+@pytest.mark.parametrize("piece_bytes", [1, 2, 3, 7])
+def test_lines_do_not_depend_on_where_a_piece_ends(
+    codec: str, piece_bytes: int, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    data = "\r\n".join(["user", *names.split(), ""]).encode(encoding)
-    if is_certain:
-        assert read(tmp_path / "people.csv", data) == [(name,) for name in names.split()]
-    else:
-        with pytest.raises(FileRefused, match="--encoding"):
-            read(tmp_path / "people.csv", data)
-    with SourceFile(tmp_path / "people.csv", country=country) as source:
-        assert "".join(source.lines()).split()[1:] == names.split()
-
-
-@pytest.mark.parametrize(("name", "encoding"), [("Питу Мувеби", "cp1251"), ("卸瞭表ゥゥザサ", "cp932")])
-def test_names_of_another_script_than_the_countrys_are_not_guessed(tmp_path: Path, name: str, encoding: str) -> None:
-    (tmp_path / "people.csv").write_bytes(f"user\n{name}\n".encode(encoding))
-    with SourceFile(tmp_path / "people.csv", country="DE") as source, pytest.raises(FileRefused, match="--encoding"):
-        list(source.lines())
-
-
-@pytest.mark.parametrize(("name", "encoding", "country"), [("십기뉘", "cp949", "JP"), ("müller", "cp1252", "CN")])
-def test_names_are_not_read_as_east_asian_ones(tmp_path: Path, name: str, encoding: str, country: str) -> None:
-    (tmp_path / "people.csv").write_bytes(f"user\n{name}\n".encode(encoding))
-    with SourceFile(tmp_path / "people.csv", country=country) as source, pytest.raises(FileRefused, match="--encoding"):
-        list(source.lines())
-
-
-@pytest.mark.parametrize("beside", ["+371 20123456", "+37120123456;x@x.test", "janis@firma.lv"])
-def test_other_columns_tell_the_country(tmp_path: Path, beside: str) -> None:
-    data = f"user;beside\r\njānis;{beside}\r\n".encode("cp1257")
-    (tmp_path / "people.csv").write_bytes(data)
-    with SourceFile(tmp_path / "people.csv") as source:
-        assert source.encoding == "cp1257"
+    monkeypatch.setattr("connectors.imports.tables.source.TEXT_PIECE_BYTES", piece_bytes)
+    lines = ["ä😀\r\n", "\r\n", "b\u2028\x85c\r", "d\n", "e"]
+    with SourceFile(Path("list"), data="".join(lines).encode(codec)) as file:
+        assert list(file.lines()) == lines
 
 
 @pytest.mark.parametrize(
@@ -260,55 +255,22 @@ def test_a_row_without_values_of_its_own_is_a_problem(tmp_path: Path, row: str, 
     assert complaint in what
 
 
+def test_a_cell_with_a_terminals_colors_is_refused(tmp_path: Path) -> None:
+    (problem,) = read(tmp_path / "people.csv", b"user,group\nanna,\x1b[32mstaff\x1b[0m\n")
+    assert "escape codes" in problem
+
+
 def test_the_operator_can_say_how_to_read_a_file(tmp_path: Path) -> None:
     path = tmp_path / "people.csv"
     assert read(path, "user\nj\u00fcrgen\n".encode("cp850"), encoding="cp850") == [("jürgen",)]
-    with SourceFile(path, country="PL") as source:
-        path.write_bytes("user\nbo\u017cena\n".encode("cp1250"))
-        assert source.encoding == "cp1250", "the code page of Excel in that country"
     assert read(path, b"user\nphone,user\n1,anna\n", Layout(header_line=2)) == [("1", "anna")]
     assert read(path, b"user/mail\nanna/x,y@z\n", Layout("/")) == [("anna", "x,y@z")]
-
-
-def test_french_text_is_not_taken_for_arabic_and_a_named_encoding_is_not_doubted(tmp_path: Path) -> None:
-    text = "N° de série;user;Clé secrète\n1;anna;modèle programmable\n"
-    (tmp_path / "a.csv").write_text(text, encoding="cp1252")
-    for encoding, doubts in (("", 1), ("cp1252", 0)):
-        with SourceFile(tmp_path / "a.csv", encoding) as file:
-            table = read_table(file, Headings({"user": ()}, ("user",)))
-            assert len([doubt for doubt in table.notes() if "Windows-1252" in doubt]) == doubts
-
-
-def test_letters_of_other_countries_are_not_taken_for_western_ones() -> None:
-    def encoding(text: str, page: str) -> str | None:
-        return encoding_of(text.encode(page), [text.encode(page)])
-
-    assert encoding("user;phone\nayşe.doğan;+491712492949\n", "cp1254") is None
-    assert encoding("user;phone\njiří.dvořák;+491712492949\n", "cp1250") is None
-    assert encoding("user;phone\ngergő.szűcs;+491712492949\n", "cp1250") is None
-    assert encoding("user;Móvil\n#¡REF!;+34612899692\n", "cp1252") == "cp1252"
-    assert encoding("user;mail\nsøren;s@x.com\nanna;a@x.com\nnovak;n@x.cz\n", "cp1252") != "cp1250"
-    assert encoding("Kullanıcı Adı;Cep\ntom;+905322396424\n", "cp1254") == "cp1254"
-    assert encoding("user;phone\nþórður;+3546111234\n", "cp1252") == "cp1252"
-
-
-@pytest.mark.parametrize("end", [b"", b"\r\n"])
-def test_a_file_whose_end_was_never_copied(tmp_path: Path, end: bytes) -> None:
-    (tmp_path / "list").write_bytes(b"user,phone\r\nanna,+48601066140\r\nben,+4860" + bytes(400) + end)
-    with SourceFile(tmp_path / "list") as file:
-        _, last = read_table(file, Headings({"user": (), "phone": ()})).rows()
-    assert "NUL bytes" in last.what
 
 
 def test_a_spool_file_with_spaces_loses_only_its_last_lines(tmp_path: Path) -> None:
     data = b"user phone\n---- -----\nanna +4930901820\nSQL> ben +4930901821\n\n2 rows selected.\n\nSQL> spool off\n"
     anna, ben = read(tmp_path / "people.lst", data, Layout("space"))
     assert (anna, "3 cells" in ben) == (("anna", "+4930901820"), True)
-
-
-def test_a_file_that_ends_within_a_letter_is_utf8() -> None:
-    data = "user\nanna\njö".encode()[:-1]
-    assert encoding_of(data, [data], "DE") == "utf-8"
 
 
 @pytest.mark.parametrize(

@@ -80,7 +80,6 @@ def test_a_search_that_was_cut_short_is_refused(tmp_path: Path) -> None:
     "data",
     [
         PSKC.encode("utf-16"),
-        PSKC.encode("cp1252"),
         PSKC.replace("UTF-8", "UTF-16").encode("utf-8-sig"),
         f"\n  {PSKC}".encode(),
         PSKC.replace(PSKC.partition("\n")[0], "This XML file is shown without a style.").encode(),

@@ -5,9 +5,10 @@ from __future__ import annotations
 import io
 import re
 from base64 import b64encode
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from pathlib import Path
+from typing import Any
 
 import pytest
 from pskc import PSKC
@@ -16,7 +17,7 @@ from connectors.imports.errors import FileRefused, Problem
 from connectors.imports.plan import Outcome, Report
 from connectors.imports.tables.source import SourceFile
 from connectors.imports.tokens.assignments import Assignments, assignments_in
-from connectors.imports.tokens.formats.pskc import tokens_in_container
+from connectors.imports.tokens.formats import pskc as pskc_format
 from connectors.imports.tokens.formats.xml_text import DEPTH_MAX
 from connectors.imports.tokens.import_run import TokenImport
 from connectors.imports.tokens.model import FoundToken, TokenDefaults, TokenFile, TokenMapping
@@ -24,6 +25,7 @@ from connectors.imports.tokens.reading import read_tokens
 from tests.connectors.imports.fake_tokens import BASE32, SECRET, Cluster, container
 from tests.support.imports.reading_files import checked
 from watchword.errors import WatchwordError
+from watchword.text_files import text_of
 from watchword.token_calls import StoredToken
 from watchword.v1.administration_pb2 import (
     ALGORITHM_SHA1,
@@ -66,6 +68,10 @@ FIGURE_7 = b"""<?xml version="1.0" encoding="UTF-8"?>
   </pskc:Key>
  </pskc:KeyPackage>
 </pskc:KeyContainer>"""
+
+
+def tokens_in_container(data: bytes, **keys: Any) -> Iterator[FoundToken | Problem]:
+    return pskc_format.tokens_in_container(text_of(data), **keys)
 
 
 def written(path: Path, data: str | bytes) -> SourceFile:
@@ -116,7 +122,6 @@ FROM_ELSEWHERE = b'<!DOCTYPE x [<!ENTITY a SYSTEM "file:///etc/passwd">]>'
     ("data", "complaint"),
     [
         (ENTITIES + b"<x>&b;</x>", "declares a document type"),
-        (b'<?xml version="1.0" encoding="foo"?><a>\x81</a>', "an unknown encoding"),
         (FROM_ELSEWHERE + b"<x>&a;</x>", "declares a document type"),
         ((ENTITIES + b"<x>&b;</x>").decode().encode("utf-16"), "declares a document type"),
         (b"<x>" * (DEPTH_MAX + 1), "nested too deeply"),
@@ -201,11 +206,15 @@ def test_the_keys_of_one_device_have_numbers_of_their_own() -> None:
     assert [each.serial for each in found if isinstance(each, FoundToken)] == ["4711-1", "4711-2"]
 
 
-@pytest.mark.parametrize("encoding", ["gbk", "cp932", "cp1251", "utf-16"])
-def test_xml_in_the_encoding_that_it_names(encoding: str, tmp_path: Path) -> None:
+@pytest.mark.parametrize("encoding", ["gbk", "cp932", "cp1251"])
+def test_xml_in_another_encoding_needs_its_name(encoding: str) -> None:
+    """An editor that saves the file again leaves its declaration, so that may be wrong."""
     xml = container().decode().replace("UTF-8", encoding).replace("UID=anna", "UID=анна")
-    with written(tmp_path / "xml", xml.encode(encoding)) as file:
-        assert read_tokens(file, TokenMapping()).found == [replace(TOTP_60, user="анна")]
+    with SourceFile(Path("xml"), data=xml.encode(encoding)) as file, pytest.raises(FileRefused, match="--encoding"):
+        read_tokens(file, TokenMapping())
+    for codec, named in ((encoding, encoding), ("utf-8", ""), ("utf-16", "")):
+        with SourceFile(Path("xml"), named, xml.encode(codec)) as file:
+            assert read_tokens(file, TokenMapping()).found == [replace(TOTP_60, user="анна")]
 
 
 def test_safenets_xml(tmp_path: Path) -> None:

@@ -403,7 +403,7 @@ def test_exported_users_are_read_back_unchanged(name: str, group: str) -> None:
     assert (change.user_id, change.person.group) == (name, group)
 
 
-@pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig", "utf-16", "utf-16-le", "utf-16-be"])
+@pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig", "utf-16"])
 def test_the_encodings_of_spreadsheets(tmp_path: Path, encoding: str) -> None:
     path = tmp_path / "people.csv"
     path.write_text("user\nänna 😀\n", encoding=encoding)

@@ -10,5 +10,5 @@ CONTAINER = b"""<KeyContainer Version="1.0" xmlns="urn:ietf:params:xml:ns:keypro
 
 
 def test_a_comment_does_not_shorten_a_value():
-    (token,) = tokens_in_container(CONTAINER)
+    (token,) = tokens_in_container(CONTAINER.decode())
     assert (token.serial, token.secret) == ("1234", b"12345678901234567890")

@@ -84,7 +84,6 @@ def find_table(file: SourceFile, headings: Headings, layout: Layout = DETECTED) 
         headings,
         Layout("tab"),
         columns_without_header,
-        encoding=file.encoding,
         is_unfinished=not file.has_last_end,
     )
     return replace(table, source=replace(table.source, form=table.source.form.removesuffix("tab") + "space"))

@@ -22,7 +22,7 @@ from connectors.imports.tokens.mapping import COLUMNS
 from connectors.imports.tokens.mentions import find_mentioned_settings
 from connectors.imports.tokens.model import SETTINGS, FoundToken, TokenDefaults, TokenFile, TokenMapping, settings_of
 from connectors.imports.tokens.secrets import FORMS, base32
-from connectors.messages import worded
+from connectors.messages import by_place, worded
 from watchword.v1.administration_pb2 import TOKEN_TYPE_TOTP
 
 _PRIVACYIDEA_SERIAL: Final = re.compile(r"(?:[HT]OTP|OATH)[0-9A-F]{8}")  # the label in its URIs
@@ -56,7 +56,12 @@ def read(file: SourceFile, mapping: TokenMapping) -> TokenFile:
     found = token_table.read_rows(table, mapping, lambda row: _token(row, mapping.defaults, issuers))
     if "user" not in table.columns and table.unused:
         found.notes.append(
-            worded("the names in the URIs are used as users; if a column has the users, add --column user=HEADING")
+            by_place(
+                "the names in the URIs are used as users; if a column has the users, add --column user=HEADING",
+                on_pages=worded(
+                    "the names in the URIs are used as users; if a column has the users, give it the heading “user”"
+                ),
+            )
         )
     found.notes += notes_on(found.found, issuers)
     return found

@@ -30,7 +30,7 @@ from connectors.imports.tokens.model import (
     valid,
 )
 from connectors.imports.tokens.secrets import FORMS, base32
-from connectors.messages import labeled, message_of, worded
+from connectors.messages import by_place, labeled, message_of, worded
 from watchword.errors import one_line
 from watchword.v1.administration_pb2 import TOKEN_TYPE_HOTP, TOKEN_TYPE_TOTP
 
@@ -105,7 +105,7 @@ def _tokens(lines: Iterable[str], defaults: TokenDefaults, issuers: set[str]) ->
     above = ""  # the comment before this line
     usual: dict[str, frozenset[str]] = {}  # the parameters that all URIs of a type have
     for number, line in enumerate(lines, 1):
-        uri = line.strip("\ufeff\0 \t\r\n\"',;").removeprefix(SCANNED).replace("&amp;", "&")  # as in a web page
+        uri = line.strip("\ufeff \t\r\n\"',;").removeprefix(SCANNED).replace("&amp;", "&")  # as in a web page
         uri = uri[1:-1] if uri[:1] + uri[-1:] == "<>" else uri  # as in an email
         if _OF_SCANNER.match(uri):
             continue
@@ -210,7 +210,12 @@ def _single(line: int, uri: str, defaults: TokenDefaults, issuers: set[str]) -> 
     if algorithm is None:
         raise ValueError(worded("its algorithm is not one of %(known)s", known=", ".join(ALGORITHMS)))
     if _TRASHED.search(display := said.get("codedisplay", "")):
-        raise ValueError(worded("it is in the trash of its app; use --partial to import the others"))
+        raise ValueError(
+            by_place(
+                "it is in the trash of its app; use --partial to import the others",
+                on_pages=worded("it is in the trash of its app"),
+            )
+        )
     text = said.get("secret", "")
     secret = base32(text)
     if text.startswith("3D") and len(secret or "") not in USUAL_SECRET_BYTES and base32(text[2:]):

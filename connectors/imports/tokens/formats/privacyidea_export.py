@@ -29,7 +29,7 @@ from connectors.imports.tokens.model import (
     printable,
 )
 from connectors.imports.tokens.secrets import ENCODED, form_of
-from connectors.messages import message_of, worded
+from connectors.messages import by_place, message_of, worded
 from connectors.phones import e164
 from factors.pin import Cost, is_importable
 from watchword.v1.codes_pb2 import PinHash
@@ -137,7 +137,15 @@ def _convert_entries(entries: Sequence[_Entry], mapping: TokenMapping) -> TokenF
     file = TokenFile("export of privacyIDEA", [])
     realms = {realm for login, realm in (each.login_and_realm for each in entries) if login}
     if len(realms) > 1:
-        file.notes.append(worded("the owners are in several realms, so usernames are USER@REALM; see --without-domain"))
+        file.notes.append(
+            by_place(
+                "the owners are in several realms, so usernames are USER@REALM; see --without-domain",
+                on_pages=worded(
+                    "the owners are in several realms, so usernames are USER@REALM; `watchword token import` can "
+                    "remove a realm"
+                ),
+            )
+        )
     elif realms:
         file.notes.append(
             worded("all owners are in the realm %(realm)s, so usernames don't include it", realm=printable(min(realms)))

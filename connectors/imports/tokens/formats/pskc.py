@@ -25,6 +25,7 @@ from connectors.imports.tables.source import SourceFile
 from connectors.imports.tokens.formats import privacyidea, xml_text
 from connectors.imports.tokens.model import (
     ALGORITHMS,
+    ASK_FOR_ALGORITHM,
     NO_DEFAULTS,
     PERIOD_S,
     SHA2_SECRET_BYTES,
@@ -37,7 +38,7 @@ from connectors.imports.tokens.model import (
     algorithm_of,
     valid,
 )
-from connectors.messages import labeled, worded
+from connectors.messages import joined, labeled, worded
 from watchword.v1.administration_pb2 import TOKEN_TYPE_TOTP
 
 ITERATIONS_MAX: Final = 10_000_000
@@ -67,9 +68,9 @@ def read(file: SourceFile, mapping: TokenMapping) -> TokenFile:
             worded("%(name)s is a web page", name=file.name), advice=worded("open it in Excel, and save it as .xlsx")
         )
     found = TokenFile("XML", [])
-    data = file.contents(xml_text.FILE_BYTES_MAX)
+    text = file.text(xml_text.FILE_BYTES_MAX)
     found.found += tokens_in_container(
-        data, key=mapping.key, password=mapping.password, defaults=mapping.defaults, warn=found.warnings.append
+        text, key=mapping.key, password=mapping.password, defaults=mapping.defaults, warn=found.warnings.append
     )
     if xml_text.root_of(file) == privacyidea.ROOT:
         found.warnings.append(privacyidea.WITHOUT_STATES)
@@ -78,14 +79,12 @@ def read(file: SourceFile, mapping: TokenMapping) -> TokenFile:
         lines := [each.line for each in sha1 if len(each.secret) in SHA2_SECRET_BYTES]
     ):
         what = worded("SHA1 is used, but secrets of this length are usually for SHA256 or SHA512")
-        found.warnings.append(
-            labeled(lines_in_words(lines), worded("%(what)s; ask the vendor, and use --algorithm", what=what))
-        )
+        found.warnings.append(labeled(lines_in_words(lines), joined("; ", (what, ASK_FOR_ALGORITHM))))
     return found
 
 
 def tokens_in_container(
-    data: bytes,
+    text: str,
     *,
     key: bytes | None = None,
     password: str = "",
@@ -96,9 +95,9 @@ def tokens_in_container(
 
     `key` is a pre-shared key, and `password` is one to derive the key from. If both are given, the file decides.
     """
-    data, elements = xml_text.check_xml(data)
+    data, elements = xml_text.check_xml(text)
     if elements.root == privacyidea.ROOT:
-        data, elements = xml_text.check_xml(privacyidea.as_pskc(data))
+        data, elements = xml_text.check_xml(privacyidea.as_pskc(data).decode())
     if elements.root in OTHER_ROOTS:
         what, advice = OTHER_ROOTS[elements.root]
         raise FileRefused(what, advice=advice)

@@ -28,7 +28,7 @@ def recognizes(file: SourceFile) -> bool:
 
 
 def read(file: SourceFile, mapping: TokenMapping) -> TokenFile:
-    data, _ = xml_text.check_xml(file.contents(xml_text.FILE_BYTES_MAX))
+    data, _ = xml_text.check_xml(file.text(xml_text.FILE_BYTES_MAX))
     return TokenFile("XML", [*_tokens(ET.fromstring(data), mapping.defaults)])  # noqa: S314 - it has no document type
 
 

@@ -25,6 +25,7 @@ from connectors.imports.tokens.mapping import KNOWN, headings_of, map_tokens
 from connectors.imports.tokens.mentions import USUAL, find_mentioned_settings, is_sentence, titles_of
 from connectors.imports.tokens.model import (
     ALGORITHMS,
+    ASK_FOR_ALGORITHM,
     SETTINGS,
     TYPES,
     UNKNOWN,
@@ -37,7 +38,7 @@ from connectors.imports.tokens.model import (
     settings_of,
 )
 from connectors.imports.tokens.secrets import ENCODED, FORMS, form_of
-from connectors.messages import message_of, worded
+from connectors.messages import by_place, joined, message_of, worded
 from watchword.v1.administration_pb2 import TOKEN_TYPE_HOTP, TOKEN_TYPE_TOTP, Algorithm, TokenType
 
 TOKENS_MAX: Final = 1_000_000
@@ -101,10 +102,14 @@ def read_table_of_tokens(table: Table, mapping: TokenMapping, file_name: str = "
     found = read_rows(table, replace(mapping, defaults=defaults), cells.token)
     found.found = without_odd_secrets(without_truncated(found.found, is_unfinished=table.source.is_unfinished))
     found.notes += [
-        worded(
-            "%(name)s %(value)s is used, as a title or heading says; to change that, use --%(name)s",
-            name=name,
-            value=getattr(defaults, name),
+        by_place(
+            f"{name} {getattr(defaults, name)} is used, as a title or heading says; to change that, use --{name}",
+            on_pages=worded(
+                "%(name)s %(value)s is used, as a title or heading says; you can choose another value when you "
+                "upload the file",
+                name=name,
+                value=getattr(defaults, name),
+            ),
         )
         for name in SETTINGS
         if getattr(defaults, name) != getattr(mapping.defaults, name)
@@ -114,7 +119,13 @@ def read_table_of_tokens(table: Table, mapping: TokenMapping, file_name: str = "
         found.warnings.append(WITHOUT_STATES)
     if "slot_counter" in table.columns and not defaults.digits:
         found.notes.append(
-            worded("this log does not give the length of the codes, so 6 is used; for 8, add --digits 8")
+            by_place(
+                "this log does not give the length of the codes, so 6 is used; for 8, add --digits 8",
+                on_pages=worded(
+                    "this log does not give the length of the codes, so 6 is used; you can choose 8 digits when you "
+                    "upload the file"
+                ),
+            )
         )
     return found
 
@@ -184,13 +195,17 @@ def _check_mentions(
         columns = {"type": ("type", "interval"), "interval": ("interval", "interval_or_event")}.get(name, (name,))
         if used != value and not any(map(row.cells.get, columns)):
             raise ValueError(
-                worded(
-                    "%(where)s mentions %(name)s %(value)s, but %(used)s would be used; add a column %(name)s or "
-                    "--%(name)s %(value)s, or use --ignore-remarks",
-                    where=where,
-                    name=name,
-                    value=value,
-                    used=used,
+                by_place(
+                    f"{where} mentions {name} {value}, but {used} would be used; add a column {name} or --{name} "
+                    f"{value}, or use --ignore-remarks",
+                    on_pages=worded(
+                        "%(where)s mentions %(name)s %(value)s, but %(used)s would be used; add a column with that "
+                        "setting, or choose it when you upload the file",
+                        where=where,
+                        name=name,
+                        value=value,
+                        used=used,
+                    ),
                 )
             )
 
@@ -249,24 +264,39 @@ class _TokenCells:
             is_known = cells.get(name) or (default_type if name == "type" else getattr(defaults, name))
             if not is_known and (name != "interval" or kind != TOKEN_TYPE_HOTP):
                 raise ValueError(
-                    worded("its %(name)s is missing, unlike that of others; fill it in, or use --%(name)s", name=name)
+                    by_place(
+                        f"its {name} is missing, unlike that of others; fill it in, or use --{name}",
+                        on_pages=worded(
+                            "its %(name)s is missing, unlike that of others; fill it in, or choose it when you "
+                            "upload the file",
+                            name=name,
+                        ),
+                    )
                 )
         number = cells.get("interval_or_event", "")
         counter = cells.get("counter", "")
         if kind is None and counter and not cells.get("interval"):
-            raise ValueError(worded("it has a counter, but no type; use --type hotp or --type totp"))
-        if kind is None and number and (self._has_counters or not _is_usual_period(number)):
             raise ValueError(
-                worded("its number may be a counter or an interval; use --type hotp or --type totp, or add a header")
-            )
-        if len(secret) >= LONG_SECRET_BYTES and not (cells.get("algorithm") or defaults.algorithm):
-            raise ValueError(
-                worded(
-                    "its secret has %(count)s bytes, so it may be for SHA256 or SHA512, or encrypted; ask the vendor, "
-                    "and use --algorithm",
-                    count=len(secret),
+                by_place(
+                    "it has a counter, but no type; use --type hotp or --type totp",
+                    on_pages=worded("it has a counter, but no type; choose the type when you upload the file"),
                 )
             )
+        if kind is None and number and (self._has_counters or not _is_usual_period(number)):
+            raise ValueError(
+                by_place(
+                    "its number may be a counter or an interval; use --type hotp or --type totp, or add a header",
+                    on_pages=worded(
+                        "its number may be a counter or an interval; choose the type when you upload the file, or "
+                        "add a header"
+                    ),
+                )
+            )
+        if len(secret) >= LONG_SECRET_BYTES and not (cells.get("algorithm") or defaults.algorithm):
+            problem = worded(
+                "its secret has %(count)s bytes, so it may be for SHA256 or SHA512, or encrypted", count=len(secret)
+            )
+            raise ValueError(joined("; ", (problem, ASK_FOR_ALGORITHM)))
         is_timed = kind != TOKEN_TYPE_HOTP
         if not (is_timed or counter or number):
             self.notes.add(row.line, NO_COUNTER)
@@ -296,8 +326,13 @@ class _TokenCells:
         identifier("secret", cell)  # a spreadsheet treats a secret that has only digits as a number
         # The encoding is not guessed for a single row, since a secret with a typo may be valid in another one.
         other = next((form for form, decode in ENCODED.items() if len(decode(cell) or "") in USUAL_SECRET_BYTES), "")
-        advice = other and worded(
-            "; if it is %(other)s, import with --partial, then again with --secrets %(other)s", other=other
+        advice = other and by_place(
+            f"; if it is {other}, import with --partial, then again with --secrets {other}",
+            on_pages=worded(
+                "; if it is %(other)s, import the others, and then upload the file again with that encoding of the "
+                "secrets",
+                other=other,
+            ),
         )
         raise ValueError(
             worded(
@@ -370,7 +405,15 @@ def _type_and_algorithm(
         raise ValueError(worded("its type is %(type)s, not TOTP or HOTP; remove its row", type=other[0].upper()))
     found = found or type_of(default_type)
     if kind and found is None:
-        raise ValueError(worded("its type is not TOTP or HOTP; remove its row or, if it is one of these, use --type"))
+        raise ValueError(
+            by_place(
+                "its type is not TOTP or HOTP; remove its row or, if it is one of these, use --type",
+                on_pages=worded(
+                    "its type is not TOTP or HOTP; remove its row or, if it is one of these, choose the type when "
+                    "you upload the file"
+                ),
+            )
+        )
     name = stated.get("algorithm") or ("" if stated else algorithm) or find_mentioned_settings(kind).get("algorithm")
     if (function := algorithm_of(name or default_algorithm or "sha1")) is None:
         raise ValueError(worded("its algorithm is not one of %(algorithms)s", algorithms=", ".join(ALGORITHMS)))
@@ -390,6 +433,7 @@ def integer(name: str, cell: str) -> int:
     """Return the number in a cell, which may have a unit. Raises ValueError."""
     found = _NUMBER.fullmatch(find_mentioned_settings(cell).get(name, cell))
     if found is None:
+        identifier(name, cell)  # it names what a spreadsheet has done to a number, such as scientific notation
         raise ValueError(
             worded(
                 "its %(name)s is not a number; write %(form)s",
