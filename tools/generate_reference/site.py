@@ -32,8 +32,8 @@ applications, 16 further directories, 2,000 secrets and 64 machines.
 Configuration files, secrets, keys, certificates, email templates and RADIUS dictionaries may be UTF-8, or UTF-16 with a
 byte-order mark, and may have any line endings. Text in another encoding, or with NUL characters, is refused.
 
-- **Configuration files** mean exactly what TOML says. Invisible characters and non-breaking spaces and hyphens are refused,
-  because they make a name another one that looks the same. If you need one, write its escape, such as `\\u00A0`.
+- **Configuration files** mean exactly what TOML says. Invisible characters and non-breaking spaces and hyphens are
+  refused, because they make a name another one that looks the same. If you need one, write its escape: `\\u00A0`.
   Put names with a backslash in single quotes, and write paths with `/`.
 - **Certificates and keys** may have text around them, such as that of an email.
 - **Secrets** are used exactly as written, without the line endings around them. Keep them to ASCII.

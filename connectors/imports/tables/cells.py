@@ -288,12 +288,16 @@ def cell_error(cell: str) -> str:
         return worded("this is a formula; save the file with values")
     if cell in _NO_VALUES:
         return _NO_VALUES[cell]
-    if "\x1b" in cell:
-        return worded("it has escape codes, such as a terminal’s colors; export it without them, as UTF-8")
     if cell.startswith(("#", "Err:")) and _ERROR.fullmatch(cell):
         if not cell.strip("#"):
             return worded("this is a spreadsheet error: the column was too narrow; widen it, and copy it again")
         return worded("this is a spreadsheet error; correct the formula")
+    return _error_in_characters(cell)
+
+
+def _error_in_characters(cell: str) -> str:
+    if "\x1b" in cell:
+        return worded("it has escape codes, such as a terminal’s colors; export it without them, as UTF-8")
     if not cell.isascii() and _is_garbled(cell):
         return worded(
             "its letters were garbled when a UTF-8 file was opened in another encoding; use the original file"
