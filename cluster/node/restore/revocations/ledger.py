@@ -123,7 +123,7 @@ class RevocationLedger:
             elif table in _WATCHED_TABLE_NAMES:
                 scope.keys[table].add(key)
         scope.users.update(event.user_id for event in events if event.user_id)
-        own_names = self._match_names((earlier, transaction), scope.users)
+        own_names = self._find_restored_names((earlier, transaction), scope.users)
         scope.users.update(own_names.values())
 
         confirmed: set[tuple[Kind, str]] = set()
